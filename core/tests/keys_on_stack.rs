@@ -15,7 +15,7 @@ const SECRET: [u8; 32] = *b"7d!kQ0.zR2#vX9@pL4%mB6&cT8*yN1+w";
 #[allow(clippy::disallowed_methods, reason = "a test may read its own memory")]
 fn is_left_by(call: impl FnOnce()) -> bool {
     let memory = File::open("/proc/self/mem").expect("a process may read itself");
-    let mut stack = vec![0; 16 << 10];
+    let mut stack = vec![0; 64 << 10];
     let here = black_box([0_u8; 1]);
     let below = here.as_ptr().addr() - stack.len();
     call();

@@ -435,10 +435,11 @@ fn insert(buf: &mut Vec<u8>, start: usize, header: &[u8]) {
 }
 
 /// Overwrites what calls that have ended left on the stack: keys are expanded there and moved, and
-/// nobody wipes what they are moved from. That takes 4 KiB without optimisation, and less with it.
+/// nobody wipes what they are moved from. Without optimisation that takes 4 KiB, and 9 KiB on a processor
+/// with VAES, for which each round key is there four times.
 #[inline(never)]
 fn wipe_stack() {
-    [0_u8; 8192].zeroize();
+    [0_u8; 16 << 10].zeroize();
 }
 
 /// A packet or frame that cannot be opened.
