@@ -101,6 +101,8 @@ pub enum Message<'a> {
     IndirectDial(IndirectPing<'a>),
     /// The one you asked me to dial refuses connections. On the native wire only.
     Refused(Nack),
+    /// This member, the sender, has more news of members than packets hold. On the native wire only.
+    BatchOffer(RawName<'a>),
 }
 
 /// What the sender of a ping or an ack holds, in a few bytes: it stands before either in the packet.
@@ -244,8 +246,9 @@ pub enum StreamMessage<'a> {
     Serf(SerfMessage<'a>),
     /// The receiver of a stream will not answer it; why, in words for people.
     Refusal(&'a str),
-    /// What the sender has to tell of members, as a packet of any length. The receiver answers with the
-    /// same.
+    /// Which news of members the sender has heard of late, as a Bloom filter. It wants the rest.
+    BatchRequest(&'a [u8]),
+    /// The answer: news of members, as a packet of any length.
     Batch(&'a [u8]),
     /// What an application says to this member alone. It is answered by an ack, whose number is the
     /// lower half of the id.

@@ -21,7 +21,7 @@ fn toml_of(name: &str) -> &'static str {
 
 #[test]
 fn a_false_failure_has_a_chain_of_its_own_and_is_seen_in_the_samples() {
-    let lossy = toml_of("s10-loss").replace("loss = 0.25", "loss = 0.4");
+    let lossy = toml_of("s10-loss").replace("loss = 0.25", "loss = 0.6");
     chronicle_of(&lossy, 3, |chronicle| {
         let incidents = chronicle.incidents();
         assert!(incidents.len() > 3, "{incidents:?}");

@@ -82,7 +82,10 @@ fn built_in_scenarios_fail_without_what_they_rely_on() {
         ),
         ("s35-fetched-events", &[("config.push_pull_interval", "0s")]),
         ("s36-mixed-wires", &[("network.mtu", "200")]),
-        ("s41-few-nodes", &[("config.indirect_checks", "1")]),
+        (
+            "s41-few-nodes",
+            &[("config.indirect_checks", "1"), ("seed", "3")],
+        ),
         (
             "s46-mixed-versions",
             &[("expect.bytes_per_node_per_second", "500")],

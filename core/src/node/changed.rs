@@ -15,6 +15,7 @@ impl Node {
             return;
         }
         self.repair.member_changed(&self.cx);
+        let me = Accuser::member(self.cx.me);
         match change {
             Change::None | Change::Refuted => {}
             Change::Alive {
@@ -23,11 +24,10 @@ impl Node {
                 updated,
             } => self.on_announced(slot, before, updated),
             Change::Suspected { slot, by } => {
-                self.cx.counters.suspicions += 1;
-                self.news.broadcast(slot, by, &mut self.cx);
-                self.members.report_suspect(slot, by, &mut self.cx);
+                self.pass_on(slot, by, by == me);
+                self.on_suspected(slot, by);
             }
-            Change::Confirmed { slot, by } => self.news.broadcast(slot, by, &mut self.cx),
+            Change::Confirmed { slot, by } => self.pass_on(slot, by, by == me),
             Change::Gone {
                 slot,
                 by,
@@ -35,7 +35,9 @@ impl Node {
                 cause,
             } => {
                 self.cx.counters.burials += 1;
-                self.news.broadcast(slot, by, &mut self.cx);
+                // A suspicion runs out everywhere at about the same time, and first at the accusers.
+                let accused = matches!(&cause, Cause::SuspicionExpired { accusers } if accusers.contains(&self.cx.name));
+                self.pass_on(slot, by, accused);
                 self.report_gone(slot, before, cause);
             }
             Change::Claimed { slot, claimant } => self.on_claimed(slot, claimant),
@@ -56,10 +58,9 @@ impl Node {
                 }
             }
             Change::RefutedHere { accuser } => {
-                let me = self.cx.me;
-                self.news.broadcast(me, Accuser::member(me), &mut self.cx);
+                self.news.broadcast(self.cx.me, me, &mut self.cx);
                 self.cx.counters.refutations += 1;
-                let own = self.members.get(me);
+                let own = self.members.get(self.cx.me);
                 let incarnation = own.map_or(0, |own| own.incarnation);
                 self.cx.event(Event::Refuted {
                     accuser,
@@ -70,13 +71,24 @@ impl Node {
         }
     }
 
+    fn pass_on(&mut self, slot: Slot, by: Accuser, urgent: bool) {
+        let Self { cx, members, .. } = self;
+        self.news.pass_on(slot, by, urgent, members, cx);
+    }
+
+    /// A member is suspected: all that follows from it, but that others are told.
+    pub(super) fn on_suspected(&mut self, slot: Slot, by: Accuser) {
+        self.cx.counters.suspicions += 1;
+        self.members.report_suspect(slot, by, &mut self.cx);
+    }
+
     /// A member has announced itself.
     fn on_announced(&mut self, slot: Slot, before: Option<State>, updated: bool) {
         let came = before.is_none_or(|before| !before.is_live());
         let live = self.members.table().live();
         self.cx.counters.announcements += 1;
-        let by = Accuser::member(slot);
-        self.news.broadcast(slot, by, &mut self.cx);
+        // A refutation has a deadline, also at those who are too sick to fetch anything.
+        self.pass_on(slot, Accuser::member(slot), before == Some(State::Suspect));
         if before == Some(State::Dead) {
             self.repair.count_return(live, &self.cx);
         }

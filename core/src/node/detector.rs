@@ -7,8 +7,10 @@
 //! [`members`](super::members).
 //!
 //! - `helper`: probes that are made for others
+//! - `last_call`: the last word to a member that refused connections
 
 mod helper;
+mod last_call;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -65,6 +67,8 @@ pub(super) struct Detector {
     helping: BTreeMap<u32, HelperProbe>,
     /// When to nack which of them, in order of time; also those that are over already.
     nacks: VecDeque<(Instant, u32)>,
+    /// When to call which member a last time, in order of time.
+    last_calls: VecDeque<(Instant, Slot)>,
     rng: Rng,
 }
 
@@ -117,6 +121,7 @@ impl Detector {
             contested: None,
             helping: BTreeMap::new(),
             nacks: VecDeque::new(),
+            last_calls: VecDeque::new(),
             rng: Rng::new(seed, Purpose::Probe),
         }
     }
@@ -308,6 +313,9 @@ impl Detector {
         let refused = probe.refused.len() >= WITNESSES;
         cx.counters.refused_probes += u64::from(refused);
         let slot = probe.slot;
+        if refused {
+            self.plan_last_call(slot, cx);
+        }
         Some(Silent { slot, refused })
     }
 

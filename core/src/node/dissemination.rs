@@ -9,22 +9,24 @@
 //! - `queues`: the messages of Serf's layer
 //! - `fill`: filling the free space of packets
 //! - `offers`: telling who has an event that no packet can take
+//! - `storm`: passing on news of members, which is fetched when there is much of it
 //! - `told`: commands that wait until everybody has been told
 
 mod fill;
 mod offers;
 mod pace;
 mod queues;
+mod storm;
 mod told;
 
 use alloc::vec::Vec;
-use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::fill::accusation;
 use self::pace::Pace;
 use self::queues::Queues;
+use self::storm::Storm;
 use self::told::Awaited;
 pub(super) use self::told::{Subject, Told};
 use super::cx::Cx;
@@ -42,9 +44,6 @@ use crate::swim::table::Slot;
 use crate::swim::updates::Updates;
 use crate::time::Instant;
 
-/// About as many members as one packet has room for.
-const MUCH_NEWS: usize = 32;
-
 /// What this node has to tell.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
@@ -53,13 +52,13 @@ pub(super) struct Dissemination {
     has_news: bool,
     /// Acks before then are not filled up.
     next_filled_ack: Instant,
+    storm: Storm,
     /// About members.
     updates: Updates,
     queues: Queues,
     /// Commands that wait until something has been told.
     awaited: Vec<Awaited>,
     pace: Pace,
-    next_batch: Instant,
     rng: Rng,
 }
 
@@ -73,12 +72,12 @@ impl Dissemination {
             queues: Queues::default(),
             awaited: Vec::new(),
             pace: Pace::new(phase),
-            next_batch: Instant::ZERO,
+            storm: Storm::default(),
             rng: Rng::new(seed, Purpose::Gossip),
         }
     }
 
-    /// Has what is believed of a member from now on told, on the word of `by`.
+    /// Has what is believed of a member from now on told in packets, on the word of `by`.
     pub(super) fn broadcast(&mut self, subject: Slot, by: Accuser, cx: &mut Cx) {
         self.updates.push(subject, by, cx.now);
         self.arm(cx);
@@ -104,9 +103,9 @@ impl Dissemination {
     ///
     /// False if there was nothing to tell.
     pub(super) fn gossip(&mut self, members: &Members, healing: bool, cx: &mut Cx) -> bool {
-        if self.updates.is_empty() && self.queues.is_empty() {
+        self.updates.shrink_if_idle();
+        if self.updates.is_empty() && self.queues.is_empty() && self.storm.offers == 0 {
             self.has_news = false;
-            self.updates.shrink_if_idle();
             self.queues.shrink_if_idle();
             return false;
         }
@@ -125,8 +124,12 @@ impl Dissemination {
             if eligible {
                 let counts = alone || record.state() == State::Alive;
                 let accused = cx.params.lifeguard.buddy && record.state() != State::Alive;
+                let to = cx.dest(&record.profile);
+                let offer = self.storm.offers > 0 && to.extended;
+                self.storm.offers = self.storm.offers.saturating_sub(counts.into());
                 let gossip = Output::Gossip {
-                    to: cx.dest(&record.profile),
+                    to,
+                    offer,
                     accused: accused.then_some(slot),
                     counts,
                 };
@@ -144,18 +147,6 @@ impl Dissemination {
         // With nobody to tell, the timer stays off until there is more news, as there is with every
         // member that appears.
         true
-    }
-
-    /// Whom to exchange batches with, if there is much to tell of members and it is time.
-    pub(super) fn batch_partner(&mut self, members: &Members, cx: &Cx) -> Option<SocketAddr> {
-        if self.updates.len() <= MUCH_NEWS || cx.now < self.next_batch {
-            return None;
-        }
-        self.next_batch = cx.now + cx.params.gossip_interval;
-        let key = self.rng.next_u64();
-        let partner = members.random(key, cx, |record| record.state() == State::Alive)?;
-        let understands = cx.dest(&partner.profile).extended;
-        understands.then_some(partner.profile.addr)
     }
 
     /// How many updates about members wait to be told.

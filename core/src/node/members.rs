@@ -13,10 +13,12 @@
 //! - `excluded`: who cannot be a member here
 //! - `forget`: who is forgotten, and when
 //! - `restored`: members that are known from a snapshot alone
+//! - `prefetch`: fetching memory early for a batch of news
 
 mod excluded;
 mod forget;
 mod hear;
+mod prefetch;
 mod restored;
 mod stay;
 

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Node;
+use super::members::Change;
 use crate::action::StreamFailure;
 use crate::event::Cause;
 use crate::message::{Accusation, Sync, SyncEntry, SyncState};
@@ -67,6 +68,9 @@ impl Node {
         if !understood {
             return Err(StreamFailure::Incompatible);
         }
+        if newcomer {
+            self.news.on_arrival(&self.members, &self.cx);
+        }
         let forgotten = self.members.take_unconfirmed(sync.count as usize);
         self.forget(&forgotten, &Cause::Expired);
         self.merge_state(sync, wire, newcomer);
@@ -84,8 +88,8 @@ impl Node {
     ) -> bool {
         let own_name = self.cx.name.clone();
         let mut differences = Differences::default();
-        // What is new here is passed on, also by a newcomer to whom all of it is new: where many
-        // join at once, those who learnt of a member this way are most of those who could tell.
+        // What is new here is passed on: where many join at once, those who learnt of a member this way
+        // are most of those who could tell.
         let mut near = 0;
         let (mut strange, mut understood) = (false, false);
         loop {
@@ -197,7 +201,13 @@ impl Node {
     fn on_accused_by_peer(&mut self, accused: &Accused<'_>) {
         let Accused { accusation, dead } = accused;
         if !dead {
-            return self.on_suspect(accusation);
+            return match self.members.on_suspect(accusation, &mut self.cx) {
+                // In this node's name it would be one more piece of news for all, from each of thousands.
+                Change::Suspected { slot, by } if self.news.has_much(&self.members, &self.cx) => {
+                    self.on_suspected(slot, by)
+                }
+                change => self.changed(change),
+            };
         }
         if self.members.table().find(accusation.name) == Some(self.cx.me) {
             return self.on_dead(accusation, None);

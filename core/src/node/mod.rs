@@ -21,7 +21,7 @@
 //!
 //! - `mod` (this file): construction, datagrams, who gets a message
 //! - `changed`: what a change of beliefs sets off
-//! - `batch`: telling by stream what is too much for packets
+//! - `batch`: fetching by stream what is too much for packets
 //! - `tick`, `timers`: all deadlines of a node, in one table
 //! - `commands`, `leave`: join, force-leave, tags; leaving
 //! - `digests`: comparing with each probe what two nodes hold
@@ -244,7 +244,14 @@ impl Node {
             Message::IndirectPing(ping) => self.on_indirect_ping(from, wire, ping),
             Message::Nack(nack) => self.detector.on_nack(nack.seq, &mut self.cx),
             Message::Alive(alive) => self.on_alive(alive),
-            Message::Suspect(accusation) => self.on_suspect(accusation),
+            Message::Suspect(accusation) => {
+                self.on_suspect(accusation);
+                if accusation.name == self.cx.name && self.members.table().all_extended() {
+                    let from = Some(Dest::stranger(from, wire));
+                    self.repair
+                        .correct(accusation, from, &self.members, &mut self.cx);
+                }
+            }
             Message::Dead(accusation) => {
                 let from = self
                     .cx
@@ -259,6 +266,7 @@ impl Node {
             Message::State(delta) => self.on_state(from, delta),
             Message::IndirectDial(dial) => self.on_indirect_dial(from, wire, dial),
             Message::Refused(refused) => self.detector.on_refused(refused.seq, from),
+            Message::BatchOffer(holder) => self.on_batch_offer(*holder, from),
         }
     }
 

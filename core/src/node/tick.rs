@@ -67,6 +67,7 @@ impl Node {
             Timer::Direct => self.retry_messages(),
             Timer::State => self.expire_states(),
             Timer::LargeEvent => self.tell_who_cannot_fetch(),
+            Timer::LastCall => self.detector.make_last_calls(&self.members, &mut self.cx),
             Timer::Stop => self.stop(),
         }
     }
@@ -108,7 +109,6 @@ impl Node {
     }
 
     fn gossip(&mut self) {
-        self.begin_batch();
         let healing = self.repair.is_healing(&self.cx);
         if !self.news.gossip(&self.members, healing, &mut self.cx) {
             self.members.rest();
@@ -150,6 +150,7 @@ impl Node {
         let at = self.cx.now + self.cx.params.reap_interval;
         self.cx.timers.set(Timer::Reap, at);
         self.serf.responder.expire(self.cx.now);
+        self.news.expire_recent(&self.cx);
         let expired = self.members.expired(&self.cx);
         self.forget(&expired, &Cause::Expired);
     }

@@ -47,6 +47,8 @@ pub(super) enum Timer {
     State,
     /// Tell members of a large event that cannot fetch it.
     LargeEvent,
+    /// Tell a member that refused connections once more that it is suspected.
+    LastCall,
     /// Stop after a leave. Stays the last: [`COUNT`] relies on it.
     Stop,
 }
@@ -75,6 +77,7 @@ impl Timer {
         Self::Direct,
         Self::State,
         Self::LargeEvent,
+        Self::LastCall,
         Self::Stop,
     ];
 }

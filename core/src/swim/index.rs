@@ -6,6 +6,7 @@
 //! that is there is found at one look at memory, mostly; names are compared by whoever holds them.
 
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::iter;
 
 /// What is found: a number of up to [`NUMBER_BITS`].
@@ -39,6 +40,12 @@ impl Index {
         Some(self.cells[at] & NUMBER)
     }
 
+    /// Has the processor fetch the place that a hash names.
+    #[inline]
+    pub(crate) fn prefetch(&self, hash: u64) {
+        core::hint::black_box(self.cells.get(home(&self.cells, hash)).copied());
+    }
+
     /// Adds a number that is not there yet. `rehash` tells the hash of those that are.
     pub(crate) fn insert(&mut self, hash: u64, number: Number, rehash: impl Fn(Number) -> u64) {
         debug_assert!(number < GONE & NUMBER, "more than there can be");
@@ -47,7 +54,7 @@ impl Index {
             // By a third only: what is empty is a cost per pair of members, too.
             self.resize(self.len + self.len / 2 + 8, rehash);
         }
-        self.put(hash, number);
+        self.used += usize::from(put(Arc::make_mut(&mut self.cells), hash, number));
         self.len += 1;
     }
 
@@ -64,7 +71,7 @@ impl Index {
         let Some(at) = self.place(hash, |other| other == number) else {
             return;
         };
-        let last = self.cells[self.after(at)] == EMPTY;
+        let last = self.cells[after(&self.cells, at)] == EMPTY;
         Arc::make_mut(&mut self.cells)[at] = if last { EMPTY } else { GONE };
         self.used -= usize::from(last);
         self.len -= 1;
@@ -78,7 +85,7 @@ impl Index {
     }
 
     fn place(&self, hash: u64, is: impl Fn(Number) -> bool) -> Option<usize> {
-        let mut at = self.home(hash);
+        let mut at = home(&self.cells, hash);
         loop {
             let cell = *self.cells.get(at)?;
             if cell == EMPTY {
@@ -87,39 +94,42 @@ impl Index {
             if cell >> NUMBER_BITS == tag(hash) && cell != GONE && is(cell & NUMBER) {
                 return Some(at);
             }
-            at = self.after(at);
+            at = after(&self.cells, at);
         }
     }
 
     fn resize(&mut self, cells: usize, rehash: impl Fn(Number) -> u64) {
-        let old = core::mem::take(&mut self.cells);
+        let numbers = self.cells.iter().filter(|&&cell| cell < GONE);
+        // All hashes first: then none waits for the memory of the one before.
+        let all = numbers.map(|cell| (rehash(cell & NUMBER), cell & NUMBER));
+        let all: Vec<(u64, Number)> = all.collect();
         self.cells = iter::repeat_n(EMPTY, cells).collect();
-        self.used = 0;
-        for cell in old.iter().filter(|&&cell| cell < GONE) {
-            let number = cell & NUMBER;
-            self.put(rehash(number), number);
+        self.used = all.len();
+        let cells = Arc::make_mut(&mut self.cells);
+        for (hash, number) in all {
+            put(cells, hash, number);
         }
     }
+}
 
-    fn put(&mut self, hash: u64, number: Number) {
-        let mut at = self.home(hash);
-        while self.cells[at] < GONE {
-            at = self.after(at);
-        }
-        self.used += usize::from(self.cells[at] == EMPTY);
-        Arc::make_mut(&mut self.cells)[at] = tag(hash) << NUMBER_BITS | number;
+/// Puts a number into the first cell that is free. True if none has been there before.
+fn put(cells: &mut [u32], hash: u64, number: Number) -> bool {
+    let mut at = home(cells, hash);
+    while cells[at] < GONE {
+        at = after(cells, at);
     }
+    core::mem::replace(&mut cells[at], tag(hash) << NUMBER_BITS | number) == EMPTY
+}
 
-    /// The place that a hash names.
-    fn home(&self, hash: u64) -> usize {
-        let low = u64::from(hash as u32);
-        ((low * self.cells.len() as u64) >> 32) as usize
-    }
+/// The place that a hash names.
+fn home(cells: &[u32], hash: u64) -> usize {
+    let low = u64::from(hash as u32);
+    ((low * cells.len() as u64) >> 32) as usize
+}
 
-    fn after(&self, at: usize) -> usize {
-        let next = at + 1;
-        if next == self.cells.len() { 0 } else { next }
-    }
+fn after(cells: &[u32], at: usize) -> usize {
+    let next = at + 1;
+    if next == cells.len() { 0 } else { next }
 }
 
 /// The bits of a hash that are kept, none of those that name the place.

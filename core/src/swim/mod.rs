@@ -8,8 +8,10 @@
 //!   (intents, queries, events)
 //! - `tiers`, `row`, `waiting`: below these queues: in which order entries are sent, how they are
 //!   stored, where each one stands and how old it is
+//! - `recent`, `bloom`: the news of the last seconds; saying in few bytes which that is
 //! - `suspicion`, `suspicions`, `awareness`: Lifeguard: a suspect's time to refute; all running
 //!   suspicions; local health
+//! - `tournament`: which suspicion ends first
 //! - `accuser`: who accuses, in four bytes
 //! - `scaling`, `census`: how limits grow with the cluster; which protocol versions its members
 //!   speak
@@ -43,17 +45,19 @@
 //! encoded anew for each packet. Accusers are slots; the few who are no members are `Strangers`,
 //! with a number each.
 //!
-//! What is told next (`Tiers`) and which suspicion ends first (`Suspicions`) are rows of slots, not
-//! linked lists or trees. With thousands of nodes in a process each step through a list waits for
+//! What is told next (`Tiers`) and which suspicion ends first (`Suspicions`) are kept in rows, not
+//! linked by pointers. With thousands of nodes in a process each step through a list waits for
 //! memory, while a row comes at once.
 
 pub(crate) mod accuser;
 pub(crate) mod awareness;
+pub(crate) mod bloom;
 pub(crate) mod broadcasts;
 pub(crate) mod census;
 pub(crate) mod index;
 pub(crate) mod order;
 pub(crate) mod pool;
+pub(crate) mod recent;
 pub(crate) mod record;
 mod row;
 pub(crate) mod scaling;
@@ -61,5 +65,6 @@ pub(crate) mod suspicion;
 pub(crate) mod suspicions;
 pub(crate) mod table;
 mod tiers;
+mod tournament;
 pub(crate) mod updates;
 mod waiting;

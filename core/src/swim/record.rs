@@ -7,6 +7,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::member::{Member, Profile, Status};
+use crate::message::Alive;
 use crate::serf::intent::Intent;
 use crate::time::{Instant, nanos};
 use crate::wire::Wires;
@@ -134,6 +135,17 @@ impl Record {
     /// True if it is live, and said to leave.
     pub(crate) const fn is_leaving(&self) -> bool {
         self.state().is_live() && self.intent.is_leave()
+    }
+
+    /// Its announcement.
+    pub(crate) fn alive(&self) -> Alive<'_> {
+        Alive {
+            incarnation: self.incarnation,
+            name: (&self.profile.name).into(),
+            addr: self.profile.addr,
+            versions: self.profile.versions,
+            meta: self.profile.meta(),
+        }
     }
 
     /// A copy for the application of a node that speaks these wires.

@@ -132,7 +132,12 @@ fn timeout(confirmations: u16, wanted: u16, bounds: (Duration, Duration)) -> Dur
     if wanted < 1 {
         return min;
     }
-    let fraction = libm::log(f64::from(confirmations) + 1.0) / libm::log(f64::from(wanted) + 1.0);
+    let fraction = match confirmations {
+        // Without logarithms, which would give the same.
+        0 => 0.0,
+        all if all == wanted => 1.0,
+        some => libm::log(f64::from(some) + 1.0) / libm::log(f64::from(wanted) + 1.0),
+    };
     let cut = fraction * nanos(max - min) as f64;
     let total = nanos(max).saturating_sub(cut as u64);
     let whole_millis = Duration::from_millis(total / 1_000_000);

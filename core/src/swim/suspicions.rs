@@ -1,8 +1,8 @@
 //! Whom a node suspects, and whose time is up.
 
 use alloc::vec::Vec;
-use core::ops;
 use core::time::Duration;
+use core::{hint, ops};
 
 use serde::{Deserialize, Serialize};
 
@@ -11,19 +11,20 @@ use crate::swim::accuser::Accuser;
 use crate::swim::index::Index;
 use crate::swim::suspicion::Suspicion;
 use crate::swim::table::Slot;
+use crate::swim::tournament::Tournament;
 use crate::time::Instant;
 
 /// All running suspicions, of one member each.
 ///
 /// After a partition a node has one for every other member, and most of them are confirmed
-/// several times before they end: each of that is a few steps in three rows of numbers.
+/// several times before they end: each of that touches one page of them, and little else.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(from = "Vec<(Slot, Suspicion)>", into = "Vec<(Slot, Suspicion)>")]
 pub(crate) struct Suspicions {
     /// In no order.
     all: Pages,
-    /// Places in `all`; none ends before the one at half its place here.
-    heap: Vec<u32>,
+    /// Which ends first on each page of `all`.
+    firsts: Tournament<End>,
     /// Places in `all`.
     by_member: Index,
 }
@@ -40,8 +41,15 @@ const PAGE: usize = 25;
 struct Entry {
     suspicion: Suspicion,
     member: Slot,
-    /// Its place in the heap.
-    at: u32,
+}
+
+/// When a suspicion ends, and whose it is.
+type End = (Instant, Slot);
+
+impl Entry {
+    const fn end(&self) -> End {
+        (self.suspicion.deadline(), self.member)
+    }
 }
 
 const _: () = assert!(
@@ -103,19 +111,14 @@ impl ops::IndexMut<u32> for Pages {
 
 impl Suspicions {
     pub(crate) fn is_empty(&self) -> bool {
-        self.heap.is_empty()
+        self.all.0.is_empty()
     }
 
     /// Begins to suspect a member that is not suspected.
     pub(crate) fn insert(&mut self, member: Slot, suspicion: Suspicion) {
-        let (place, at) = (self.all.len() as u32, self.heap.len());
-        self.all.push(Entry {
-            suspicion,
-            member,
-            at: at as u32,
-        });
-        self.heap.push(place);
-        self.move_up(at);
+        let place = self.all.len() as u32;
+        self.all.push(Entry { suspicion, member });
+        self.enter(place);
         let rehash = |place| hash(self.all[place].member);
         self.by_member.insert(hash(member), place, rehash);
     }
@@ -130,12 +133,12 @@ impl Suspicions {
         now: Instant,
     ) -> Option<bool> {
         let place = self.find(member)?;
-        let Entry { suspicion, at, .. } = &mut self.all[place];
+        let suspicion = &mut self.all[place].suspicion;
         if !suspicion.confirm(accuser, config, now) {
             return None;
         }
-        let (last, at) = (suspicion.is_confirmed(), *at as usize);
-        self.move_up(at);
+        let last = suspicion.is_confirmed();
+        self.enter(place);
         Some(last)
     }
 
@@ -154,10 +157,10 @@ impl Suspicions {
         let Some(place) = self.find(member) else {
             return false;
         };
-        let Entry { suspicion, at, .. } = &mut self.all[place];
+        let suspicion = &mut self.all[place].suspicion;
         shorten(suspicion);
-        let (at, confirmed) = (*at as usize, suspicion.is_confirmed());
-        self.move_up(at);
+        let confirmed = suspicion.is_confirmed();
+        self.enter(place);
         confirmed
     }
 
@@ -165,51 +168,47 @@ impl Suspicions {
     pub(crate) fn remove(&mut self, member: Slot) -> Option<Suspicion> {
         let place = self.find(member)?;
         self.by_member.remove(hash(member), place);
-        let Entry { suspicion, at, .. } = self.all.swap_remove(place as usize)?;
+        let removed = self.all.swap_remove(place as usize)?;
+        self.strike(place, removed.end());
         if let Some(moved) = self.all.get(place as usize) {
-            self.heap[moved.at as usize] = place;
-            let (key, before) = (hash(moved.member), self.all.len() as u32);
-            self.by_member.renumber(key, before, place);
+            let before = self.all.len() as u32;
+            self.by_member.renumber(hash(moved.member), before, place);
+            self.strike(before, moved.end());
+            self.enter(place);
         }
-        let at = at as usize;
-        self.heap.swap_remove(at);
-        if at < self.heap.len() {
-            self.note(at);
-            self.move_up(at);
-            self.move_down(at);
-        }
-        if self.heap.is_empty() {
+        if self.is_empty() {
             *self = Self::default();
         }
-        Some(suspicion)
+        Some(removed.suspicion)
     }
 
     /// When the first one ends.
     pub(crate) fn first_deadline(&self) -> Option<Instant> {
-        let first = self.heap.first()?;
-        Some(self.all[*first].suspicion.deadline())
+        self.firsts.least().map(|(deadline, _)| deadline)
     }
 
     /// Ends one whose time is up.
     pub(crate) fn take_due(&mut self, now: Instant) -> Option<(Slot, Suspicion)> {
-        let &first = self.heap.first()?;
-        let Entry {
-            suspicion, member, ..
-        } = &self.all[first];
-        if suspicion.deadline() > now {
-            return None;
-        }
-        let member = *member;
+        let (_, member) = self.firsts.least().filter(|(at, _)| *at <= now)?;
         Some((member, self.remove(member)?))
     }
 
     /// Gives all of them so much longer.
     pub(crate) fn postpone(&mut self, by: Duration) {
-        for entry in self.all.iter_mut() {
-            entry.suspicion.postpone(by);
+        self.firsts = Tournament::default();
+        for place in 0..self.all.len() as u32 {
+            self.all[place].suspicion.postpone(by);
+            self.enter(place);
         }
-        for at in 1..self.heap.len() {
-            self.move_up(at);
+    }
+
+    /// Has the processor fetch the suspicions of these members, all at once. Changes nothing.
+    pub(crate) fn prefetch(&self, members: &[Slot]) {
+        let keys = || members.iter().map(|member| hash(*member));
+        keys().for_each(|key| self.by_member.prefetch(key));
+        let places = keys().filter_map(|key| self.by_member.find(key, |_| true));
+        for place in places.collect::<Vec<_>>() {
+            hint::black_box(self.all[place].end());
         }
     }
 
@@ -230,50 +229,18 @@ impl Suspicions {
         self.by_member.find(hash(member), is)
     }
 
-    /// What the heap is ordered by.
-    fn key(&self, at: usize) -> (Instant, Slot) {
-        let Entry {
-            suspicion, member, ..
-        } = &self.all[self.heap[at]];
-        (suspicion.deadline(), *member)
+    /// A suspicion is at this place now, or ends earlier than it did.
+    fn enter(&mut self, place: u32) {
+        self.firsts
+            .lower(place as usize / PAGE, self.all[place].end());
     }
 
-    /// Notes with a suspicion where it is in the heap.
-    fn note(&mut self, at: usize) {
-        self.all[self.heap[at]].at = at as u32;
-    }
-
-    fn swap(&mut self, one: usize, other: usize) {
-        self.heap.swap(one, other);
-        self.note(one);
-        self.note(other);
-    }
-
-    /// Moves one that may end too early for its place in the heap.
-    fn move_up(&mut self, mut at: usize) {
-        while at > 0 {
-            let above = (at - 1) / 2;
-            if self.key(above) <= self.key(at) {
-                return;
-            }
-            self.swap(above, at);
-            at = above;
-        }
-    }
-
-    /// Moves one that may end too late for its place in the heap.
-    fn move_down(&mut self, mut at: usize) {
-        loop {
-            let below = [2 * at + 1, 2 * at + 2];
-            let below = below.into_iter().filter(|&it| it < self.heap.len());
-            let Some(first) = below.min_by_key(|&it| self.key(it)) else {
-                return;
-            };
-            if self.key(at) <= self.key(first) {
-                return;
-            }
-            self.swap(at, first);
-            at = first;
+    /// A suspicion with this end is not at this place any more.
+    fn strike(&mut self, place: u32, end: End) {
+        let page = place as usize / PAGE;
+        if self.firsts.get(page) == Some(end) {
+            let entries = self.all.0.get(page).into_iter().flatten();
+            self.firsts.set(page, entries.map(Entry::end).min());
         }
     }
 }
@@ -313,7 +280,7 @@ mod tests {
         /// Against a map, of which the first to end is searched each time.
         #[test]
         fn they_end_in_order_of_time_then_of_members(
-            ops in prop::collection::vec((0..8_u8, 0..40_u32, 0..5_000_u64), 1..300),
+            ops in prop::collection::vec((0..8_u8, 0..200_u32, 0..500_u64), 1..900),
         ) {
             let config = Config::lan();
             let (mut suspicions, mut model) = (Suspicions::default(), BTreeMap::new());

@@ -134,6 +134,17 @@ impl Updates {
         }
     }
 
+    /// Drops what is to be told of all members but one, and gives the memory back.
+    pub(crate) fn keep_only(&mut self, subject: Slot) {
+        let before = core::mem::replace(self, Self::new());
+        if let (Some(entry), Some(told)) = (before.pages.get(subject), before.told(subject)) {
+            *self.pages.entry(subject) = *entry;
+            self.tiers.insert(&mut self.pages, subject, told);
+            self.len = 1;
+        }
+        self.finished = before.finished;
+    }
+
     /// How often the others have been told of a member so far; `None` if that is over.
     pub(crate) fn told(&self, subject: Slot) -> Option<u32> {
         self.by(subject)?;
@@ -215,7 +226,7 @@ impl Updates {
 
     /// Gives memory back after a storm.
     pub(crate) fn shrink_if_idle(&mut self) {
-        if self.is_empty() {
+        if self.is_empty() && !self.pages.0.is_empty() {
             let finished = core::mem::take(&mut self.finished);
             *self = Self {
                 finished,

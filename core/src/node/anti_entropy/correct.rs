@@ -3,6 +3,9 @@
 //! Those who know better do not pass such a declaration on, but whoever made it missed the refutation,
 //! and would hold it for dead until somebody evens that out: in clusters of 200 that lost three packets in ten,
 //! for half a minute.
+//!
+//! Whoever tells a node that it is suspected itself gets the refutation, too: in a storm packets do not pass
+//! that on, and batches take seconds.
 
 use alloc::vec::Vec;
 
@@ -57,7 +60,7 @@ impl AntiEntropy {
         if members.get(slot).is_some_and(|record| {
             record.state() == State::Alive && record.incarnation > dead.incarnation
         }) {
-            cx.counters.corrections += 1;
+            cx.counters.corrections += u64::from(slot != cx.me);
             // What fits in a packet, however often it is said.
             if self.corrections.subjects.len() < MOST {
                 self.corrections.to = Some(to);

@@ -18,9 +18,6 @@ use crate::swim::record::{Record, State};
 /// No message is shorter than this on the wire, so a packet with less room is full.
 const SHORTEST: usize = 8;
 
-/// A batch counts as so many packets: the other side answers with one.
-const BATCH_COUNTS: u32 = 2;
-
 impl Dissemination {
     /// True if there may be something to tell.
     #[inline(always)]
@@ -59,28 +56,6 @@ impl Dissemination {
             self.fill_with_messages(writer, limit, exposed);
             self.fill_with_states(writer, limit, states, cx);
         }
-        self.fill_with_updates(writer, members, limit, cx);
-    }
-
-    /// Fills a batch with what there is to tell of members.
-    pub(in crate::node) fn fill_batch(
-        &mut self,
-        writer: &mut impl Writer,
-        members: &Members,
-        cx: &Cx,
-    ) {
-        let limit = retransmit_limit(members, cx).div_ceil(BATCH_COUNTS);
-        self.fill_with_updates(writer, members, Some(limit), cx);
-    }
-
-    #[inline(always)]
-    fn fill_with_updates(
-        &mut self,
-        writer: &mut impl Writer,
-        members: &Members,
-        limit: Option<u32>,
-        cx: &Cx,
-    ) {
         self.updates.fill(limit, |subject, by| {
             if writer.remaining() < SHORTEST {
                 return Offer::Full;

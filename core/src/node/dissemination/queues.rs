@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::Dissemination;
 use crate::member::Name;
-use crate::message::{JoinIntent, LeaveIntent, SerfMessage};
+use crate::message::{JoinIntent, LeaveIntent, RawName, SerfMessage};
 use crate::node::cx::Cx;
 use crate::node::state::StateNews;
 use crate::serf::event::UserEvent;
-use crate::serf::intent::IntentNews;
+use crate::serf::intent::{Intent, IntentNews};
 use crate::serf::query_news::QueryNews;
 use crate::stats::{QueueReport, QueueStats};
 use crate::swim::broadcasts::{Broadcast, Broadcasts, MAX_QUEUED};
@@ -136,13 +136,15 @@ impl Broadcast for Arc<IntentNews> {
 
 impl IntentNews {
     pub(super) fn message(&self) -> SerfMessage<'_> {
-        let (ltime, node) = (self.intent.ltime(), (&self.name).into());
-        match self.intent.is_leave() {
-            true => SerfMessage::LeaveIntent(LeaveIntent {
-                ltime,
-                node,
-                prune: self.prune,
-            }),
+        self.intent.message((&self.name).into(), self.prune)
+    }
+}
+
+impl Intent {
+    pub(super) fn message(self, node: RawName<'_>, prune: bool) -> SerfMessage<'_> {
+        let ltime = self.ltime();
+        match self.is_leave() {
+            true => SerfMessage::LeaveIntent(LeaveIntent { ltime, node, prune }),
             false => SerfMessage::JoinIntent(JoinIntent { ltime, node }),
         }
     }

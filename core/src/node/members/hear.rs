@@ -263,8 +263,9 @@ impl Members {
             State::Dead | State::Left => return Change::None,
         };
         if refused {
-            // Nobody is there to refute, unless a supervisor starts the process again.
-            let end = cx.now + cx.params.refusal_timeout;
+            // Nobody is there to refute, unless a supervisor starts the process again. When the time for that
+            // is over the detector calls it a last time, and its answer needs a moment.
+            let end = cx.now + cx.params.refusal_timeout + cx.params.gossip_interval / 2;
             let confirmed = self.suspicions.end_by(slot, end);
             self.table.set_confirmed(slot, confirmed);
             self.watch_suspicions(cx);

@@ -21,7 +21,8 @@ impl Node {
             self.cx.counters.dropped_implausible += 1;
             return;
         }
-        let news = match self.members.table().find(name) {
+        let slot = self.members.table().find(name);
+        let news = match slot {
             None => self.members.keep_intent(name, intent, &self.cx),
             Some(slot) => {
                 let news = self.take_intent(slot, intent, Cause::Departed);
@@ -30,7 +31,13 @@ impl Node {
             }
         };
         let Some(name) = news else { return };
-        self.tell_intent(name.clone(), intent, prune);
+        let news = IntentNews {
+            name: name.clone(),
+            intent,
+            prune,
+        };
+        self.news
+            .pass_on_intent(slot, news, &self.members, &mut self.cx);
         if prune && intent.is_leave() {
             self.prune(&name);
         }

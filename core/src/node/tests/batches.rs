@@ -1,8 +1,9 @@
-//! Telling by stream what is too much for packets.
+//! Fetching by stream what is too much for packets.
 
 use super::*;
 use crate::Wires;
 use crate::tags::announce;
+use crate::wire::native;
 
 /// A node that has just heard new announcements of so many members, and knows 500 in all.
 fn told_of(news: usize) -> Node {
@@ -34,48 +35,105 @@ fn told_of(news: usize) -> Node {
     node
 }
 
-/// What it writes on the first stream that it opens within a second.
-fn first_batch(node: &mut Node) -> Option<(StreamId, Vec<u8>)> {
-    let mut now = Instant::ZERO;
-    while now.since(Instant::ZERO) < SECOND {
+/// All that a node asks for until it waits, with the bytes of each.
+fn actions(node: &mut Node) -> Vec<(Action, Vec<u8>)> {
+    let next = || {
         let mut buf = Vec::new();
-        match node.poll_action(&mut buf) {
-            Action::OpenStream { id, .. } => node.handle_stream(id, StreamInput::Opened, now),
-            Action::WriteStream { id } => return Some((id, buf)),
-            Action::Wait(deadline) => {
-                now = deadline.expect("a running node waits for something");
-                node.handle_tick(now);
-            }
-            _ => {}
-        }
-    }
-    None
+        let action = node.poll_action(&mut buf);
+        (!matches!(action, Action::Wait(_))).then_some((action, buf))
+    };
+    core::iter::from_fn(next).collect()
+}
+
+fn written(node: &mut Node) -> Vec<u8> {
+    let mut all = actions(node).into_iter();
+    let write = all.find(|(action, _)| matches!(action, Action::WriteStream { .. }));
+    write.expect("it writes").1
+}
+
+/// Whether its next round of gossip says that there is much news.
+fn offers(node: &mut Node) -> bool {
+    node.handle_tick(Instant::from_millis(1));
+    actions(node).iter().any(|(_, bytes)| {
+        let mut messages = native::read_packet(bytes).into_iter().flatten();
+        messages.any(|it| matches!(it, Ok(Message::BatchOffer(_))))
+    })
+}
+
+/// The stream that a node opens for an offer.
+fn offer(node: &mut Node, now: Instant) -> Option<StreamId> {
+    let offer = packet(&Message::BatchOffer("holder".into()));
+    node.handle_datagram(addr(9), &offer, now);
+    actions(node).iter().find_map(|(action, _)| match action {
+        Action::OpenStream { id, .. } => Some(*id),
+        _ => None,
+    })
+}
+
+/// Has a node take an offer of another, if it does. Answers the length of the batch.
+fn fetch(node: &mut Node, holder: &mut Node, millis: u64) -> Option<usize> {
+    let now = Instant::from_millis(millis);
+    let id = offer(node, now)?;
+    node.handle_stream(id, StreamInput::Opened, now);
+    let inbound = holder.accept_stream(addr(1), now).expect("there is room");
+    holder.handle_stream(inbound, StreamInput::Data(&written(node)), now);
+    let batch = written(holder);
+    node.handle_stream(id, StreamInput::Data(&batch), now);
+    Some(batch.len())
+}
+
+fn renewed(node: &Node) -> usize {
+    node.members().filter(|it| it.incarnation() == 2).count()
+}
+
+/// The length of a batch without any news.
+const EMPTY: Option<usize> = Some(10);
+
+#[test]
+fn only_what_is_too_much_for_packets_is_offered() {
+    assert!(offers(&mut told_of(300)));
+    assert!(!offers(&mut told_of(30)));
 }
 
 #[test]
-fn what_is_too_much_for_packets_goes_over_streams_both_ways() {
-    let now = Instant::ZERO;
-    let (mut one, mut other) = (told_of(300), node(600, Config::lan(), 1, now));
-    let (id, batch) = first_batch(&mut one).expect("it has much to tell");
-    let inbound = other.accept_stream(addr(0), now).expect("there is room");
-    other.handle_stream(inbound, StreamInput::Data(&batch), now);
-    // Itself, and all of whom there was news.
-    assert_eq!(other.alive_count(), 1 + 300 + 1);
-    let answer = core::iter::from_fn(|| {
-        let mut buf = Vec::new();
-        match other.poll_action(&mut buf) {
-            Action::Wait(_) => None,
-            Action::WriteStream { id } if id == inbound => Some(buf),
-            _ => Some(Vec::new()),
-        }
-    });
-    let answer: Vec<u8> = answer.flatten().collect();
-    assert!(answer.len() < 200, "it does not repeat what it was told");
-    one.handle_stream(id, StreamInput::Data(&answer), Instant::from_millis(1_000));
-    assert!(one.member(&name(600)).is_some());
+fn news_is_fetched_once_and_offered_in_turn_instead_of_told() {
+    let (mut holder, mut node) = (told_of(300), told_of(0));
+    assert!(fetch(&mut node, &mut holder, 0) > EMPTY);
+    assert_eq!(renewed(&node), 300);
+    assert_eq!(node.queued_broadcasts(), 1, "its own announcement");
+    assert!(offers(&mut node));
+    assert_eq!(fetch(&mut node, &mut holder, 200), EMPTY);
 }
 
 #[test]
-fn what_fits_into_packets_takes_no_stream() {
-    assert!(first_batch(&mut told_of(30)).is_none());
+fn what_is_no_news_is_not_fetched_again_either() {
+    let (mut holder, known) = (told_of(300), told_of(300));
+    let twin = known.twin(&name(400), [1; 32], Instant::ZERO);
+    let mut node = twin.expect("it is a member");
+    assert!(fetch(&mut node, &mut holder, 0) > EMPTY);
+    assert_eq!(fetch(&mut node, &mut holder, 200), EMPTY);
+}
+
+#[test]
+fn old_news_is_not_to_be_had() {
+    assert_eq!(fetch(&mut told_of(0), &mut told_of(300), 5_000), EMPTY);
+}
+
+#[test]
+fn where_one_member_cannot_fetch_packets_tell_everything() {
+    let mut node = told_of(0);
+    let theirs = Identity::new(name(600), addr(7));
+    node.acquaint(&theirs, Wires::Memberlist)
+        .expect("it can be reached");
+    fetch(&mut node, &mut told_of(300), 0);
+    assert_eq!(node.queued_broadcasts(), 1 + 300);
+}
+
+#[test]
+fn a_flood_of_offers_causes_one_fetch_in_an_interval_and_one_at_a_time() {
+    let (mut holder, mut node) = (told_of(0), told_of(0));
+    let taken = (0..2_000).filter_map(|millis| fetch(&mut node, &mut holder, millis));
+    assert_eq!(taken.count(), 10);
+    let taken = (2_000..2_400).filter_map(|at| offer(&mut node, Instant::from_millis(at)));
+    assert_eq!(taken.count(), 1);
 }

@@ -64,6 +64,8 @@ pub(in crate::node) enum Output {
     /// `accused`, the receiver.
     Gossip {
         to: Dest,
+        /// Whether to say that there is more to be fetched.
+        offer: bool,
         accused: Option<Slot>,
         counts: bool,
     },
@@ -123,11 +125,12 @@ pub(in crate::node) enum Output {
         missing: Box<[(Slot, LamportTime)]>,
         key: u8,
     },
-    /// Write a batch of updates.
+    /// Write which news was heard of late, to be sent the rest.
+    WriteBatchRequest { id: StreamId, key: u8 },
+    /// Write a batch of news.
     WriteBatch {
         id: StreamId,
         packet: Box<[u8]>,
-        dialled: bool,
         key: u8,
     },
     /// Say why a stream is refused.
@@ -192,6 +195,7 @@ impl Output {
                 | Self::WriteEventRequest { .. }
                 | Self::WriteEvent { .. }
                 | Self::WriteSync { .. }
+                | Self::WriteBatchRequest { .. }
                 | Self::WriteBatch { .. }
                 | Self::WriteRefusal { .. }
                 | Self::WriteStateVersions { .. }

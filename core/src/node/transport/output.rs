@@ -129,6 +129,7 @@ impl Node {
             Output::Correction { to, subjects } => sent(self.write_corrections(to, &subjects, buf)),
             Output::Gossip {
                 to,
+                offer,
                 accused,
                 counts,
             } => {
@@ -138,7 +139,8 @@ impl Node {
                 let by = by.as_ref().unwrap_or(&name);
                 let accused = accused.and_then(|slot| self.members.table().get(slot).cloned());
                 let accusation = accused.as_ref().and_then(|it| accusation(it, || by));
-                sent(self.filled_packet(to, buf, None, accusation, &[], fill))
+                let offer = offer.then_some(Message::BatchOffer(source_name));
+                sent(self.filled_packet(to, buf, None, accusation, &[offer], fill))
             }
             Output::Question { to, query } => {
                 let message = Message::Serf(query.message());
@@ -281,14 +283,14 @@ impl Node {
                 let message = StreamMessage::State(&states);
                 Some(self.write_message(id, Wire::Native, buf, &message, key, false))
             }
-            Output::WriteBatch {
-                id,
-                packet,
-                dialled,
-                key,
-            } => {
+            Output::WriteBatchRequest { id, key } => {
+                let heard = self.news.heard(&self.cx);
+                let message = StreamMessage::BatchRequest(&heard);
+                Some(self.write_message(id, Wire::Native, buf, &message, key, true))
+            }
+            Output::WriteBatch { id, packet, key } => {
                 let message = StreamMessage::Batch(&packet);
-                Some(self.write_message(id, Wire::Native, buf, &message, key, dialled))
+                Some(self.write_message(id, Wire::Native, buf, &message, key, false))
             }
             Output::CloseStream { id, abort } => Some(Action::CloseStream { id, abort }),
             // Written before.

@@ -1,12 +1,11 @@
 //! Datagrams: what one is sent for, filled up with what there is to tell.
 
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::wires::{Dest, Writer};
 use crate::member::Name;
-use crate::message::{Accusation, Ack, Alive, Digest, Message, Ping, StateDigest};
+use crate::message::{Accusation, Ack, Digest, Message, Ping, StateDigest};
 use crate::node::Node;
 use crate::serf::limits::RESPONSE_PACKET;
 use crate::swim::record::State;
@@ -112,17 +111,9 @@ impl Node {
             .filter_map(|&slot| self.members.table().get(slot));
         let alive: Vec<_> = records
             .filter(|record| record.state() == State::Alive)
-            .map(|record| (Arc::clone(&record.profile), record.incarnation))
+            .cloned()
             .collect();
-        let alive = alive.iter().map(|(profile, incarnation)| {
-            Some(Message::Alive(Alive {
-                incarnation: *incarnation,
-                name: (&profile.name).into(),
-                addr: profile.addr,
-                versions: profile.versions,
-                meta: profile.meta(),
-            }))
-        });
+        let alive = alive.iter().map(|it| Some(Message::Alive(it.alive())));
         let alive: Vec<_> = alive.collect();
         if alive.is_empty() {
             return None;

@@ -60,7 +60,7 @@ pub(super) enum Role {
     Direct(u64),
     /// This node dialled to fetch what it misses of the states of members.
     State,
-    /// This node dialled to exchange a batch of updates.
+    /// This node dialled to fetch a batch of news.
     Batch,
     /// This node dialled to see for somebody else whether anybody listens there.
     Knock { seq: u32, requester: Dest },
@@ -68,10 +68,11 @@ pub(super) enum Role {
 
 impl Role {
     /// How long each phase may take. Others have an event, too, and are asked as soon as a member does
-    /// not answer within the time in which it answers pings.
-    fn patience(&self, cx: &Cx) -> Duration {
+    /// not answer within the time in which it answers pings. So it is with a batch, but that it may be long.
+    fn patience(&self, dialling: bool, cx: &Cx) -> Duration {
         match self {
             Self::Fetch { .. } => cx.params.probe_timeout,
+            Self::Batch if dialling => cx.params.probe_timeout,
             _ => cx.params.stream_timeout,
         }
     }
@@ -102,7 +103,7 @@ impl Streams {
     }
 
     fn add(&mut self, role: Role, peer: SocketAddr, cx: &mut Cx) -> StreamId {
-        let deadline = cx.now + role.patience(cx);
+        let deadline = cx.now + role.patience(true, cx);
         let id = self.next;
         self.next += 1;
         self.inbound += usize::from(role == Role::Inbound);
@@ -203,7 +204,7 @@ impl Streams {
     /// leaves no less of it for the answer, which begins when all of that has arrived.
     pub(super) fn begin_phase(&mut self, id: StreamId, cx: &mut Cx) {
         if let Some(stream) = self.open.get_mut(&id.0) {
-            let deadline = cx.now + stream.role.patience(cx);
+            let deadline = cx.now + stream.role.patience(false, cx);
             self.by_deadline.remove(&(stream.deadline, id.0));
             self.by_deadline.insert((deadline, id.0));
             stream.deadline = deadline;
@@ -258,7 +259,7 @@ impl Streams {
         )
     }
 
-    /// Dials a member to exchange batches of updates.
+    /// Dials a member to fetch a batch of news.
     pub(in crate::node) fn batch(&mut self, to: SocketAddr, cx: &mut Cx) {
         let id = self.add(Role::Batch, to, cx);
         cx.push(Output::OpenStream { id, to });

@@ -85,15 +85,7 @@ impl Node {
         match role {
             Role::Inbound => {}
             Role::State => self.cx.push(Output::WriteStateVersions { id, key }),
-            Role::Batch => {
-                let (packet, dialled) = (self.pack_batch(), true);
-                self.cx.push(Output::WriteBatch {
-                    id,
-                    packet,
-                    dialled,
-                    key,
-                });
-            }
+            Role::Batch => self.cx.push(Output::WriteBatchRequest { id, key }),
             // Somebody listens: that was all.
             Role::Knock { .. } => self.close_stream(id, Ok(())),
             Role::Sync { purpose, wire } => self.cx.push(Output::WriteSync {
@@ -249,17 +241,10 @@ impl Node {
                 self.merge(&sync, peer, wire, true)
             }
             (Role::Ping { seq, .. }, Ok(StreamMessage::Ack(ack))) if ack.seq == *seq => Ok(()),
-            (Role::Inbound, Ok(StreamMessage::Batch(batch))) => {
-                // Packed first, so that nobody hears what he has just said.
-                let (packet, dialled) = (self.pack_batch(), false);
+            (Role::Inbound, Ok(StreamMessage::BatchRequest(heard))) => {
                 let key = self.transport.envelope.key_in_hand;
-                self.cx.push(Output::WriteBatch {
-                    id,
-                    packet,
-                    dialled,
-                    key,
-                });
-                self.on_batch(batch)
+                let packet = self.pack_batch(heard);
+                packet.map(|packet| self.cx.push(Output::WriteBatch { id, packet, key }))
             }
             (Role::Batch, Ok(StreamMessage::Batch(batch))) => self.on_batch(batch),
             (Role::Inbound, Ok(StreamMessage::StateVersions(versions))) => {

@@ -70,6 +70,7 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
         | Message::StateDigest(_)
         | Message::State(_)
         | Message::IndirectDial(_)
+        | Message::BatchOffer(_)
         | Message::Refused(_) => {}
     }
 }

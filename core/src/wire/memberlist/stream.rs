@@ -86,6 +86,7 @@ pub fn write_stream_message(
         }
         // This wire has none.
         StreamMessage::Direct(_)
+        | StreamMessage::BatchRequest(_)
         | StreamMessage::Batch(_)
         | StreamMessage::StateVersions(_)
         | StreamMessage::State(_) => {}

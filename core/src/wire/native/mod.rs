@@ -51,9 +51,15 @@
 //! | 24 | event request | on streams only: time, hash; the answer is the user event |
 //! | 26 | refused | seq |
 //! | 27 | batch | on streams only: a packet of any length |
+//! | 28 | batch offer | name of who has much news |
+//! | 29 | batch request | on streams only: a Bloom filter; the answer is a batch of what is not in it |
 //!
 //! Kinds from 16 on only go to members who say that they [understand](crate::member::Profile) them. A list
 //! has the length of each item in front of it; later versions may append fields to an item.
+//!
+//! A **Bloom filter** is a salt and then *n* words, of eight bytes each. With *x* = hash × salt modulo 2⁶⁴,
+//! a hash has three bits in the word (*x* >> 32) × *n* >> 32: those whose numbers are the six bits of *x* from
+//! bit 14, 20 and 26 on. The hash of a piece of news is that of `node/dissemination/storm.rs`.
 //!
 //! Pings and acks go over streams, too. Metadata is what the reference system writes: 0xff and a
 //! msgpack map of strings, 512 bytes at most; what follows it says that this wire is understood
@@ -166,6 +172,8 @@ mod kind {
     pub(super) const EVENT_REQUEST: u8 = 24;
     pub(super) const REFUSED: u8 = 26;
     pub(super) const BATCH: u8 = 27;
+    pub(super) const BATCH_OFFER: u8 = 28;
+    pub(super) const BATCH_REQUEST: u8 = 29;
 }
 
 #[inline]

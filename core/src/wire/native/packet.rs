@@ -6,7 +6,9 @@ use core::fmt;
 use serde::Serialize;
 
 use super::alive::{Announcement, append_alive, read_alive};
-use super::probe::{append_ack, append_ping, read_ack, read_ping};
+use super::probe::{
+    append_accusation, append_ack, append_ping, read_accusation, read_ack, read_ping,
+};
 use super::serf::{append_serf, read_serf};
 use super::sized::{append, begin_sized, end_sized, split_sized, take};
 use super::{CHECKSUM_LEN, FIRST_BYTE, Strange, check_first_byte, checksum, kind};
@@ -103,12 +105,12 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
         }
         Message::IndirectPing(m) => append_rare(out, &(kind::INDIRECT_PING, m)),
         Message::Nack(m) => append_rare(out, &(kind::NACK, m)),
-        Message::Suspect(m) => append_rare(out, &(kind::SUSPECT, m)),
+        Message::Suspect(m) => append_accusation(out, kind::SUSPECT, m),
         Message::Alive(m) => {
             out.push(kind::ALIVE);
             append_alive(out, m);
         }
-        Message::Dead(m) => append_rare(out, &(kind::DEAD, m)),
+        Message::Dead(m) => append_accusation(out, kind::DEAD, m),
         Message::Serf(m) => append_serf(out, m),
         Message::Digest(m) => append_rare(out, &(kind::DIGEST, m)),
         Message::Direct(m) => append_rare(out, &(kind::DIRECT, m)),
@@ -117,6 +119,7 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
         Message::State(m) => append_rare(out, &(kind::STATE, m)),
         Message::IndirectDial(m) => append_rare(out, &(kind::INDIRECT_DIAL, m)),
         Message::Refused(m) => append_rare(out, &(kind::REFUSED, m)),
+        Message::BatchOffer(m) => append_rare(out, &(kind::BATCH_OFFER, m)),
     }
 }
 
@@ -256,8 +259,8 @@ fn read_other(message: &[u8]) -> Result<Message<'_>, MessageError> {
     match kind {
         kind::INDIRECT_PING => take(fields).map(|(m, _)| Message::IndirectPing(m)),
         kind::NACK => take(fields).map(|(m, _)| Message::Nack(m)),
-        kind::SUSPECT => take(fields).map(|(m, _)| Message::Suspect(m)),
-        kind::DEAD => take(fields).map(|(m, _)| Message::Dead(m)),
+        kind::SUSPECT => read_accusation(fields).map(Message::Suspect),
+        kind::DEAD => read_accusation(fields).map(Message::Dead),
         kind::DIGEST => take(fields).map(|(m, _)| Message::Digest(m)),
         kind::DIRECT => take(fields).map(|(m, _)| Message::Direct(m)),
         kind::DIRECT_ACK => take(fields).map(|(id, _)| Message::DirectAck(id)),
@@ -265,6 +268,7 @@ fn read_other(message: &[u8]) -> Result<Message<'_>, MessageError> {
         kind::STATE => take(fields).map(|(m, _)| Message::State(m)),
         kind::INDIRECT_DIAL => take(fields).map(|(m, _)| Message::IndirectDial(m)),
         kind::REFUSED => take(fields).map(|(m, _)| Message::Refused(m)),
+        kind::BATCH_OFFER => take(fields).map(|(m, _)| Message::BatchOffer(m)),
         _ => return read_serf(kind, fields).map(Message::Serf),
     }
     .ok_or(MessageError::Malformed)

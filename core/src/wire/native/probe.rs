@@ -1,14 +1,14 @@
-//! Pings and acks, written and read by hand.
+//! Pings, acks and accusations, written and read by hand.
 //!
-//! They are all that a cluster at rest says. As with [announcements](super::alive) the bytes are
-//! those that serde and postcard would give and accept, which a test compares.
+//! They are all that a cluster at rest says, and most of what one in trouble does. As with
+//! [announcements](super::alive) the bytes are those that serde and postcard would give and accept, which a test compares.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::field::addr;
-use super::sized::{append_bytes, append_u32, split_sized, take_long_u32};
-use crate::message::{Ack, Ping, RawName};
+use super::sized::{append_bytes, append_u32, split_sized, take_long_u32, take_u32};
+use crate::message::{Accusation, Ack, Ping, RawName};
 
 #[inline(always)]
 pub(super) fn append_ping(out: &mut Vec<u8>, ping: &Ping<'_>) {
@@ -49,4 +49,23 @@ pub(super) fn read_ack(bytes: &[u8]) -> Option<Ack<'_>> {
     let (seq, bytes) = take_long_u32(bytes)?;
     let (payload, _) = split_sized(bytes)?;
     Some(Ack { seq, payload })
+}
+
+pub(super) fn append_accusation(out: &mut Vec<u8>, kind: u8, accusation: &Accusation<'_>) {
+    out.push(kind);
+    append_u32(out, accusation.incarnation);
+    append_bytes(out, accusation.name.as_bytes());
+    append_bytes(out, accusation.from.as_bytes());
+}
+
+#[inline(always)]
+pub(super) fn read_accusation(bytes: &[u8]) -> Option<Accusation<'_>> {
+    let (incarnation, bytes) = take_u32(bytes)?;
+    let (name, bytes) = split_sized(bytes)?;
+    let (from, _) = split_sized(bytes)?;
+    Some(Accusation {
+        incarnation,
+        name: RawName::new(name),
+        from: RawName::new(from),
+    })
 }

@@ -79,6 +79,7 @@ pub fn read_stream_message(received: &[u8]) -> Result<StreamMessage<'_>, StreamE
         kind::DIRECT => take(fields).map(|(m, _)| StreamMessage::Direct(m)),
         kind::STATE_VERSIONS => Some(StreamMessage::StateVersions(fields)),
         kind::STATE => Some(StreamMessage::State(fields)),
+        kind::BATCH_REQUEST => Some(StreamMessage::BatchRequest(fields)),
         kind::BATCH => Some(StreamMessage::Batch(fields)),
         _ => match read_serf(kind, fields) {
             Ok(message) => Some(StreamMessage::Serf(message)),
@@ -112,6 +113,7 @@ pub fn write_stream_message(buf: &mut Vec<u8>, message: &StreamMessage<'_>) -> u
         StreamMessage::Direct(m) => append(buf, &(kind::DIRECT, m)),
         StreamMessage::StateVersions(list) => append_list(buf, kind::STATE_VERSIONS, list),
         StreamMessage::State(list) => append_list(buf, kind::STATE, list),
+        StreamMessage::BatchRequest(heard) => append_list(buf, kind::BATCH_REQUEST, heard),
         StreamMessage::Batch(packet) => append_list(buf, kind::BATCH, packet),
     };
     end_frame(buf, start)

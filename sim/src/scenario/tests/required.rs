@@ -2,11 +2,11 @@
 
 use super::*;
 
-/// A third of all packets gets lost for a while.
+/// Half of all packets gets lost for a while.
 const LOSSY: &str = "lasts = \"4m\"\ncluster = { nodes = 60, joined = true }\n\
                      config = { probe_interval = \"500ms\", probe_timeout = \"250ms\", \
                      suspicion_mult = 3 }\n\
-                     [[fault]]\nat = \"10s\"\nfor = \"50s\"\nnetwork.loss = 0.35\n";
+                     [[fault]]\nat = \"10s\"\nfor = \"50s\"\nnetwork.loss = 0.5\n";
 
 #[test]
 fn healthy_nodes_that_were_taken_for_failed_are_counted_and_can_be_bounded() {

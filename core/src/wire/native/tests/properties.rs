@@ -227,7 +227,7 @@ proptest! {
     }
 
     #[test]
-    fn pings_and_acks_by_hand_are_what_serde_makes_of_them(
+    fn pings_acks_and_accusations_by_hand_are_what_serde_makes_of_them(
         parts in any_parts(),
         bits in 0..33_u32,
         damage in vec_of((any::<prop::sample::Index>(), any::<u8>()), 0..4),
@@ -256,6 +256,14 @@ proptest! {
             prop_assert_eq!(probe::read_ping(bytes), ping);
             let ack = postcard::take_from_bytes(bytes).ok().map(|(it, _): (Ack<'_>, _)| it);
             prop_assert_eq!(probe::read_ack(bytes), ack);
+            // It has the first three fields of a ping.
+            let accusation = postcard::take_from_bytes(bytes).ok().map(|(it, _)| it);
+            prop_assert_eq!(probe::read_accusation(bytes), accusation);
+            if let Some(accusation) = accusation {
+                let mut by_hand = Vec::new();
+                probe::append_accusation(&mut by_hand, 5, &accusation);
+                prop_assert_eq!(Ok(by_hand), postcard::to_allocvec(&(5_u8, accusation)));
+            }
         }
     }
 

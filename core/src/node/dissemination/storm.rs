@@ -1,0 +1,292 @@
+//! Passing on news of members, which in a storm is fetched instead of told.
+//!
+//! Gossip tells everybody everything a dozen times, in packets that do not grow with the news: after a
+//! partition of thousands that takes minutes. So who has more to tell than a packet holds says so in its
+//! gossip. Who gets such an offer dials it, says in a Bloom filter what it has heard of late, and is sent the
+//! rest as one [batch](crate::node::batch). Each node hears each piece of news about once.
+//!
+//! While batches come, and all members can fetch them, packets only tell what is urgent: what a node has
+//! found out itself, and refutations. Where streams do not work no batch comes, and packets tell everything.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::{Dissemination, accusation, retransmit_limit};
+use crate::message::{Message, RawName, SerfMessage};
+use crate::node::cx::Cx;
+use crate::node::members::Members;
+use crate::node::transport::wires::Writer;
+use crate::serf::intent::{Intent, IntentNews};
+use crate::swim::accuser::Accuser;
+use crate::swim::bloom::Bloom;
+use crate::swim::recent::Recent;
+use crate::swim::record::State;
+use crate::swim::table::Slot;
+use crate::time::Instant;
+
+/// About as many members as one packet has room for.
+const MUCH_NEWS: usize = 32;
+
+/// In a storm, packets tell of no more members than a round of them has room for.
+const MOST_URGENT: usize = 4 * MUCH_NEWS;
+
+/// For so many gossip intervals news can be fetched: it is at 10,000 nodes by then.
+const OFFERED: u32 = 12;
+
+/// For so many a node says that it has heard it: others have heard it later, and still offer it.
+const REMEMBERED: u32 = 18;
+
+/// A storm lasts for so many after a batch, if there was much news in as many before.
+const LASTS: u32 = 5;
+
+/// What a piece of news is about.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+struct Topic {
+    member: Slot,
+    /// On whose word something is believed of it; `None` if it is about its intent.
+    by: Option<Accuser>,
+}
+
+/// What a node has to offer, and when it fetches.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Storm {
+    /// Until then news is left to batches.
+    until: Instant,
+    /// Packets of gossip that are still to say that there is much news here.
+    pub(super) offers: u32,
+    next_fetch: Instant,
+    /// How many members this node knew when it last announced itself in a storm.
+    announced_among: usize,
+    recent: Recent<Topic>,
+    /// What was fetched and was no news.
+    passed_over: Recent<()>,
+}
+
+impl Dissemination {
+    /// Passes on what is believed of another member from now on, on the word of `by`. What is
+    /// `urgent` goes into packets in a storm, too.
+    pub(in crate::node) fn pass_on(
+        &mut self,
+        member: Slot,
+        by: Accuser,
+        urgent: bool,
+        members: &Members,
+        cx: &mut Cx,
+    ) {
+        self.remember(
+            Topic {
+                member,
+                by: Some(by),
+            },
+            members,
+            cx,
+        );
+        let in_packets = urgent && self.updates.len() < MOST_URGENT;
+        if self.is_storm(members, cx) && !in_packets {
+            self.updates.remove(member);
+        } else {
+            self.broadcast(member, by, cx);
+        }
+        self.offer_if_much(members, cx);
+    }
+
+    /// Passes on that a member stays or leaves; it has no slot if it is not known.
+    pub(in crate::node) fn pass_on_intent(
+        &mut self,
+        slot: Option<Slot>,
+        news: IntentNews,
+        members: &Members,
+        cx: &mut Cx,
+    ) {
+        // Batches are written from the table, which has neither strangers nor the wish to prune.
+        let slot = slot.filter(|_| !news.prune);
+        if let Some(member) = slot {
+            self.remember(Topic { member, by: None }, members, cx);
+        }
+        // That a stranger stays is left to those who know it.
+        if !self.is_storm(members, cx) || slot.is_none() && news.intent.is_leave() {
+            self.tell_intent(members.shared(news), cx);
+        }
+        self.offer_if_much(members, cx);
+    }
+
+    fn remember(&mut self, topic: Topic, members: &Members, cx: &Cx) {
+        if let Some(hash) = message(topic, members).as_ref().and_then(hash) {
+            self.storm
+                .recent
+                .push(hash, topic, intervals(1, cx), cx.now);
+        }
+    }
+
+    fn is_storm(&self, members: &Members, cx: &Cx) -> bool {
+        cx.now < self.storm.until && members.table().all_extended()
+    }
+
+    /// Whether there is more to pass on than packets are good for.
+    pub(in crate::node) fn has_much(&self, members: &Members, cx: &Cx) -> bool {
+        self.updates.len().max(self.queues.intents.len()) > MUCH_NEWS || self.is_storm(members, cx)
+    }
+
+    fn offer_if_much(&mut self, members: &Members, cx: &mut Cx) {
+        if !self.has_much(members, cx) {
+            return;
+        }
+        self.storm.offers = retransmit_limit(members, cx);
+        self.arm(cx);
+        // Who is known to few gets few offers, and those whom it told of itself may have known as few.
+        let known = members.table().len();
+        if known > 2 * self.storm.announced_among {
+            self.storm.announced_among = known;
+            self.broadcast(cx.me, Accuser::member(cx.me), cx);
+        }
+    }
+
+    /// Whether an offer may be taken: one is in a gossip interval, whoever makes them.
+    pub(in crate::node) fn may_fetch(&self, cx: &Cx) -> bool {
+        cx.now >= self.storm.next_fetch
+    }
+
+    /// An offer is taken.
+    pub(in crate::node) fn begin_fetch(&mut self, cx: &Cx) {
+        // The time in which it waited for an offer is not lost.
+        self.storm.next_fetch = cx.now.max(self.storm.next_fetch + intervals(1, cx));
+    }
+
+    /// What this node need not hear again, as a [`Bloom`] filter.
+    pub(in crate::node) fn heard(&mut self, cx: &Cx) -> Box<[u8]> {
+        self.expire_recent(cx);
+        let Storm {
+            recent,
+            passed_over,
+            ..
+        } = &self.storm;
+        let count = recent.len() + passed_over.len();
+        Bloom::write(
+            self.rng.next_u64(),
+            count,
+            recent.hashes().chain(passed_over.hashes()),
+        )
+    }
+
+    /// Gives back the memory of news that nobody offers any more.
+    pub(in crate::node) fn expire_recent(&mut self, cx: &Cx) {
+        let age = intervals(REMEMBERED, cx);
+        self.storm.recent.expire(age, cx.now);
+        self.storm.passed_over.expire(age, cx.now);
+    }
+
+    /// Fills a batch with the recent news that somebody has not `heard`, as far as it is still true.
+    pub(in crate::node) fn fill_batch(
+        &self,
+        writer: &mut impl Writer,
+        heard: Bloom<'_>,
+        members: &Members,
+        cx: &Cx,
+    ) {
+        let unheard = self
+            .storm
+            .recent
+            .besides(heard, intervals(OFFERED, cx), cx.now);
+        let slots = |(_, topic): &(u32, Topic)| {
+            [
+                topic.member,
+                topic.by.and_then(Accuser::slot).unwrap_or(topic.member),
+            ]
+        };
+        let slots: Vec<Slot> = unheard.iter().flat_map(slots).collect();
+        members.table().prefetch(&slots);
+        for (was, topic) in unheard {
+            if let Some(message) = message(topic, members)
+                && hash(&message) == Some(was)
+                && !writer.push(&message)
+            {
+                return;
+            }
+        }
+    }
+
+    /// A batch of so many messages has come, and is about to be read.
+    pub(in crate::node) fn on_batch(&mut self, messages: usize, members: &Members, cx: &mut Cx) {
+        let lasts = intervals(LASTS, cx);
+        if messages + self.storm.recent.count(lasts, cx.now) <= MUCH_NEWS {
+            return;
+        }
+        let begins = cx.now >= self.storm.until;
+        self.storm.until = cx.now + lasts;
+        if begins && self.is_storm(members, cx) && self.updates.len() > MOST_URGENT {
+            self.updates.keep_only(cx.me);
+            self.offer_if_much(members, cx);
+        }
+    }
+
+    /// This node has just learnt of a whole cluster, to which none of that is news. What the others do lack,
+    /// their digests show.
+    pub(in crate::node) fn on_arrival(&mut self, members: &Members, cx: &Cx) {
+        if self.updates.len() > MUCH_NEWS
+            && members.table().all_extended()
+            && !cx.params.push_pull_interval.is_zero()
+        {
+            self.updates.keep_only(cx.me);
+            self.storm = Storm::default();
+        }
+    }
+
+    /// A number that grows with each piece of news that is passed on.
+    pub(in crate::node) const fn passed_on(&self) -> u64 {
+        self.storm.recent.pushed()
+    }
+
+    /// A message of a batch was no news here: it is not to be fetched again.
+    pub(in crate::node) fn pass_over(&mut self, message: &Message<'_>, cx: &Cx) {
+        if let Some(hash) = hash(message) {
+            self.storm
+                .passed_over
+                .push(hash, (), intervals(1, cx), cx.now);
+        }
+    }
+}
+
+fn intervals(count: u32, cx: &Cx) -> Duration {
+    cx.params.gossip_interval * count
+}
+
+/// What there is to say on a topic now.
+#[inline(always)]
+fn message(topic: Topic, members: &Members) -> Option<Message<'_>> {
+    let record = members.get(topic.member)?;
+    let Some(by) = topic.by else {
+        let name = (&record.profile.name).into();
+        return Some(Message::Serf(record.intent.message(name, false)));
+    };
+    // Also of a suspect: who does not know a member believes nothing that is said of it.
+    if by == Accuser::member(topic.member) && record.state().is_live() {
+        return Some(Message::Alive(record.alive()));
+    }
+    let by = members.name_of(by)?;
+    accusation(record, || by)
+}
+
+/// What all nodes know a piece of news by: each accuser's suspicion is one, a death is one whoever declares
+/// it. Filters on the wire are made of this, so it has to stay what it is.
+#[inline(always)]
+fn hash(message: &Message<'_>) -> Option<u32> {
+    // XXH3 only adds its seed to a short text: a small difference in the one could undo one in the other.
+    let spread = |number: u64| number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let of = |name: RawName<'_>, number| xxh3_64_with_seed(name.as_bytes(), spread(number));
+    let belief = |incarnation: u32, state: State| u64::from(incarnation) << 3 | state as u64;
+    let intent = |intent: Intent| intent.to_bits() << 3 | 4;
+    let hash = match message {
+        Message::Alive(it) => of(it.name, belief(it.incarnation, State::Alive)),
+        Message::Suspect(it) => of(it.from, of(it.name, belief(it.incarnation, State::Suspect))),
+        Message::Dead(it) if it.from == it.name => of(it.name, belief(it.incarnation, State::Left)),
+        Message::Dead(it) => of(it.name, belief(it.incarnation, State::Dead)),
+        Message::Serf(SerfMessage::JoinIntent(it)) => of(it.node, intent(Intent::join(it.ltime))),
+        Message::Serf(SerfMessage::LeaveIntent(it)) => of(it.node, intent(Intent::leave(it.ltime))),
+        _ => return None,
+    };
+    Some(hash as u32)
+}

@@ -1,0 +1,68 @@
+//! When much happens to members at once, everybody hears of it soon, and about once.
+
+use std::time::Duration;
+
+use serf_core::{Event, MemberEventKind};
+use serf_sim::{Cut, Failure, Traffic, World};
+
+const SECOND: Duration = Duration::from_secs(1);
+const NODES: usize = 400;
+
+fn cluster() -> World {
+    World::builder(1).nodes(NODES).joined().build()
+}
+
+fn sent(world: &World, node: usize) -> u64 {
+    let usage = world.usage(node);
+    usage.datagram_bytes_sent + usage.stream_bytes_sent
+}
+
+#[test]
+fn halves_find_together_for_a_few_hundred_bytes_a_member() -> Result<(), Failure> {
+    let mut world = cluster();
+    world.cut_for(Cut::between(0..NODES / 2, NODES / 2..NODES), 60 * SECOND);
+    world.run_for(60 * SECOND)?;
+    world.run_until_converged(5 * SECOND)?;
+    world.run_for(30 * SECOND)?;
+    // Gossip alone takes 1,000 on average.
+    let most = (0..NODES).map(|node| sent(&world, node)).max();
+    assert!(most < Some(500 * NODES as u64), "{most:?}");
+    Ok(())
+}
+
+#[test]
+fn many_that_start_again_in_time_have_not_failed() -> Result<(), Failure> {
+    let mut world = cluster();
+    world.log_events();
+    (1..NODES / 4).for_each(|node| world.crash(node));
+    world.run_for(3 * SECOND)?;
+    (1..NODES / 4).for_each(|node| world.come_back(node, false));
+    world.run_for(30 * SECOND)?;
+    let failed =
+        |event: &Event| matches!(event, Event::Member(it) if it.kind == MemberEventKind::Failed);
+    assert_eq!(world.events().iter().find(|it| failed(&it.event)), None);
+    Ok(())
+}
+
+#[test]
+fn where_no_streams_pass_packets_tell_everything() -> Result<(), Failure> {
+    let mut world = cluster();
+    world.cut(Cut::between(0..NODES, 0..NODES).only(Traffic::Streams));
+    (0..NODES / 4).for_each(|node| world.crash(node));
+    world.run_until_converged(30 * SECOND).map(drop)
+}
+
+#[test]
+fn a_newcomer_does_not_tell_a_cluster_of_its_own_members() -> Result<(), Failure> {
+    let mut world = cluster();
+    let node = world.add();
+    world.come_back(node, false);
+    world.run_until_converged(SECOND)?;
+    world.run_for(10 * SECOND)?;
+    assert!(
+        sent(&world, node) < 10 * NODES as u64,
+        "{}",
+        sent(&world, node)
+    );
+    Ok(())
+}
