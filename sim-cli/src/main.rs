@@ -86,6 +86,11 @@ impl Verdict {
 #[derive(Debug)]
 struct BadInput(String);
 
+/// Large worlds wait for memory most of the time. This one asks for huge pages, and takes back on any core
+/// what another one has allocated.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let verdict = match Cli::parse().command {
         Command::List(args) => list::list(&args),

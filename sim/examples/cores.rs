@@ -19,6 +19,10 @@ use std::time::{Duration, Instant};
 
 use serf_sim::{Cut, Failure, Latency, World};
 
+/// As in `serf-sim`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> Result<(), Failure> {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let trouble = args.first().map_or("partition", String::as_str);

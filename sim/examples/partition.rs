@@ -22,6 +22,10 @@ const CUT: Duration = Duration::from_secs(60);
 /// How long to watch afterwards at the most.
 const LIMIT: u64 = 300;
 
+/// As in `serf-sim`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> Result<(), Failure> {
     let mut args = std::env::args().skip(1);
     let nodes = args.find_map(|arg| arg.parse().ok()).unwrap_or(1_000);
@@ -37,7 +41,7 @@ fn main() -> Result<(), Failure> {
         "to tell",
         "refuted",
         "suspicions",
-        "datagrams",
+        "in packets",
         "streamed",
         "burials",
         "CPU",
@@ -75,17 +79,17 @@ fn line(world: &World, second: i64, took: Duration) {
     let queued = nodes().map(|it| it.queued_broadcasts() as u64).sum();
     let refuted = nodes().map(|it| it.counters().refutations).sum();
     let suspicions = nodes().map(|it| it.counters().suspicions).sum();
-    let datagrams = nodes().map(|it| it.counters().datagrams_sent).sum();
+    let datagrams = nodes().map(|it| it.counters().datagram_bytes_sent).sum();
     let streamed = nodes().map(|it| it.counters().stream_bytes_sent).sum();
     let burials = nodes().map(|it| it.counters().burials).sum();
     println!(
-        "{second:>6} {:>10.1} {:>6} {:>9.1} {:>9.2} {:>11.1} {:>10.1} {:>8.1} k {:>8.1} {:>6.1} s {:>6.2} G",
+        "{second:>6} {:>10.1} {:>6} {:>9.1} {:>9.2} {:>11.1} {:>8.1} k {:>8.1} k {:>8.1} {:>6.1} s {:>6.2} G",
         mean(alive),
         wrong(world),
         mean(queued),
         mean(refuted),
         mean(suspicions),
-        mean(datagrams),
+        mean(datagrams) / 1e3,
         mean(streamed) / 1e3,
         mean(burials),
         took.as_secs_f64(),

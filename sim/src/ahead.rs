@@ -49,7 +49,7 @@ const MOST_THREADS: usize = 64;
 const ROUND: u64 = 4_096;
 
 /// Other cores only help where nodes get so many bytes with each event, on average...
-const HEAVY: u64 = 100;
+const HEAVY: u64 = 60;
 
 /// ... and so many things happen within the reach of nodes.
 const MANY: u64 = 2;

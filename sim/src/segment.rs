@@ -310,7 +310,11 @@ impl World {
         self.trace.add(Entry::Stream, now, node, id.as_u64());
         match input {
             // They are in the hash since they were written.
-            StreamInput::Data(bytes) => self.trace.number(bytes.len() as u64),
+            StreamInput::Data(bytes) => {
+                self.received += bytes.len() as u64;
+                self.trace.number(bytes.len() as u64);
+            }
+            StreamInput::Opened => self.trace.bytes(b"Opened"),
             other => self.trace.bytes(format!("{other:?}").as_bytes()),
         }
     }

@@ -81,7 +81,7 @@ pub struct World {
     /// The highest incarnation that was said under a name by those who have given it up.
     pub(crate) given_up: HashMap<Name, u32, FixedState>,
     pub(crate) occurrences: u64,
-    /// Bytes of datagrams that nodes got.
+    /// Bytes that nodes got.
     pub(crate) received: u64,
     /// The node whose datagram is being worked off; [`NOBODY`] at any other time.
     pub(crate) told_by: u32,

@@ -1,8 +1,9 @@
 //! No healthy member that can be reached is taken for failed for long.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use foldhash::fast::FixedState;
+use hashbrown::{HashMap, HashSet};
 use serf_core::{Event, Instant, MemberEventKind, Status};
 
 use super::{Check, Observation, Tally, Wants, What, settling_time};
@@ -22,10 +23,12 @@ use crate::world::World;
 pub struct FalseFailures {
     strict: bool,
     /// Since when, by observer and member.
-    held: BTreeMap<(u32, u32), Instant>,
+    held: Vec<HashMap<u32, Instant, FixedState>>,
+    /// How many pairs that is.
+    followed: usize,
     verdicts: Verdicts,
     /// Those that are taken for failed and count as false failures already.
-    counted: BTreeSet<usize>,
+    counted: HashSet<usize, FixedState>,
     total: u64,
 }
 
@@ -93,24 +96,27 @@ impl Check for FalseFailures {
             return Ok(());
         };
         let failed = change.kind == MemberEventKind::Failed;
-        if !failed && self.held.is_empty() {
+        if !failed && self.followed == 0 {
             return Ok(());
         }
         let world = seen.world;
         let Some(member) = world.index_of(change.member.name()) else {
             return Ok(());
         };
-        let pair = (seen.node as u32, member as u32);
+        if self.held.len() <= seen.node {
+            self.held.resize_with(seen.node + 1, HashMap::default);
+        }
+        let held = &mut self.held[seen.node];
         if !failed {
-            self.held.remove(&pair);
+            self.followed -= usize::from(held.remove(&(member as u32)).is_some());
             return Ok(());
         }
         if !matches!(world.state(member), State::Running | State::Paused) {
             return Ok(());
         }
         // It may have an excuse, and has to be alive again some time after that is gone.
-        if self.held.len() < FOLLOWED {
-            self.held.insert(pair, seen.at);
+        if self.followed < FOLLOWED {
+            self.followed += usize::from(held.insert(member as u32, seen.at).is_none());
         }
         if excuse.is_some() {
             self.counted.remove(&member);
@@ -132,7 +138,7 @@ impl Check for FalseFailures {
     }
 
     fn look(&mut self, world: &World) -> Result<(), String> {
-        if self.held.is_empty() || !world.network().is_fair(&world.params) {
+        if self.followed == 0 || !world.network().is_fair(&world.params) {
             return Ok(());
         }
         let Some(bound) = settling_time(&world.params, world.len()) else {
@@ -141,8 +147,15 @@ impl Check for FalseFailures {
         if world.now().since(world.network_disturbed) <= bound {
             return Ok(());
         }
-        for (&(observer, member), &since) in &self.held {
-            let (observer, member) = (observer as usize, member as usize);
+        let mut pairs = Vec::with_capacity(self.followed);
+        for (observer, held) in self.held.iter().enumerate() {
+            pairs.extend(
+                held.iter()
+                    .map(|(member, since)| (observer, *member as usize, *since)),
+            );
+        }
+        pairs.sort_unstable();
+        for (observer, member, since) in pairs {
             let (one, other) = (&world.hosts[observer], &world.hosts[member]);
             let disturbed = one.disturbed.max(other.disturbed);
             let since = since.max(disturbed);

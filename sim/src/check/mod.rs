@@ -272,6 +272,8 @@ fn first_wrong<E>(verdicts: impl Iterator<Item = Result<(), E>>) -> Result<(), E
 #[derive(Default)]
 pub(crate) struct Checks {
     all: Vec<Box<dyn Check>>,
+    /// What each of them wants.
+    wants: Vec<Wants>,
     /// What any of them wants.
     wanted: u8,
 }
@@ -299,15 +301,20 @@ impl Checks {
     pub(crate) fn add(&mut self, check: Box<dyn Check>) {
         self.all.retain(|other| other.name() != check.name());
         self.all.push(check);
-        self.wanted = self.all.iter().fold(0, |all, one| all | one.wants().0);
+        self.ask_wants();
     }
 
     /// Removes a check. Answers whether there was one of that name.
     pub(crate) fn remove(&mut self, name: &str) -> bool {
         let before = self.all.len();
         self.all.retain(|check| check.name() != name);
-        self.wanted = self.all.iter().fold(0, |all, one| all | one.wants().0);
+        self.ask_wants();
         self.all.len() < before
+    }
+
+    fn ask_wants(&mut self) {
+        self.wants = self.all.iter().map(|check| check.wants()).collect();
+        self.wanted = self.wants.iter().fold(0, |all, one| all | one.0);
     }
 
     #[inline]
@@ -318,7 +325,8 @@ impl Checks {
     /// The first check that finds something wrong, and what.
     pub(crate) fn observe(&mut self, seen: &Observation<'_>) -> Result<(), (&'static str, String)> {
         let kind = seen.what.kind();
-        let wanting = self.all.iter_mut().filter(|it| it.wants().includes(kind));
+        let all = self.all.iter_mut().zip(&self.wants);
+        let wanting = all.filter_map(|(it, wants)| wants.includes(kind).then_some(it));
         first_wrong(wanting.map(|it| it.observe(seen).map_err(|found| (it.name(), found))))
     }
 

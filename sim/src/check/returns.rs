@@ -19,6 +19,8 @@ pub struct Returns {
     gone: Rows,
     /// As above, for those forgotten since.
     forgotten: Rows,
+    /// By member, an incarnation that it is known to have said: thousands ask for the same.
+    said: Vec<u32>,
     /// How many nodes were started at all.
     born: usize,
     returns: u64,
@@ -29,6 +31,15 @@ pub struct Returns {
 fn down_for(world: &World) -> Duration {
     let agreed = settling_time(&world.params, world.len());
     agreed.unwrap_or_default().max(Duration::from_secs(60))
+}
+
+fn is_long_down(seen: &Observation<'_>, member: usize) -> bool {
+    let host = &seen.world.hosts[member];
+    let agreed = down_for(seen.world);
+    let replayed = seen.world.network().replayed;
+    matches!(host.state, State::Down | State::Left)
+        && seen.at.since(host.ended) > agreed
+        && replayed.is_none_or(|last| seen.at.since(last) > agreed)
 }
 
 impl Check for Returns {
@@ -49,6 +60,8 @@ impl Check for Returns {
             What::Started { .. } => {
                 let name = seen.world.name(seen.node);
                 self.born += usize::from(seen.world.hosts[seen.node].starts == 1);
+                self.said.resize(seen.world.len(), 0);
+                self.said[seen.node] = 0;
                 self.gone.start(seen.node, name);
                 self.forgotten.start(seen.node, name);
                 return Ok(());
@@ -81,7 +94,7 @@ impl Check for Returns {
                 self.forgotten.set(observer, member, number);
             }
             MemberEventKind::Join => {
-                if seen.world.hosts[member].starts == 0 {
+                if !all_born && seen.world.hosts[member].starts == 0 {
                     return Err(format!(
                         "node {observer} takes {name} for alive, which was never started"
                     ));
@@ -98,24 +111,25 @@ impl Check for Returns {
                          at {went}"
                     ));
                 }
-                let host = &seen.world.hosts[member];
-                let agreed = down_for(seen.world);
-                let replayed = seen.world.network().replayed;
-                let down = matches!(host.state, State::Down | State::Left)
-                    && seen.at.since(host.ended) > agreed
-                    && replayed.is_none_or(|last| seen.at.since(last) > agreed);
-                if forgotten > 0 && number <= forgotten && down {
+                if forgotten > 0 && number <= forgotten && is_long_down(seen, member) {
                     return Err(format!(
                         "node {observer} had forgotten {name}, which has been down for long, and \
                          takes it for alive at {incarnation}"
                     ));
                 }
+                let said = self.said.get(member).is_some_and(|it| incarnation <= *it);
+                if gone == 0 || said {
+                    return Ok(());
+                }
                 let own = seen.world.highest_claimed(member);
-                if gone > 0 && incarnation > own {
+                if incarnation > own {
                     return Err(format!(
                         "node {observer} takes {name} for alive at {incarnation}, and it never \
                          said more than {own}"
                     ));
+                }
+                if let Some(said) = self.said.get_mut(member) {
+                    *said = incarnation;
                 }
             }
             MemberEventKind::Update => {}

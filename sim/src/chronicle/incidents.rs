@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::mem;
 
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
 use serf_core::{Cause, Instant, MemberEvent, Name, Node};
 
 use crate::check::{Deed, Observation};
@@ -106,7 +108,7 @@ pub(super) struct Incidents {
     /// Accusations by a node that has not waited since, of these members and incarnations.
     fresh: Vec<(usize, u32, Excuse, Accusation)>,
     /// Declared failed and not refuted yet, by node: the place in `all`, if it has one.
-    open: BTreeMap<usize, Option<usize>>,
+    open: HashMap<usize, Option<usize>, FixedState>,
     all: Vec<Incident>,
     counts: BTreeMap<Excuse, u64>,
     /// What was last done to each node that may still be felt.
@@ -158,20 +160,10 @@ impl Incidents {
         self.forged = Some(super::seconds(at));
     }
 
-    /// A node tells that it suspects another.
-    pub(super) fn suspected(
-        &mut self,
-        seen: &Observation<'_>,
-        member: usize,
-        incarnation: u32,
-        by: &Name,
-    ) {
+    /// A node tells that it suspects another, on its own word.
+    pub(super) fn suspected(&mut self, seen: &Observation<'_>, member: usize, incarnation: u32) {
         let world = seen.world;
         if !is_up(&world.hosts[member]) || self.open.contains_key(&member) {
-            return;
-        }
-        // What others say is told by themselves, too.
-        if *by != world.hosts[seen.node].identity.name {
             return;
         }
         let (excuse, fault) = self.fault(world, seen.at, seen.node, member);

@@ -21,10 +21,11 @@ impl Verdicts {
         match seen.what {
             What::Started { .. } => self.beliefs.start(node, world.name(node)),
             What::Event(Event::Member(change)) => return self.member_event(seen, change),
-            What::Event(Event::Suspected { member, by }) => {
+            // What others say is told by themselves, too.
+            What::Event(Event::Suspected { member, by }) if by == world.name(node) => {
                 if let Some(index) = world.index_of(member.name()) {
                     let incarnation = member.incarnation();
-                    self.incidents.suspected(seen, index, incarnation, by);
+                    self.incidents.suspected(seen, index, incarnation);
                 }
             }
             What::Event(Event::Refuted { .. }) => self.incidents.refuted(at, node),
