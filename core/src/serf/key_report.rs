@@ -38,9 +38,7 @@ impl KeyOperation {
         }
     }
 
-    /// Whether a query of this name asks for one. Such are told twice as often as others: otherwise
-    /// one of 20 members does not hear of every 350th, although no packet is lost, and who has not
-    /// heard of a new key is cut off when the others use it.
+    /// Whether a query of this name asks for one.
     pub(crate) fn is_asked_by(name: &str) -> bool {
         [INSTALL, USE, REMOVE, LIST].contains(&name)
     }

@@ -1,8 +1,8 @@
 //! Whoever declares a member dead that has refuted it is told so.
 //!
 //! Those who know better do not pass such a declaration on, but whoever made it missed the refutation,
-//! and would hold it for dead until somebody evens that out: in clusters of 200 that lost three packets in ten,
-//! for half a minute.
+//! and would hold it for dead until somebody evens that out: where half of all packets got lost, views agree
+//! three seconds later without this.
 //!
 //! Whoever tells a node that it is suspected itself gets the refutation, too: in a storm packets do not pass
 //! that on, and batches take seconds.
@@ -24,10 +24,14 @@ use crate::time::Instant;
 /// Members of whom one packet tells: as many as fit in one of usual size.
 const MOST: usize = 48;
 
+/// So many times as many answers go out that only tell of this node. They are short, and all gossip that a
+/// suspect gets asks for one.
+const OWN_ANSWERS: u8 = 4;
+
 /// What was wrong in the packet that is being read, and how many such packets have been answered.
 ///
 /// One packet is answered with one: forty answers would go to an address that anybody may have forged.
-/// All answers together are no more packets than gossip sends: some peers never take in what they are
+/// All answers about others are no more packets than gossip sends: some peers never take in what they are
 /// told, such as those that lack its key.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[repr(C)]
@@ -90,8 +94,12 @@ impl AntiEntropy {
             (*since, *answers) = (cx.now, 0);
         }
         let subjects = core::mem::take(subjects).into_boxed_slice();
+        let most = match *subjects == [cx.me] {
+            true => cx.params.gossip_nodes.saturating_mul(OWN_ANSWERS),
+            false => cx.params.gossip_nodes,
+        };
         if let Some(to) = to.take()
-            && *answers < cx.params.gossip_nodes
+            && *answers < most
         {
             *answers += 1;
             cx.push(Output::Correction { to, subjects });

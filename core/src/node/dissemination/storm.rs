@@ -223,15 +223,15 @@ impl Dissemination {
         }
     }
 
-    /// This node has just learnt of a whole cluster, to which none of that is news. What the others do lack,
-    /// their digests show.
+    /// This node has just learnt of a whole cluster, to which none of that is news: it is only to be had
+    /// here if a storm is going on, as when many join at once. What else others lack, their digests show.
     pub(in crate::node) fn on_arrival(&mut self, members: &Members, cx: &Cx) {
         if self.updates.len() > MUCH_NEWS
             && members.table().all_extended()
             && !cx.params.push_pull_interval.is_zero()
         {
             self.updates.keep_only(cx.me);
-            self.storm = Storm::default();
+            self.storm.offers = 0;
         }
     }
 

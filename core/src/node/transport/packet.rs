@@ -118,7 +118,11 @@ impl Node {
         if alive.is_empty() {
             return None;
         }
-        self.filled_packet(to, buf, None, None, &alive, Fill::Told)
+        let fill = match subjects == [self.cx.me] {
+            true => Fill::Ack,
+            false => Fill::Told,
+        };
+        self.filled_packet(to, buf, None, None, &alive, fill)
     }
 
     /// A packet of a message, filled up with news.
