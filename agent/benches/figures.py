@@ -15,122 +15,18 @@ import os
 import socket
 import statistics
 import subprocess
-import threading
 import time
+from collections.abc import Sequence
 
-TICK_MS = 1000 / os.sysconf("SC_CLK_TCK")
+from cluster import Agent, Rpc, all_know_all, cluster, heard, wait
+
 # A join intent of a member that nobody knows, as memberlist packs it.
 INTENT = b"\x08\x01\x82\xa5LTime\x01\xa4Node\xa5nobdy"
 
 
-class Agent:
-    """A running agent, and when it said what."""
-
-    def __init__(self, program, name, ip, args=()):
-        self.name, self.ip, self.started = name, ip, time.monotonic()
-        command = [program, "agent", "-node", name, "-bind", ip, "-rpc-addr", f"{ip}:7373", *args]
-        self.process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        self.lines = []
-        threading.Thread(target=self._read, daemon=True).start()
-
-    def _read(self):
-        for line in self.process.stdout:
-            self.lines.append((time.monotonic(), line.decode(errors="replace")))
-
-    def when(self, text, since):
-        """When it first said this after that time, or None."""
-        for at, line in list(self.lines):
-            if at >= since and text in line:
-                return at
-        return None
-
-    def processor_ms(self):
-        with open(f"/proc/{self.process.pid}/stat") as file:
-            fields = file.read().rsplit(") ", 1)[1].split()
-        return (int(fields[11]) + int(fields[12])) * TICK_MS
-
-    def resident_kib(self):
-        with open(f"/proc/{self.process.pid}/status") as file:
-            return next(int(line.split()[1]) for line in file if line.startswith("VmRSS:"))
-
-    def end(self):
-        self.process.kill()
-        self.process.wait()
-
-
-def skip(data, at):
-    """The end of the msgpack value that begins there, or None if it is not all there."""
-    def length(size):
-        if at + 1 + size > len(data):
-            return None
-        return int.from_bytes(data[at + 1:at + 1 + size], "big")
-
-    if at >= len(data):
-        return None
-    head = data[at]
-    fixed = {0xCC: 1, 0xCD: 2, 0xCE: 4, 0xCF: 8, 0xD0: 1, 0xD1: 2, 0xD2: 4, 0xD3: 8, 0xCA: 4, 0xCB: 8}
-    if head < 0x80 or head >= 0xE0 or head in (0xC0, 0xC2, 0xC3):
-        end = at + 1
-    elif head in fixed:
-        end = at + 1 + fixed[head]
-    elif 0xA0 <= head < 0xC0:
-        end = at + 1 + (head & 0x1F)
-    elif head in (0xC4, 0xC5, 0xC6, 0xD9, 0xDA, 0xDB):
-        size = {0xC4: 1, 0xD9: 1, 0xC5: 2, 0xDA: 2}.get(head, 4)
-        count = length(size)
-        end = None if count is None else at + 1 + size + count
-    else:
-        size = {0xDC: 2, 0xDE: 2, 0xDD: 4, 0xDF: 4}.get(head, 0)
-        count = length(size) if size else head & 0x0F
-        if count is None:
-            return None
-        end = at + 1 + size
-        for _ in range(count * (2 if head < 0x90 or head in (0xDE, 0xDF) else 1)):
-            end = skip(data, end)
-            if end is None:
-                return None
-    return end if end is not None and end <= len(data) else None
-
-
-class Rpc:
-    """A client of the RPC protocol that reads no more of it than where answers end."""
-
-    def __init__(self, ip):
-        self.socket = socket.create_connection((ip, 7373))
-        self.data = b""
-        self.socket.sendall(b"\x82\xa7Command\xa9handshake\xa3Seq\x00\x81\xa7Version\x01")
-        self._take(1)
-
-    def _take(self, values):
-        at = 0
-        while values:
-            end = skip(self.data, at)
-            if end is None:
-                more = self.socket.recv(1 << 16)
-                if not more:
-                    raise ConnectionError("the agent closed the connection")
-                self.data += more
-            else:
-                at, values = end, values - 1
-        taken, self.data = self.data[:at], self.data[at:]
-        return taken
-
-    def members(self):
-        self.socket.sendall(b"\x82\xa7Command\xa7members\xa3Seq\x01")
-        return self._take(2)
-
-
-def wait(what, check, limit=180):
-    end = time.monotonic() + limit
-    while not check():
-        if time.monotonic() > end:
-            raise TimeoutError(what)
-        time.sleep(0.05)
-
-
-def start_times(programs, rounds):
+def start_times(programs: list[str], rounds: int) -> list[list[float]]:
     """Seconds from the start of the process to the first answer over RPC, by turns."""
-    times = [[] for _ in programs]
+    times: list[list[float]] = [[] for _ in programs]
     for turn in range(rounds):
         for which, program in enumerate(programs):
             agent = Agent(program, "starting", f"127.8{which}.0.{turn + 1}")
@@ -145,22 +41,7 @@ def start_times(programs, rounds):
     return times
 
 
-def cluster(program, which, size):
-    ips = [f"127.9{which}.0.{n + 1}" for n in range(size)]
-    agents = [Agent(program, "n1", ips[0])]
-    wait("the first agent", lambda: agents[0].when("Log data", 0))
-    for n, ip in enumerate(ips[1:], 2):
-        agents.append(Agent(program, f"n{n}", ip, ["-join", ips[0]]))
-        time.sleep(0.02)
-    return agents
-
-
-def all_know_all(agents):
-    # The names are as often in the answer as there are members.
-    return all(Rpc(agent.ip).members().count(b"ProtocolCur") == len(agents) for agent in agents)
-
-
-def idle(clusters, minutes):
+def idle(clusters: list[list[Agent]], minutes: float) -> list[float]:
     before = [[agent.processor_ms() for agent in agents] for agents in clusters]
     time.sleep(60 * minutes)
     after = [[agent.processor_ms() for agent in agents] for agents in clusters]
@@ -169,9 +50,9 @@ def idle(clusters, minutes):
     ]
 
 
-def members_latency(clusters, rounds):
+def members_latency(clusters: list[list[Agent]], rounds: int) -> list[float]:
     clients = [Rpc(agents[0].ip) for agents in clusters]
-    times = [[] for _ in clusters]
+    times: list[list[float]] = [[] for _ in clusters]
     for _ in range(rounds):
         for which, client in enumerate(clients):
             began = time.perf_counter()
@@ -180,8 +61,8 @@ def members_latency(clusters, rounds):
     return [statistics.median(each) for each in times]
 
 
-def command_latency(programs, clusters, rounds):
-    times = [[] for _ in clusters]
+def command_latency(programs: list[str], clusters: list[list[Agent]], rounds: int) -> list[float]:
+    times: list[list[float]] = [[] for _ in clusters]
     for _ in range(rounds):
         for which, (program, agents) in enumerate(zip(programs, clusters)):
             began = time.perf_counter()
@@ -191,15 +72,8 @@ def command_latency(programs, clusters, rounds):
     return [statistics.median(each) for each in times]
 
 
-def heard(agents, text, since):
-    """Seconds until the first and the last of these have said it."""
-    wait(text, lambda: all(agent.when(text, since) for agent in agents))
-    times = [agent.when(text, since) - since for agent in agents]
-    return min(times), max(times)
-
-
-def dissemination(programs, clusters, rounds):
-    results = [[] for _ in clusters]
+def dissemination(programs: list[str], clusters: list[list[Agent]], rounds: int) -> list[float]:
+    results: list[list[float]] = [[] for _ in clusters]
     for turn in range(rounds):
         for which, (program, agents) in enumerate(zip(programs, clusters)):
             name = f"event-{turn}"
@@ -212,9 +86,9 @@ def dissemination(programs, clusters, rounds):
     return [statistics.median(each) for each in results]
 
 
-def detection(clusters, rounds):
+def detection(clusters: list[list[Agent]], rounds: int) -> list[tuple[float, float]]:
     """Kills an agent of each at once; seconds until the first and the last of the others know."""
-    results = [[] for _ in clusters]
+    results: list[list[tuple[float, float]]] = [[] for _ in clusters]
     for _ in range(rounds):
         victims = [agents.pop() for agents in clusters]
         since = time.monotonic()
@@ -223,17 +97,20 @@ def detection(clusters, rounds):
         for which, agents in enumerate(clusters):
             text = f"EventMemberFailed: {victims[which].name} "
             results[which].append(heard(agents, text, since))
-    return [tuple(map(statistics.median, zip(*each))) for each in results]
+    return [
+        (statistics.median(first for first, _ in each), statistics.median(last for _, last in each))
+        for each in results
+    ]
 
 
-def drops(ip):
+def drops(ip: str) -> int:
     """Datagrams that the system had no room for."""
     local = "".join(f"{int(part):02X}" for part in reversed(ip.split("."))) + f":{7946:04X}"
-    with open("/proc/net/udp") as file:
+    with open("/proc/net/udp", encoding="ascii") as file:
         return next(int(line.split()[-1]) for line in file if local in line)
 
 
-def flood(clusters, packets):
+def flood(clusters: list[list[Agent]], packets: int) -> list[float]:
     """Microseconds of processor time for each of many small gossip packets."""
     results = []
     sender = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -250,8 +127,8 @@ def flood(clusters, packets):
     return results
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else None)
     parser.add_argument("ours")
     parser.add_argument("reference")
     parser.add_argument("--size", type=int, default=30, help="agents of each cluster")
@@ -263,17 +140,16 @@ def main():
 
     rows = [("binary", [f"{os.path.getsize(p) / 1e6:.1f} MB" for p in programs])]
 
-    def row(what, values, form):
+    def row(what: str, values: Sequence[float | tuple[float, ...]], form: str) -> None:
         rows.append((what, [form.format(*(v if isinstance(v, tuple) else (v,))) for v in values]))
 
     started = [statistics.median(each) * 1e3 for each in start_times(programs, 20)]
     row("start to first RPC answer, median of 20", started, "{:.1f} ms")
-    clusters = []
+    clusters: list[list[Agent]] = []
     try:
         for which, program in enumerate(programs):
             clusters.append(cluster(program, which, options.size))
-        for agents in clusters:
-            wait("a complete cluster", lambda: all_know_all(agents))
+        wait("complete clusters", lambda: all(map(all_know_all, clusters)))
         time.sleep(30)
         used = idle(clusters, options.minutes)
         row(f"processor time a minute, idle, mean of {options.size}", used, "{:.0f} ms")
