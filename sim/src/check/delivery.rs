@@ -36,6 +36,9 @@ pub struct Delivery {
     sent: BTreeMap<u64, Sent>,
     /// Those to be judged, oldest first.
     pending: VecDeque<(u64, Instant)>,
+    /// The times of those that not everybody has to know of yet, oldest first, and the latest of the others.
+    young: VecDeque<(Instant, LamportTime)>,
+    known: Option<LamportTime>,
     /// Those who have to be told of the past, in the order in which they came.
     returned: VecDeque<Returned>,
     /// What those who started anew did not ask for, by node.
@@ -116,6 +119,14 @@ impl Delivery {
     #[must_use]
     pub fn latencies(&self) -> &[Duration] {
         &self.latencies
+    }
+
+    /// The latest time of an event that all who are in touch know of by `now`.
+    fn known_time(&mut self, now: Instant) -> Option<LamportTime> {
+        let old = self.young.partition_point(|(at, _)| *at + IN_TOUCH <= now);
+        let times = self.young.drain(..old).map(|(_, time)| time);
+        self.known = self.known.max(times.max());
+        self.known
     }
 
     fn bound(&self, world: &World) -> Option<Duration> {
@@ -332,17 +343,11 @@ impl Check for Delivery {
                 payload,
             } => {
                 let id = identity(ltime, name, payload);
-                let old = |other: &&Sent| other.at + IN_TOUCH <= seen.at;
-                let latest = self
-                    .sent
-                    .values()
-                    .filter(old)
-                    .map(|other| other.ltime)
-                    .max();
-                let in_touch = latest.is_none_or(|latest| ltime > latest);
+                let in_touch = self.known_time(seen.at).is_none_or(|known| ltime > known);
                 // The same event of two senders at the same time is one.
                 self.sent.entry(id).or_insert_with(|| {
                     self.pending.push_back((id, seen.at));
+                    self.young.push_back((seen.at, ltime));
                     Sent {
                         at: seen.at,
                         by: node,
