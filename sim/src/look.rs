@@ -152,7 +152,7 @@ impl World {
         Views::of(self)
     }
 
-    /// The node whose datagram made a node do what it does just now.
+    /// The node whose datagram or stream made a node do what it does just now.
     pub(crate) fn told_by(&self) -> Option<usize> {
         (self.told_by != NOBODY).then_some(self.told_by as usize)
     }

@@ -146,6 +146,7 @@ impl World {
             }
             Some(_) => {
                 let segment = self.streams.take(connection, to)?;
+                self.told_by = sender as u32;
                 self.arrive(connection, to, receiver, segment)
             }
         };
@@ -189,7 +190,8 @@ impl World {
         let Some(receiver) = self.streams.node(connection, to) else {
             return;
         };
-        self.told_by = NOBODY;
+        let sender = self.streams.node(connection, to.other());
+        self.told_by = sender.map_or(NOBODY, |sender| sender as u32);
         self.streams.take(connection, to);
         match input {
             Input::Opened(id) => self.note_told(receiver, *id, &StreamInput::Opened),

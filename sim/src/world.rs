@@ -83,7 +83,7 @@ pub struct World {
     pub(crate) occurrences: u64,
     /// Bytes that nodes got.
     pub(crate) received: u64,
-    /// The node whose datagram is being worked off; [`NOBODY`] at any other time.
+    /// The node whose datagram or segment is being worked off; [`NOBODY`] at any other time.
     pub(crate) told_by: u32,
 }
 

@@ -13,7 +13,7 @@ use crate::check::{Check, Deed, Observation, Tally, Wants, What};
 pub struct Hop {
     /// When, in seconds.
     pub at: f64,
-    /// Whose datagram told it; `None` if it found out by itself, or over a stream.
+    /// Who told it; `None` if it found out by itself.
     pub from: Option<usize>,
     /// The node.
     pub node: usize,
