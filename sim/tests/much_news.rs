@@ -24,7 +24,6 @@ fn halves_find_together_for_a_few_hundred_bytes_a_member() -> Result<(), Failure
     world.run_for(60 * SECOND)?;
     world.run_until_converged(5 * SECOND)?;
     world.run_for(30 * SECOND)?;
-    // Gossip alone takes 1,000 on average.
     let most = (0..NODES).map(|node| sent(&world, node)).max();
     assert!(most < Some(500 * NODES as u64), "{most:?}");
     Ok(())

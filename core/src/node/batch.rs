@@ -8,7 +8,7 @@ use core::net::SocketAddr;
 
 use super::Node;
 use crate::action::StreamFailure;
-use crate::message::{Message, RawName, SerfMessage};
+use crate::message::{Accusation, Message, RawName, SerfMessage};
 use crate::swim::bloom::Bloom;
 use crate::wire::Wire;
 use crate::wire::native::{self, MessageError, PacketWriter};
@@ -82,7 +82,9 @@ impl Node {
             }
             _ => self.cx.counters.skipped_unknown += 1,
         }
-        if self.news.passed_on() == before {
+        // The announcement of that member may still come.
+        let early = |dead: &Accusation<'_>| self.members.table().find(dead.name).is_none();
+        if self.news.passed_on() == before && !matches!(message, Message::Dead(it) if early(it)) {
             self.news.pass_over(message, &self.cx);
         }
     }

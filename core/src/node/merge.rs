@@ -203,7 +203,10 @@ impl Node {
         if !dead {
             return match self.members.on_suspect(accusation, &mut self.cx) {
                 // In this node's name it would be one more piece of news for all, from each of thousands.
-                Change::Suspected { slot, by } if self.news.has_much(&self.members, &self.cx) => {
+                Change::Suspected { slot, by }
+                    if self.members.table().all_extended()
+                        && self.news.has_much(&self.members, &self.cx) =>
+                {
                     self.on_suspected(slot, by)
                 }
                 change => self.changed(change),

@@ -44,6 +44,7 @@ pub(super) struct Corrections {
     to: Option<Dest>,
     /// Answers in the gossip interval that began `since`.
     answers: u8,
+    own_answers: u8,
     since: Instant,
 }
 
@@ -66,7 +67,8 @@ impl AntiEntropy {
         }) {
             cx.counters.corrections += u64::from(slot != cx.me);
             // What fits in a packet, however often it is said.
-            if self.corrections.subjects.len() < MOST {
+            if self.corrections.subjects.len() < MOST && !self.corrections.subjects.contains(&slot)
+            {
                 self.corrections.to = Some(to);
                 self.corrections.subjects.push(slot);
             }
@@ -88,15 +90,19 @@ impl AntiEntropy {
             to,
             subjects,
             answers,
+            own_answers,
             since,
         } = &mut self.corrections;
         if cx.now.since(*since) >= cx.params.gossip_interval {
-            (*since, *answers) = (cx.now, 0);
+            (*since, *answers, *own_answers) = (cx.now, 0, 0);
         }
         let subjects = core::mem::take(subjects).into_boxed_slice();
-        let most = match *subjects == [cx.me] {
-            true => cx.params.gossip_nodes.saturating_mul(OWN_ANSWERS),
-            false => cx.params.gossip_nodes,
+        let (answers, most) = match *subjects == [cx.me] {
+            true => (
+                own_answers,
+                cx.params.gossip_nodes.saturating_mul(OWN_ANSWERS),
+            ),
+            false => (answers, cx.params.gossip_nodes),
         };
         if let Some(to) = to.take()
             && *answers < most

@@ -6,7 +6,8 @@
 //! rest as one [batch](crate::node::batch). Each node hears each piece of news about once.
 //!
 //! While batches come, and all members can fetch them, packets only tell what is urgent: what a node has
-//! found out itself, and refutations. Where streams do not work no batch comes, and packets tell everything.
+//! found out itself, and refutations. Where no streams work no batch comes, and packets tell everything. A
+//! single node without streams misses such news until they work again.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -123,7 +124,7 @@ impl Dissemination {
     }
 
     fn is_storm(&self, members: &Members, cx: &Cx) -> bool {
-        cx.now < self.storm.until && members.table().all_extended()
+        cx.now < self.storm.until && batches_suffice(members, cx)
     }
 
     /// Whether there is more to pass on than packets are good for.
@@ -217,7 +218,10 @@ impl Dissemination {
         }
         let begins = cx.now >= self.storm.until;
         self.storm.until = cx.now + lasts;
-        if begins && self.is_storm(members, cx) && self.updates.len() > MOST_URGENT {
+        // What has waited for longer than it is offered has to be told in packets.
+        let offered = || self.storm.recent.count(intervals(OFFERED, cx), cx.now);
+        let backlog = || (MOST_URGENT..=offered() + MUCH_NEWS).contains(&self.updates.len());
+        if begins && self.is_storm(members, cx) && backlog() {
             self.updates.keep_only(cx.me);
             self.offer_if_much(members, cx);
         }
@@ -226,10 +230,7 @@ impl Dissemination {
     /// This node has just learnt of a whole cluster, to which none of that is news: it is only to be had
     /// here if a storm is going on, as when many join at once. What else others lack, their digests show.
     pub(in crate::node) fn on_arrival(&mut self, members: &Members, cx: &Cx) {
-        if self.updates.len() > MUCH_NEWS
-            && members.table().all_extended()
-            && !cx.params.push_pull_interval.is_zero()
-        {
+        if self.updates.len() > MUCH_NEWS && batches_suffice(members, cx) {
             self.updates.keep_only(cx.me);
             self.storm.offers = 0;
         }
@@ -248,6 +249,11 @@ impl Dissemination {
                 .push(hash, (), intervals(1, cx), cx.now);
         }
     }
+}
+
+/// Whether news may be left to batches: all members fetch them, and digests show what one has missed.
+fn batches_suffice(members: &Members, cx: &Cx) -> bool {
+    members.table().all_extended() && !cx.params.push_pull_interval.is_zero()
 }
 
 fn intervals(count: u32, cx: &Cx) -> Duration {

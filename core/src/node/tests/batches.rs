@@ -137,3 +137,13 @@ fn a_flood_of_offers_causes_one_fetch_in_an_interval_and_one_at_a_time() {
     let taken = (2_000..2_400).filter_map(|at| offer(&mut node, Instant::from_millis(at)));
     assert_eq!(taken.count(), 1);
 }
+
+#[test]
+fn a_holder_that_does_not_answer_is_given_up_while_others_still_offer() {
+    let (mut holder, mut node) = (told_of(300), told_of(0));
+    let id = offer(&mut node, Instant::ZERO).expect("it dials");
+    node.handle_stream(id, StreamInput::Opened, Instant::ZERO);
+    node.handle_tick(Instant::from_millis(500));
+    actions(&mut node);
+    assert!(fetch(&mut node, &mut holder, 500) > EMPTY);
+}

@@ -58,3 +58,19 @@ fn a_refusal_alone_proves_nothing() {
         assert_eq!(evidence, 0, "{refused} refused, {unheard} unheard");
     }
 }
+
+#[test]
+fn a_process_that_starts_again_at_the_last_moment_is_called_before_it_has_joined() {
+    let mut cluster = Cluster::joined(5, Config::lan());
+    cluster.down.insert(4);
+    let refused = |it: &Node| it.counters().refused_probes > 0;
+    while !cluster.nodes.iter().any(refused) {
+        cluster.run(Duration::from_millis(1));
+    }
+    cluster.run(Duration::from_millis(2495));
+    cluster.nodes[4] = node(4, Config::lan(), 2, cluster.now);
+    cluster.down.remove(&4);
+    cluster.run(5 * SECOND);
+    let failed = |n: &usize| cluster.kinds(*n, 4).contains(&MemberEventKind::Failed);
+    assert_eq!((0..4).find(failed), None);
+}

@@ -68,11 +68,12 @@ pub(super) enum Role {
 
 impl Role {
     /// How long each phase may take. Others have an event, too, and are asked as soon as a member does
-    /// not answer within the time in which it answers pings. So it is with a batch, but that it may be long.
-    fn patience(&self, dialling: bool, cx: &Cx) -> Duration {
+    /// not answer within the time in which it answers pings. So it is with a batch until the peer is
+    /// `answering`: it may be long.
+    fn patience(&self, answering: bool, cx: &Cx) -> Duration {
         match self {
             Self::Fetch { .. } => cx.params.probe_timeout,
-            Self::Batch if dialling => cx.params.probe_timeout,
+            Self::Batch if !answering => cx.params.probe_timeout,
             _ => cx.params.stream_timeout,
         }
     }
@@ -103,7 +104,7 @@ impl Streams {
     }
 
     fn add(&mut self, role: Role, peer: SocketAddr, cx: &mut Cx) -> StreamId {
-        let deadline = cx.now + role.patience(true, cx);
+        let deadline = cx.now + role.patience(false, cx);
         let id = self.next;
         self.next += 1;
         self.inbound += usize::from(role == Role::Inbound);
@@ -202,9 +203,9 @@ impl Streams {
 
     /// Dialling, asking and the answer have their time each: a large state that went out slowly
     /// leaves no less of it for the answer, which begins when all of that has arrived.
-    pub(super) fn begin_phase(&mut self, id: StreamId, cx: &mut Cx) {
+    pub(super) fn begin_phase(&mut self, id: StreamId, answering: bool, cx: &mut Cx) {
         if let Some(stream) = self.open.get_mut(&id.0) {
-            let deadline = cx.now + stream.role.patience(false, cx);
+            let deadline = cx.now + stream.role.patience(answering, cx);
             self.by_deadline.remove(&(stream.deadline, id.0));
             self.by_deadline.insert((deadline, id.0));
             stream.deadline = deadline;

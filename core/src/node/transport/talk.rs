@@ -62,13 +62,13 @@ impl Node {
         match input {
             StreamInput::Opened if dialled => {
                 let role = stream.role.clone();
-                self.transport.streams.begin_phase(id, &mut self.cx);
+                self.transport.streams.begin_phase(id, false, &mut self.cx);
                 self.ask(id, role);
             }
             StreamInput::Opened => {}
             StreamInput::Data(bytes) => {
                 if dialled && stream.received.is_empty() {
-                    self.transport.streams.begin_phase(id, &mut self.cx);
+                    self.transport.streams.begin_phase(id, true, &mut self.cx);
                 }
                 self.cx.counters.stream_bytes_received += bytes.len() as u64;
                 self.handle_stream_bytes(id, bytes);
