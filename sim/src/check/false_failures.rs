@@ -1,9 +1,10 @@
 //! No healthy member that can be reached is taken for failed for long.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use foldhash::fast::FixedState;
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashSet;
 use serf_core::{Event, Instant, MemberEventKind, Status};
 
 use super::{Check, Observation, Tally, Wants, What, settling_time};
@@ -23,7 +24,7 @@ use crate::world::World;
 pub struct FalseFailures {
     strict: bool,
     /// Since when, by observer and member.
-    held: Vec<HashMap<u32, Instant, FixedState>>,
+    held: Vec<BTreeMap<u32, Instant>>,
     /// How many pairs that is.
     followed: usize,
     verdicts: Verdicts,
@@ -104,7 +105,7 @@ impl Check for FalseFailures {
             return Ok(());
         };
         if self.held.len() <= seen.node {
-            self.held.resize_with(seen.node + 1, HashMap::default);
+            self.held.resize_with(seen.node + 1, BTreeMap::new);
         }
         let held = &mut self.held[seen.node];
         if !failed {
@@ -147,14 +148,10 @@ impl Check for FalseFailures {
         if world.now().since(world.network_disturbed) <= bound {
             return Ok(());
         }
-        let mut pairs = Vec::with_capacity(self.followed);
-        for (observer, held) in self.held.iter().enumerate() {
-            pairs.extend(
-                held.iter()
-                    .map(|(member, since)| (observer, *member as usize, *since)),
-            );
-        }
-        pairs.sort_unstable();
+        let pairs = self.held.iter().enumerate().flat_map(|(observer, held)| {
+            held.iter()
+                .map(move |(member, since)| (observer, *member as usize, *since))
+        });
         for (observer, member, since) in pairs {
             let (one, other) = (&world.hosts[observer], &world.hosts[member]);
             let disturbed = one.disturbed.max(other.disturbed);
