@@ -224,7 +224,7 @@ fn print(args: &Args, rows: &[Row]) {
     let mut cells = vec![heads.map(str::to_owned).to_vec()];
     for row in rows {
         let what = match &row.beside {
-            Some(set) => format!("the same with {set}"),
+            Some(set) => format!("{} with {set}", row.what),
             None => row.what.to_owned(),
         };
         let mut line = vec![what, row.nodes.to_string(), row.seconds.len().to_string()];

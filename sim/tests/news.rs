@@ -55,7 +55,8 @@ fn known(
 fn an_event_is_everywhere_within_milliseconds() -> Result<(), Failure> {
     for (nodes, bound) in [(30, 20), (1_000, 50)] {
         let mut world = cluster(nodes, Delivery::within(SECOND))?;
-        for nth in 0..10_u8 {
+        // More than the rounds that are saved up at rest are good for.
+        for nth in 0..30_u8 {
             world
                 .user_event(usize::from(nth), "deploy", &[nth])
                 .expect("it runs");

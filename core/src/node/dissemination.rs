@@ -20,6 +20,7 @@ mod storm;
 mod told;
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -142,11 +143,24 @@ impl Dissemination {
         }
         if wanted < cx.params.gossip_nodes {
             cx.counters.gossip_rounds += 1;
-            cx.timers.set(Timer::Gossip, self.pace.next(cx));
+            let cost = self.cost_of_round(members, cx);
+            cx.timers.set(Timer::Gossip, self.pace.next(cost, cx));
         }
         // With nobody to tell, the timer stays off until there is more news, as there is with every
         // member that appears.
         true
+    }
+
+    /// A gossip interval; but a single piece of news costs no more in all than among hundreds of members. Among
+    /// thousands it takes more rounds than a second has, and an event each second would find none saved up.
+    fn cost_of_round(&self, members: &Members, cx: &Cx) -> Duration {
+        let pieces = self.updates.len() + self.queues.len().iter().sum::<usize>();
+        if pieces != 1 || self.storm.offers > 0 {
+            return cx.params.gossip_interval;
+        }
+        let copies = retransmit_limit(members, cx);
+        let among_hundreds = scaling::retransmit_limit(cx.params.retransmit_mult, 100);
+        cx.params.gossip_interval * among_hundreds.min(copies) / copies
     }
 
     /// How many updates about members wait to be told.

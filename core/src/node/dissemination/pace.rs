@@ -48,10 +48,10 @@ impl Pace {
         may
     }
 
-    /// A round goes out now: when the next one does.
-    pub(super) fn next(&mut self, cx: &Cx) -> Instant {
+    /// A round goes out now, and takes so much of the time that was saved up: when the next one does.
+    pub(super) fn next(&mut self, cost: Duration, cx: &Cx) -> Instant {
         let interval = cx.params.gossip_interval;
-        self.spent = self.spent.max(cx.now) + interval;
+        self.spent = self.spent.max(cx.now) + cost;
         let at = cx.now + self.pause;
         self.pause = (self.pause * 3).min(interval);
         match self.affords(at, cx) {
@@ -95,7 +95,7 @@ mod tests {
         assert!(pace.hurry(&cx));
         let mut pauses = Vec::new();
         for _ in 0..7 {
-            let next = pace.next(&cx);
+            let next = pace.next(cx.params.gossip_interval, &cx);
             pauses.push(next.since(cx.now).as_millis());
             cx.now = next;
         }
@@ -117,7 +117,7 @@ mod tests {
                     next = cx.now;
                 }
                 if next <= cx.now {
-                    next = pace.next(&cx);
+                    next = pace.next(cx.params.gossip_interval, &cx);
                     rounds += 1;
                 }
             }
