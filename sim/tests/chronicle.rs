@@ -47,7 +47,7 @@ fn accusations_from_before_a_refutation_are_of_the_past() {
     // Restarted nodes are accused by old news, answer it, and are cut off half a minute later.
     let toml = "lasts = \"4m\"\ncluster = { nodes = 30, joined = true }\n\
                 [[fault]]\nat = \"20s\"\nfor = \"60s\"\ncrash.nodes = \"1..6\"\n\
-                [[fault]]\nat = \"110s\"\nfor = \"40s\"\npartition.side = \"0..10\"";
+                [[fault]]\nat = \"110s\"\nfor = \"60s\"\npartition.side = \"0..10\"";
     chronicle_of(toml, 1, |chronicle| {
         let incidents = chronicle.incidents();
         assert!(incidents.len() >= 30, "{}", incidents.len());

@@ -103,7 +103,7 @@ const FELT: f64 = 20.0;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Incidents {
-    /// Accusations that led to nothing yet, by node and then by its incarnation.
+    /// The latest accusations, by node and then by its incarnation.
     suspected: BTreeMap<usize, BTreeMap<u32, Suspicion>>,
     /// Accusations by a node that has not waited since, of these members and incarnations.
     fresh: Vec<(usize, u32, Excuse, Accusation)>,
@@ -163,7 +163,7 @@ impl Incidents {
     /// A node tells that it suspects another, on its own word.
     pub(super) fn suspected(&mut self, seen: &Observation<'_>, member: usize, incarnation: u32) {
         let world = seen.world;
-        if !is_up(&world.hosts[member]) || self.open.contains_key(&member) {
+        if !is_up(&world.hosts[member]) {
             return;
         }
         let (excuse, fault) = self.fault(world, seen.at, seen.node, member);
@@ -223,10 +223,11 @@ impl Incidents {
             }
             return None;
         }
-        // Accusations at older incarnations were answered, those at newer ones are yet to come.
+        // Accusations at older incarnations were answered, those at newer ones are yet to come. All are kept:
+        // somebody else who missed a refutation may still act on them.
         let incarnation = change.member.incarnation();
-        let rounds = self.suspected.remove(&member);
-        let suspicion = rounds.and_then(|mut rounds| rounds.remove(&incarnation));
+        let rounds = self.suspected.get(&member);
+        let suspicion = rounds.and_then(|rounds| rounds.get(&incarnation)).cloned();
         let excuse = match &suspicion {
             Some(suspicion) => suspicion.excuse,
             // Old news about somebody who has come back.
