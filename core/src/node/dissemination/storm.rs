@@ -60,6 +60,8 @@ pub(super) struct Storm {
     /// Packets of gossip that are still to say that there is much news here.
     pub(super) offers: u32,
     next_fetch: Instant,
+    /// Until then something urgent may wait to be told.
+    urgent_until: Instant,
     /// How many members this node knew when it last announced itself in a storm.
     announced_among: usize,
     recent: Recent<Topic>,
@@ -86,6 +88,9 @@ impl Dissemination {
             members,
             cx,
         );
+        if urgent {
+            self.storm.urgent_until = cx.now + intervals(LASTS, cx);
+        }
         let in_packets = urgent && self.updates.len() < MOST_URGENT;
         if self.is_storm(members, cx) && !in_packets {
             self.updates.remove(member);
@@ -218,9 +223,14 @@ impl Dissemination {
         }
         let begins = cx.now >= self.storm.until;
         self.storm.until = cx.now + lasts;
-        // What has waited for longer than it is offered has to be told in packets.
+        // What waits is left to batches, too, unless some of it is urgent, or too old to be offered.
+        let least = if cx.now < self.storm.urgent_until {
+            MOST_URGENT
+        } else {
+            1
+        };
         let offered = || self.storm.recent.count(intervals(OFFERED, cx), cx.now);
-        let backlog = || (MOST_URGENT..=offered() + MUCH_NEWS).contains(&self.updates.len());
+        let backlog = || (least..=offered() + MUCH_NEWS).contains(&self.updates.len());
         if begins && self.is_storm(members, cx) && backlog() {
             self.updates.keep_only(cx.me);
             self.offer_if_much(members, cx);

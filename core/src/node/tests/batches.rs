@@ -10,7 +10,7 @@ fn told_of(news: usize) -> Node {
     let config = Config {
         // Nothing else dials anybody.
         stream_ping: false,
-        push_pull_interval: Duration::ZERO,
+        push_pull_interval: 3_600 * SECOND,
         reconnect_interval: Duration::ZERO,
         ..Config::lan()
     };
