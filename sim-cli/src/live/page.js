@@ -6,11 +6,13 @@ const field = $('field'), pen = field.getContext('2d');
 let frames = [], hops = [], waves = [], deaths = new Map(), about = null;
 // The moment that is shown, in seconds, and whether it goes on.
 let shown = 0, playing = true, speed = 1, asking = false, picked = null, epoch = 0;
+// Milliseconds of playing that are fetched at once.
+let stride = 60;
 let places = [], dot = 4, apart = 0, halves = null, colours = {};
 
 // Seconds for which a hop can be seen, and for which a node shows that it has heard something.
 const FADE = 0.9, KNOWN = 2.2;
-const MOST = { frames: 20000, hops: 300000, lines: 500 };
+const MOST = { frames: 20000, hops: 300000, lines: 150, halos: 300 };
 const steps = {
   latency: [0.1, 0.5, 1, 5, 10, 20, 50, 100, 200, 400],
   nodes: [5, 10, 20, 50, 100, 200, 300, 500, 700, 1000],
@@ -69,7 +71,10 @@ async function fetchAhead() {
   if (asking || !about || !playing || last - shown > 0.12 * speed) return;
   asking = true;
   try {
-    const told = await wish({ run: Math.max(60 * speed, 1) });
+    // Where answers take longer than what they bring lasts, each has to bring more.
+    const asked = performance.now();
+    const told = await wish({ run: Math.max(stride * speed, 1) });
+    stride = Math.min(250, Math.max(60, 1.5 * (performance.now() - asked)));
     if (told && told.frame) take(told.frame);
   } catch { playing = false; wrong('serf-sim has ended.'); }
   asking = false;
@@ -78,7 +83,7 @@ async function fetchAhead() {
 function take(frame) {
   for (const hop of frame.hops) {
     hops.push(hop);
-    follow(hop);
+    follow(hop, frame.running);
   }
   frame.hops = null;
   frames.push(frame);
@@ -89,12 +94,11 @@ function take(frame) {
 }
 
 // How many know of an event, or of a death.
-function follow(hop) {
-  const running = frames.length ? frames[frames.length - 1].running : about.nodes;
+function follow(hop, running) {
   if (hop.news === 'event' && hop.from === null) {
     waves.push({ news: 'event', about: hop.node, from: hop.at, all: running, told: [], doubt: [] });
   } else if (hop.news === 'stopped') {
-    deaths.set(hop.node, { news: 'failed', about: hop.node, from: hop.at, all: running - 1, told: [], doubt: [] });
+    deaths.set(hop.node, { news: 'failed', about: hop.node, from: hop.at, all: running, told: [], doubt: [] });
     waves.push(deaths.get(hop.node));
   }
   if (hop.news === 'event') waves.findLast(it => it.news === 'event')?.told.push(hop.at);
@@ -159,12 +163,13 @@ function draw(passed) {
     const calm = mix(colours.a, colours.paper, 0.28);
     const fill = state === 'l' ? colours.rule : mix(calm, up ? colours.wrong : colours.faint, doubt);
     const news = glow.get(node);
-    if (news && news.age < FADE) {
+    if (news && news.age < FADE && glow.size <= MOST.halos) {
       const left = 1 - news.age / FADE;
       pen.fillStyle = ink(news.colour, 0.3 * left); pen.beginPath();
       pen.arc(x, y, dot * (1.3 + 1.3 * (1 - left)), 0, 7); pen.fill();
     }
-    const known = news ? Math.sqrt(1 - news.age / KNOWN) : 0;
+    // In a storm everybody has just heard something: that must not hide what is believed of whom.
+    const known = news ? Math.sqrt(1 - news.age / KNOWN) * (1 - doubt) : 0;
     pen.fillStyle = ink(news ? mix(fill, news.colour, known) : fill, up ? 1 : 0.75);
     pen.beginPath(); pen.arc(x, y, up ? dot : dot * 0.8, 0, 7); pen.fill();
     if (!up && state !== 'l' && share < 0.99) {
@@ -193,7 +198,8 @@ function ripples() {
     if (age >= KNOWN) break;
     const colour = kinds[hop.news];
     if (!colour) continue;
-    if (!glow.has(hop.node)) glow.set(hop.node, { colour, age });
+    if (glow.has(hop.node)) continue;
+    glow.set(hop.node, { colour, age });
     if (left <= 0 || hop.from === null || !places[hop.from] || !places[hop.node]) continue;
     if (++lines > MOST.lines) continue;
     const from = place(hop.from), to = place(hop.node);
