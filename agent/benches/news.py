@@ -11,9 +11,12 @@ command until the last agent has logged it.
 
 import argparse
 import itertools
+import json
+import signal
 import socket
 import statistics
 import subprocess
+import tempfile
 import time
 from collections.abc import Callable
 
@@ -43,6 +46,11 @@ def event(clock: Clock, turn: int) -> float:
     name = f"event-{turn}"
     sender = clock.agents[turn % len(clock.agents)]
     return clock.until_last(f"user-event: {name}\n", sender, "event", "-coalesce=false", name)
+
+
+def large_event(clock: Clock, turn: int) -> float:
+    name = f"large-{turn}"
+    return clock.until_last(f"user-event: {name}\n", clock.agents[turn], "event", "-coalesce=false", name, "x" * 8000)
 
 
 def tags(clock: Clock, turn: int) -> float:
@@ -128,6 +136,26 @@ def lateness(agents: list[Agent], events: int, pause: float) -> str:
     return f"{missed} missed by somebody, {late} later than 3 s; median {middle:.0f} ms, most {most:.0f} ms"
 
 
+def half_returns(agents: list[Agent], seconds: int) -> str:
+    """Half of them stand still for so long; then how long until the others have all of them back."""
+    frozen, others = agents[::2], agents[1::2]
+
+    def said(text: str) -> list[float]:
+        return [at for agent in others for at, line in list(agent.lines) if at > began and text in line]
+
+    began = time.monotonic()
+    for agent in frozen:
+        agent.process.send_signal(signal.SIGSTOP)
+    time.sleep(seconds)
+    thawed = time.monotonic()
+    for agent in frozen:
+        agent.process.send_signal(signal.SIGCONT)
+    assert said("EventMemberFailed"), "too short for anybody to be taken for failed"
+    wait("the return of all", lambda: len(said("EventMemberJoin")) == len(said("EventMemberFailed")))
+    returns = said("EventMemberJoin")
+    return f"each other sees {len(returns) / len(others):.0f} return, the last after {max(returns) - thawed:.1f} s"
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else None)
     parser.add_argument("program", help="the agent")
@@ -137,19 +165,29 @@ def main() -> None:
     parser.add_argument("--events", type=int, default=1000, help="of which the latest counts")
     parser.add_argument("--pause", type=float, default=0.02, metavar="SECONDS", help="between two of them")
     parser.add_argument("--loss", type=float, default=0, metavar="PERCENT", help="of all datagrams")
+    parser.add_argument("--freeze", type=int, default=0, metavar="SECONDS", help="for which half stand still")
     options = parser.parse_args()
+    if not 2 + options.rounds <= options.size <= 254:
+        parser.error("--size is 254 at most, and two more than --rounds at least")
     if options.loss and any(name != "lo" and is_routed(name) for _, name in socket.if_nameindex()):
         parser.error("--loss drops datagrams of the whole network: run this under `unshare --net`")
 
     kinds: list[tuple[str, Callable[[Clock, int], float]]] = [
         ("an event", event),
+        ("an event of 8 kB", large_event),
         ("a change of tags", tags),
         ("a query: all answers, beyond the handlers' time", query),
         ("a join, from the start of the process", join),
         ("a leave", leave),
         ("kill -9", kill),
     ]
-    agents = cluster(options.program, 8, options.size, ["-event-handler", f"query:where={HANDLER}"])
+    if options.loss:
+        # Answers are datagrams: some never come.
+        kinds = [kind for kind in kinds if kind[1] is not query]
+    folder = tempfile.TemporaryDirectory()
+    with open(f"{folder.name}/agent.json", "w", encoding="ascii") as file:
+        json.dump({"user_event_size_limit": 9216, "event_handlers": [f"query:where={HANDLER}"]}, file)
+    agents = cluster(options.program, 8, options.size, ["-config-dir", folder.name])
     try:
         wait("a complete cluster", lambda: all_know_all(agents))
         if options.loss:
@@ -161,7 +199,9 @@ def main() -> None:
             print(f"| a second, each at rest | {at_rest(agents, options.rest):.0f} B |", flush=True)
         if options.events:
             late = lateness(agents, options.events, options.pause)
-            print(f"| {options.events} events | {late} |", flush=True)
+            print(f"| {options.events} events, {options.pause:g} s apart | {late} |", flush=True)
+        if options.freeze:
+            print(f"| half stand still for {options.freeze} s | {half_returns(agents, options.freeze)} |")
         clock = Clock(options.program, agents)
         for what, measure in kinds if options.rounds else []:
             took = []
@@ -172,6 +212,7 @@ def main() -> None:
     finally:
         for agent in agents:
             agent.end()
+        folder.cleanup()
 
 
 if __name__ == "__main__":
