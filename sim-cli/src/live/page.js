@@ -158,8 +158,8 @@ function draw(passed) {
   frame.states.split('').forEach((state, node) => {
     const { x, y } = place(node), share = frame.doubters[node] / Math.max(1, frame.running - (state === 'r'));
     const up = state === 'r' || state === 'p';
-    // One doubter among a thousand is to be seen, too.
-    const doubt = share > 0 ? 0.35 + 0.65 * Math.min(1, share) : 0;
+    // One doubter among a thousand is to be seen, too, and half of them give the full colour.
+    const doubt = share > 0 ? Math.min(1, 0.6 + share) : 0;
     const calm = mix(colours.a, colours.paper, 0.28);
     const fill = state === 'l' ? colours.rule : mix(calm, up ? colours.wrong : colours.faint, doubt);
     const news = glow.get(node);
@@ -169,7 +169,7 @@ function draw(passed) {
       pen.arc(x, y, dot * (1.3 + 1.3 * (1 - left)), 0, 7); pen.fill();
     }
     // In a storm everybody has just heard something: that must not hide what is believed of whom.
-    const known = news ? Math.sqrt(1 - news.age / KNOWN) * (1 - doubt) : 0;
+    const known = news && !doubt ? Math.sqrt(1 - news.age / KNOWN) : 0;
     pen.fillStyle = ink(news ? mix(fill, news.colour, known) : fill, up ? 1 : 0.75);
     pen.beginPath(); pen.arc(x, y, up ? dot : dot * 0.8, 0, 7); pen.fill();
     if (!up && state !== 'l' && share < 0.99) {
