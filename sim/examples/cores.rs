@@ -1,5 +1,6 @@
 //! How much faster a world is on several cores: the same one on one core and on more of them, side by
-//! side, a simulated second of each in turn, so that whatever else the machine does concerns both.
+//! side, a tenth of a simulated second of each in turn, so that whatever else the machine does
+//! concerns both.
 //!
 //! ```text
 //! cargo run --release -p serf-sim --example cores -- partition 2000 25 1 2
@@ -36,11 +37,13 @@ fn main() -> Result<(), Failure> {
         .collect();
 
     for second in 1..=seconds {
-        for (cores, world, took, alone) in &mut worlds {
-            let (start, before) = (Instant::now(), processor());
-            world.run_for(Duration::from_secs(1))?;
-            *took += start.elapsed();
-            *alone += (processor() - before) / *cores as f64;
+        for _ in 0..10 {
+            for (cores, world, took, alone) in &mut worlds {
+                let (start, before) = (Instant::now(), processor());
+                world.run_for(Duration::from_millis(100))?;
+                *took += start.elapsed();
+                *alone += (processor() - before) / *cores as f64;
+            }
         }
         if second % 5 == 0 || second == seconds {
             let (first, first_alone) = (worlds[0].2.as_secs_f64(), worlds[0].3);

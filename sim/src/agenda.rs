@@ -126,6 +126,11 @@ impl Agenda {
         self.near.front().map(|soon| soon.at)
     }
 
+    /// For how many nanoseconds after this time all is near.
+    pub(crate) fn near_beyond(&self, at: u64) -> u64 {
+        self.until.saturating_sub(at)
+    }
+
     /// Whether the last entry that is near was planned from outside.
     pub(crate) fn ends_planned(&self) -> bool {
         let last = self.near.back().map(|soon| &soon.occurrence);

@@ -24,6 +24,8 @@ const MOST: u64 = 1_000_000;
 #[derive(Debug)]
 pub(crate) struct Ahead {
     crew: Crew,
+    /// Errands that are about to be given, each with the number of its node.
+    sheaf: Vec<(u32, Errand)>,
     /// To write on.
     papers: Vec<Paper>,
     /// Whether there is enough to do for more than one.
@@ -36,6 +38,7 @@ impl Ahead {
         let crew = Crew::new(threads.clamp(1, MOST_THREADS) - 1);
         (!crew.is_empty()).then(|| Self {
             crew,
+            sheaf: Vec::new(),
             papers: Vec::new(),
             pays: false,
         })
@@ -127,6 +130,8 @@ impl World {
     /// Answers whether anything is near.
     fn look_ahead(&mut self, ahead: &mut Ahead, stop: u64) -> bool {
         let next = match self.agenda.next_near() {
+            // Handing over costs less for many at once, so some are let gather.
+            Some(next) if self.agenda.near_beyond(next) > self.reach() / 4 * 3 => return true,
             Some(next) => next,
             None => {
                 self.agenda.near_until(0);
@@ -143,24 +148,28 @@ impl World {
             return true;
         }
         let limit = next.saturating_add(reach - 1).min(stop);
-        loop {
-            // What is done from outside may concern everybody.
-            if self.agenda.ends_planned() {
-                return true;
-            }
+        // What is done from outside may concern everybody.
+        while !self.agenda.ends_planned() {
             let Some((at, mut occurrence)) = self.agenda.pop_far(limit) else {
                 self.agenda.near_until(limit.saturating_add(1));
-                return true;
+                break;
             };
-            let errand = match ahead.crew.has_room() {
+            let errand = match ahead.sheaf.len() < ahead.crew.room() {
                 true => self.errand(ahead, at, &mut occurrence),
                 false => None,
             };
+            let node = self.concerned(&occurrence);
             self.bring_near(at, errand.is_some(), occurrence);
-            if let Some(errand) = errand {
-                ahead.crew.give(errand);
-            }
+            ahead.sheaf.extend(errand.map(|errand| (node, errand)));
         }
+        // In a loop of its own the processor waits for the memory of all at once.
+        for (node, errand) in &ahead.sheaf {
+            self.hosts[*node as usize].said = errand.node.incarnation();
+        }
+        ahead
+            .crew
+            .give(ahead.sheaf.drain(..).map(|(_, errand)| errand));
+        true
     }
 
     fn bring_near(&mut self, at: u64, ahead: bool, occurrence: Occurrence) {
@@ -211,7 +220,6 @@ impl World {
         };
         let host = &mut self.hosts[node as usize];
         let it = host.node.take()?;
-        host.said = it.incarnation();
         let mut paper = ahead.papers.pop().unwrap_or_default();
         if paper.unused.is_empty() {
             paper.unused.push(self.pool.take());
@@ -234,6 +242,7 @@ impl World {
         } = ahead.crew.take_back();
         let node = self.concerned(occurrence) as usize;
         let ticked = matches!(occurrence, Occurrence::Wake { .. });
+        it.prefetch();
         self.hosts[node].node = Some(it);
         match (occurrence, input) {
             (Occurrence::Datagram { from, .. }, Input::Datagram(_, payload)) => {

@@ -83,19 +83,25 @@ impl Crew {
         self.workers.is_empty()
     }
 
-    /// Whether there is a desk for another errand.
-    pub(crate) fn has_room(&self) -> bool {
-        self.given - self.back < DESKS
+    /// For how many more errands there are desks.
+    pub(crate) fn room(&self) -> usize {
+        DESKS - (self.given - self.back)
     }
 
-    /// There has to be room.
-    pub(crate) fn give(&mut self, errand: Errand) {
-        let desk = self.office.desk(self.given);
-        *desk.errand.lock().expect("no errand has failed") = Some(errand);
-        self.given += 1;
+    /// There has to be room for all of them.
+    pub(crate) fn give(&mut self, errands: impl ExactSizeIterator<Item = Errand>) {
+        let count = errands.len();
+        if count == 0 {
+            return;
+        }
+        for errand in errands {
+            let desk = self.office.desk(self.given);
+            *desk.errand.lock().expect("no errand has failed") = Some(errand);
+            self.given += 1;
+        }
         self.office.given.0.store(self.given, Ordering::SeqCst);
         let asleep = |it: &&Worker| it.bed.0.load(Ordering::SeqCst);
-        if let Some(worker) = self.workers.iter().find(asleep) {
+        for worker in self.workers.iter().filter(asleep).take(count) {
             worker.bed.0.store(false, Ordering::SeqCst);
             worker.thread.thread().unpark();
         }

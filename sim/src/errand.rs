@@ -67,6 +67,7 @@ impl Errand {
     /// may have an answer for it at once.
     pub(crate) fn run(&mut self) {
         let (node, now) = (&mut self.node, self.now);
+        node.prefetch();
         match &self.input {
             Input::Tick => node.handle_tick(now),
             Input::Datagram(from, payload) => node.handle_datagram(*from, payload, now),
