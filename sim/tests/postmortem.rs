@@ -70,6 +70,28 @@ fn a_node_that_stood_still_says_so_itself_and_others_say_who_accused_it() {
 }
 
 #[test]
+fn the_same_bytes_between_others_say_nothing_of_clocks() {
+    // Many send the same packet of gossip, each at a time of its own.
+    let found = after(&[1, 2, 3, 7], |world| {
+        for node in 10..30 {
+            world.add();
+            world.start(node);
+        }
+        world.join_all_through(0);
+        wait(world, 10);
+        for nth in 0..600 {
+            let name = format!("event-{nth}");
+            world.user_event(nth % 30, &name, &[0; 400]).unwrap();
+            world.run_for(Duration::from_millis(50)).unwrap();
+        }
+    });
+    for (witness, started) in [0.0, 1.0, 2.0, 6.0].into_iter().enumerate() {
+        let (began, _) = found.span(witness);
+        assert!((began - started).abs() < 0.002, "{witness}: {began}");
+    }
+}
+
+#[test]
 fn a_scenario_begins_as_the_incident_did() {
     let found = after(&[0, 1, 8, 9], |world| {
         let cut = world.cut(Cut::between([8, 9], 0..8));

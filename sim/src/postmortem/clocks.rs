@@ -115,21 +115,19 @@ impl Clocks {
 type Ways = BTreeMap<(usize, usize), Vec<Nanos>>;
 
 fn ways(witnesses: &[Witness]) -> Ways {
-    // What was sent twice, word for word, says nothing.
-    let mut sent = BTreeMap::<u64, Option<(usize, Nanos)>>::new();
-    for (nth, witness) in witnesses.iter().enumerate() {
-        for (mark, _, at) in &witness.sent {
-            let once = sent.entry(*mark).and_modify(|it| *it = None);
-            once.or_insert(Some((nth, *at)));
-        }
-    }
     let mut ways = Ways::new();
-    for (to, witness) in witnesses.iter().enumerate() {
-        for (mark, got) in &witness.heard {
-            if let Some(Some((from, at))) = sent.get(mark)
-                && *from != to
-            {
-                ways.entry((*from, to)).or_default().push(got - at);
+    for (from, sender) in witnesses.iter().enumerate() {
+        let mut sent = sender.sent.clone();
+        sent.sort_unstable();
+        for same in sent.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1)) {
+            // What went the same way twice, word for word, says nothing.
+            let &[(mark, addr, at)] = same else { continue };
+            let others = witnesses.iter().enumerate();
+            for (to, witness) in others.filter(|(to, it)| *to != from && it.addr == addr) {
+                let mut got = witness.got(mark, sender.addr);
+                if let (Some(got), None) = (got.next(), got.next()) {
+                    ways.entry((from, to)).or_default().push(got - at);
+                }
             }
         }
     }
@@ -182,8 +180,6 @@ fn by_datagrams(shifts: &mut [Option<Nanos>], first: usize, ways: &Ways) {
 fn traffic(witnesses: &[Witness], clocks: &Clocks) -> BTreeMap<(usize, usize), Vec<(Nanos, bool)>> {
     let mut traffic = BTreeMap::<_, Vec<_>>::new();
     for (to, witness) in witnesses.iter().enumerate() {
-        let mut heard: Vec<u64> = witness.heard.iter().map(|it| it.0).collect();
-        heard.sort_unstable();
         for (from, other) in witnesses.iter().enumerate() {
             if from == to || !(clocks.is_aligned(from) && clocks.is_aligned(to)) {
                 continue;
@@ -192,7 +188,7 @@ fn traffic(witnesses: &[Witness], clocks: &Clocks) -> BTreeMap<(usize, usize), V
                 let common = clocks.common(from, *at);
                 let there = common - clocks.shift(to);
                 if *addr == witness.addr && witness.is_well(there) && other.is_well(*at) {
-                    let arrived = heard.binary_search(mark).is_ok();
+                    let arrived = witness.got(*mark, other.addr).next().is_some();
                     traffic
                         .entry((from, to))
                         .or_default()

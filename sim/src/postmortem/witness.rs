@@ -39,8 +39,9 @@ pub struct Witness {
     pub(super) events: Vec<(Nanos, bool, Event)>,
     /// Marks of datagrams that it sent, to whom, and when.
     pub(super) sent: Vec<(u64, SocketAddr, Nanos)>,
-    /// Marks of datagrams that it got, and when.
-    pub(super) heard: Vec<(u64, Nanos)>,
+    /// Marks of datagrams that it got, from whom, and when; sorted. From nobody if no member has that
+    /// address: it may have been translated on the way.
+    pub(super) heard: Vec<(u64, Option<SocketAddr>, Nanos)>,
     /// From when to when it stood still.
     pub(super) still: Vec<(Nanos, Nanos)>,
     /// From when to when it ran, and no datagram came.
@@ -90,10 +91,10 @@ impl Witness {
                         heard = heard.max(now);
                     }
                     ticked = matches!(input, Input::Tick);
-                    if let Input::Datagram { bytes, .. } = input {
+                    if let Input::Datagram { from, bytes } = input {
                         it.silence(heard, now);
                         heard = now;
-                        it.heard.push((mark(bytes), now));
+                        it.heard.push((mark(bytes), Some(from), now));
                     }
                 }
                 Step::Actions(actions) => {
@@ -111,6 +112,11 @@ impl Witness {
         };
         it.silence(heard, it.ended);
         it.know(&replay);
+        let addrs: BTreeSet<_> = replay.node().members().map(|it| it.addr()).collect();
+        for (_, from, _) in &mut it.heard {
+            *from = from.filter(|from| addrs.contains(from));
+        }
+        it.heard.sort_unstable();
         Ok((it, stop))
     }
 
@@ -123,6 +129,15 @@ impl Witness {
     fn know(&mut self, replay: &Replay<'_>) {
         let members = replay.node().members();
         self.members.extend(members.map(|it| it.name().clone()));
+    }
+
+    /// When it got a datagram of this mark that may be from there. Gossip of others has the same bytes.
+    pub(super) fn got(&self, mark: u64, from: SocketAddr) -> impl Iterator<Item = Nanos> {
+        [Some(from), None].into_iter().flat_map(move |from| {
+            let first = self.heard.partition_point(|it| (it.0, it.1) < (mark, from));
+            let rest = self.heard[first..].iter();
+            rest.map_while(move |it| ((it.0, it.1) == (mark, from)).then_some(it.2))
+        })
     }
 
     /// True if it ran then, and heard others.
