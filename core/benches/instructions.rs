@@ -245,8 +245,8 @@ fn recorded(mut node: Node, times: u64) {
     let (ping, mut buf) = (work::ping(), Vec::with_capacity(2048));
     let mut journal = Vec::with_capacity(1 << 20);
     node.take_journal(&mut journal);
-    for _ in 0..times {
-        node.handle_datagram(work::addr(1), black_box(&ping), work::NOW);
+    for nth in 0..times {
+        node.handle_datagram(work::addr(1), black_box(&ping), work::later(nth));
         black_box(work::drain(&mut node, &mut buf));
         journal.clear();
         assert!(node.take_journal(black_box(&mut journal)));
@@ -289,9 +289,9 @@ fn strangers(members: usize, times: u64) {
 fn full_packets(times: u64) {
     let mut node = work::busy_node(200);
     let (ping, mut buf) = (work::ping(), Vec::with_capacity(2048));
-    for _ in 0..times {
-        node.handle_datagram(work::addr(1), black_box(&ping), work::NOW);
-        black_box(work::drain(&mut node, &mut buf));
+    for nth in 0..times {
+        node.handle_datagram(work::addr(1), black_box(&ping), work::later(nth));
+        assert!(work::drain(&mut node, &mut buf) > 1_300, "a full packet");
     }
     assert_eq!(
         node.queued_broadcasts(),

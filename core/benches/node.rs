@@ -90,7 +90,7 @@ fn packets(c: &mut Criterion) {
         b.iter_batched_ref(
             || busy.clone(),
             |node| {
-                node.handle_datagram(work::addr(1), black_box(&ping), work::NOW);
+                node.handle_datagram(work::addr(1), black_box(&ping), work::later(0));
                 black_box(work::drain(node, &mut buf))
             },
             BatchSize::SmallInput,

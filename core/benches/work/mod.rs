@@ -15,6 +15,11 @@ pub(crate) const META: &[u8] = b"\xff\x83\xa2dc\xa4east\xa4rack\xa3r12\xa4role\x
 
 pub(crate) const NOW: Instant = Instant::from_millis(60_000);
 
+/// When the nth ping comes: answers to pings in quick succession carry no updates.
+pub(crate) fn later(nth: u64) -> Instant {
+    NOW + std::time::Duration::from_millis(200 * (nth + 1))
+}
+
 pub(crate) fn addr(n: usize) -> SocketAddr {
     SocketAddr::from(([10, 0, (n >> 8) as u8, n as u8], 7946))
 }
@@ -132,14 +137,12 @@ pub(crate) fn quiet_node(members: usize) -> Node {
 
 /// Lets a node tell what it has to tell.
 pub(crate) fn quiet(mut node: Node) -> Node {
-    let mut now = NOW;
-    let mut buf = Vec::new();
+    let mut pings = 0;
+    let (ping, mut buf) = (ping(), Vec::new());
     while node.queued_broadcasts() > 0 {
-        now = now + std::time::Duration::from_millis(200);
         // Pings keep it answering; acks carry the updates away.
-        for _ in 0..64 {
-            node.handle_datagram(addr(1), &ping(), now);
-        }
+        node.handle_datagram(addr(1), &ping, later(pings));
+        pings += 1;
         drain(&mut node, &mut buf);
     }
     node
