@@ -53,7 +53,9 @@ impl Memory {
 
     fn send<T>(&self, ports: &Ports<T>, it: T, to: SocketAddr) -> io::Result<()> {
         let ports = ports.lock().unwrap();
-        let sent = ports.get(&to).map(|port| port.send((it, self.own)));
+        // Who is not in the network cannot send either.
+        let port = ports.get(&to).filter(|_| ports.contains_key(&self.own));
+        let sent = port.map(|port| port.send((it, self.own)));
         sent.and_then(Result::ok)
             .ok_or_else(|| io::ErrorKind::ConnectionRefused.into())
     }
