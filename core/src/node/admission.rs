@@ -1,9 +1,10 @@
 //! Who may be a member here, where the application wants to be asked.
 //!
-//! Whoever is unknown and announces himself waits outside the member table until the application has
-//! answered [`Event::Newcomer`] by [`Node::admit`]. Those who were refused are remembered with what
-//! others believe of them: so this node says in its digests that it holds the same as the others, and
-//! nobody exchanges state with it again and again for what it does not want.
+//! Whoever is unknown and announces himself waits outside the member table until the application
+//! has answered [`Event::Newcomer`] by [`Node::admit`](super::Node::admit). Those who were refused
+//! are remembered with what others believe of them: so this node says in its digests that it holds
+//! the same as the others, and nobody exchanges state with it again and again for what it does not
+//! want.
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
@@ -15,11 +16,10 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::Node;
 use super::cx::Cx;
+use super::members::Members;
 use super::transport::outbox::Output;
-use crate::event::{Event, Exclusion};
-use crate::journal::Input;
+use crate::event::Event;
 use crate::member::Name;
 use crate::message::{Accusation, Alive, RawName, Sync, SyncState};
 use crate::swim::pool;
@@ -53,7 +53,7 @@ struct Refused {
 
 impl Admission {
     /// Asks the application of somebody unknown, unless it has just been.
-    fn ask(&mut self, name: &Name, alive: &Alive<'_>, cx: &mut Cx) {
+    pub(super) fn ask(&mut self, name: &Name, alive: &Alive<'_>, cx: &mut Cx) {
         if let Some(refused) = self.refused.get_mut(name) {
             let record = &mut refused.record;
             if alive.incarnation > record.incarnation {
@@ -111,73 +111,37 @@ impl Admission {
         let shares = self.refused.values().map(|it| it.record.live_share());
         shares.fold(0, u64::wrapping_add)
     }
-}
 
-impl Node {
-    /// Has the node ask of each newcomer, by [`Event::Newcomer`], from now on. None is a member here
-    /// before it was [admitted](Self::admit).
-    pub fn ask_of_newcomers(&mut self) {
-        self.tape.input(None, || Input::AskOfNewcomers);
-        self.admission.get_or_insert_default();
-    }
-
-    /// Answers [`Event::Newcomer`]: takes the newcomer in, or refuses it, for a reason that is told to it if
-    /// it joins here, and to the application once an hour as [`Event::Excluded`]. Does nothing if there is
-    /// no such question.
-    ///
-    /// Somebody who is refused is asked of again after a minute, or when it announces something else. A
-    /// join that brings nobody but those who were refused is declined, if the answer is given before the
-    /// next action is polled.
-    pub fn admit(&mut self, member: &str, verdict: Result<(), &str>, now: Instant) {
-        let refusal = verdict.err();
-        self.tape
-            .input(Some(now), || Input::Admit { member, refusal });
-        self.cx.advance(now);
-        let Some(admission) = &mut self.admission else {
-            return;
-        };
-        let Some(record) = admission.waiting.remove(member) else {
-            return;
-        };
-        let profile = Arc::clone(&record.profile);
-        let alive = Alive {
-            incarnation: record.incarnation,
-            name: (&profile.name).into(),
-            addr: profile.addr,
-            versions: profile.versions,
-            meta: profile.meta(),
-        };
+    /// Applies the verdict on a waiting newcomer. Returns its record, or `None` if it was not waiting.
+    pub(super) fn decide(
+        &mut self,
+        member: &str,
+        verdict: Result<(), &str>,
+        cx: &mut Cx,
+    ) -> Option<Record> {
+        let record = self.waiting.remove(member)?;
         if let Err(reason) = verdict {
-            admission.refuse(record, reason, self.cx.now);
-            self.cx.counters.refused_members += 1;
-            let why = Exclusion::Refused(reason.to_owned());
-            return self.members.tell_excluded(&alive, why, &mut self.cx);
+            self.refuse(record.clone(), reason, cx.now);
+            cx.counters.refused_members += 1;
+        } else {
+            self.refused.remove(member);
         }
-        admission.refused.remove(member);
-        if self.members.table().find(alive.name).is_none() && self.make_room() {
-            let change = self.members.add(&profile.name, &alive, &mut self.cx);
-            self.changed(change);
-        }
-    }
-
-    /// Somebody unknown has announced himself, properly. False if that waits for an answer.
-    pub(super) fn may_enter(&mut self, name: &Name, alive: &Alive<'_>) -> bool {
-        match &mut self.admission {
-            None => true,
-            Some(admission) => {
-                admission.ask(name, alive, &mut self.cx);
-                false
-            }
-        }
+        Some(record)
     }
 
     /// The members that a join brings, if none of them is known here; otherwise nobody.
-    pub(super) fn strangers(&self, sync: &Sync<'_>, peer: SocketAddr, wire: Wire) -> Box<[Name]> {
-        if self.admission.is_none() || !sync.join {
+    pub(super) fn strangers(
+        &self,
+        sync: &Sync<'_>,
+        peer: SocketAddr,
+        wire: Wire,
+        members: &Members,
+        cx: &Cx,
+    ) -> Box<[Name]> {
+        if !sync.join {
             return Box::default();
         }
-        let known =
-            |name: RawName<'_>| name != self.cx.name && self.members.table().find(name).is_some();
+        let known = |name: RawName<'_>| name != cx.name && members.table().find(name).is_some();
         let live = |state| matches!(state, SyncState::Alive | SyncState::Suspect);
         let mut names = alloc::vec::Vec::new();
         let mut note = |state, name: RawName<'_>| {
@@ -192,7 +156,7 @@ impl Node {
             Wire::Native => native::SyncEntries::new(sync)
                 .flatten()
                 .all(|it| note(it.state, it.alive.name)),
-            Wire::Memberlist => memberlist::SyncEntries::new(sync, self.cx.origin(peer))
+            Wire::Memberlist => memberlist::SyncEntries::new(sync, cx.origin(peer))
                 .flatten()
                 .all(|it| note(it.state, it.alive.name)),
         };
@@ -204,7 +168,7 @@ impl Node {
 
     /// Why a join is declined that brings these members: all of them are refused.
     pub(super) fn refusal(&self, strangers: &[Name]) -> Option<String> {
-        let refused = &self.admission.as_ref()?.refused;
+        let refused = &self.refused;
         let first = refused.get(strangers.first()?)?;
         let all = strangers.iter().all(|name| refused.contains_key(name));
         all.then(|| alloc::format!("{NOT_ADMITTED}{}", first.reason))

@@ -1,9 +1,21 @@
 //! What a change of beliefs sets off: all that follows from it is decided here.
 
 use super::Node;
-use super::members::Change;
+use super::members::{Change, Heard};
+use super::state::StateNews;
+use super::timers::Timer;
+use super::transport::outbox::Output;
+use super::transport::streams::{Purpose, Role};
+use super::transport::talk::Closed;
+use super::transport::wires::Dest;
+use crate::action::StreamFailure;
 use crate::event::{Cause, Event, MemberEventKind};
-use crate::member::Status;
+use crate::member::{Name, Status};
+use crate::message::{self, Accusation, Alive};
+use crate::serf::event::UserEvent;
+use crate::serf::event_buffer;
+use crate::serf::limits::user_event_fits;
+use crate::serf::query_news::QueryNews;
 use crate::swim::accuser::Accuser;
 use crate::swim::record::State;
 use crate::swim::table::Slot;
@@ -127,7 +139,10 @@ impl Node {
         let holder = record.to_member(self.cx.params.wires);
         self.cx.event(Event::NameConflict { holder, claimant });
         if slot == self.cx.me {
-            self.begin_vote(claimant);
+            let Self { cx, members, .. } = self;
+            let envelope = &mut self.transport.envelope;
+            let news = self.serf.begin_vote(claimant, members, envelope, cx);
+            self.spread_query(news);
         } else if live {
             self.detector.contest(slot);
         }
@@ -142,7 +157,7 @@ impl Node {
 
     /// This node was given up by others: see
     /// [`come_back`](super::anti_entropy::AntiEntropy::come_back).
-    pub(super) fn come_back(&mut self) {
+    fn come_back(&mut self) {
         let live = self.members.table().live();
         if let Some(time) = self.repair.come_back(live, &mut self.cx) {
             self.members.postpone_suspicions(time, &mut self.cx);
@@ -170,9 +185,7 @@ impl Node {
                 self.abandon_probe();
             }
             self.serf.forget_distance(slot);
-            if let Some(states) = &mut self.states {
-                states.forget(slot);
-            }
+            self.states.forget_member(slot);
             self.report(slot, MemberEventKind::Reap, cause.clone());
         }
         let accusers = self.news.accusers_mut();
@@ -189,6 +202,147 @@ impl Node {
     pub(super) fn hang_up(&mut self) {
         if let Some(stream) = self.detector.take_stream() {
             self.transport.streams.abandon(stream, &mut self.cx);
+        }
+    }
+
+    #[inline(always)]
+    pub(super) fn on_alive(&mut self, alive: &Alive<'_>) {
+        match self.members.hear(alive, &self.cx) {
+            Heard::OldNews => {}
+            Heard::Member(slot) => {
+                let change = self.members.on_alive(slot, alive, &mut self.cx);
+                self.changed(change);
+            }
+            Heard::Newcomer => self.on_newcomer(alive),
+        }
+    }
+
+    #[inline(never)]
+    fn on_newcomer(&mut self, alive: &Alive<'_>) {
+        if let Some(name) = self.members.admissible(alive, &mut self.cx)
+            && self.may_enter(&name, alive)
+            && self.make_room()
+        {
+            let change = self.members.add(&name, alive, &mut self.cx);
+            self.changed(change);
+        }
+    }
+
+    /// Somebody unknown has announced himself, properly. False if that waits for an answer.
+    fn may_enter(&mut self, name: &Name, alive: &Alive<'_>) -> bool {
+        match &mut self.admission {
+            None => true,
+            Some(admission) => {
+                admission.ask(name, alive, &mut self.cx);
+                false
+            }
+        }
+    }
+
+    pub(super) fn on_suspect(&mut self, suspect: &Accusation<'_>) {
+        let change = self.members.on_suspect(suspect, &mut self.cx);
+        self.changed(change);
+    }
+
+    /// `from` is who told it in a packet of gossip.
+    pub(super) fn on_dead(&mut self, dead: &Accusation<'_>, from: Option<Dest>) {
+        if let Some(admission) = &mut self.admission {
+            admission.on_dead(dead, self.cx.now);
+        }
+        let change = self.members.on_dead(dead, &mut self.cx);
+        match change {
+            Change::Refuted => {
+                let Self { cx, members, .. } = self;
+                self.repair.correct(dead, from, members, cx);
+            }
+            Change::RefutedHere { .. } => {
+                self.changed(change);
+                self.come_back();
+            }
+            _ => self.changed(change),
+        }
+    }
+
+    /// An event came by gossip.
+    pub(super) fn on_user_event(&mut self, event: &message::UserEvent<'_>) {
+        let expected = self.serf.clocks.event.time();
+        if let Some(event) = self.serf.take_user_event(event, &mut self.cx) {
+            self.repair.event_came(expected, &self.cx);
+            self.spread_user_event(event);
+        }
+    }
+
+    /// Has gossip tell an event, or, if no packet can take it, that it is to be had here.
+    pub(super) fn spread_user_event(&mut self, event: UserEvent) {
+        match user_event_fits(&event.message(), self.packet_room()) {
+            true => self.news.tell_event(event, &mut self.cx),
+            false => self.spread_large_event(&event),
+        }
+    }
+
+    /// Tells others that they can have an event from this node.
+    fn spread_large_event(&mut self, event: &UserEvent) {
+        self.cx.counters.skipped_too_large += 1;
+        self.repair.event_is_fetched(&self.cx);
+        let Self { cx, members, .. } = self;
+        self.news.offer_event(event_buffer::id(event), members, cx);
+        // Several in a row need one exchange.
+        let at = cx.now + cx.params.gossip_interval;
+        cx.timers.set_earlier(Timer::LargeEvent, at);
+    }
+
+    /// Broadcasts the query that `serf` returned.
+    pub(super) fn spread_query(&mut self, news: Option<QueryNews>) {
+        if let Some(news) = news {
+            self.news.tell_query(news, &mut self.cx);
+        }
+    }
+
+    /// Broadcasts the changes that `states` returned.
+    pub(super) fn spread_state(&mut self, news: impl IntoIterator<Item = StateNews>) {
+        for news in news {
+            self.news.tell_state(news, &mut self.cx);
+        }
+    }
+
+    /// Reports the end of a stream to the part that opened it.
+    pub(super) fn on_stream_closed(&mut self, closed: Option<Closed>) {
+        let Some(Closed { role, peer, result }) = closed else {
+            return;
+        };
+        match role {
+            Role::Sync {
+                purpose: Purpose::Join(command),
+                wire,
+            } => self.on_seed_done(command, peer, result.map(|()| wire)),
+            Role::Direct(message) => {
+                self.direct
+                    .end_message(message, result, &mut self.transport.streams, &mut self.cx)
+            }
+            Role::Ping { seq, .. } => {
+                self.detector.on_stream_ping_done(seq, result.is_ok());
+                if result == Err(StreamFailure::Refused) {
+                    let Self { cx, members, .. } = self;
+                    self.detector.ask_who_is_refused(seq, members, cx);
+                }
+            }
+            Role::Knock { seq, requester } => {
+                if result == Err(StreamFailure::Refused) {
+                    let to = requester;
+                    self.cx.push(Output::Refused { seq, to });
+                }
+            }
+            Role::Fetch { event } => {
+                self.serf
+                    .on_fetch_ended(event, &mut self.transport.streams, &mut self.cx)
+            }
+            Role::Sync {
+                purpose: Purpose::LargeEvent,
+                ..
+            } => {}
+            Role::Sync { .. } if result.is_ok() => self.repair.exchanged(&self.cx),
+            Role::State if result.is_err() => self.states.on_states_not_fetched(),
+            Role::Inbound | Role::Sync { .. } | Role::State | Role::Batch => {}
         }
     }
 }

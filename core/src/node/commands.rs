@@ -1,125 +1,30 @@
-//! What the application asks for: join, force-leave, tags. Each ends with an
-//! [`Outcome`](crate::Outcome).
+//! The commands of the application. Each records its input, calls one part and broadcasts what the
+//! part returns. Joining and leaving are in [`lifecycle`](super::lifecycle).
 
-use alloc::borrow::Cow;
-use core::net::SocketAddr;
+use alloc::borrow::{Cow, ToOwned};
+use core::time::Duration;
 
 use super::Node;
-use super::anti_entropy::Join;
 use super::dissemination::Subject;
-use super::transport::streams::Purpose;
-use crate::action::{CommandId, StreamFailure};
+use crate::action::CommandId;
 use crate::error::CommandError;
-use crate::event::{Cause, MemberEventKind};
-use crate::journal::Input;
+use crate::event::{Cause, Exclusion, MemberEventKind};
+use crate::journal::{Input, KeyMark};
 use crate::member::Profile;
+use crate::serf::clock::LamportTime;
+use crate::serf::key_report::KeyOperation;
+use crate::serf::keyring::Keyring;
+use crate::serf::query::{NoAnswer, QueryKey, QueryParams};
+use crate::serf::responder::RespondError;
+use crate::state::NodeState;
 use crate::swim::accuser::Accuser;
 use crate::tags::{self, Tags};
 use crate::time::Instant;
-use crate::wire::Wire;
 
 /// Commands of one kind that may be under way.
 pub(super) const MAX_COMMANDS: usize = 256;
 
 impl Node {
-    /// Exchanges state with each of `seeds`, which merges the clusters. Ends with
-    /// [`Outcome::Join`](crate::Outcome::Join); the node has joined if at least one was contacted. Then the seeds are kept, the
-    /// last sixteen of all joins: where no member is known at one of them, some one member of the
-    /// cluster dials such a seed again in each [`reconnect_interval`](crate::Config::reconnect_interval).
-    ///
-    /// # Errors
-    /// The node is leaving; no seeds, or more than 1,024; more than 256 joins under way.
-    pub fn join(&mut self, seeds: &[SocketAddr], now: Instant) -> Result<CommandId, CommandError> {
-        self.record_join(seeds, false, now);
-        self.begin_join(seeds, false, false, now)
-    }
-
-    /// Like [`join`](Self::join), and delivers the recent user events of the cluster that is
-    /// joined as if they happened now. A plain join ignores what happened before it.
-    ///
-    /// # Errors
-    /// As for `join`.
-    pub fn join_replaying(
-        &mut self,
-        seeds: &[SocketAddr],
-        now: Instant,
-    ) -> Result<CommandId, CommandError> {
-        self.record_join(seeds, true, now);
-        self.begin_join(seeds, true, false, now)
-    }
-
-    fn record_join(&mut self, seeds: &[SocketAddr], replay: bool, now: Instant) {
-        let seeds = Cow::Borrowed(seeds);
-        self.tape.input(Some(now), || Input::Join { seeds, replay });
-    }
-
-    /// With `replay` the events of the past are delivered, too.
-    pub(super) fn begin_join(
-        &mut self,
-        seeds: &[SocketAddr],
-        replay: bool,
-        one_is_enough: bool,
-        now: Instant,
-    ) -> Result<CommandId, CommandError> {
-        self.cx.advance(now);
-        self.cx.check_running()?;
-        self.repair.check_join(seeds)?;
-        let id = self.cx.take_command();
-        self.repair
-            .begin_join(Join::new(id, seeds, replay, one_is_enough));
-        self.dial_seeds(id);
-        Ok(id)
-    }
-
-    fn dial_seeds(&mut self, id: CommandId) {
-        while let Some(seed) = self.repair.next_seed(id) {
-            let wire = self.cx.stranger_wire();
-            self.exchange(Purpose::Join(id), (seed, wire));
-        }
-    }
-
-    /// A seed was contacted, on some wire, or was not.
-    pub(super) fn on_seed_done(
-        &mut self,
-        id: CommandId,
-        seed: SocketAddr,
-        result: Result<Wire, StreamFailure>,
-    ) {
-        let Some(join) = self.repair.seed_done(id, seed, result) else {
-            return self.dial_seeds(id);
-        };
-        if join.succeeded() && self.cx.is_running() {
-            let unknown = self.cx.stranger_wire();
-            self.repair.keep_seeds_of(&join, unknown);
-            self.announce_stay();
-            self.repair.exchange_soon(&mut self.cx);
-        }
-        self.cx.done(join.id, join.outcome());
-    }
-
-    /// Tells everybody to treat a member as having left, so that nobody tries to reach it any
-    /// more; with `prune` it is also forgotten. A member that is in fact alive says so, and stays.
-    /// Unknown names succeed. Ends with [`Outcome::Spread`](crate::Outcome::Spread).
-    ///
-    /// # Errors
-    /// The node is leaving; no member can have that name; more than 256 commands wait to be spread.
-    pub fn force_leave(
-        &mut self,
-        name: &str,
-        prune: bool,
-        now: Instant,
-    ) -> Result<CommandId, CommandError> {
-        self.tape
-            .input(Some(now), || Input::ForceLeave { name, prune });
-        self.cx.advance(now);
-        self.cx.check_running()?;
-        self.news.check_awaited()?;
-        let name = self.announce_removal(name, prune)?;
-        let id = self.cx.take_command();
-        self.await_told(id, Subject::Intent(name), self.broadcast_deadline());
-        Ok(id)
-    }
-
     /// Replaces this node's tags and tells everybody. Ends with
     /// [`Outcome::Spread`](crate::Outcome::Spread).
     ///
@@ -147,7 +52,328 @@ impl Node {
         Ok(id)
     }
 
-    fn broadcast_deadline(&self) -> Instant {
+    pub(super) fn broadcast_deadline(&self) -> Instant {
         self.cx.now + self.cx.params.broadcast_timeout
+    }
+
+    /// Sends an event to all members, this one included. Returns its time; with its name and
+    /// payload that is its identity. It needs no answer, and is not waited for.
+    ///
+    /// With `coalesce`, receivers may deliver only the latest of several events of this name that
+    /// come in quick succession.
+    ///
+    /// # Errors
+    /// The node is leaving; the event is larger than `user_event_size_limit`.
+    pub fn user_event(
+        &mut self,
+        name: &str,
+        payload: &[u8],
+        coalesce: bool,
+        now: Instant,
+    ) -> Result<LamportTime, CommandError> {
+        self.tape.input(Some(now), || Input::UserEvent {
+            name,
+            payload,
+            coalesce,
+        });
+        self.cx.advance(now);
+        let (ltime, event) = self
+            .serf
+            .user_event(name, payload, coalesce, &mut self.cx)?;
+        if let Some(event) = event {
+            self.repair.event_came(ltime, &self.cx);
+            self.spread_user_event(event);
+        }
+        Ok(ltime)
+    }
+
+    /// Asks all members, or those that pass the filters, this one included. Each ack and response
+    /// comes as [`Action::Answer`](crate::Action::Answer), one of each from a member at most; when
+    /// everybody has answered, or said that they [have no answer](Self::decline), or the time is over,
+    /// [`Action::QueryEnded`](crate::Action::QueryEnded). Who was asked and said nothing until then is
+    /// named before that.
+    ///
+    /// # Errors
+    /// The node is leaving, or speaks a Serf protocol below 4; the query is larger than `query_size_limit`, or than fits in a packet;
+    /// a filter is not a regular expression that this node would run, or there are more than 16;
+    /// more than 1,024 queries are under way.
+    pub fn query(
+        &mut self,
+        name: &str,
+        payload: &[u8],
+        params: &QueryParams,
+        now: Instant,
+    ) -> Result<QueryKey, CommandError> {
+        self.tape.input(Some(now), || Input::Query {
+            name,
+            payload,
+            params: Cow::Borrowed(params),
+        });
+        self.cx.advance(now);
+        let Self { cx, members, .. } = self;
+        let envelope = &mut self.transport.envelope;
+        let (key, news) = self
+            .serf
+            .query(name, payload, params, members, envelope, cx)?;
+        self.spread_query(news);
+        Ok(key)
+    }
+
+    /// Stops listening for answers to a query of this node; [`QueryEnded`] follows. Nothing
+    /// happens if it has ended.
+    ///
+    /// [`QueryEnded`]: crate::Action::QueryEnded
+    pub fn end_query(&mut self, query: QueryKey, now: Instant) {
+        self.tape.input(Some(now), || Input::EndQuery(query));
+        self.cx.advance(now);
+        self.serf.end_query(query, &mut self.cx);
+    }
+
+    /// Answers a query that came as [`Event::Query`](crate::Event::Query), once.
+    ///
+    /// # Errors
+    /// It was answered before; the asker no longer listens; the answer is larger than
+    /// `query_response_size_limit`, or, where that is not raised, than fits in a packet. Of these only
+    /// the last leaves another try.
+    pub fn respond(
+        &mut self,
+        query: QueryKey,
+        payload: &[u8],
+        now: Instant,
+    ) -> Result<(), RespondError> {
+        self.tape
+            .input(Some(now), || Input::Respond { query, payload });
+        self.cx.advance(now);
+        let Self { cx, members, .. } = self;
+        let envelope = &self.transport.envelope;
+        self.serf.respond(query, payload, members, envelope, cx)
+    }
+
+    /// Tells the asker of a query that this node has no answer to it, so that it need not wait for one
+    /// until its time is over. Askers of the reference system, and of the first release, do not care.
+    ///
+    /// # Errors
+    /// It was answered before, or the asker no longer listens.
+    pub fn decline(
+        &mut self,
+        query: QueryKey,
+        why: NoAnswer,
+        now: Instant,
+    ) -> Result<(), RespondError> {
+        self.tape.input(Some(now), || Input::Decline { query, why });
+        self.cx.advance(now);
+        self.serf.decline(
+            query,
+            why,
+            &self.members,
+            &self.transport.envelope,
+            &mut self.cx,
+        )
+    }
+
+    /// Sends a message to one member, whose application is told it as
+    /// [`Event::Message`](crate::Event::Message): once, also if it takes several tries. Ends with
+    /// [`Outcome::Sent`]. Messages may overtake each other.
+    ///
+    /// # Errors
+    /// No such member is known, or it has failed or left; it does not understand such messages, as
+    /// agents of HashiCorp's and the first release do not; the payload has more than 8 MiB, or than
+    /// [`max_stream_message`](crate::Config::max_stream_message) leaves room for; 256 messages are under
+    /// way, or four of the largest; the node is leaving.
+    /// [`Outcome::Sent`]: crate::Outcome::Sent
+    pub fn send(
+        &mut self,
+        member: &str,
+        payload: &[u8],
+        now: Instant,
+    ) -> Result<CommandId, CommandError> {
+        self.tape
+            .input(Some(now), || Input::Send { member, payload });
+        self.cx.advance(now);
+        let room = self.packet_room();
+        let Self { cx, members, .. } = self;
+        let streams = &mut self.transport.streams;
+        self.direct
+            .send(member, payload, room, members, streams, cx)
+    }
+
+    /// Sets a key in this node's state, which all members are told of, and those who join later. Only the
+    /// change is sent. With `ttl`, the key is removed everywhere after that time, unless it is set again
+    /// before. Answers the version of the change.
+    ///
+    /// The whole state may have [`state_size_limit`](crate::Config::state_size_limit) bytes. It reaches
+    /// members of this version and later ones, on the native wire.
+    ///
+    /// # Errors
+    /// The key is empty or has more than 256 bytes; there is no room; the node is leaving.
+    pub fn set_state(
+        &mut self,
+        key: &str,
+        value: &str,
+        ttl: Option<Duration>,
+        now: Instant,
+    ) -> Result<LamportTime, CommandError> {
+        let input = || Input::SetState { key, value, ttl };
+        self.tape.input(Some(now), input);
+        self.cx.advance(now);
+        let expires = ttl.map(|ttl| self.cx.now + ttl);
+        let room = self.packet_room();
+        let Self { cx, members, .. } = self;
+        let (version, news) =
+            self.states
+                .change_state(key, Some(value), expires, room, members, cx)?;
+        self.spread_state(news);
+        Ok(version)
+    }
+
+    /// Removes a key from this node's state. False if it is not there.
+    ///
+    /// # Errors
+    /// The node is leaving.
+    pub fn remove_state(&mut self, key: &str, now: Instant) -> Result<bool, CommandError> {
+        self.tape.input(Some(now), || Input::RemoveState { key });
+        self.cx.advance(now);
+        self.cx.check_running()?;
+        let own = self.states.state_of(self.cx.me);
+        if own.is_none_or(|own| own.value(key).is_none()) {
+            return Ok(false);
+        }
+        let room = self.packet_room();
+        let Self { cx, members, .. } = self;
+        let (_, news) = self
+            .states
+            .change_state(key, None, None, room, members, cx)?;
+        self.spread_state(news);
+        Ok(true)
+    }
+
+    /// Goes on with the state that this node had before it was restarted, instead of what it has now. The
+    /// values keep their versions, so that one that was older than another member's still is.
+    ///
+    /// # Errors
+    /// A key cannot be one; there is no room; the node is leaving.
+    pub fn restore_state(&mut self, saved: &NodeState, now: Instant) -> Result<(), CommandError> {
+        self.tape
+            .input(Some(now), || Input::RestoreState(Cow::Borrowed(saved)));
+        self.cx.advance(now);
+        let news = self
+            .states
+            .restore_state(saved, &self.members, &mut self.cx)?;
+        self.spread_state(news);
+        Ok(())
+    }
+
+    /// Has the node ask of each newcomer, by [`Event::Newcomer`], from now on. None is a member here
+    /// before it was [admitted](Self::admit).
+    ///
+    /// [`Event::Newcomer`]: crate::Event::Newcomer
+    pub fn ask_of_newcomers(&mut self) {
+        self.tape.input(None, || Input::AskOfNewcomers);
+        self.admission.get_or_insert_default();
+    }
+
+    /// Answers [`Event::Newcomer`](crate::Event::Newcomer): takes the newcomer in, or refuses it,
+    /// for a reason that is told to it if it joins here, and to the application once an hour as
+    /// [`Event::Excluded`]. Does nothing if there is no such question.
+    ///
+    /// Somebody who is refused is asked of again after a minute, or when it announces something else. A
+    /// join that brings nobody but those who were refused is declined, if the answer is given before the
+    /// next action is polled.
+    /// [`Event::Excluded`]: crate::Event::Excluded
+    pub fn admit(&mut self, member: &str, verdict: Result<(), &str>, now: Instant) {
+        let refusal = verdict.err();
+        self.tape
+            .input(Some(now), || Input::Admit { member, refusal });
+        self.cx.advance(now);
+        let Some(admission) = &mut self.admission else {
+            return;
+        };
+        let Some(record) = admission.decide(member, verdict, &mut self.cx) else {
+            return;
+        };
+        let alive = record.alive();
+        if let Err(reason) = verdict {
+            let why = Exclusion::Refused(reason.to_owned());
+            self.members.tell_excluded(&alive, why, &mut self.cx);
+        } else if self.members.table().find(alive.name).is_none() && self.make_room() {
+            let change = self.members.add(&record.profile.name, &alive, &mut self.cx);
+            self.changed(change);
+        }
+    }
+
+    /// Encrypts everything from now on, and accepts nothing that is not encrypted with one of
+    /// these keys (see [`verify_incoming`](crate::Config::verify_incoming)).
+    #[must_use]
+    pub fn with_keyring(mut self, keys: Keyring) -> Self {
+        self.tape
+            .input(None, || Input::WithKeyring(KeyMark::all(&keys)));
+        self.encrypt(keys);
+        self
+    }
+
+    pub(crate) fn encrypt(&mut self, keys: Keyring) {
+        self.transport.envelope.set_keys(keys);
+    }
+
+    /// Replaces the keys of this node alone, where the cluster cannot be asked.
+    pub fn set_keyring(&mut self, keys: Keyring, now: Instant) {
+        self.tape
+            .input(Some(now), || Input::SetKeyring(KeyMark::all(&keys)));
+        self.cx.advance(now);
+        self.transport.envelope.set_keys(keys);
+        self.serf.keys_to_save(&mut self.cx);
+    }
+
+    /// Has every member, this one included, do something with a key. Ends with
+    /// [`Outcome::Keys`] when all have answered, or when the time is over.
+    ///
+    /// To rotate: install the new key, use it, remove the old one, each when the step before is
+    /// complete. A member that was down meanwhile has to be given the new key by hand.
+    ///
+    /// # Errors
+    /// Those of [`query`](Self::query).
+    ///
+    /// [`Outcome::Keys`]: crate::Outcome::Keys
+    pub fn key_operation(
+        &mut self,
+        operation: &KeyOperation,
+        now: Instant,
+    ) -> Result<CommandId, CommandError> {
+        self.tape
+            .input(Some(now), || Input::key_operation(operation));
+        self.cx.advance(now);
+        let Self { cx, members, .. } = self;
+        let envelope = &mut self.transport.envelope;
+        let (id, news) = self.serf.key_operation(operation, members, envelope, cx)?;
+        self.spread_query(news);
+        Ok(id)
+    }
+
+    /// Has this node say that it did a key operation only once its keys are saved. Whenever
+    /// [`Event::KeyringChanged`] comes, note [`keyring_changes`](Self::keyring_changes), save the
+    /// [`keyring`](Self::keyring), and call [`keyring_saved`](Self::keyring_saved).
+    ///
+    /// [`Event::KeyringChanged`]: crate::Event::KeyringChanged
+    #[must_use]
+    pub fn with_saved_keyring(mut self) -> Self {
+        self.tape.input(None, || Input::WithSavedKeyring);
+        self.save_keyring();
+        self
+    }
+
+    pub(crate) fn save_keyring(&mut self) {
+        self.serf.await_saving();
+    }
+
+    /// The keys are saved as they were after so many changes, or could not be: then `failure` says
+    /// why, and whoever asked for one of these changes is told so.
+    pub fn keyring_saved(&mut self, changes: u64, failure: Option<&str>, now: Instant) {
+        self.tape
+            .input(Some(now), || Input::KeyringSaved { changes, failure });
+        self.cx.advance(now);
+        let Self { cx, members, .. } = self;
+        let envelope = &self.transport.envelope;
+        self.serf
+            .keyring_saved(changes, failure, now, members, envelope, cx);
     }
 }

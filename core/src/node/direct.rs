@@ -13,16 +13,16 @@ use core::mem;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::Node;
 use super::commands::MAX_COMMANDS;
 use super::cx::Cx;
+use super::members::Members;
 use super::timers::Timer;
 use super::transport::outbox::Output;
+use super::transport::streams::Streams;
 use super::transport::wires::Dest;
 use crate::action::{CommandId, Outcome, StreamFailure, StreamId};
 use crate::error::CommandError;
 use crate::event::Event;
-use crate::journal::Input;
 use crate::member::Name;
 use crate::message;
 use crate::serf::limits::{MAX_MESSAGE, SizeError};
@@ -126,28 +126,19 @@ impl Direct {
         }
         young.insert(message);
     }
-}
 
-impl Node {
-    /// Sends a message to one member, whose application is told it as [`Event::Message`]: once, also if
-    /// it takes several tries. Ends with [`Outcome::Sent`]. Messages may overtake each other.
-    ///
-    /// # Errors
-    /// No such member is known, or it has failed or left; it does not understand such messages, as
-    /// agents of HashiCorp's and the first release do not; the payload has more than 8 MiB, or than
-    /// [`max_stream_message`](crate::Config::max_stream_message) leaves room for; 256 messages are under
-    /// way, or four of the largest; the node is leaving.
-    pub fn send(
+    /// Starts sending a message to one member.
+    pub(super) fn send(
         &mut self,
         member: &str,
         payload: &[u8],
-        now: Instant,
+        packet_room: usize,
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
     ) -> Result<CommandId, CommandError> {
-        self.tape
-            .input(Some(now), || Input::Send { member, payload });
-        self.cx.advance(now);
-        self.cx.check_running()?;
-        let table = self.members.table();
+        cx.check_running()?;
+        let table = members.table();
         let known = table.find(member.into()).and_then(|slot| table.get(slot));
         let Some(record) = known else {
             let name = member.to_owned();
@@ -158,52 +149,45 @@ impl Node {
             let status = record.status();
             return Err(CommandError::MemberGone { name: to, status });
         }
-        let here = to == self.cx.name;
-        if !here && !self.cx.dest(&record.profile).extended {
+        let here = to == cx.name;
+        if !here && !cx.dest(&record.profile).extended {
             return Err(CommandError::NoMessages { name: to });
         }
-        let frame = self.cx.params.max_stream_message;
+        let frame = cx.params.max_stream_message;
         let limit = frame.saturating_sub(FRAME_ROOM).min(MAX_MESSAGE);
-        self.direct.check(payload.len(), limit)?;
+        self.check(payload.len(), limit)?;
 
-        let command = self.cx.take_command();
-        self.cx.counters.messages_sent += 1;
+        let command = cx.take_command();
+        cx.counters.messages_sent += 1;
         if here {
-            let delivered = deliver(to, payload, &mut self.cx);
+            let delivered = deliver(to, payload, cx);
             let result = delivered.then_some(()).ok_or(StreamFailure::Busy);
-            self.cx.done(command, Outcome::Sent(result));
+            cx.done(command, Outcome::Sent(result));
             return Ok(command);
         }
-        let names = to.len() + self.cx.name.len();
-        let fits = payload.len() + names + PACKET_ROOM <= self.packet_room();
-        let id = self.direct.add(Sending {
+        let names = to.len() + cx.name.len();
+        let fits = payload.len() + names + PACKET_ROOM <= packet_room;
+        let id = self.add(Sending {
             command,
             to,
             payload: payload.into(),
             tries: if fits { 0 } else { DATAGRAMS },
-            due: self.cx.now,
+            due: cx.now,
             stream: None,
         });
-        self.try_message(id);
+        self.try_message(id, members, streams, cx);
         Ok(command)
     }
 
     /// Sends a message, perhaps again.
-    fn try_message(&mut self, id: u64) {
-        let Self {
-            cx,
-            members,
-            direct,
-            transport,
-            ..
-        } = self;
-        let Some(sending) = direct.sending.get_mut(&id) else {
+    fn try_message(&mut self, id: u64, members: &Members, streams: &mut Streams, cx: &mut Cx) {
+        let Some(sending) = self.sending.get_mut(&id) else {
             return;
         };
         let table = members.table();
         let slot = table.find((&sending.to).into());
         let Some(record) = slot.and_then(|slot| table.get(slot)) else {
-            return self.end_message(id, Err(StreamFailure::Unreachable));
+            return self.end_message(id, Err(StreamFailure::Unreachable), streams, cx);
         };
         if sending.tries < DATAGRAMS {
             // Most round trips take far less than a probe waits for.
@@ -215,70 +199,86 @@ impl Node {
             cx.push(Output::Direct { to, id });
         } else {
             sending.due = Instant::FAR_FUTURE;
-            let stream = transport.streams.direct(id, record.profile.addr, cx);
+            let stream = streams.direct(id, record.profile.addr, cx);
             sending.stream = Some(stream);
         }
-        direct.watch(cx);
+        self.watch(cx);
     }
 
     /// Sends again what nobody has acknowledged.
-    pub(super) fn retry_messages(&mut self) {
-        let now = self.cx.now;
-        let due = self.direct.sending.iter().filter(|(_, it)| it.due <= now);
+    pub(super) fn retry_messages(&mut self, members: &Members, streams: &mut Streams, cx: &mut Cx) {
+        let now = cx.now;
+        let due = self.sending.iter().filter(|(_, it)| it.due <= now);
         let due: alloc::vec::Vec<u64> = due.map(|(&id, _)| id).collect();
         for id in due {
-            self.try_message(id);
+            self.try_message(id, members, streams, cx);
         }
     }
 
     /// A message has arrived, or cannot.
-    pub(super) fn end_message(&mut self, id: u64, result: Result<(), StreamFailure>) {
-        let Some(sending) = self.direct.remove(id, &mut self.cx) else {
+    pub(super) fn end_message(
+        &mut self,
+        id: u64,
+        result: Result<(), StreamFailure>,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) {
+        let Some(sending) = self.remove(id, cx) else {
             return;
         };
         if let Some(stream) = sending.stream {
             // Still open if a late ack to a datagram came first.
-            self.transport.streams.abandon(stream, &mut self.cx);
+            streams.abandon(stream, cx);
         }
-        self.cx.counters.failed_messages += u64::from(result.is_err());
-        self.cx.done(sending.command, Outcome::Sent(result));
+        cx.counters.failed_messages += u64::from(result.is_err());
+        cx.done(sending.command, Outcome::Sent(result));
     }
 
     /// Gives up all messages, as this node stops.
-    pub(super) fn end_messages(&mut self) {
-        while let Some((&id, _)) = self.direct.sending.first_key_value() {
-            self.end_message(id, Err(StreamFailure::Reset));
+    pub(super) fn end_messages(&mut self, streams: &mut Streams, cx: &mut Cx) {
+        while let Some((&id, _)) = self.sending.first_key_value() {
+            self.end_message(id, Err(StreamFailure::Reset), streams, cx);
         }
     }
 
     /// A message came in a datagram.
     #[inline(never)]
-    pub(super) fn on_direct(&mut self, message: &message::Direct<'_>) {
-        if let Some(to) = self.take_message(message) {
+    pub(super) fn on_direct(
+        &mut self,
+        message: &message::Direct<'_>,
+        members: &Members,
+        cx: &mut Cx,
+    ) {
+        if let Some(to) = self.take_message(message, members, cx) {
             let id = message.id;
-            self.cx.push(Output::DirectAck { to, id });
+            cx.push(Output::DirectAck { to, id });
         }
     }
 
     /// Tells the application of a message, unless it was told before. Answers where the ack goes; `None`
     /// if the message is not for this node, or from nobody it knows.
-    pub(super) fn take_message(&mut self, message: &message::Direct<'_>) -> Option<Dest> {
-        if message.target != self.cx.name {
-            self.cx.counters.dropped_misdirected += 1;
+    pub(super) fn take_message(
+        &mut self,
+        message: &message::Direct<'_>,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Option<Dest> {
+        if message.target != cx.name {
+            cx.counters.dropped_misdirected += 1;
             return None;
         }
-        let table = self.members.table();
+        let table = members.table();
         let slot = table.find(message.from);
         let Some(record) = slot.and_then(|slot| table.get(slot)) else {
-            self.cx.counters.dropped_unknown_member += 1;
+            cx.counters.dropped_unknown_member += 1;
             return None;
         };
         let (from, addr) = (record.profile.name.clone(), record.profile.addr);
         let identity = xxh3_64_with_seed(from.as_bytes(), message.id);
-        if self.direct.had.iter().any(|had| had.contains(&identity)) {
-            self.cx.counters.duplicate_messages += 1;
-        } else if deliver(from, message.payload, &mut self.cx) {
-            self.direct.remember(identity);
+        if self.had.iter().any(|had| had.contains(&identity)) {
+            cx.counters.duplicate_messages += 1;
+        } else if deliver(from, message.payload, cx) {
+            self.remember(identity);
         } else {
             return None;
         }
@@ -296,4 +296,10 @@ fn deliver(from: Name, payload: &[u8], cx: &mut Cx) -> bool {
         false => cx.counters.dropped_actions += 1,
     }
     delivered
+}
+
+/// The number of the ack to a message with this id.
+pub(super) const fn direct_seq(id: u64) -> u32 {
+    // The lower half is meant.
+    id as u32
 }

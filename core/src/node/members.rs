@@ -161,6 +161,11 @@ impl Members {
         self.table.get(slot)
     }
 
+    /// Returns the record of this node.
+    pub(super) fn own(&self, cx: &Cx) -> &Record {
+        self.get(cx.me).expect("a node never forgets itself")
+    }
+
     /// A member picked by a random key among those that `eligible` accepts, never this node.
     pub(super) fn random(
         &self,

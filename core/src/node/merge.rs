@@ -1,20 +1,34 @@
-//! What is taken from an exchange of state (push/pull; wire-protocol reference, section 6.5).
+//! Repair: comparing digests, and merging an exchange of state (push/pull; wire-protocol reference,
+//! section 6.5) or a batch of member updates (see `dissemination/storm`).
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Node;
 use super::members::Change;
+use super::transport::streams::Purpose;
 use crate::action::StreamFailure;
 use crate::event::Cause;
-use crate::message::{Accusation, Sync, SyncEntry, SyncState};
+use crate::message::{
+    Accusation, Digest, Message, RawName, SerfMessage, StateEntry, Sync, SyncEntry, SyncState,
+};
 use crate::serf::intent::Intent;
+use crate::serf::limits::user_event_fits;
+use crate::swim::bloom::Bloom;
 use crate::swim::record::{Record, State};
 use crate::swim::table::Slot;
-use crate::wire::{Wire, memberlist, native};
+use crate::wire::native::{self, MessageError, PacketWriter};
+use crate::wire::{Wire, memberlist};
 
 /// No entry of an exchange takes fewer bytes, in either wire.
 const SHORTEST_ENTRY: usize = 16;
+
+/// Bytes of news in a batch, at the most: of ten thousand members. The rest comes with the next one.
+const LARGEST: usize = 1 << 20;
+
+/// So many messages are read, and their members fetched from memory, before the first is dealt with.
+const AT_ONCE: usize = 64;
 
 /// Somebody whom a peer suspects, or holds for dead.
 #[derive(Debug)]
@@ -220,5 +234,169 @@ impl Node {
         }
         let change = self.members.on_held_dead(accusation, &mut self.cx);
         self.changed(change);
+    }
+
+    /// Takes over what a peer adds to a state exchange: delivers the events that were missed.
+    /// They are not passed on; whoever missed them, too, gets them the same way. But a large one of a
+    /// peer that cannot offer it to others is as new to them as it is here.
+    ///
+    /// `newcomer` is true if nobody but this node was known before the exchange, and it chose the
+    /// peer: then there is no clock of its own to hold an implausible one against.
+    fn merge_state(&mut self, sync: &Sync<'_>, wire: Wire, newcomer: bool) {
+        let (join, state) = (sync.join, sync.user_state);
+        match wire {
+            Wire::Native => {
+                self.merge_state_entries(native::StateEntries::new(state), join, newcomer, false);
+            }
+            // Not of a member of Serf: there is nothing to take over but the members.
+            Wire::Memberlist if state.is_empty() => {}
+            Wire::Memberlist => match memberlist::StateEntries::new(state) {
+                Ok(entries) => self.merge_state_entries(entries, join, newcomer, !join),
+                Err(error) => self.cx.counters.count_refused(error),
+            },
+        }
+    }
+
+    fn merge_state_entries<'a, E>(
+        &mut self,
+        entries: impl Iterator<Item = Result<StateEntry<'a>, E>>,
+        join: bool,
+        newcomer: bool,
+        spread: bool,
+    ) {
+        for entry in entries {
+            match entry {
+                Ok(StateEntry::Clocks(clocks)) => {
+                    let without_past = self.repair.joins_without_past();
+                    self.serf
+                        .merge_clocks(&clocks, join, newcomer, without_past, &mut self.cx);
+                }
+                Ok(StateEntry::Event(event))
+                    if spread && !user_event_fits(&event, self.packet_room()) =>
+                {
+                    self.on_user_event(&event);
+                }
+                Ok(StateEntry::Event(event)) => {
+                    if self.serf.take_user_event(&event, &mut self.cx).is_some() {
+                        self.repair.event_was_missed(&self.cx);
+                    }
+                }
+                Ok(StateEntry::Member(member)) => self.on_member_time(&member),
+                Err(_) => self.cx.counters.dropped_malformed += 1,
+            }
+        }
+    }
+
+    /// What this node holds, for a packet to somebody who compares it.
+    pub(super) fn digest(&self) -> Option<Digest> {
+        let serf = &self.serf;
+        // The clock shows intents of which nothing is to be seen in the table, as about the dead.
+        let members = self.members.table().live_digest();
+        let members = members.wrapping_add(serf.clocks.member.time().get());
+        // Others have them for members.
+        let refused = self.admission.as_ref().map_or(0, |it| it.live_digest());
+        let members = members.wrapping_add(refused);
+        let clock = serf.clocks.event.time();
+        self.repair.digest(members, &serf.events, clock, &self.cx)
+    }
+
+    /// Somebody who pings this node has said what it holds.
+    pub(super) fn on_asker_digest(&mut self, name: RawName<'_>, addr: SocketAddr, theirs: Digest) {
+        let slot = self.members.table().find(name);
+        let known = |slot: &Slot| {
+            self.members
+                .get(*slot)
+                .is_some_and(|record| record.profile.addr == addr)
+        };
+        if let Some(slot) = slot.filter(known) {
+            self.compare(slot, theirs, false);
+        }
+    }
+
+    /// Exchanges state with a member that holds something else.
+    pub(super) fn compare(&mut self, slot: Slot, theirs: Digest, answered: bool) {
+        let Some(own) = self.digest() else {
+            return;
+        };
+        let Some(record) = self.members.get(slot) else {
+            return;
+        };
+        if record.state() != State::Alive || self.transport.streams.any(Purpose::Periodic) {
+            return;
+        }
+        let partner = (record.profile.addr, Wire::Native);
+        let (events, cx) = (&self.serf.events, &mut self.cx);
+        if self.repair.differs(own, theirs, answered, events, cx) {
+            self.exchange(Purpose::Periodic, partner);
+        }
+    }
+
+    /// Somebody has much news. It is dialled where it is known to be; where many join at once it may not be known yet.
+    pub(super) fn on_batch_offer(&mut self, name: RawName<'_>, from: SocketAddr) {
+        let Self { cx, members, .. } = self;
+        let streams = &mut self.transport.streams;
+        if self.news.may_fetch(cx) && !streams.any_batch() {
+            let holder = members.table().find(name).and_then(|it| members.get(it));
+            self.news.begin_fetch(cx);
+            streams.batch(holder.map_or(from, |it| it.profile.addr), cx);
+        }
+    }
+
+    /// The recent news of members for somebody who has `heard` some of it.
+    pub(super) fn pack_batch(&self, heard: &[u8]) -> Result<Box<[u8]>, StreamFailure> {
+        let heard = Bloom::read(heard).ok_or(StreamFailure::Protocol)?;
+        let mut packet = Vec::with_capacity(self.cx.params.packet_budget);
+        let limit = LARGEST.min(self.cx.params.max_stream_message / 2);
+        let mut writer = PacketWriter::new(&mut packet, limit);
+        self.news
+            .fill_batch(&mut writer, heard, &self.members, &self.cx);
+        writer.finish();
+        Ok(packet.into())
+    }
+
+    /// Takes in the news that was fetched, as from packets of gossip.
+    pub(super) fn on_batch(&mut self, packet: &[u8]) -> Result<(), StreamFailure> {
+        // More may be on its way: to compare what nodes hold would be of no use yet.
+        self.repair.member_changed(&self.cx);
+        if packet.is_empty() {
+            self.news.on_batch(0, &self.members, &mut self.cx);
+            return Ok(());
+        }
+        self.cx.counters.batches += 1;
+        let messages = native::read_packet(packet).map_err(|_| StreamFailure::Protocol)?;
+        let mut messages = messages.peekable();
+        let mut some = Vec::with_capacity(AT_ONCE);
+        while messages.peek().is_some() {
+            some.clear();
+            for message in messages.by_ref().take(AT_ONCE) {
+                match message {
+                    Ok(message) => some.push(message),
+                    Err(MessageError::Unknown { .. }) => self.cx.counters.skipped_unknown += 1,
+                    Err(MessageError::Malformed) => self.cx.counters.dropped_malformed += 1,
+                }
+            }
+            self.news.on_batch(some.len(), &self.members, &mut self.cx);
+            self.members.prefetch(&some);
+            some.iter().for_each(|message| self.on_fetched(message));
+        }
+        Ok(())
+    }
+
+    fn on_fetched(&mut self, message: &Message<'_>) {
+        let before = self.news.passed_on();
+        match message {
+            Message::Alive(alive) => self.on_alive(alive),
+            Message::Suspect(suspect) => self.on_suspect(suspect),
+            Message::Dead(dead) => self.on_dead(dead, None),
+            Message::Serf(intent @ (SerfMessage::JoinIntent(_) | SerfMessage::LeaveIntent(_))) => {
+                self.on_serf_message(Wire::Native, intent);
+            }
+            _ => self.cx.counters.skipped_unknown += 1,
+        }
+        // The announcement of that member may still come.
+        let early = |dead: &Accusation<'_>| self.members.table().find(dead.name).is_none();
+        if self.news.passed_on() == before && !matches!(message, Message::Dead(it) if early(it)) {
+            self.news.pass_over(message, &self.cx);
+        }
     }
 }

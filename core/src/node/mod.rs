@@ -1,6 +1,6 @@
 //! One participant of the cluster: the place that knows all the others.
 //!
-//! A node is made of a few parts. Each owns its state, and none calls another:
+//! A node is made of a few parts. Each owns its state and its logic:
 //!
 //! | part | owns | answers |
 //! |---|---|---|
@@ -10,47 +10,41 @@
 //! | `dissemination` | what is still to be told | what goes into a packet, and when the next one goes out |
 //! | `anti_entropy` | joins, seeds, signs of a cut | with whom to exchange state, and when |
 //! | `serf` | clocks, events, queries, keys | Serf's layer |
+//! | `state` | the key-value state of all members | what has changed in it, and what a peer lacks |
 //! | `direct` | messages to one member | whether they have arrived |
 //! | `admission` | who waits to be admitted, or was refused | whether somebody may be a member |
 //! | `transport` | the envelope, streams | bytes in, bytes out |
 //!
-//! `Node` has them work together. A message passes from `transport` to [`Node::on_message`], and from
-//! there to one part. What changes by it comes back as a value, and [`Node::changed`] decides what that
-//! sets off. `docs/protocol.md` tells the lives of a probe, of an announcement, of an event and of a
-//! leave as they pass through here.
+//! A method of a part takes an input and `Cx`, and returns what changed. Its signature names what else
+//! it borrows: `Members` to read, the `Envelope` for keys and packet sizes, `Streams` to dial.
 //!
-//! - `mod` (this file): construction, datagrams, who gets a message
-//! - `changed`: what a change of beliefs sets off
-//! - `batch`: fetching by stream what is too much for packets
+//! Only the files below connect parts. A message passes from `transport` to [`Node::on_message`], and
+//! from there to one part; [`Node::changed`] decides what a change of membership sets off.
+//! `docs/protocol.md` follows a probe, an announcement, an event and a leave through them.
+//!
+//! - `mod` (this file): constructing, copying, recording and saving a node
+//! - `receive`: which part gets a message, from a datagram or a stream
 //! - `tick`, `timers`: all deadlines of a node, in one table
-//! - `commands`, `leave`: join, force-leave, tags; leaving
-//! - `digests`: comparing with each probe what two nodes hold
-//! - `merge`: what is taken from an exchange of state
-//! - `state`: what each node says beyond its tags, which is spread and exchanged by itself
-//! - `view`: what applications may ask
-//! - `restore`: going on after a restart
-//! - `recording`, `checkpoint`: keeping a journal; saving a whole node, with which each later file
-//!   of a journal begins
-//! - `prefetch`: fetching memory early, for processes with thousands of nodes
-//! - `twin`: nodes that know each other without having joined, for simulations
+//! - `commands`, `view`: what the application does, and what it reads
+//! - `lifecycle`: joining, rejoining and leaving
+//! - `changed`: what a change sets off
+//! - `merge`: comparing digests, and merging what a peer holds
+//! - `output`, `packet`: turning decisions into actions and bytes; filling datagrams
 
 mod admission;
 mod anti_entropy;
-mod batch;
 mod changed;
-mod checkpoint;
 mod commands;
 mod cx;
 mod detector;
-mod digests;
 mod direct;
 mod dissemination;
-mod leave;
+mod lifecycle;
 mod members;
 mod merge;
-mod prefetch;
-mod recording;
-mod restore;
+mod output;
+mod packet;
+mod receive;
 mod serf;
 mod state;
 #[cfg(test)]
@@ -58,48 +52,43 @@ mod tests;
 mod tick;
 mod timers;
 mod transport;
-mod twin;
 mod view;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
-use core::net::SocketAddr;
+use alloc::vec::Vec;
+use core::hint;
 use core::time::Duration;
 
-use ::serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize};
 
 use self::admission::Admission;
 use self::anti_entropy::AntiEntropy;
-use self::cx::{Cx, Phase};
-use self::detector::{Acked, Detector};
+use self::cx::Cx;
+use self::detector::Detector;
 use self::direct::Direct;
 use self::dissemination::Dissemination;
-use self::leave::Leave;
-use self::members::{Change, Heard, Members};
+use self::lifecycle::Leave;
+use self::members::Members;
 use self::serf::Serf;
 use self::state::States;
 use self::timers::Timer;
 use self::transport::Transport;
-use self::transport::outbox::Output;
-use self::transport::wires::Dest;
 use crate::config::{Identity, Params};
 use crate::error::CommandError;
 use crate::event::{Cause, MemberEventKind};
-use crate::journal::{Input, Tape};
-use crate::member::{Name, Profile};
-use crate::message::{Accusation, Ack, Alive, IndirectPing, Message, Ping, RawName, SerfMessage};
+use crate::journal::{Start, Tape};
+use crate::member::Profile;
 use crate::rng::{Purpose, Rng};
-use crate::serf::intent::Intent;
+use crate::serf::keyring::Keyring;
 use crate::swim::accuser::Accuser;
 use crate::swim::pool::ProfilePool;
 use crate::swim::record::{Record, State};
 use crate::swim::table::Table;
 use crate::tags;
 use crate::time::{Instant, nanos};
-use crate::wire::Wire;
-
-/// Members that are dialled for others at once: each takes a file descriptor, and anybody may ask.
-const MAX_KNOCKS: usize = 32;
+use crate::wire::Wires;
+use crate::wire::seal::PACKET_OVERHEAD;
 
 /// One participant of the cluster. See the [crate documentation](crate) for how to drive it.
 ///
@@ -114,8 +103,7 @@ const MAX_KNOCKS: usize = 32;
 pub struct Node {
     #[serde(skip)]
     tape: Tape,
-    /// None before there is any.
-    states: Option<Box<States>>,
+    states: States,
     /// None if everybody may be a member.
     admission: Option<Box<Admission>>,
     cx: Cx,
@@ -207,7 +195,7 @@ impl Node {
             direct: Direct::new(first_message),
             admission: None,
             leave: None,
-            states: None,
+            states: States::default(),
             cx,
         })
     }
@@ -219,224 +207,165 @@ impl Node {
         self
     }
 
-    /// Takes in a datagram that came from `from`. Whatever is wrong with it is counted, see
-    /// [`Counters`](crate::Counters). Never fires a timer.
-    #[inline]
-    pub fn handle_datagram(&mut self, from: SocketAddr, bytes: &[u8], now: Instant) {
-        self.tape
-            .input(Some(now), || Input::Datagram { from, bytes });
-        self.cx.advance(now);
-        if self.cx.phase == Phase::Stopped {
-            return;
+    /// Takes a member that speaks these wires for alive as if it had announced itself long ago:
+    /// under incarnation 1, without telling anybody or reporting an event. One that is known
+    /// already is left as it is, and so is the table when it is full. Meant for simulations and
+    /// tests; a journal does not record it. See [`twin`](Self::twin).
+    ///
+    /// # Errors
+    /// As for [`new`](Self::new): its tags are too large, or its address cannot be reached.
+    pub fn acquaint(&mut self, member: &Identity, wires: Wires) -> Result<(), CommandError> {
+        let Identity { name, addr, .. } = member;
+        if addr.ip().is_unspecified() || addr.port() == 0 {
+            return Err(CommandError::UnspecifiedAddress { addr: *addr });
         }
-        self.receive(from, bytes);
-        // It belongs to a message of the same packet, or to none.
-        self.repair.heard = None;
-        self.repair.send_corrections(&mut self.cx);
+        let meta = tags::announce(&member.tags, member.versions, wires)?;
+        let room = self.members.table().len() < self.cx.params.max_members as usize;
+        if room && self.members.table().find(name.into()).is_none() {
+            let profile = Profile::new(name.clone(), *addr, member.versions, &meta);
+            let record = Record::new(Arc::new(profile), 1, State::Alive, self.cx.now);
+            self.members.insert(record);
+            self.serf.events.follow(self.serf.clocks.event.time());
+        }
+        Ok(())
     }
 
-    // Always inlined into the loop of either wire: handing a message over costs as much as reading it.
-    #[inline(always)]
-    fn on_message(&mut self, from: SocketAddr, wire: Wire, message: &Message<'_>) {
-        match message {
-            Message::Ping(ping) => self.on_ping(from, wire, ping),
-            Message::Ack(ack) => self.on_ack(wire, ack),
-            Message::IndirectPing(ping) => self.on_indirect_ping(from, wire, ping),
-            Message::Nack(nack) => self.detector.on_nack(nack.seq, &mut self.cx),
-            Message::Alive(alive) => self.on_alive(alive),
-            Message::Suspect(accusation) => {
-                self.on_suspect(accusation);
-                if accusation.name == self.cx.name && self.members.table().all_extended() {
-                    let from = Some(Dest::stranger(from, wire));
-                    self.repair
-                        .correct(accusation, from, &self.members, &mut self.cx);
-                }
-            }
-            Message::Dead(accusation) => {
-                let from = self
-                    .cx
-                    .answer_to(&self.members, accusation.from, from, wire);
-                self.on_dead(accusation, Some(from));
-            }
-            Message::Serf(message) => self.on_serf_message(wire, message),
-            Message::Digest(digest) => self.repair.heard = Some(*digest),
-            Message::Direct(message) => self.on_direct(message),
-            Message::DirectAck(id) => self.end_message(*id, Ok(())),
-            Message::StateDigest(digest) => self.on_state_digest(digest),
-            Message::State(delta) => self.on_state(from, delta),
-            Message::IndirectDial(dial) => self.on_indirect_dial(from, wire, dial),
-            Message::Refused(refused) => self.detector.on_refused(refused.seq, from),
-            Message::BatchOffer(holder) => self.on_batch_offer(*holder, from),
-        }
-    }
-
-    fn on_serf_message(&mut self, wire: Wire, message: &SerfMessage<'_>) {
-        match message {
-            SerfMessage::LeaveIntent(leave) => {
-                self.on_intent(leave.node, Intent::leave(leave.ltime), leave.prune);
-            }
-            SerfMessage::JoinIntent(join) => {
-                self.on_intent(join.node, Intent::join(join.ltime), false);
-            }
-            SerfMessage::UserEvent(event) => self.on_user_event(event),
-            SerfMessage::Query(query) => self.on_query(query),
-            SerfMessage::QueryResponse(response) => self.on_response(response),
-            SerfMessage::Relay(relay) => self.on_relay(wire, relay),
-            SerfMessage::EventOffer(offer) => self.on_event_offer(offer),
-            // It belongs on a stream, where the answer has room.
-            SerfMessage::EventRequest(_) => self.cx.counters.dropped_malformed += 1,
-        }
-    }
-
-    /// Somebody asks whether this node is there.
-    #[inline]
-    fn on_ping(&mut self, from: SocketAddr, wire: Wire, ping: &Ping<'_>) {
-        let addressed = ping.target == self.cx.name || ping.target.as_bytes().is_empty();
-        if !addressed {
-            self.cx.counters.dropped_misdirected += 1;
-            return;
-        }
-        let told = self.thought_gone(ping.source_name);
-        let to = given_or(ping.source, from);
-        let heard = self.repair.heard.take();
-        if let Some(theirs) = heard {
-            self.on_asker_digest(ping.source_name, to, theirs);
-        }
-        let to = self.cx.answer_to(&self.members, ping.source_name, to, wire);
-        self.cx.push(Output::Ack {
-            seq: ping.seq,
-            to: Dest {
-                extended: heard.is_some(),
-                ..to
-            },
-            told,
-            digest: heard.is_some(),
-            forwarded: false,
-        });
-    }
-
-    /// A member that pings although it is thought to be gone, or to be leaving, should hear that first
-    /// of all: the buddy system, taken one step further.
-    #[inline]
-    fn thought_gone(&self, name: RawName<'_>) -> Option<Name> {
-        let table = self.members.table();
-        let gone = self.cx.params.lifeguard.buddy && table.len() > table.live();
-        if !gone && table.leaving() == 0 {
+    /// Another member as it would be if it knew just what this node knows of members, clocks,
+    /// events and queries, and had this node's settings, label and keys. The two share the pages
+    /// of the member table until one of them writes, so that a cluster of nodes which all know
+    /// each other takes hardly more memory than one of them.
+    ///
+    /// Nothing is in progress at it, it has nothing to tell and its application has heard of
+    /// nobody. `seed` and `now` as for [`new`](Self::new). `None` if this node does not hold the
+    /// member as alive; its own name is as good as any other.
+    #[must_use]
+    pub fn twin(&self, name: &str, seed: [u8; 32], now: Instant) -> Option<Self> {
+        let me = self.members.table().find(name.into())?;
+        let record = self.members.table().get(me)?;
+        if record.state() != State::Alive {
             return None;
         }
-        let record = table.get(table.find(name)?)?;
-        let told = record.is_leaving() || (gone && !record.state().is_live());
-        told.then(|| record.profile.name.clone())
-    }
-
-    /// Somebody asks this node to ping another one.
-    fn on_indirect_ping(&mut self, from: SocketAddr, wire: Wire, ping: &IndirectPing<'_>) {
-        let Self { cx, members, .. } = self;
-        let requester = given_or(ping.source, from);
-        let requester = cx.answer_to(members, ping.source_name, requester, wire);
-        let target = cx.dest_named(members, ping.target, ping.target_addr, false);
-        self.detector.on_indirect_ping(ping, requester, target, cx);
-    }
-
-    /// Somebody is refused connections by a member, and asks whether this node is, too.
-    #[cold]
-    fn on_indirect_dial(&mut self, from: SocketAddr, wire: Wire, dial: &IndirectPing<'_>) {
-        let Self { cx, members, .. } = self;
-        let streams = &mut self.transport.streams;
-        // Only members are dialled, and only where this node knows them to be.
-        let slot = members.table().find(dial.target);
-        let target = slot.and_then(|slot| members.get(slot));
-        let Some(target) = target.filter(|it| it.profile.addr == dial.target_addr) else {
-            cx.counters.dropped_unknown_member += 1;
-            return;
+        let profile = &record.profile;
+        let identity = Identity {
+            name: profile.name.clone(),
+            addr: profile.addr,
+            tags: tags::decode(profile.meta()),
+            versions: profile.versions,
+            label: self.transport.envelope.label().clone(),
         };
-        if streams.knocks() >= MAX_KNOCKS {
-            cx.counters.refused_helper_probes += 1;
-            return;
+        let mut twin = Self::unannounced(identity, self.cx.params.clone(), seed, now).ok()?;
+        twin.cx.me = me;
+        twin.members = self.members.twin();
+        twin.serf.copy_from(&self.serf);
+        twin.members.watch_suspicions(&mut twin.cx);
+        twin.repair.begin_anywhere(&twin.members, &mut twin.cx);
+        match self.keyring() {
+            Some(keys) => Some(twin.with_keyring(keys.clone())),
+            None => Some(twin),
         }
-        let requester = given_or(dial.source, from);
-        let requester = cx.answer_to(members, dial.source_name, requester, wire);
-        streams.knock(dial.seq, requester, target.profile.addr, cx);
     }
 
+    /// A node as [`new`](Self::new) makes it that keeps a [journal](crate::journal) of all that
+    /// goes in and comes out. Whoever drives it owes it a [`take_journal`](Self::take_journal) after
+    /// each drain. A clone of it keeps none.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub fn recorded(
+        identity: Identity,
+        params: Params,
+        seed: [u8; 32],
+        now: Instant,
+    ) -> Result<Self, CommandError> {
+        let start = Start::new(&identity, &params, seed, now);
+        let mut node = Self::new(identity, params, seed, now)?;
+        node.tape = Tape::begin(start);
+        Ok(node)
+    }
+
+    /// Appends to `out` what was journalled since the last time; nothing, unless the node was made
+    /// by [`recorded`](Self::recorded). Answers false if nothing is recorded, or not any more, which
+    /// happens when 64 MiB have not been taken.
+    pub fn take_journal(&mut self, out: &mut Vec<u8>) -> bool {
+        self.tape.take(out)
+    }
+
+    /// Begins another journal with the node as it is now, to be called when the node has been drained
+    /// and [`take_journal`](Self::take_journal) has taken what there is: so a journal need not grow
+    /// for ever. Its beginning is with what is taken next. False if nothing is recorded, or actions
+    /// wait to be polled.
+    pub fn restart_journal(&mut self) -> bool {
+        if !self.cx.outbox.is_empty() || !self.tape.records() {
+            return false;
+        }
+        let mut node = Vec::with_capacity(self.saved_len() + PACKET_OVERHEAD);
+        self.save(&mut node);
+        self.tape
+            .restart(self.cx.now, node, self.transport.envelope.keys());
+        true
+    }
+
+    /// Ends the journal; nothing is recorded any more.
+    pub fn end_journal(&mut self) {
+        self.tape = Tape::default();
+    }
+
+    /// How many bytes [`take_journal`](Self::take_journal) would append, or a few less.
+    #[must_use]
+    pub fn journal_len(&self) -> usize {
+        self.tape.waiting()
+    }
+
+    /// How many bytes [`save`](Self::save) appends. A buffer that is moved as it grows would leave in
+    /// clear what is sealed afterwards.
+    pub(crate) fn saved_len(&self) -> usize {
+        postcard::serialize_with_flavor(self, postcard::ser_flavors::Size::default())
+            .expect("a node has nothing that cannot be written")
+    }
+
+    /// Appends all that decides what a drained node does next: everything but its keys, and the
+    /// pool that it shares profiles through.
+    pub(crate) fn save(&self, out: &mut Vec<u8>) {
+        let serializer = postcard::to_extend(self, core::mem::take(out));
+        *out = serializer.expect("a node has nothing that cannot be written");
+    }
+
+    /// The node that was saved, with its keys. `None` if the bytes are no saved node of this
+    /// version.
+    pub(crate) fn resume(saved: &[u8], keys: Option<Keyring>) -> Option<Self> {
+        let mut node: Self = postcard::from_bytes(saved).ok()?;
+        node.members.reindex();
+        node.news.reindex();
+        node.serf.reindex();
+        if let Some(keys) = keys {
+            node.transport.envelope.set_keys(keys);
+        }
+        Some(node)
+    }
+
+    /// Has the processor fetch what most inputs need of this node, for a program that drives
+    /// thousands of them and has more memory in use than fits in its caches: called before an
+    /// input, it makes up one wait for memory of about eight. Changes nothing.
     #[inline]
-    fn on_ack(&mut self, wire: Wire, ack: &Ack<'_>) {
-        let heard = self.repair.heard.take();
-        match self.detector.on_ack(ack.seq, &mut self.cx) {
-            Acked::Direct { slot, sent } => {
-                let serf = &mut self.serf;
-                serf.hear_distance(slot, sent, wire, ack.payload, &mut self.cx);
-                if let Some(theirs) = heard {
-                    self.compare(slot, theirs, true);
-                }
-            }
-            Acked::Indirect { stream } => {
-                if let Some(stream) = stream {
-                    self.transport.streams.abandon(stream, &mut self.cx);
-                }
-            }
-            Acked::Helped => return,
-            Acked::Unknown => {
-                let rivals = self.take_rivals_ack(ack.seq);
-                self.cx.counters.dropped_stale_acks += u64::from(!rivals);
-                return;
-            }
-        }
-        self.detector.adjust_health(-1, &mut self.cx);
-    }
-
-    #[inline(always)]
-    fn on_alive(&mut self, alive: &Alive<'_>) {
-        match self.members.hear(alive, &self.cx) {
-            Heard::OldNews => {}
-            Heard::Member(slot) => {
-                let change = self.members.on_alive(slot, alive, &mut self.cx);
-                self.changed(change);
-            }
-            Heard::Newcomer => self.on_newcomer(alive),
-        }
-    }
-
-    #[inline(never)]
-    fn on_newcomer(&mut self, alive: &Alive<'_>) {
-        if let Some(name) = self.members.admissible(alive, &mut self.cx)
-            && self.may_enter(&name, alive)
-            && self.make_room()
-        {
-            let change = self.members.add(&name, alive, &mut self.cx);
-            self.changed(change);
-        }
-    }
-
-    fn on_suspect(&mut self, suspect: &Accusation<'_>) {
-        let change = self.members.on_suspect(suspect, &mut self.cx);
-        self.changed(change);
-    }
-
-    /// `from` is who told it in a packet of gossip.
-    fn on_dead(&mut self, dead: &Accusation<'_>, from: Option<Dest>) {
-        if let Some(admission) = &mut self.admission {
-            admission.on_dead(dead, self.cx.now);
-        }
-        let change = self.members.on_dead(dead, &mut self.cx);
-        match change {
-            Change::Refuted => {
-                let Self { cx, members, .. } = self;
-                self.repair.correct(dead, from, members, cx);
-            }
-            Change::RefutedHere { .. } => {
-                self.changed(change);
-                self.come_back();
-            }
-            _ => self.changed(change),
-        }
-    }
-}
-
-/// Who asks says where to answer, if it knows.
-fn given_or(given: SocketAddr, from: SocketAddr) -> SocketAddr {
-    match given.port() != 0 && !given.ip().is_unspecified() {
-        true => given,
-        false => from,
+    pub fn prefetch(&self) {
+        let Self {
+            cx,
+            detector,
+            members,
+            transport,
+            ..
+        } = self;
+        // A word of each cache line.
+        let lines = cx.now.as_nanos()
+            ^ u64::from(cx.me)
+            ^ u64::from(cx.outbox.is_empty())
+            ^ cx.timers.at(Timer::Suspicion).as_nanos()
+            ^ cx.timers.at(Timer::Stop).as_nanos()
+            ^ cx.counters.datagrams_sent
+            ^ u64::from(detector.probes(cx.me))
+            ^ u64::from(detector.health())
+            ^ members.table().len() as u64
+            ^ transport.envelope.label().as_bytes().len() as u64;
+        hint::black_box(lines);
     }
 }

@@ -5,14 +5,12 @@
 //! - `query`, `respond`: questions to all members or to some; the answering side (section 8.5)
 //! - `reminder`: asking those again who have not heard a query
 //! - `keys`: key operations, which are queries that nodes answer by themselves (section 8.7)
-//! - `intent`: telling that members stay or leave (sections 8.2 and 8.9)
 //! - `conflict`: who keeps a name that two nodes claim (section 8.8)
 //! - `state`: what this layer adds to a state exchange (section 8.3)
 //! - `distance`: network coordinates (section 9.3)
 
 mod conflict;
 mod distance;
-mod intent;
 mod keys;
 mod large_event;
 mod query;
@@ -108,7 +106,7 @@ impl Serf {
     }
 
     /// Refuses queries from before this time from now on.
-    pub(super) fn ignore_queries_before(&mut self, time: LamportTime) {
+    fn ignore_queries_before(&mut self, time: LamportTime) {
         self.queries.raise_minimum(time);
     }
 

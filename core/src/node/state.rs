@@ -13,6 +13,7 @@ mod commands;
 mod fetch;
 mod spread;
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -22,7 +23,6 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::fetch::Repair;
 pub(super) use self::spread::StateNews;
-use super::Node;
 use super::cx::Cx;
 use super::members::Members;
 use super::timers::Timer;
@@ -31,9 +31,16 @@ use crate::serf::clock::LamportClock;
 use crate::state::NodeState;
 use crate::swim::table::Slot;
 
-/// The states of all nodes that have one. A node keeps none of this before there is any.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+/// The key-value state of all members.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct States {
+    /// Allocated on first use.
+    store: Option<Box<Store>>,
+}
+
+/// The states of all nodes that have one.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Store {
     of: BTreeMap<Slot, Arc<NodeState>>,
     /// The versions of all changes are times on it.
     clock: LamportClock,
@@ -44,7 +51,7 @@ pub(super) struct States {
     repair: Repair,
 }
 
-impl Default for States {
+impl Default for Store {
     fn default() -> Self {
         Self {
             of: BTreeMap::new(),
@@ -56,7 +63,7 @@ impl Default for States {
     }
 }
 
-impl States {
+impl Store {
     /// The state of a member; an empty one if nothing is known of it.
     fn get(&self, slot: Slot) -> Arc<NodeState> {
         self.of.get(&slot).cloned().unwrap_or_default()
@@ -82,7 +89,7 @@ impl States {
         }
     }
 
-    pub(super) fn forget(&mut self, slot: Slot) {
+    fn forget(&mut self, slot: Slot) {
         if let Some(state) = self.of.remove(&slot) {
             self.size -= state.size();
             self.digest = None;
@@ -112,33 +119,46 @@ impl States {
     }
 }
 
-impl Node {
+impl States {
     /// The state of a member is another one now: tells the application.
-    fn put_state(&mut self, slot: Slot, state: NodeState) {
-        let Some(record) = self.members.get(slot) else {
+    fn put_state(&mut self, slot: Slot, state: NodeState, members: &Members, cx: &mut Cx) {
+        let Some(record) = members.get(slot) else {
             return;
         };
         let member = record.profile.name.clone();
-        let states = self.states.get_or_insert_default();
-        states.put(slot, state, &mut self.cx);
-        self.cx.event(Event::StateChanged { member });
+        let states = self.store.get_or_insert_default();
+        states.put(slot, state, cx);
+        cx.event(Event::StateChanged { member });
     }
 
     /// Forgets values whose time is over. Everybody does so by himself, and tells nobody.
-    pub(super) fn expire_states(&mut self) {
-        let Some(states) = &self.states else {
+    pub(super) fn expire_states(&mut self, members: &Members, cx: &mut Cx) {
+        let Some(states) = &self.store else {
             return;
         };
-        let now = self.cx.now;
+        let now = cx.now;
         let expired = states.of.iter();
         let expired = expired.filter_map(|(slot, it)| Some((*slot, it.expire(now)?)));
         let expired: Vec<_> = expired.collect();
         for (slot, state) in expired {
-            self.put_state(slot, state);
+            self.put_state(slot, state, members, cx);
         }
-        let states = self.states.iter().flat_map(|states| states.of.values());
+        let states = self.store.iter().flat_map(|states| states.of.values());
         let next = states.filter_map(|it| it.next_expiry()).min();
-        self.cx.timers.set_first(Timer::State, next);
+        cx.timers.set_first(Timer::State, next);
+    }
+
+    /// Returns false if no state has been set or heard of.
+    #[inline]
+    pub(super) fn is_in_use(&self) -> bool {
+        self.store.is_some()
+    }
+
+    /// Drops the state of a member.
+    pub(super) fn forget_member(&mut self, slot: Slot) {
+        if let Some(store) = &mut self.store {
+            store.forget(slot);
+        }
     }
 }
 

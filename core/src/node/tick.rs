@@ -7,6 +7,7 @@ use super::Node;
 use super::cx::Phase;
 use super::timers::Timer;
 use super::transport::streams::Purpose;
+use crate::action::{StreamFailure, StreamId};
 use crate::event::Cause;
 use crate::journal::Input;
 use crate::time::Instant;
@@ -49,13 +50,15 @@ impl Node {
 
     #[inline(never)]
     fn on_rare_timer(&mut self, timer: Timer) {
+        let Self { cx, members, .. } = self;
+        let streams = &mut self.transport.streams;
         match timer {
             Timer::Probe | Timer::Gossip => {}
             Timer::Suspicion => self.expire_suspicions(),
             Timer::ProbeTimeout => self.ask_helpers(),
             Timer::ProbeEnd => self.end_probe(),
-            Timer::Nack => self.detector.send_nacks(&mut self.cx),
-            Timer::HelperProbe => self.detector.expire_helping(&mut self.cx),
+            Timer::Nack => self.detector.send_nacks(cx),
+            Timer::HelperProbe => self.detector.expire_helping(cx),
             Timer::Stream => self.expire_streams(),
             Timer::PushPull => self.push_pull(),
             Timer::Reconnect => self.reconnect(),
@@ -63,11 +66,11 @@ impl Node {
             Timer::Broadcast => self.expire_told(),
             Timer::Prune => self.expire_prunes(),
             Timer::Query => self.expire_queries(),
-            Timer::Reminder => self.remind(),
-            Timer::Direct => self.retry_messages(),
-            Timer::State => self.expire_states(),
-            Timer::LargeEvent => self.tell_who_cannot_fetch(),
-            Timer::LastCall => self.detector.make_last_calls(&self.members, &mut self.cx),
+            Timer::Reminder => self.serf.remind(members, cx),
+            Timer::Direct => self.direct.retry_messages(members, streams, cx),
+            Timer::State => self.states.expire_states(members, cx),
+            Timer::LargeEvent => self.serf.tell_who_cannot_fetch(members, streams, cx),
+            Timer::LastCall => self.detector.make_last_calls(members, cx),
             Timer::Stop => self.stop(),
         }
     }
@@ -153,5 +156,41 @@ impl Node {
         self.news.expire_recent(&self.cx);
         let expired = self.members.expired(&self.cx);
         self.forget(&expired, &Cause::Expired);
+    }
+
+    /// Ends those that have waited for too long.
+    fn expire_told(&mut self) {
+        while let Some(told) = self.news.next_untold(&self.members, &mut self.cx) {
+            self.on_told(told);
+        }
+    }
+
+    /// Forgets those whose time to go has passed.
+    fn expire_prunes(&mut self) {
+        while let Some(name) = self.members.due_prune(&mut self.cx) {
+            self.prune(&name);
+        }
+    }
+
+    fn expire_queries(&mut self) {
+        let name_lost = self
+            .serf
+            .end_queries_due(self.cx.now, &self.members, &mut self.cx);
+        if name_lost {
+            self.stop();
+        }
+    }
+
+    fn expire_streams(&mut self) {
+        while let Some(late) = self.transport.streams.late(&self.cx) {
+            self.time_out_stream(late);
+        }
+    }
+
+    pub(super) fn time_out_stream(&mut self, id: StreamId) {
+        let closed = self
+            .transport
+            .fail_stream(id, StreamFailure::TimedOut, &mut self.cx);
+        self.on_stream_closed(closed);
     }
 }

@@ -2,18 +2,17 @@
 //!
 //! - `envelope`: the label of the cluster, and its encryption
 //! - `wires`: which wire is spoken to whom
-//! - `receive`: datagrams that came, down to the messages in them
-//! - `streams`, `talk`: streams that are open; what is said on them, and what for
-//! - `outbox`, `output`, `packet`: decisions that wait to be polled; turning them into actions and
-//!   bytes; their datagrams
+//! - `receive`: accepting and counting datagrams
+//! - `streams`, `talk`: the open streams; the life of each, from its request to its end
+//! - `frame`: writing messages to streams
+//! - `outbox`: decisions that wait to be polled
 
 pub(super) mod envelope;
+pub(super) mod frame;
 pub(super) mod outbox;
-mod output;
-mod packet;
 mod receive;
 pub(super) mod streams;
-mod talk;
+pub(super) mod talk;
 pub(super) mod wires;
 
 use alloc::vec::Vec;
@@ -33,13 +32,13 @@ pub(super) struct Transport {
     pub(super) envelope: Envelope,
     /// Holds the coordinate while an ack is written; kept for its memory.
     #[serde(skip)]
-    scratch: Vec<u8>,
+    pub(super) scratch: Vec<u8>,
     pub(super) streams: Streams,
     /// For packets of the memberlist wire that are compressed, or are to be.
     #[serde(skip, default = "Unpacker::new")]
-    unpacker: Unpacker,
+    pub(super) unpacker: Unpacker,
     #[serde(skip, default = "Compressor::new")]
-    compressor: Compressor,
+    pub(super) compressor: Compressor,
 }
 
 impl Transport {

@@ -1,10 +1,16 @@
 //! What applications may ask a node.
 
+use alloc::sync::Arc;
+use core::time::Duration;
+
 use super::Node;
 use super::cx::Phase;
 use crate::config::Params;
-use crate::member::Member;
+use crate::member::{Member, Name};
 use crate::serf::clock::LamportTime;
+use crate::serf::coordinate::Coordinate;
+use crate::serf::keyring::Keyring;
+use crate::state::NodeState;
 use crate::stats::{Counters, QueueReport};
 use crate::swim::record::Record;
 
@@ -124,13 +130,86 @@ impl Node {
     }
 
     pub(super) fn own_record(&self) -> &Record {
-        self.members
-            .get(self.cx.me)
-            .expect("a node never forgets itself")
+        self.members.own(&self.cx)
     }
 
     /// How many bytes the messages of a packet may take.
     pub(super) fn packet_room(&self) -> usize {
         self.transport.envelope.room(self.cx.params.packet_budget)
+    }
+
+    /// The time that the next join or leave will have.
+    #[must_use]
+    pub fn member_time(&self) -> LamportTime {
+        self.serf.clocks.member.time()
+    }
+
+    /// The time that the next user event will have.
+    #[must_use]
+    pub fn event_time(&self) -> LamportTime {
+        self.serf.clocks.event.time()
+    }
+
+    /// The time that the next query will have.
+    #[must_use]
+    pub fn query_time(&self) -> LamportTime {
+        self.serf.clocks.query.time()
+    }
+
+    /// Where a member is, this node included; `None` if it is not known, has not been heard of
+    /// yet or for long, or if coordinates are off.
+    #[must_use]
+    pub fn coordinate(&self, name: &str) -> Option<Coordinate> {
+        self.serf.coordinate_of(name, &self.members, &self.cx)
+    }
+
+    /// The estimated round trip between two members. `None` if the coordinate of either is not
+    /// known.
+    #[must_use]
+    pub fn rtt(&self, one: &str, other: &str) -> Option<Duration> {
+        Some(self.coordinate(one)?.distance_to(&self.coordinate(other)?))
+    }
+
+    /// How often this node's own coordinate became invalid and started over from the origin.
+    #[must_use]
+    pub fn coordinate_resets(&self) -> u32 {
+        self.serf.coordinate_resets()
+    }
+
+    /// The keys, if the cluster is encrypted. Whenever
+    /// [`Event::KeyringChanged`](crate::Event::KeyringChanged) comes, they are to be saved.
+    #[must_use]
+    pub fn keyring(&self) -> Option<&Keyring> {
+        self.transport.envelope.keys()
+    }
+
+    /// How often there were keys to save. Zero without
+    /// [`with_saved_keyring`](Self::with_saved_keyring).
+    #[must_use]
+    pub fn keyring_changes(&self) -> u64 {
+        self.serf.keyring_changes()
+    }
+
+    /// The state of a member, this node included, as it is known here; `None` if nothing is. What is
+    /// returned does not change, and is cheap to take.
+    #[must_use]
+    pub fn state(&self, member: &str) -> Option<Arc<NodeState>> {
+        let slot = self.members.table().find(member.into())?;
+        self.states.state_of(slot).cloned()
+    }
+
+    /// The state of this node itself.
+    #[must_use]
+    pub fn own_state(&self) -> Option<Arc<NodeState>> {
+        self.states.state_of(self.cx.me).cloned()
+    }
+
+    /// The states of all members that have one, whatever their status.
+    pub fn states(&self) -> impl Iterator<Item = (Name, Arc<NodeState>)> + '_ {
+        let states = self.states.iter();
+        states.filter_map(|(slot, state)| {
+            let record = self.members.get(*slot)?;
+            Some((record.profile.name.clone(), Arc::clone(state)))
+        })
     }
 }

@@ -15,12 +15,14 @@ use super::Serf;
 use crate::event::Event;
 use crate::member::Status;
 use crate::message::{self, RawName};
-use crate::node::Node;
-use crate::node::members::same_endpoint;
+use crate::node::cx::Cx;
+use crate::node::members::{Members, same_endpoint};
+use crate::node::transport::envelope::Envelope;
 use crate::node::transport::outbox::Output;
 use crate::node::transport::wires::Dest;
 use crate::serf::collector::Answer;
 use crate::serf::query::{QueryKey, QueryParams};
+use crate::serf::query_news::QueryNews;
 use crate::wire::Wire;
 use crate::wire::memberlist::{MemberRecord, read_conflict_response, write_conflict_response};
 
@@ -45,19 +47,25 @@ impl Serf {
     pub(in crate::node) const fn is_voting(&self) -> bool {
         self.vote.is_some()
     }
-}
 
-impl Node {
     /// Somebody else claims this node's name: asks the others who it is.
-    pub(in crate::node) fn begin_vote(&mut self, rival: SocketAddr) {
-        if !self.cx.params.resolve_conflicts || self.serf.vote.is_some() || !self.cx.is_running() {
-            return;
+    /// Returns the query to broadcast.
+    #[must_use]
+    pub(in crate::node) fn begin_vote(
+        &mut self,
+        rival: SocketAddr,
+        members: &Members,
+        envelope: &mut Envelope,
+        cx: &mut Cx,
+    ) -> Option<QueryNews> {
+        if !cx.params.resolve_conflicts || self.vote.is_some() || !cx.is_running() {
+            return None;
         }
-        let payload = self.cx.name.clone();
-        let electorate = self.others();
-        let ping = self.cx.take_seq();
-        let begin = |node: &mut Self, query| {
-            node.serf.vote = Some(Vote {
+        let payload = cx.name.clone();
+        let electorate = others(members);
+        let ping = cx.take_seq();
+        let begin = |serf: &mut Self, query| {
+            serf.vote = Some(Vote {
                 query,
                 rival,
                 ping,
@@ -69,32 +77,29 @@ impl Node {
             });
         };
         // Too many queries under way: the next time that the conflict shows.
-        let begun = self.begin_query(
-            "_serf_conflict",
-            payload.as_bytes(),
-            &QueryParams::default(),
-            begin,
-        );
-        if begun.is_err() {
-            return;
-        }
+        let question = ("_serf_conflict", payload.as_bytes());
+        let params = QueryParams::default();
+        let (_, news) = self
+            .begin_query(question, &params, begin, members, envelope, cx)
+            .ok()?;
         // Nobody has said which wires the rival understands.
         for wire in [Wire::Memberlist, Wire::Native] {
-            if !self.cx.params.wires.include(wire) {
+            if !cx.params.wires.include(wire) {
                 continue;
             }
-            self.cx.push(Output::Ping {
+            cx.push(Output::Ping {
                 seq: ping,
                 target: payload.clone(),
                 to: Dest::stranger(rival, wire),
                 suspected: None,
             });
         }
+        news
     }
 
     /// An ack came. True if it is the other claimant's.
     pub(in crate::node) fn take_rivals_ack(&mut self, seq: u32) -> bool {
-        let vote = self.serf.vote.as_mut().filter(|vote| vote.ping == seq);
+        let vote = self.vote.as_mut().filter(|vote| vote.ping == seq);
         vote.is_some_and(|vote| {
             vote.rival_answers = true;
             true
@@ -102,9 +107,9 @@ impl Node {
     }
 
     /// Takes a vote about this node's name. Gives the answer back if it is none.
-    pub(in crate::node) fn take_vote(&mut self, query: QueryKey, answer: Answer) -> Option<Answer> {
-        let own = self.cx.addr;
-        let Some(vote) = self.serf.vote.as_mut().filter(|vote| vote.query == query) else {
+    pub(super) fn take_vote(&mut self, query: QueryKey, answer: Answer, cx: &Cx) -> Option<Answer> {
+        let own = cx.addr;
+        let Some(vote) = self.vote.as_mut().filter(|vote| vote.query == query) else {
             return Some(answer);
         };
         let Answer::Response { payload, .. } = answer else {
@@ -118,11 +123,14 @@ impl Node {
         None
     }
 
-    /// The vote is over. False if the query was none.
-    pub(in crate::node) fn end_vote(&mut self, query: QueryKey) -> bool {
-        let Some(vote) = self.serf.vote.take_if(|vote| vote.query == query) else {
-            return false;
-        };
+    /// The vote is over. Returns whether this node lost it, or `None` if the query was no vote.
+    pub(super) fn end_vote(
+        &mut self,
+        query: QueryKey,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Option<bool> {
+        let vote = self.vote.take_if(|vote| vote.query == query)?;
         let Vote {
             rival,
             rival_answers,
@@ -134,46 +142,40 @@ impl Node {
         } = vote;
         // Whoever came into view since may have voted, too, after a partition almost all; and whoever did
         // counts, in view or not.
-        let electorate = electorate.max(self.others()).max(votes);
+        let electorate = electorate.max(others(members)).max(votes);
         let outvoted = rival_answers && for_rival > quorum(electorate);
-        let lost = outvoted && self.cx.is_running();
-        self.cx.event(Event::NameVote {
+        let lost = outvoted && cx.is_running();
+        cx.event(Event::NameVote {
             rival,
             for_me,
             for_rival,
             lost,
         });
-        if lost {
-            self.stop();
-        }
-        true
-    }
-
-    /// How many others take part; this node itself does not count any more once it leaves.
-    fn others(&self) -> usize {
-        self.members.table().live().saturating_sub(1)
+        Some(lost)
     }
 
     /// Says whom this node knows by a name. The contenders themselves have no vote.
-    pub(in crate::node) fn answer_conflict_query(
+    pub(super) fn answer_conflict_query(
         &self,
         query: &message::Query<'_>,
+        members: &Members,
+        envelope: &Envelope,
+        cx: &Cx,
     ) -> Option<Vec<u8>> {
         let name = RawName::new(query.payload);
-        if name == self.cx.name {
+        if name == cx.name {
             return None;
         }
         let mut answer = Vec::new();
-        let record = self
-            .members
+        let record = members
             .table()
             .find(name)
-            .and_then(|slot| self.members.table().get(slot));
+            .and_then(|slot| members.table().get(slot));
         let Some(record) = record else {
             write_conflict_response(&mut answer, None);
             return Some(answer);
         };
-        let member = record.to_member(self.cx.params.wires);
+        let member = record.to_member(cx.params.wires);
         let record = MemberRecord {
             name,
             addr: member.addr(),
@@ -187,7 +189,7 @@ impl Node {
             versions: member.versions(),
         };
         write_conflict_response(&mut answer, Some(&record));
-        if !self.response_fits(&answer) {
+        if !self.response_fits(&answer, envelope, cx) {
             // The tags are not what is asked for.
             answer.clear();
             let tags = crate::Tags::new();
@@ -195,6 +197,11 @@ impl Node {
         }
         Some(answer)
     }
+}
+
+/// How many others take part; this node itself does not count any more once it leaves.
+fn others(members: &Members) -> usize {
+    members.table().live().saturating_sub(1)
 }
 
 /// So many votes are not enough yet: half, and a sixteenth, which is something from 16 others on.

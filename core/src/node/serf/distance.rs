@@ -1,10 +1,8 @@
 //! How far away the others are: network coordinates (wire-protocol reference, section 9.3).
 
-use core::time::Duration;
-
 use super::Serf;
-use crate::node::Node;
 use crate::node::cx::Cx;
+use crate::node::members::Members;
 use crate::serf::coordinate::Coordinate;
 use crate::swim::table::Slot;
 use crate::time::Instant;
@@ -65,32 +63,23 @@ impl Serf {
     pub(in crate::node) fn coordinate(&self) -> Option<&Coordinate> {
         Some(self.coordinates.as_ref()?.coordinate())
     }
-}
 
-impl Node {
-    /// Where a member is, this node included; `None` if it is not known, has not been heard of
-    /// yet or for long, or if coordinates are off.
-    #[must_use]
-    pub fn coordinate(&self, name: &str) -> Option<Coordinate> {
-        let coordinates = self.serf.coordinates.as_ref()?;
-        match self.members.table().find(name.into())? {
-            slot if slot == self.cx.me => Some(*coordinates.coordinate()),
+    /// Returns the coordinate of a member, if it is known.
+    pub(in crate::node) fn coordinate_of(
+        &self,
+        name: &str,
+        members: &Members,
+        cx: &Cx,
+    ) -> Option<Coordinate> {
+        let coordinates = self.coordinates.as_ref()?;
+        match members.table().find(name.into())? {
+            slot if slot == cx.me => Some(*coordinates.coordinate()),
             slot => coordinates.peer(slot),
         }
     }
 
-    /// The estimated round trip between two members. `None` if the coordinate of either is not
-    /// known.
-    #[must_use]
-    pub fn rtt(&self, one: &str, other: &str) -> Option<Duration> {
-        Some(self.coordinate(one)?.distance_to(&self.coordinate(other)?))
-    }
-
-    /// How often this node's own coordinate became invalid and started over from the origin.
-    #[must_use]
-    pub fn coordinate_resets(&self) -> u32 {
-        self.serf
-            .coordinates
+    pub(in crate::node) fn coordinate_resets(&self) -> u32 {
+        self.coordinates
             .as_ref()
             .map_or(0, |client| client.resets())
     }

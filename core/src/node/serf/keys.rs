@@ -12,18 +12,20 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize as _, Zeroizing};
 
-use super::Response;
+use super::{Response, Serf};
 use crate::action::{CommandId, Outcome};
 use crate::error::CommandError;
 use crate::event::Event;
-use crate::journal::{Input, KeyMark};
 use crate::member::Name;
 use crate::message;
-use crate::node::Node;
+use crate::node::cx::Cx;
+use crate::node::members::Members;
+use crate::node::transport::envelope::Envelope;
 use crate::serf::collector::Answer;
 use crate::serf::key_report::{KeyOperation, KeyReport};
 use crate::serf::keyring::{Key, Keyring, KeyringError};
 use crate::serf::query::{QueryKey, QueryParams};
+use crate::serf::query_news::QueryNews;
 use crate::serf::responder::ReplyTo;
 use crate::time::Instant;
 use crate::wire::memberlist::{
@@ -110,53 +112,24 @@ impl KeyTasks {
     }
 }
 
-impl Node {
-    /// Encrypts everything from now on, and accepts nothing that is not encrypted with one of
-    /// these keys (see [`verify_incoming`](crate::Config::verify_incoming)).
-    #[must_use]
-    pub fn with_keyring(mut self, keys: Keyring) -> Self {
-        self.tape
-            .input(None, || Input::WithKeyring(KeyMark::all(&keys)));
-        self.encrypt(keys);
-        self
-    }
-
-    pub(crate) fn encrypt(&mut self, keys: Keyring) {
-        self.transport.envelope.set_keys(keys);
-    }
-
-    /// The keys, if the cluster is encrypted. Whenever
-    /// [`Event::KeyringChanged`](crate::Event::KeyringChanged) comes, they are to be saved.
-    #[must_use]
-    pub fn keyring(&self) -> Option<&Keyring> {
-        self.transport.envelope.keys()
-    }
-
-    /// Has every member, this one included, do something with a key. Ends with
-    /// [`Outcome::Keys`] when all have answered, or when the time is over.
-    ///
-    /// To rotate: install the new key, use it, remove the old one, each when the step before is
-    /// complete. A member that was down meanwhile has to be given the new key by hand.
-    ///
-    /// # Errors
-    /// Those of [`query`](Self::query).
-    pub fn key_operation(
+impl Serf {
+    /// Starts a key operation. Returns its id and the query to broadcast.
+    pub(in crate::node) fn key_operation(
         &mut self,
         operation: &KeyOperation,
-        now: Instant,
-    ) -> Result<CommandId, CommandError> {
-        self.tape
-            .input(Some(now), || Input::key_operation(operation));
-        self.cx.advance(now);
-        let members = self.members.table().iter().map(|(_, record)| record);
-        let live = members.filter(|record| record.state().is_live());
+        members: &Members,
+        envelope: &mut Envelope,
+        cx: &mut Cx,
+    ) -> Result<(CommandId, Option<QueryNews>), CommandError> {
+        let records = members.table().iter().map(|(_, record)| record);
+        let live = records.filter(|record| record.state().is_live());
         let silent: BTreeSet<Name> = live.map(|record| record.profile.name.clone()).collect();
         let expected = silent.len();
         let mut payload = Zeroizing::new(Vec::with_capacity(MAX_REQUEST));
         let key = operation.key();
         write_key_request(&mut payload, &KeyRequest { key });
         let name = operation.query_name();
-        let id = self.cx.take_command();
+        let id = cx.take_command();
         let mut report = KeyReport::default();
         report.expected = expected;
         let task = KeyTask { id, silent, report };
@@ -165,24 +138,28 @@ impl Node {
             relay_factor: RELAYS,
             ..QueryParams::default()
         };
-        self.begin_query(name, &payload, &params, |node, key| {
-            node.serf.key_tasks.asked.insert(key, task);
-        })?;
-        Ok(id)
+        let begun = |serf: &mut Self, key| {
+            serf.key_tasks.asked.insert(key, task);
+        };
+        let (_, news) =
+            self.begin_query((name, &payload), &params, begun, members, envelope, cx)?;
+        Ok((id, news))
     }
 
     /// Takes an answer to a key operation of this node. Gives it back if it is none.
-    pub(super) fn take_key_answer(&mut self, query: QueryKey, answer: Answer) -> Option<Answer> {
-        let Some(task) = self.serf.key_tasks.asked.get_mut(&query) else {
+    pub(super) fn take_key_answer(
+        &mut self,
+        query: QueryKey,
+        answer: Answer,
+        envelope: &Envelope,
+        cx: &mut Cx,
+    ) -> Option<Answer> {
+        let Some(task) = self.key_tasks.asked.get_mut(&query) else {
             return Some(answer);
         };
         if let Answer::Response { from, mut payload } = answer {
             task.silent.remove(&from);
-            let primary = self
-                .transport
-                .envelope
-                .keys()
-                .map(|ring| ring.primary().to_base64());
+            let primary = envelope.keys().map(|ring| ring.primary().to_base64());
             let primary = primary.as_ref().map(|key| key.as_str());
             task.report.take(from, &payload, primary);
             // It may list keys. Nobody else has it.
@@ -190,26 +167,26 @@ impl Node {
                 payload.zeroize();
             }
             if task.report.responses >= task.report.expected {
-                self.serf.collectors.close(query);
-                self.serf.watch_queries(&mut self.cx);
-                self.end_key_task(query);
+                self.collectors.close(query);
+                self.watch_queries(cx);
+                self.end_key_task(query, cx);
             }
         }
         None
     }
 
     /// The time for a key operation is over. False if it is no key operation.
-    pub(in crate::node) fn end_key_task(&mut self, query: QueryKey) -> bool {
+    pub(super) fn end_key_task(&mut self, query: QueryKey, cx: &mut Cx) -> bool {
         let Some(KeyTask {
             id,
             silent,
             mut report,
-        }) = self.serf.key_tasks.asked.remove(&query)
+        }) = self.key_tasks.asked.remove(&query)
         else {
             return false;
         };
         report.silent = silent.into_iter().collect();
-        self.cx.done(id, Outcome::Keys(report));
+        cx.done(id, Outcome::Keys(report));
         true
     }
 
@@ -217,32 +194,33 @@ impl Node {
     /// came in clear, whatever the settings accept: anybody can have sent it. Nor before this node
     /// is in touch with a cluster: it cannot tell then whether an operation is an old one, repeated
     /// by somebody who once recorded it.
-    pub(in crate::node) fn may_operate_on_keys(&self) -> bool {
-        self.keyring().is_none()
-            || (!self.transport.envelope.is_exposed() && self.serf.events.is_in_touch())
+    pub(super) fn may_operate_on_keys(&self, envelope: &Envelope) -> bool {
+        envelope.keys().is_none() || (!envelope.is_exposed() && self.events.is_in_touch())
     }
 
     /// Does what a key query asks for, and says how it went; `None` if that is to be seen.
-    pub(in crate::node) fn answer_key_query(
+    pub(super) fn answer_key_query(
         &mut self,
         name: &str,
         query: &message::Query<'_>,
+        envelope: &mut Envelope,
+        cx: &mut Cx,
     ) -> Option<Zeroizing<Vec<u8>>> {
         if name == "list-keys" {
             let mut answer = Zeroizing::new(Vec::with_capacity(MAX_ANSWER));
-            self.list_keys(&mut answer);
+            self.list_keys(&mut answer, envelope, cx);
             return Some(answer);
         }
-        let done = self.change_keys(name, query.payload);
+        let done = self.change_keys(name, query.payload, envelope, cx);
         if done.is_ok()
-            && let Some(saving) = &mut self.serf.key_tasks.saving
+            && let Some(saving) = &mut self.key_tasks.saving
         {
             if saving.waiting.len() < MAX_WAITING {
                 saving.waiting.push(Unsaved {
                     change: saving.changes,
                     query: query.key(),
                     reply_to: ReplyTo::from(query),
-                    deadline: self.cx.now + query.timeout,
+                    deadline: cx.now + query.timeout,
                 });
             }
             return None;
@@ -250,11 +228,17 @@ impl Node {
         Some(key_answer(done.err().as_deref()))
     }
 
-    fn change_keys(&mut self, name: &str, payload: &[u8]) -> Result<(), String> {
+    fn change_keys(
+        &mut self,
+        name: &str,
+        payload: &[u8],
+        envelope: &mut Envelope,
+        cx: &mut Cx,
+    ) -> Result<(), String> {
         let Ok(KeyRequest { key }) = read_key_request(payload) else {
             return Err("the key request cannot be read".to_owned());
         };
-        let Some(ring) = self.keyring() else {
+        let Some(ring) = envelope.keys() else {
             return Err("No keyring to modify (encryption not enabled)".to_owned());
         };
         let mut ring = ring.clone();
@@ -264,28 +248,28 @@ impl Node {
             _ => ring.remove(key),
         };
         if changed.map_err(|error: KeyringError| error.to_string())? {
-            self.transport.envelope.set_keys(ring);
+            envelope.set_keys(ring);
         }
         // Also if it was so before: that may not have been saved.
-        self.keys_to_save();
+        self.keys_to_save(cx);
         Ok(())
     }
 
-    fn keys_to_save(&mut self) {
-        if let Some(saving) = &mut self.serf.key_tasks.saving {
+    pub(in crate::node) fn keys_to_save(&mut self, cx: &mut Cx) {
+        if let Some(saving) = &mut self.key_tasks.saving {
             saving.changes += 1;
         }
-        self.cx.event(Event::KeyringChanged);
+        cx.event(Event::KeyringChanged);
     }
 
     /// As many keys as fit in an answer.
-    fn list_keys(&self, answer: &mut Vec<u8>) {
-        let Some(ring) = self.keyring() else {
+    fn list_keys(&self, answer: &mut Vec<u8>, envelope: &Envelope, cx: &Cx) {
+        let Some(ring) = envelope.keys() else {
             let none = None::<core::iter::Empty<&str>>;
             let reason = "Keyring is empty (encryption not enabled)";
             return write_key_response(answer, false, reason, none, "");
         };
-        let limit = self.cx.params.query_response_size_limit;
+        let limit = cx.params.query_response_size_limit;
         let keys: Vec<_> = ring.keys().iter().map(|key| key.to_base64()).collect();
         let all = keys.len();
         for shown in (0..=all.min(limit / BYTES_PER_KEY)).rev() {
@@ -298,57 +282,46 @@ impl Node {
             answer.clear();
             let list = keys[..shown].iter().map(|key| key.as_str());
             write_key_response(answer, true, &message, Some(list), &keys[0]);
-            if self.response_fits(answer) {
+            if self.response_fits(answer, envelope, cx) {
                 return;
             }
         }
     }
 
-    /// Replaces the keys of this node alone, where the cluster cannot be asked.
-    pub fn set_keyring(&mut self, keys: Keyring, now: Instant) {
-        self.tape
-            .input(Some(now), || Input::SetKeyring(KeyMark::all(&keys)));
-        self.cx.advance(now);
-        self.transport.envelope.set_keys(keys);
-        self.keys_to_save();
+    /// Delays the answers to key operations until the keyring is saved.
+    pub(in crate::node) fn await_saving(&mut self) {
+        self.key_tasks.saving = Some(Box::default());
     }
 
-    /// Has this node say that it did a key operation only once its keys are saved. Whenever
-    /// [`Event::KeyringChanged`] comes, note [`keyring_changes`](Self::keyring_changes), save the
-    /// [`keyring`](Self::keyring), and call [`keyring_saved`](Self::keyring_saved).
-    #[must_use]
-    pub fn with_saved_keyring(mut self) -> Self {
-        self.tape.input(None, || Input::WithSavedKeyring);
-        self.save_keyring();
-        self
-    }
-
-    pub(crate) fn save_keyring(&mut self) {
-        self.serf.key_tasks.saving = Some(Box::default());
-    }
-
-    /// How often there were keys to save. Zero without
-    /// [`with_saved_keyring`](Self::with_saved_keyring).
-    #[must_use]
-    pub fn keyring_changes(&self) -> u64 {
-        let saving = self.serf.key_tasks.saving.as_ref();
+    pub(in crate::node) fn keyring_changes(&self) -> u64 {
+        let saving = self.key_tasks.saving.as_ref();
         saving.map_or(0, |saving| saving.changes)
     }
 
-    /// The keys are saved as they were after so many changes, or could not be: then `failure` says
-    /// why, and whoever asked for one of these changes is told so.
-    pub fn keyring_saved(&mut self, changes: u64, failure: Option<&str>, now: Instant) {
-        self.tape
-            .input(Some(now), || Input::KeyringSaved { changes, failure });
-        self.cx.advance(now);
-        let Some(saving) = &mut self.serf.key_tasks.saving else {
+    /// Answers the key operations that waited for the first `changes` changes to be saved.
+    pub(in crate::node) fn keyring_saved(
+        &mut self,
+        changes: u64,
+        failure: Option<&str>,
+        now: Instant,
+        members: &Members,
+        envelope: &Envelope,
+        cx: &mut Cx,
+    ) {
+        let Some(saving) = &mut self.key_tasks.saving else {
             return;
         };
         let saved = saving.waiting.partition_point(|it| it.change <= changes);
         let saved: Vec<Unsaved> = saving.waiting.drain(..saved).collect();
         for it in saved.iter().filter(|it| now <= it.deadline) {
             let answer = key_answer(failure);
-            self.send_response(Response::about_keys(it.query, &answer), &it.reply_to);
+            self.send_response(
+                Response::about_keys(it.query, &answer),
+                &it.reply_to,
+                members,
+                envelope,
+                cx,
+            );
         }
     }
 }

@@ -9,86 +9,96 @@ use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::Serf;
 use crate::action::StreamId;
 use crate::message::{EventId, EventOffer};
-use crate::node::Node;
-use crate::node::timers::Timer;
+use crate::node::cx::Cx;
+use crate::node::members::Members;
 use crate::node::transport::outbox::Output;
-use crate::node::transport::streams::Purpose;
-use crate::serf::event::UserEvent;
-use crate::serf::event_buffer;
+use crate::node::transport::streams::{Purpose, Streams};
 use crate::swim::record::{Record, State};
 
 /// With how many members a node exchanges state for a large event. Others hear of it with their next
 /// exchange, as from their own kind.
 const MAX_TOLD: usize = 8;
 
-impl Node {
-    /// Tells others that they can have an event from this node.
-    pub(super) fn spread_large_event(&mut self, event: &UserEvent) {
-        self.cx.counters.skipped_too_large += 1;
-        self.repair.event_is_fetched(&self.cx);
-        let Self { cx, members, .. } = self;
-        self.news.offer_event(event_buffer::id(event), members, cx);
-        // Several in a row need one exchange.
-        let at = cx.now + cx.params.gossip_interval;
-        cx.timers.set_earlier(Timer::LargeEvent, at);
-    }
-
+impl Serf {
     /// Somebody has an event that no packet can take.
-    pub(in crate::node) fn on_event_offer(&mut self, offer: &EventOffer<'_>) {
+    pub(in crate::node) fn on_event_offer(
+        &mut self,
+        offer: &EventOffer<'_>,
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) {
         if !self.lacks(offer.event) {
-            self.cx.counters.duplicate_events += 1;
+            cx.counters.duplicate_events += 1;
             return;
         }
-        let table = self.members.table();
+        let table = members.table();
         let holder = table.find(offer.from).and_then(|slot| table.get(slot));
         if let Some(holder) = holder {
-            self.serf.fetches.offered(offer.event, holder.profile.addr);
-            self.fetch_events();
+            self.fetches.offered(offer.event, holder.profile.addr);
+            self.fetch_events(streams, cx);
         }
     }
 
     fn lacks(&self, event: EventId) -> bool {
-        self.serf.clocks.event.believes(event.ltime) && self.serf.events.lacks(event)
+        self.clocks.event.believes(event.ltime) && self.events.lacks(event)
     }
 
-    fn fetch_events(&mut self) {
-        while let Some((event, holder)) = self.serf.fetches.next() {
+    fn fetch_events(&mut self, streams: &mut Streams, cx: &mut Cx) {
+        while let Some((event, holder)) = self.fetches.next() {
             match self.lacks(event) {
-                true => self.transport.streams.fetch(event, holder, &mut self.cx),
-                false => self.serf.fetches.ended(event, false),
+                true => streams.fetch(event, holder, cx),
+                false => self.fetches.ended(event, false),
             }
         }
     }
 
     /// Whoever was asked for an event has given it, or does not.
-    pub(in crate::node) fn on_fetch_ended(&mut self, event: EventId) {
+    pub(in crate::node) fn on_fetch_ended(
+        &mut self,
+        event: EventId,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) {
         let lacks = self.lacks(event);
-        self.serf.fetches.ended(event, lacks);
-        self.fetch_events();
+        self.fetches.ended(event, lacks);
+        self.fetch_events(streams, cx);
     }
 
     /// Somebody asks for an event. If it has been forgotten, the stream ends without an answer.
-    pub(in crate::node) fn on_event_request(&mut self, id: StreamId, event: EventId) {
-        if let Some(event) = self.serf.events.find(event) {
+    pub(in crate::node) fn on_event_request(
+        &self,
+        id: StreamId,
+        event: EventId,
+        key: u8,
+        cx: &mut Cx,
+    ) {
+        if let Some(event) = self.events.find(event) {
             let event = Box::new(event.clone());
-            let key = self.transport.envelope.key_in_hand;
-            self.cx.push(Output::WriteEvent { id, event, key });
+
+            cx.push(Output::WriteEvent { id, event, key });
         }
     }
 
     /// Exchanges state with the members that cannot fetch events and follow this one in a ring, up to
     /// the next one that can. So each of them is told once.
-    pub(in crate::node) fn tell_who_cannot_fetch(&mut self) {
-        let Some(me) = self.members.get(self.cx.me) else {
+    pub(in crate::node) fn tell_who_cannot_fetch(
+        &self,
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) {
+        let Some(me) = members.get(cx.me) else {
             return;
         };
         let own = place(me);
         let distance = |record: &Record| place(record).wrapping_sub(own);
         let others = || {
-            let members = self.members.table().iter();
-            members.filter(|(slot, it)| *slot != self.cx.me && it.state() == State::Alive)
+            let members = members.table().iter();
+            members.filter(|(slot, it)| *slot != cx.me && it.state() == State::Alive)
         };
         let able = others().filter(|(_, it)| it.profile.extended);
         let next = able.map(|(_, it)| distance(it)).min().unwrap_or(u64::MAX);
@@ -98,11 +108,11 @@ impl Node {
             false => next,
         };
         let told = others().filter(|(_, it)| distance(it) <= last);
-        let told = told.map(|(_, it)| (it.profile.addr, self.cx.dial_wire(it)));
+        let told = told.map(|(_, it)| (it.profile.addr, cx.dial_wire(it)));
         let told: Vec<_> = told.take(MAX_TOLD).collect();
-        if self.cx.is_running() {
+        if cx.is_running() {
             told.into_iter()
-                .for_each(|to| self.exchange(Purpose::LargeEvent, to));
+                .for_each(|(to, wire)| streams.exchange(Purpose::LargeEvent, to, wire, cx));
         }
     }
 }

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Serf;
 use crate::member::Name;
-use crate::node::Node;
 use crate::node::cx::Cx;
+use crate::node::members::Members;
 use crate::node::timers::Timer;
 use crate::node::transport::outbox::Output;
 use crate::serf::collector::MAX_OPEN;
@@ -61,21 +61,19 @@ impl Serf {
             false => self.collectors.unheard(key).take(MOST).cloned().collect(),
         }
     }
-}
 
-impl Node {
     /// Asks those by themselves who have not heard a query.
-    pub(in crate::node) fn remind(&mut self) {
-        while let Some(query) = self.serf.reminders.take_due(&mut self.cx) {
+    pub(in crate::node) fn remind(&mut self, members: &Members, cx: &mut Cx) {
+        while let Some(query) = self.reminders.take_due(cx) {
             let query = Arc::new(query);
-            for name in self.serf.unheard(&query) {
-                let slot = self.members.table().find((&name).into());
-                let record = slot.and_then(|slot| self.members.get(slot));
+            for name in self.unheard(&query) {
+                let slot = members.table().find((&name).into());
+                let record = slot.and_then(|slot| members.get(slot));
                 if let Some(record) = record.filter(|record| record.state().is_live()) {
-                    let to = self.cx.dest(&record.profile);
+                    let to = cx.dest(&record.profile);
                     let query = Arc::clone(&query);
-                    self.cx.counters.reminders += 1;
-                    self.cx.push(Output::Question { to, query });
+                    cx.counters.reminders += 1;
+                    cx.push(Output::Question { to, query });
                 }
             }
         }

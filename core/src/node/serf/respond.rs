@@ -5,10 +5,12 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
+use super::Serf;
 use super::user_event::PACKET_OVERHEAD;
-use crate::journal::Input;
 use crate::message::{Message, QueryResponse, RawName, Relay, SerfMessage};
-use crate::node::Node;
+use crate::node::cx::Cx;
+use crate::node::members::Members;
+use crate::node::transport::envelope::Envelope;
 use crate::node::transport::outbox::Output;
 use crate::node::transport::wires::Dest;
 use crate::secret::Secret;
@@ -19,7 +21,6 @@ use crate::serf::query::{NoAnswer, QueryFlags, QueryKey};
 use crate::serf::responder::{ReplyTo, RespondError};
 use crate::swim::order::Order;
 use crate::swim::record::State;
-use crate::time::Instant;
 use crate::wire::{Wire, memberlist, native};
 
 /// Members pass on what is not for them only from this gossip protocol version on.
@@ -78,150 +79,123 @@ impl Response {
     }
 }
 
-impl Node {
-    /// Answers a query that came as [`Event::Query`](crate::Event::Query), once.
-    ///
-    /// # Errors
-    /// It was answered before; the asker no longer listens; the answer is larger than
-    /// `query_response_size_limit`, or, where that is not raised, than fits in a packet. Of these only
-    /// the last leaves another try.
-    pub fn respond(
+impl Serf {
+    /// Sends the response of the application to an open query.
+    pub(in crate::node) fn respond(
         &mut self,
         query: QueryKey,
         payload: &[u8],
-        now: Instant,
+        members: &Members,
+        envelope: &Envelope,
+        cx: &mut Cx,
     ) -> Result<(), RespondError> {
-        self.tape
-            .input(Some(now), || Input::Respond { query, payload });
-        self.cx.advance(now);
-        let reply_to = self.serf.responder.reply_to(query, self.cx.now)?.clone();
+        let reply_to = self.responder.reply_to(query, cx.now)?.clone();
         let response = Response::new(query, payload);
-        self.check_size(&response)?;
-        self.serf.responder.answered(query);
-        self.send_response(response, &reply_to);
+        check_size(&response, envelope, cx)?;
+        self.responder.answered(query);
+        self.send_response(response, &reply_to, members, envelope, cx);
         Ok(())
     }
 
     /// Whether this node would send such an answer.
-    pub(in crate::node) fn response_fits(&self, payload: &[u8]) -> bool {
+    pub(super) fn response_fits(&self, payload: &[u8], envelope: &Envelope, cx: &Cx) -> bool {
         let key = QueryKey {
-            ltime: self.serf.clocks.query.time(),
+            ltime: self.clocks.query.time(),
             id: u32::MAX,
         };
-        self.check_size(&Response::new(key, payload)).is_ok()
+        check_size(&Response::new(key, payload), envelope, cx).is_ok()
     }
 
-    fn check_size(&self, response: &Response) -> Result<(), SizeError> {
-        check_response(
-            &response.message((&self.cx.name).into()),
-            self.response_limit(),
-        )
-    }
-
-    /// Bytes that an answer may have. Only whoever raises the limit wants some that need a larger packet
-    /// than others.
-    fn response_limit(&self) -> usize {
-        let limit = self.cx.params.query_response_size_limit;
-        if limit > DEFAULT_QUERY_RESPONSE {
-            return limit;
-        }
-        let overhead = PACKET_OVERHEAD + self.cx.name.len();
-        limit.min(self.packet_room().saturating_sub(overhead))
-    }
-
-    /// Whether a response is within the limit also in the envelope in which it is relayed.
-    fn relay_fits(&self, response: &Response, reply_to: &ReplyTo) -> bool {
-        let envelope = Relay {
-            dest: reply_to.addr,
-            dest_name: reply_to.name.as_ref().map_or("".into(), RawName::from),
-            message: &[],
-        };
-        let len = relayed_response_len(&response.message((&self.cx.name).into()), &envelope);
-        len <= self.response_limit()
-    }
-
-    /// Tells the asker of a query that this node has no answer to it, so that it need not wait for one
-    /// until its time is over. Askers of the reference system, and of the first release, do not care.
-    ///
-    /// # Errors
-    /// It was answered before, or the asker no longer listens.
-    pub fn decline(
+    /// Closes an open query without a response.
+    pub(in crate::node) fn decline(
         &mut self,
         query: QueryKey,
         why: NoAnswer,
-        now: Instant,
+        members: &Members,
+        envelope: &Envelope,
+        cx: &mut Cx,
     ) -> Result<(), RespondError> {
-        self.tape.input(Some(now), || Input::Decline { query, why });
-        self.cx.advance(now);
-        let reply_to = self.serf.responder.reply_to(query, self.cx.now)?.clone();
-        self.serf.responder.answered(query);
+        let reply_to = self.responder.reply_to(query, cx.now)?.clone();
+        self.responder.answered(query);
         if reply_to.counts_silence {
-            self.send_response(Response::none(query, why), &reply_to);
+            self.send_response(Response::none(query, why), &reply_to, members, envelope, cx);
         }
         Ok(())
     }
 
     /// Sends an ack or a response to the asker, and through as many others as it wishes, unless it is
     /// too large for that.
-    pub(in crate::node) fn send_response(&mut self, mut response: Response, reply_to: &ReplyTo) {
-        let name = self.cx.name.clone();
-        let own = reply_to.addr == self.cx.addr;
+    pub(super) fn send_response(
+        &mut self,
+        mut response: Response,
+        reply_to: &ReplyTo,
+        members: &Members,
+        envelope: &Envelope,
+        cx: &mut Cx,
+    ) {
+        let name = cx.name.clone();
+        let own = reply_to.addr == cx.addr;
         if own && reply_to.name.as_ref().is_none_or(|asker| *asker == name) {
-            return self.on_response(&response.message((&name).into()));
+            return self.on_response(&response.message((&name).into()), envelope, cx);
         }
         if reply_to.native {
             response.flags = response.flags | QueryFlags::NATIVE;
         }
         let (to, factor) = (reply_to.addr, usize::from(reply_to.relay_factor));
-        if factor > 0 && self.members.table().len() > factor && self.relay_fits(&response, reply_to)
+        if factor > 0
+            && members.table().len() > factor
+            && relay_fits(&response, reply_to, envelope, cx)
         {
-            for via in self.relays(factor, to) {
-                self.cx.push(Output::Relay {
+            for via in self.relays(factor, to, members, cx) {
+                cx.push(Output::Relay {
                     via,
                     relayed: Box::new((reply_to.clone(), response.clone())),
                 });
             }
         }
         let asker = reply_to.name.as_ref().map_or("".into(), RawName::from);
-        let to = self
-            .cx
-            .dest_named(&self.members, asker, to, reply_to.native);
+        let to = cx.dest_named(members, asker, to, reply_to.native);
         let response = Box::new(response);
-        self.cx.push(Output::Response { to, response });
+        cx.push(Output::Response { to, response });
     }
 
     /// Up to `wanted` random members that can pass something on to `dest`.
-    fn relays(&mut self, wanted: usize, dest: SocketAddr) -> Vec<Dest> {
-        let order = Order::new(self.serf.query_rng.next_u64(), self.members.table().slots());
+    fn relays(&mut self, wanted: usize, dest: SocketAddr, members: &Members, cx: &Cx) -> Vec<Dest> {
+        let order = Order::new(self.query_rng.next_u64(), members.table().slots());
         order
-            .filter(|&slot| slot != self.cx.me)
-            .filter_map(|slot| self.members.table().get(slot))
+            .filter(|&slot| slot != cx.me)
+            .filter_map(|slot| members.table().get(slot))
             .filter(|record| {
                 record.state() == State::Alive
                     && record.profile.versions.protocol_max >= RELAY_SINCE
                     && record.profile.addr != dest
             })
-            .map(|record| self.cx.dest(&record.profile))
+            .map(|record| cx.dest(&record.profile))
             .take(wanted)
             .collect()
     }
 
     /// Somebody wants an answer to be passed on. Nothing but answers is.
-    pub(in crate::node) fn on_relay(&mut self, wire: Wire, relay: &Relay<'_>) {
+    pub(in crate::node) fn on_relay(
+        &self,
+        wire: Wire,
+        relay: &Relay<'_>,
+        members: &Members,
+        envelope: &Envelope,
+        cx: &mut Cx,
+    ) {
         if let Some(response) = relayed(wire, relay.message) {
             let native = response.flags.contains(QueryFlags::NATIVE);
-            self.cx.counters.relayed += 1;
-            self.cx.push(Output::Forward {
-                to: self
-                    .cx
-                    .dest_named(&self.members, relay.dest_name, relay.dest, native),
+            cx.counters.relayed += 1;
+            cx.push(Output::Forward {
+                to: cx.dest_named(members, relay.dest_name, relay.dest, native),
                 wire,
                 message: relay.message.into(),
                 // Whoever encrypted it may have had a reason.
-                sealed: !self.transport.envelope.is_exposed(),
+                sealed: !envelope.is_exposed(),
             });
         } else {
-            self.cx.counters.dropped_malformed += 1;
+            cx.counters.dropped_malformed += 1;
         }
     }
 }
@@ -239,4 +213,37 @@ pub(in crate::node) fn relayed(wire: Wire, message: &[u8]) -> Option<QueryRespon
         SerfMessage::QueryResponse(response) => Some(response),
         _ => None,
     }
+}
+
+/// Bytes that an answer may have. Only whoever raises the limit wants some that need a larger packet
+/// than others.
+fn response_limit(envelope: &Envelope, cx: &Cx) -> usize {
+    let limit = cx.params.query_response_size_limit;
+    if limit > DEFAULT_QUERY_RESPONSE {
+        return limit;
+    }
+    let overhead = PACKET_OVERHEAD + cx.name.len();
+    limit.min(
+        envelope
+            .room(cx.params.packet_budget)
+            .saturating_sub(overhead),
+    )
+}
+
+fn check_size(response: &Response, envelope: &Envelope, cx: &Cx) -> Result<(), SizeError> {
+    check_response(
+        &response.message((&cx.name).into()),
+        response_limit(envelope, cx),
+    )
+}
+
+/// Whether a response is within the limit also in the envelope in which it is relayed.
+fn relay_fits(response: &Response, reply_to: &ReplyTo, envelope: &Envelope, cx: &Cx) -> bool {
+    let relay = Relay {
+        dest: reply_to.addr,
+        dest_name: reply_to.name.as_ref().map_or("".into(), RawName::from),
+        message: &[],
+    };
+    let len = relayed_response_len(&response.message((&cx.name).into()), &relay);
+    len <= response_limit(envelope, cx)
 }

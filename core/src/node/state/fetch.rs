@@ -8,9 +8,11 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::{StateNews, States};
 use crate::message::{StateDelta, StateDigest, StateVersion};
-use crate::node::Node;
 use crate::node::cx::Cx;
+use crate::node::members::Members;
+use crate::node::transport::streams::Streams;
 use crate::serf::clock::LamportTime;
 use crate::state::{Merged, is_plausible};
 use crate::swim::table::Slot;
@@ -32,6 +34,9 @@ const FRAME_ROOM: usize = 512;
 
 /// The most that is sent at once. The rest follows with the next probe.
 const MAX_ANSWER: usize = 4 << 20;
+
+/// The members whose state a peer lacks, each with the last version that it has.
+type Missing = Box<[(Slot, LamportTime)]>;
 
 /// When this node fetches what it misses. Some never agree, as one that has no room. So nobody asks twice
 /// for the same difference, nor for a further one before a pause that doubles until there is something
@@ -77,66 +82,75 @@ impl Repair {
     }
 }
 
-impl Node {
+impl States {
     /// What this node holds of the state of all live members, in one number; zero if that is nothing.
     #[inline]
-    pub(in crate::node) fn state_digest(&mut self) -> u32 {
-        let members = &self.members;
-        self.states.as_mut().map_or(0, |it| it.digest(members))
+    pub(in crate::node) fn state_digest(&mut self, members: &Members) -> u32 {
+        self.store.as_mut().map_or(0, |it| it.digest(members))
     }
 
     /// A member has said what it holds.
-    pub(in crate::node) fn on_state_digest(&mut self, theirs: &StateDigest<'_>) {
-        let Some(slot) = self.members.table().find(theirs.from) else {
+    pub(in crate::node) fn on_state_digest(
+        &mut self,
+        theirs: &StateDigest<'_>,
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) {
+        let Some(slot) = members.table().find(theirs.from) else {
             return;
         };
-        if slot == self.cx.me || !self.may_fetch() {
+        if slot == cx.me || !may_fetch(streams, cx) {
             return;
         }
-        let own = self.state_digest();
-        let repair = &mut self.states.get_or_insert_default().repair;
-        if repair.asks(own, theirs.digest, &self.cx)
-            && let Some(record) = self.members.get(slot)
+        let own = self.state_digest(members);
+        let repair = &mut self.store.get_or_insert_default().repair;
+        if repair.asks(own, theirs.digest, cx)
+            && let Some(record) = members.get(slot)
         {
             let to = record.profile.addr;
-            self.transport.streams.fetch_state(to, &mut self.cx);
+            streams.fetch_state(to, cx);
         }
     }
 
     /// Somebody tells of a change that is too large for a packet, or of a new generation.
-    pub(super) fn on_state_to_fetch(&mut self, from: SocketAddr, delta: &StateDelta<'_>) {
-        let Some(slot) = self.members.table().find(delta.node) else {
-            self.cx.counters.dropped_unknown_member += 1;
-            return;
+    #[must_use]
+    pub(super) fn on_state_to_fetch(
+        &mut self,
+        from: SocketAddr,
+        delta: &StateDelta<'_>,
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) -> Option<StateNews> {
+        let Some(slot) = members.table().find(delta.node) else {
+            cx.counters.dropped_unknown_member += 1;
+            return None;
         };
-        if slot == self.cx.me {
-            return self.on_remembered(delta.generation, delta.upto);
+        if slot == cx.me {
+            return self.on_remembered(delta.generation, delta.upto, members, cx);
         }
         let known = self.state_of(slot);
-        if known.is_some_and(|it| it.knows(delta.generation, delta.upto)) || !self.may_fetch() {
-            return;
+        if known.is_some_and(|it| it.knows(delta.generation, delta.upto)) || !may_fetch(streams, cx)
+        {
+            return None;
         }
-        let mut members = self.members.table().iter();
-        let is_member = members.any(|(_, record)| record.profile.addr == from);
-        let owner = self.members.get(slot).map(|record| record.profile.addr);
+        let mut records = members.table().iter();
+        let is_member = records.any(|(_, record)| record.profile.addr == from);
+        let owner = members.get(slot).map(|record| record.profile.addr);
         if let Some(to) = owner.map(|owner| if is_member { from } else { owner }) {
-            self.states.get_or_insert_default().repair.awaited = Some(slot);
-            self.transport.streams.fetch_state(to, &mut self.cx);
+            self.store.get_or_insert_default().repair.awaited = Some(slot);
+            streams.fetch_state(to, cx);
         }
-    }
-
-    fn may_fetch(&self) -> bool {
-        self.cx.params.state_size_limit > 0
-            && self.cx.is_running()
-            && !self.transport.streams.fetches_state()
+        None
     }
 
     /// What this node knows, for a peer that is to send the rest.
-    pub(in crate::node) fn write_state_versions(&self) -> Vec<u8> {
-        let (mut list, limit) = (Vec::new(), self.list_limit());
-        let states = self.states.iter().flat_map(|states| &states.of);
+    pub(in crate::node) fn write_state_versions(&self, members: &Members, cx: &Cx) -> Vec<u8> {
+        let (mut list, limit) = (Vec::new(), list_limit(cx));
+        let states = self.store.iter().flat_map(|states| &states.of);
         for (slot, state) in states {
-            if let Some(record) = self.members.get(*slot) {
+            if let Some(record) = members.get(*slot) {
                 // Of whom there is no room for, all is sent again.
                 let _ = append_item(
                     &mut list,
@@ -153,10 +167,13 @@ impl Node {
     }
 
     /// What a peer misses that knows these versions: of whom, and after which.
+    /// Also returns the message to broadcast if this node begins a new generation.
     pub(in crate::node) fn missing_states(
         &mut self,
         versions: &[u8],
-    ) -> Box<[(Slot, LamportTime)]> {
+        members: &Members,
+        cx: &mut Cx,
+    ) -> (Missing, Option<StateNews>) {
         let mut known = BTreeMap::new();
         for version in Items::<StateVersion<'_>>::new(versions) {
             let Ok(StateVersion {
@@ -165,36 +182,41 @@ impl Node {
                 upto,
             }) = version
             else {
-                self.cx.counters.dropped_malformed += 1;
+                cx.counters.dropped_malformed += 1;
                 continue;
             };
-            if let Some(slot) = self.members.table().find(node) {
+            if let Some(slot) = members.table().find(node) {
                 known.insert(slot, (generation, upto));
             }
         }
-        if let Some((generation, upto)) = known.get(&self.cx.me) {
-            self.on_remembered(*generation, *upto);
-        }
-        let states = self.states.iter().flat_map(|states| &states.of);
+        let own = known.get(&cx.me);
+        let news =
+            own.and_then(|&(generation, upto)| self.on_remembered(generation, upto, members, cx));
+        let states = self.store.iter().flat_map(|states| &states.of);
         let missing = states.filter_map(|(slot, state)| {
-            let record = self.members.get(*slot)?;
+            let record = members.get(*slot)?;
             let (generation, upto) = known.get(slot).copied().unwrap_or_default();
             let since = state.missing(generation, upto)?;
             record.state().is_live().then_some((*slot, since))
         });
-        missing.collect()
+        (missing.collect(), news)
     }
 
     /// The changes that a peer misses.
-    pub(in crate::node) fn write_states(&self, missing: &[(Slot, LamportTime)]) -> Vec<u8> {
-        let limit = self.list_limit().min(MAX_ANSWER);
+    pub(in crate::node) fn write_states(
+        &self,
+        missing: &[(Slot, LamportTime)],
+        members: &Members,
+        cx: &Cx,
+    ) -> Vec<u8> {
+        let limit = list_limit(cx).min(MAX_ANSWER);
         let (mut list, mut changes) = (Vec::new(), Vec::new());
         for (slot, since) in missing {
-            let Some((state, record)) = self.state_of(*slot).zip(self.members.get(*slot)) else {
+            let Some((state, record)) = self.state_of(*slot).zip(members.get(*slot)) else {
                 continue;
             };
             changes.clear();
-            for change in state.changes(*since, self.cx.now) {
+            for change in state.changes(*since, cx.now) {
                 let _ = append_item(&mut changes, usize::MAX, &change);
             }
             let delta = StateDelta {
@@ -212,84 +234,111 @@ impl Node {
     }
 
     /// A peer has sent what this node was missing.
-    pub(in crate::node) fn on_fetched_states(&mut self, deltas: &[u8]) {
+    /// Returns the messages to broadcast.
+    #[must_use]
+    pub(in crate::node) fn on_fetched_states(
+        &mut self,
+        deltas: &[u8],
+        packet_room: usize,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Vec<StateNews> {
+        let mut news = Vec::new();
         for delta in Items::<StateDelta<'_>>::new(deltas) {
             match delta {
-                Ok(delta) => drop(self.merge_node_state(&delta, true)),
-                Err(_) => self.cx.counters.dropped_malformed += 1,
+                Ok(delta) => {
+                    news.extend(self.merge_node_state(&delta, true, packet_room, members, cx))
+                }
+                Err(_) => cx.counters.dropped_malformed += 1,
             }
         }
-        let states = self.states.get_or_insert_default();
+        let states = self.store.get_or_insert_default();
         let awaited = states.repair.awaited.take();
-        if let Some(slot) = awaited.filter(|_| states.repair.changed == self.cx.now) {
-            self.tell_of_state(slot);
+        if let Some(slot) = awaited.filter(|_| states.repair.changed == cx.now) {
+            news.extend(self.fetch_news(slot, members));
         }
+        news
     }
 
     /// Nothing has come.
     pub(in crate::node) fn on_states_not_fetched(&mut self) {
-        if let Some(states) = &mut self.states {
+        if let Some(states) = &mut self.store {
             (states.repair.difference, states.repair.awaited) = (None, None);
         }
     }
 
-    /// Takes over what has changed in the state of a member. Answers whose it is, if that is news.
+    /// Takes over what has changed in the state of a member. Returns the message to broadcast.
+    #[must_use]
     pub(super) fn merge_node_state(
         &mut self,
         delta: &StateDelta<'_>,
         fetched: bool,
-    ) -> Option<Slot> {
-        if self.cx.params.state_size_limit == 0 {
+        packet_room: usize,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Option<StateNews> {
+        if cx.params.state_size_limit == 0 {
             return None;
         }
-        let Some(slot) = self.members.table().find(delta.node) else {
-            self.cx.counters.dropped_unknown_member += 1;
+        let Some(slot) = members.table().find(delta.node) else {
+            cx.counters.dropped_unknown_member += 1;
             return None;
         };
-        if slot == self.cx.me {
-            self.on_remembered(delta.generation, delta.upto);
-            return None;
+        if slot == cx.me {
+            return self.on_remembered(delta.generation, delta.upto, members, cx);
         }
-        let states = self.states.get_or_insert_default();
+        let states = self.store.get_or_insert_default();
         if !states.clock.witness(delta.upto) {
-            self.cx.counters.dropped_implausible += 1;
+            cx.counters.dropped_implausible += 1;
             return None;
         }
-        let room = states.room(slot, &self.cx);
-        let merged = states.get(slot).merge(delta, fetched, room, self.cx.now);
+        let room = states.room(slot, cx);
+        let merged = states.get(slot).merge(delta, fetched, room, cx.now);
         match merged {
             Merged::Changed(state) => {
-                self.cx.counters.state_changes += 1;
-                self.put_state(slot, state);
-                return Some(slot);
+                cx.counters.state_changes += 1;
+                self.put_state(slot, state, members, cx);
+                if !fetched {
+                    return self.change_news(slot, delta.since, delta.upto, packet_room, members);
+                }
             }
             Merged::Unused => {}
-            Merged::TooLarge => self.cx.counters.dropped_state += 1,
-            Merged::Invalid => self.cx.counters.dropped_malformed += 1,
+            Merged::TooLarge => cx.counters.dropped_state += 1,
+            Merged::Invalid => cx.counters.dropped_malformed += 1,
         }
         None
     }
 
     /// Others remember this of the state of this node. If that is from before it was restarted, it begins
     /// a generation above.
-    fn on_remembered(&mut self, generation: u64, upto: LamportTime) {
-        let me = self.cx.me;
-        let states = self.states.get_or_insert_default();
+    fn on_remembered(
+        &mut self,
+        generation: u64,
+        upto: LamportTime,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Option<StateNews> {
+        let me = cx.me;
+        let states = self.store.get_or_insert_default();
         let own = states.get(me);
         if own.knows(generation, upto) {
-            return;
+            return None;
         }
         if !is_plausible(own.generation(), generation) || !states.clock.witness(upto) {
-            self.cx.counters.dropped_implausible += 1;
-            return;
+            cx.counters.dropped_implausible += 1;
+            return None;
         }
         let upto = states.clock.tick();
-        let state = own.begin(generation, self.cx.take_seq(), upto);
-        self.put_state(me, state);
-        self.tell_of_state(me);
+        let state = own.begin(generation, cx.take_seq(), upto);
+        self.put_state(me, state, members, cx);
+        self.fetch_news(me, members)
     }
+}
 
-    fn list_limit(&self) -> usize {
-        self.cx.params.max_stream_message.saturating_sub(FRAME_ROOM)
-    }
+fn list_limit(cx: &Cx) -> usize {
+    cx.params.max_stream_message.saturating_sub(FRAME_ROOM)
+}
+
+fn may_fetch(streams: &Streams, cx: &Cx) -> bool {
+    cx.params.state_size_limit > 0 && cx.is_running() && !streams.fetches_state()
 }

@@ -6,9 +6,12 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::States;
 use crate::member::Name;
 use crate::message::{Message, StateDelta};
-use crate::node::Node;
+use crate::node::cx::Cx;
+use crate::node::members::Members;
+use crate::node::transport::streams::Streams;
 use crate::node::transport::wires::Writer;
 use crate::serf::clock::LamportTime;
 use crate::state::{StateValue, size};
@@ -56,50 +59,61 @@ impl StateNews {
     }
 }
 
-impl Node {
+impl States {
     /// Somebody tells of a change.
-    pub(in crate::node) fn on_state(&mut self, from: SocketAddr, delta: &StateDelta<'_>) {
+    /// Returns the message to broadcast.
+    #[must_use]
+    pub(in crate::node) fn on_state(
+        &mut self,
+        from: SocketAddr,
+        delta: &StateDelta<'_>,
+        packet_room: usize,
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) -> Option<StateNews> {
         if delta.changes.is_empty() {
-            self.on_state_to_fetch(from, delta);
-        } else if let Some(slot) = self.merge_node_state(delta, false) {
-            self.tell_of_change(slot, delta.since, delta.upto);
+            self.on_state_to_fetch(from, delta, members, streams, cx)
+        } else {
+            self.merge_node_state(delta, false, packet_room, members, cx)
         }
     }
 
-    /// Has everybody told of the change with this version, the one after `since`.
-    pub(super) fn tell_of_change(&mut self, slot: Slot, since: LamportTime, upto: LamportTime) {
-        let room = self.packet_room().saturating_sub(PACKET_OVERHEAD);
-        let Some((state, record)) = self.state_of(slot).zip(self.members.get(slot)) else {
-            return;
-        };
+    /// Returns the message that broadcasts the change with this version, the one after `since`.
+    #[must_use]
+    pub(super) fn change_news(
+        &self,
+        slot: Slot,
+        since: LamportTime,
+        upto: LamportTime,
+        packet_room: usize,
+        members: &Members,
+    ) -> Option<StateNews> {
+        let room = packet_room.saturating_sub(PACKET_OVERHEAD);
+        let (state, record) = self.state_of(slot).zip(members.get(slot))?;
         // There is none if it is known already that the key has changed again.
-        let Some((key, value)) = state.of_version(upto) else {
-            return;
-        };
+        let (key, value) = state.of_version(upto)?;
         let member = record.profile.name.clone();
         let fits = member.len() + size(key, Some(value.text())) <= room;
-        let news = StateNews {
+        Some(StateNews {
             member,
             generation: state.generation(),
             since,
             upto,
             change: fits.then(|| (Arc::clone(key), value.clone())),
-        };
-        self.news.tell_state(news, &mut self.cx);
+        })
     }
 
-    /// Has everybody told that there is something new to be fetched.
-    pub(super) fn tell_of_state(&mut self, slot: Slot) {
-        let Some((state, record)) = self.state_of(slot).zip(self.members.get(slot)) else {
-            return;
-        };
-        let news = StateNews {
+    /// Returns the message that announces state for others to fetch.
+    #[must_use]
+    pub(super) fn fetch_news(&self, slot: Slot, members: &Members) -> Option<StateNews> {
+        let (state, record) = self.state_of(slot).zip(members.get(slot))?;
+        Some(StateNews {
             member: record.profile.name.clone(),
             generation: state.generation(),
             since: state.upto(),
             upto: state.upto(),
             change: None,
-        };
-        self.news.tell_state(news, &mut self.cx);
+        })
     }
 }

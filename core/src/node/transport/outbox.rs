@@ -114,7 +114,7 @@ pub(in crate::node) enum Output {
         wire: Wire,
         /// The place in the ring of the key for the peer.
         key: u8,
-        /// Members without whom there is no answer, see [`Node::strangers`](crate::Node).
+        /// Members without whom there is no answer, see `Admission::strangers`.
         strangers: Box<[Name]>,
     },
     /// Write what is known of states, to be sent the rest.

@@ -36,9 +36,9 @@ pub(in crate::node) struct Streams {
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Stream {
-    pub(super) role: Role,
-    pub(super) peer: SocketAddr,
+pub(in crate::node) struct Stream {
+    pub(in crate::node) role: Role,
+    pub(in crate::node) peer: SocketAddr,
     pub(super) received: Vec<u8>,
     /// How far the end of a message of the memberlist wire has been looked for.
     pub(super) framing: Framing,
@@ -47,7 +47,7 @@ pub(super) struct Stream {
 
 /// What a stream is for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Role {
+pub(in crate::node) enum Role {
     /// A peer dialled and has yet to say what it wants.
     Inbound,
     /// This node dialled to exchange state.
@@ -99,7 +99,7 @@ impl Purpose {
 }
 
 impl Streams {
-    pub(super) fn get(&self, id: StreamId) -> Option<&Stream> {
+    pub(in crate::node) fn get(&self, id: StreamId) -> Option<&Stream> {
         self.open.get(&id.0)
     }
 
@@ -124,7 +124,7 @@ impl Streams {
     }
 
     /// A peer has dialled. There has to be room.
-    pub(super) fn accept(&mut self, from: SocketAddr, cx: &mut Cx) -> StreamId {
+    pub(in crate::node) fn accept(&mut self, from: SocketAddr, cx: &mut Cx) -> StreamId {
         self.add(Role::Inbound, from, cx)
     }
 
@@ -219,7 +219,7 @@ impl Streams {
     }
 
     /// The next one whose time is over.
-    pub(super) fn late(&self, cx: &Cx) -> Option<StreamId> {
+    pub(in crate::node) fn late(&self, cx: &Cx) -> Option<StreamId> {
         let &(deadline, id) = self.by_deadline.first()?;
         (deadline <= cx.now).then_some(StreamId(id))
     }
@@ -280,13 +280,13 @@ impl Streams {
     }
 
     /// Whether there are as many from others as are accepted.
-    pub(super) fn is_full(&self, cx: &Cx) -> bool {
+    pub(in crate::node) fn is_full(&self, cx: &Cx) -> bool {
         self.inbound >= cx.params.max_inbound_streams
     }
 
     /// The inbound stream that has been silent the longest, if it has been for long enough. Whoever
     /// wants something says so at once, and those who only hold places would keep everybody out.
-    pub(super) fn silent(&self, cx: &Cx) -> Option<StreamId> {
+    pub(in crate::node) fn silent(&self, cx: &Cx) -> Option<StreamId> {
         let limit = cx.params.stream_timeout;
         let mut inbound = self.open.iter();
         let (&id, oldest) = inbound.find(|(_, stream)| stream.role == Role::Inbound)?;

@@ -180,3 +180,11 @@ fn known_at<'a>(members: &'a Members, name: RawName<'_>, addr: SocketAddr) -> Op
     let known = table.get(table.find(name)?)?;
     (known.profile.addr == addr).then_some(known)
 }
+
+/// Who asks says where to answer, if it knows.
+pub(in crate::node) fn given_or(given: SocketAddr, from: SocketAddr) -> SocketAddr {
+    match given.port() != 0 && !given.ip().is_unspecified() {
+        true => given,
+        false => from,
+    }
+}

@@ -3,24 +3,40 @@
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use super::wires::{Dest, Writer};
+use super::cx::Cx;
+use super::dissemination::Dissemination;
+use super::members::Members;
+use super::serf::Serf;
+use super::state::States;
+use super::transport::Transport;
+use super::transport::wires::{Dest, Writer};
 use crate::member::Name;
 use crate::message::{Accusation, Ack, Digest, Message, Ping, StateDigest};
-use crate::node::Node;
 use crate::serf::limits::RESPONSE_PACKET;
 use crate::swim::record::State;
 use crate::swim::table::Slot;
 use crate::wire::{Wire, memberlist, native};
 
-impl Node {
+/// The parts that contribute to a datagram, borrowed while one is written.
+pub(super) struct Packer<'a> {
+    pub(super) members: &'a Members,
+    pub(super) serf: &'a Serf,
+    pub(super) states: &'a mut States,
+    pub(super) news: &'a mut Dissemination,
+    pub(super) transport: &'a mut Transport,
+    pub(super) cx: &'a mut Cx,
+}
+
+impl Packer<'_> {
     /// A ping, with an accusation of whom it goes to if it is suspected. Like the others it answers
     /// where to send it.
-    pub(in crate::node) fn write_ping(
+    pub(super) fn write_ping(
         &mut self,
         seq: u32,
         target: &Name,
         to: Dest,
         suspected: Option<u32>,
+        digest: Option<Digest>,
         buf: &mut Vec<u8>,
     ) -> Option<SocketAddr> {
         let (source, name) = (self.cx.addr, self.cx.name.clone());
@@ -39,7 +55,7 @@ impl Node {
             })
         });
         let leaving = self.members.said_to_leave(target);
-        let digest = if to.extended { self.digest() } else { None };
+
         // A namesake is no member here: what it hears would not be told to anybody else.
         let fill = match target == source_name {
             true => Fill::Not,
@@ -49,7 +65,7 @@ impl Node {
     }
 
     /// An ack, with this node's coordinate if it is its own; `told` hears what is believed of it.
-    pub(in crate::node) fn write_ack(
+    pub(super) fn write_ack(
         &mut self,
         seq: u32,
         to: Dest,
@@ -100,7 +116,7 @@ impl Node {
 
     /// A packet that says of these members, as far as that is so, that they are alive.
     #[inline(never)]
-    pub(in crate::node) fn write_corrections(
+    pub(super) fn write_corrections(
         &mut self,
         to: Dest,
         subjects: &[Slot],
@@ -126,7 +142,7 @@ impl Node {
     }
 
     /// A packet of a message, filled up with news.
-    pub(in crate::node) fn packet(
+    pub(super) fn packet(
         &mut self,
         to: Dest,
         buf: &mut Vec<u8>,
@@ -139,7 +155,7 @@ impl Node {
     /// query already. Filled up, it would use up the times that others are to be told of that.
     ///
     /// `sealed` is true if it must be encrypted, whatever the settings say.
-    pub(in crate::node) fn lone_packet(
+    pub(super) fn lone_packet(
         &mut self,
         to: Dest,
         buf: &mut Vec<u8>,
@@ -165,7 +181,7 @@ impl Node {
     /// gossip, and not sent if there is nothing to tell.
     // Always inlined, with the messages known: a ping takes half as long then.
     #[inline(always)]
-    pub(in crate::node) fn filled_packet(
+    pub(super) fn filled_packet(
         &mut self,
         to: Dest,
         buf: &mut Vec<u8>,
@@ -196,9 +212,6 @@ impl Node {
             }
             Wire::Memberlist => self.write_memberlist(to, buf, room, first, more, fill),
         };
-        if self.news.has_news() {
-            self.finish_told();
-        }
         if len == 0 {
             buf.truncate(begin);
             return None;
@@ -251,7 +264,7 @@ impl Node {
             let _ = push(writer, message);
         }
         let probes = matches!(first, Some(Message::Ping(_) | Message::Ack(_)));
-        if self.states.is_some() && to.extended && probes {
+        if self.states.is_in_use() && to.extended && probes {
             self.push_state_digest(writer);
         }
         if !self.news.has_news() {
@@ -259,25 +272,19 @@ impl Node {
         }
         let counts = match fill {
             Fill::Told => true,
-            Fill::Ack if self.news.fills_ack(&self.cx) => true,
+            Fill::Ack if self.news.fills_ack(self.cx) => true,
             Fill::Untold => false,
             Fill::Ack | Fill::Not | Fill::Sealed => return,
         };
         let exposed = self.transport.envelope.exposes;
-        self.news.fill(
-            writer,
-            &self.members,
-            counts,
-            exposed,
-            to.extended,
-            &self.cx,
-        );
+        self.news
+            .fill(writer, self.members, counts, exposed, to.extended, self.cx);
     }
 
     /// Says what this node holds of the states of all, if there is anything.
     #[cold]
     fn push_state_digest(&mut self, writer: &mut impl Writer) {
-        let digest = self.state_digest();
+        let digest = self.states.state_digest(self.members);
         if digest != 0 {
             let from = (&self.cx.name).into();
             let _ = writer.push(&Message::StateDigest(StateDigest { from, digest }));
@@ -293,7 +300,7 @@ fn push(writer: &mut impl Writer, message: &Message<'_>) -> bool {
 
 /// What a packet is filled up with.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::node) enum Fill {
+pub(super) enum Fill {
     /// What there is to tell, which counts as told then.
     Told,
     /// The same, unless it is so with too many of late.

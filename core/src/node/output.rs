@@ -6,24 +6,22 @@ use core::time::Duration;
 
 use zeroize::Zeroizing;
 
-use super::outbox::Output;
-use super::packet::Fill;
-use crate::action::{Action, StreamId};
-use crate::member::{Name, VersionRange};
-use crate::message::{Ack, Direct, EventOffer, IndirectPing, Message, Nack, Ping, StreamMessage};
-use crate::message::{RawName, Relay, SerfMessage, SyncState};
-use crate::node::Node;
-use crate::node::cx::Phase;
-use crate::node::dissemination::accusation;
-use crate::node::serf::relayed;
+use super::Node;
+use super::cx::Phase;
+use super::dissemination::accusation;
+use super::packet::{Fill, Packer};
+use super::serf::relayed;
+use super::transport::frame::{StreamWrite, write_memberlist_sync, write_sync};
+use super::transport::outbox::Output;
+use crate::action::Action;
+use crate::member::Name;
+use crate::message::{
+    Ack, Direct, EventOffer, IndirectPing, Message, Nack, Ping, RawName, Relay, SerfMessage,
+    StreamMessage,
+};
 use crate::serf::limits::RESPONSE_PACKET;
-use crate::swim::record::{Record, State};
 use crate::time::Instant;
-use crate::wire::memberlist::Compressor;
 use crate::wire::{Wire, memberlist, native};
-
-/// What a state exchange has besides its entries and the state, at the most: headers, seal, label.
-const FRAME_ROOM: usize = 512;
 
 impl Node {
     /// The next thing to do. Bytes that go with it are appended to `buf`, which is never cleared
@@ -56,7 +54,10 @@ impl Node {
                     target,
                     to,
                     suspected,
-                }) => self.write_ping(seq, &target, to, suspected, buf),
+                }) => {
+                    let digest = if to.extended { self.digest() } else { None };
+                    self.pack(|it| it.write_ping(seq, &target, to, suspected, digest, buf))
+                }
                 Some(Output::Ack {
                     seq,
                     to,
@@ -65,7 +66,7 @@ impl Node {
                     forwarded,
                 }) => {
                     let digest = if digest { self.digest() } else { None };
-                    self.write_ack(seq, to, told.as_ref(), digest, forwarded, buf)
+                    self.pack(|it| it.write_ack(seq, to, told.as_ref(), digest, forwarded, buf))
                 }
                 Some(other) => match self.render(other, buf) {
                     Some(action) => return action,
@@ -120,13 +121,17 @@ impl Node {
                     true => Message::IndirectDial(ping),
                     false => Message::IndirectPing(ping),
                 };
-                sent(self.packet(helper, buf, message))
+                sent(self.pack(|it| it.packet(helper, buf, message)))
             }
-            Output::Nack { seq, to } => sent(self.packet(to, buf, Message::Nack(Nack { seq }))),
+            Output::Nack { seq, to } => {
+                sent(self.pack(|it| it.packet(to, buf, Message::Nack(Nack { seq }))))
+            }
             Output::Refused { seq, to } => {
-                sent(self.packet(to, buf, Message::Refused(Nack { seq })))
+                sent(self.pack(|it| it.packet(to, buf, Message::Refused(Nack { seq }))))
             }
-            Output::Correction { to, subjects } => sent(self.write_corrections(to, &subjects, buf)),
+            Output::Correction { to, subjects } => {
+                sent(self.pack(|it| it.write_corrections(to, &subjects, buf)))
+            }
             Output::Gossip {
                 to,
                 offer,
@@ -140,17 +145,17 @@ impl Node {
                 let accused = accused.and_then(|slot| self.members.table().get(slot).cloned());
                 let accusation = accused.as_ref().and_then(|it| accusation(it, || by));
                 let offer = offer.then_some(Message::BatchOffer(source_name));
-                sent(self.filled_packet(to, buf, None, accusation, &[offer], fill))
+                sent(self.pack(|it| it.filled_packet(to, buf, None, accusation, &[offer], fill)))
             }
             Output::Question { to, query } => {
                 let message = Message::Serf(query.message());
-                sent(self.lone_packet(to, buf, message, query.is_about_keys()))
+                sent(self.pack(|it| it.lone_packet(to, buf, message, query.is_about_keys())))
             }
             Output::Response { to, response } => {
                 let sealed = response.sealed;
                 let response = response.message(source_name);
                 let message = Message::Serf(SerfMessage::QueryResponse(response));
-                sent(self.lone_packet(to, buf, message, sealed))
+                sent(self.pack(|it| it.lone_packet(to, buf, message, sealed)))
             }
             Output::Relay { via, relayed } => {
                 let (reply_to, response) = *relayed;
@@ -171,7 +176,7 @@ impl Node {
                     message: &encoded,
                 };
                 let message = Message::Serf(SerfMessage::Relay(relay));
-                sent(self.lone_packet(via, buf, message, sealed))
+                sent(self.pack(|it| it.lone_packet(via, buf, message, sealed)))
             }
             Output::Forward {
                 to,
@@ -181,7 +186,7 @@ impl Node {
             } => {
                 let response = relayed(wire, &message)?;
                 let message = Message::Serf(SerfMessage::QueryResponse(response));
-                sent(self.lone_packet(to, buf, message, sealed))
+                sent(self.pack(|it| it.lone_packet(to, buf, message, sealed)))
             }
             Output::Answer { query, answer } => Some(Action::Answer {
                 query,
@@ -194,7 +199,7 @@ impl Node {
                     from: source_name,
                 };
                 let message = Message::Serf(SerfMessage::EventOffer(offer));
-                sent(self.packet(to, buf, message))
+                sent(self.pack(|it| it.packet(to, buf, message)))
             }
             Output::OpenStream { id, to } => Some(Action::OpenStream { id, to }),
             Output::WritePing {
@@ -210,32 +215,48 @@ impl Node {
                     source,
                     source_name,
                 };
-                Some(self.write_message(id, wire, buf, &StreamMessage::Ping(ping), key, true))
+                let to = StreamWrite::request(id, wire, key);
+                Some(self.transport.write_message(
+                    to,
+                    buf,
+                    &StreamMessage::Ping(ping),
+                    &mut self.cx,
+                ))
             }
             Output::WriteAck { id, seq, wire, key } => {
                 let ack = StreamMessage::Ack(Ack { seq, payload: &[] });
-                Some(self.write_message(id, wire, buf, &ack, key, false))
+                let to = StreamWrite::reply(id, wire, key);
+                Some(self.transport.write_message(to, buf, &ack, &mut self.cx))
             }
             Output::Direct { to, id } => {
                 let (target, payload) = self.direct.get(id)?;
                 let message = direct(id, &target, &name, &payload);
-                sent(self.lone_packet(to, buf, Message::Direct(message), false))
+                sent(self.pack(|it| it.lone_packet(to, buf, Message::Direct(message), false)))
             }
             Output::DirectAck { to, id } => {
-                sent(self.lone_packet(to, buf, Message::DirectAck(id), false))
+                sent(self.pack(|it| it.lone_packet(to, buf, Message::DirectAck(id), false)))
             }
             Output::WriteDirect { id, message, key } => {
                 let (target, payload) = self.direct.get(message)?;
                 let message = StreamMessage::Direct(direct(message, &target, &name, &payload));
-                Some(self.write_message(id, Wire::Native, buf, &message, key, true))
+                let to = StreamWrite::request(id, Wire::Native, key);
+                Some(
+                    self.transport
+                        .write_message(to, buf, &message, &mut self.cx),
+                )
             }
             Output::WriteEventRequest { id, event, key } => {
                 let request = StreamMessage::Serf(SerfMessage::EventRequest(event));
-                Some(self.write_message(id, Wire::Native, buf, &request, key, true))
+                let to = StreamWrite::request(id, Wire::Native, key);
+                Some(
+                    self.transport
+                        .write_message(to, buf, &request, &mut self.cx),
+                )
             }
             Output::WriteEvent { id, event, key } => {
                 let event = StreamMessage::Serf(SerfMessage::UserEvent(event.message()));
-                Some(self.write_message(id, Wire::Native, buf, &event, key, false))
+                let to = StreamWrite::reply(id, Wire::Native, key);
+                Some(self.transport.write_message(to, buf, &event, &mut self.cx))
             }
             Output::WriteRefusal {
                 id,
@@ -243,15 +264,8 @@ impl Node {
                 wire,
                 sealed,
             } => {
-                let (start, refusal) = (buf.len(), StreamMessage::Refusal(reason));
-                match wire {
-                    Wire::Native => native::write_stream_message(buf, &refusal),
-                    Wire::Memberlist => memberlist::write_stream_message(buf, &refusal, None),
-                };
-                if sealed {
-                    self.transport.envelope.seal_frame(buf, start, 0);
-                }
-                self.cx.counters.stream_bytes_sent += (buf.len() - start) as u64;
+                self.transport
+                    .write_refusal(reason, wire, sealed, buf, &mut self.cx);
                 Some(Action::WriteStream { id })
             }
             Output::WriteSync {
@@ -262,35 +276,68 @@ impl Node {
                 key,
                 strangers,
             } => {
-                if let Some(refusal) = self.refusal(&strangers) {
+                let to = StreamWrite {
+                    id,
+                    wire,
+                    key,
+                    dialled,
+                };
+                if let Some(admission) = &self.admission
+                    && let Some(refusal) = admission.refusal(&strangers)
+                {
                     let refusal = StreamMessage::Refusal(&refusal);
-                    return Some(self.write_message(id, wire, buf, &refusal, key, dialled));
+                    return Some(
+                        self.transport
+                            .write_message(to, buf, &refusal, &mut self.cx),
+                    );
                 }
                 let start = buf.len();
                 match wire {
-                    Wire::Native => self.write_sync(buf, join),
-                    Wire::Memberlist => self.write_memberlist_sync(buf, join),
+                    Wire::Native => {
+                        let state = self.serf.write_state();
+                        write_sync(buf, join, &state, &self.members, &mut self.cx);
+                    }
+                    Wire::Memberlist => {
+                        let state = self.serf.write_memberlist_state(&self.members, &self.cx);
+                        write_memberlist_sync(buf, join, &state, &self.members, &mut self.cx);
+                    }
                 }
-                Some(self.write_stream(id, wire, buf, start, key, dialled))
+                Some(self.transport.write_stream(to, buf, start, &mut self.cx))
             }
             Output::WriteStateVersions { id, key } => {
-                let versions = self.write_state_versions();
+                let versions = self.states.write_state_versions(&self.members, &self.cx);
                 let message = StreamMessage::StateVersions(&versions);
-                Some(self.write_message(id, Wire::Native, buf, &message, key, true))
+                let to = StreamWrite::request(id, Wire::Native, key);
+                Some(
+                    self.transport
+                        .write_message(to, buf, &message, &mut self.cx),
+                )
             }
             Output::WriteStates { id, missing, key } => {
-                let states = self.write_states(&missing);
+                let states = self.states.write_states(&missing, &self.members, &self.cx);
                 let message = StreamMessage::State(&states);
-                Some(self.write_message(id, Wire::Native, buf, &message, key, false))
+                let to = StreamWrite::reply(id, Wire::Native, key);
+                Some(
+                    self.transport
+                        .write_message(to, buf, &message, &mut self.cx),
+                )
             }
             Output::WriteBatchRequest { id, key } => {
                 let heard = self.news.heard(&self.cx);
                 let message = StreamMessage::BatchRequest(&heard);
-                Some(self.write_message(id, Wire::Native, buf, &message, key, true))
+                let to = StreamWrite::request(id, Wire::Native, key);
+                Some(
+                    self.transport
+                        .write_message(to, buf, &message, &mut self.cx),
+                )
             }
             Output::WriteBatch { id, packet, key } => {
                 let message = StreamMessage::Batch(&packet);
-                Some(self.write_message(id, Wire::Native, buf, &message, key, false))
+                let to = StreamWrite::reply(id, Wire::Native, key);
+                Some(
+                    self.transport
+                        .write_message(to, buf, &message, &mut self.cx),
+                )
             }
             Output::CloseStream { id, abort } => Some(Action::CloseStream { id, abort }),
             // Written before.
@@ -303,92 +350,24 @@ impl Node {
         }
     }
 
-    fn write_sync(&mut self, buf: &mut Vec<u8>, join: bool) {
-        let mut versions = VersionRange::EMPTY;
-        self.members.table().census().survey(&mut versions);
-        let state = self.write_state();
-        let budget = self
-            .cx
-            .params
-            .max_stream_message
-            .saturating_sub(state.len() + FRAME_ROOM);
-        // About what members take with short names and few tags; it saves growing step by step.
-        buf.reserve((self.members.table().len() * 64).min(budget));
-        let mut writer = native::SyncWriter::new(buf, join, versions, budget);
-        for (_, record) in self.members.table().iter() {
-            let Record {
-                profile,
-                intent,
-                incarnation,
-                ..
-            } = record;
-            let state = sync_state(record.state());
-            if !writer.push_encoded(state, *intent, *incarnation, &profile.announced) {
-                self.cx.counters.sync_entries_left_out += 1;
-            }
-        }
-        writer.finish(&state);
-    }
-
-    fn write_memberlist_sync(&mut self, buf: &mut Vec<u8>, join: bool) {
-        let state = self.write_memberlist_state();
-        let budget = self
-            .cx
-            .params
-            .max_stream_message
-            .saturating_sub(state.len() + FRAME_ROOM);
-        let mut writer = memberlist::SyncWriter::new(buf, join, budget);
-        for (_, record) in self.members.table().iter() {
-            let state = sync_state(record.state());
-            if !writer.push_profile(state, record.incarnation, &record.profile) {
-                self.cx.counters.sync_entries_left_out += 1;
-            }
-        }
-        let mut compressor = Compressor::new();
-        let compressor = self.cx.params.compress_streams.then_some(&mut compressor);
-        writer.finish(&state, compressor);
-    }
-
-    fn write_message(
+    /// Writes one datagram, then ends the commands that waited for the gossip in it.
+    #[inline(always)]
+    fn pack(
         &mut self,
-        id: StreamId,
-        wire: Wire,
-        buf: &mut Vec<u8>,
-        message: &StreamMessage<'_>,
-        key: u8,
-        dialled: bool,
-    ) -> Action {
-        let start = buf.len();
-        match wire {
-            Wire::Native => native::write_stream_message(buf, message),
-            Wire::Memberlist => {
-                let mut compressor = Compressor::new();
-                let compressor = self.cx.params.compress_streams.then_some(&mut compressor);
-                memberlist::write_stream_message(buf, message, compressor)
-            }
-        };
-        self.write_stream(id, wire, buf, start, key, dialled)
-    }
-
-    /// Has the frame written that begins at `start`, in its envelope.
-    fn write_stream(
-        &mut self,
-        id: StreamId,
-        wire: Wire,
-        buf: &mut Vec<u8>,
-        start: usize,
-        key: u8,
-        dialled: bool,
-    ) -> Action {
-        self.transport
-            .envelope
-            .wrap_frame(buf, start, key, dialled, &self.cx);
-        let len = (buf.len() - start) as u64;
-        self.cx.counters.stream_bytes_sent += len;
-        if wire == Wire::Memberlist {
-            self.cx.counters.memberlist_stream_bytes_sent += len;
+        write: impl FnOnce(&mut Packer<'_>) -> Option<SocketAddr>,
+    ) -> Option<SocketAddr> {
+        let to = write(&mut Packer {
+            members: &self.members,
+            serf: &self.serf,
+            states: &mut self.states,
+            news: &mut self.news,
+            transport: &mut self.transport,
+            cx: &mut self.cx,
+        });
+        if self.news.has_news() {
+            self.finish_told();
         }
-        Action::WriteStream { id }
+        to
     }
 }
 
@@ -404,13 +383,4 @@ fn direct<'a>(id: u64, target: &'a Name, from: &'a Name, payload: &'a [u8]) -> D
 /// The action for a packet, if there is one.
 fn sent(to: Option<SocketAddr>) -> Option<Action> {
     to.map(|to| Action::SendDatagram { to })
-}
-
-const fn sync_state(state: State) -> SyncState {
-    match state {
-        State::Alive => SyncState::Alive,
-        State::Suspect => SyncState::Suspect,
-        State::Dead => SyncState::Dead,
-        State::Left => SyncState::Left,
-    }
 }

@@ -1,0 +1,430 @@
+//! Joining, rejoining and leaving, and the intents that announce them (wire-protocol reference,
+//! sections 8.2, 8.9, 8.10 and 10.1).
+//!
+//! An intent says what a silence means: after a leave intent it is a departure, otherwise a failure.
+//! A node that leaves broadcasts its intent first and its departure second, so that no member reports
+//! a failure, in whatever order the two arrive. Intents are ordered by the member clock.
+
+use alloc::borrow::Cow;
+use alloc::vec::Vec;
+use core::mem;
+use core::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+use super::Node;
+use super::anti_entropy::Join;
+use super::cx::Phase;
+use super::dissemination::{Subject, Told};
+use super::members::Stay;
+use super::timers::Timer;
+use super::transport::streams::Purpose;
+use crate::action::{CommandId, Outcome, StreamFailure};
+use crate::error::CommandError;
+use crate::event::{Cause, MemberEventKind};
+use crate::journal::Input;
+use crate::member::Name;
+use crate::message::{MemberTime, RawName};
+use crate::serf::intent::{Intent, IntentNews};
+use crate::serf::snapshot::State as Snapshot;
+use crate::swim::accuser::Accuser;
+use crate::swim::order::Order;
+use crate::swim::record::State;
+use crate::swim::table::Slot;
+use crate::time::Instant;
+use crate::wire::Wire;
+
+/// Members of the snapshot that a rejoin tries before it gives up; the failed are retried one by
+/// one ever after.
+const MAX_TRIED: usize = 256;
+
+/// The leave under way.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Leave {
+    id: CommandId,
+    /// When to stop waiting for the second.
+    deadline: Instant,
+    complete: bool,
+    packets: u32,
+}
+
+impl Node {
+    /// Exchanges state with each of `seeds`, which merges the clusters. Ends with
+    /// [`Outcome::Join`]; the node has joined if at least one was contacted. Then the seeds are
+    /// kept, the last sixteen of all joins: where no member is known at one of them, some one
+    /// member of the cluster dials such a seed again in each
+    /// [`reconnect_interval`](crate::Config::reconnect_interval).
+    ///
+    /// # Errors
+    /// The node is leaving; no seeds, or more than 1,024; more than 256 joins under way.
+    pub fn join(&mut self, seeds: &[SocketAddr], now: Instant) -> Result<CommandId, CommandError> {
+        self.record_join(seeds, false, now);
+        self.begin_join(seeds, false, false, now)
+    }
+
+    /// Like [`join`](Self::join), and delivers the recent user events of the cluster that is
+    /// joined as if they happened now. A plain join ignores what happened before it.
+    ///
+    /// # Errors
+    /// As for `join`.
+    pub fn join_replaying(
+        &mut self,
+        seeds: &[SocketAddr],
+        now: Instant,
+    ) -> Result<CommandId, CommandError> {
+        self.record_join(seeds, true, now);
+        self.begin_join(seeds, true, false, now)
+    }
+
+    fn record_join(&mut self, seeds: &[SocketAddr], replay: bool, now: Instant) {
+        let seeds = Cow::Borrowed(seeds);
+        self.tape.input(Some(now), || Input::Join { seeds, replay });
+    }
+
+    /// With `replay` the events of the past are delivered, too.
+    fn begin_join(
+        &mut self,
+        seeds: &[SocketAddr],
+        replay: bool,
+        one_is_enough: bool,
+        now: Instant,
+    ) -> Result<CommandId, CommandError> {
+        self.cx.advance(now);
+        self.cx.check_running()?;
+        self.repair.check_join(seeds)?;
+        let id = self.cx.take_command();
+        self.repair
+            .begin_join(Join::new(id, seeds, replay, one_is_enough));
+        self.dial_seeds(id);
+        Ok(id)
+    }
+
+    fn dial_seeds(&mut self, id: CommandId) {
+        while let Some(seed) = self.repair.next_seed(id) {
+            let wire = self.cx.stranger_wire();
+            self.exchange(Purpose::Join(id), (seed, wire));
+        }
+    }
+
+    /// A seed was contacted, on some wire, or was not.
+    pub(super) fn on_seed_done(
+        &mut self,
+        id: CommandId,
+        seed: SocketAddr,
+        result: Result<Wire, StreamFailure>,
+    ) {
+        let Some(join) = self.repair.seed_done(id, seed, result) else {
+            return self.dial_seeds(id);
+        };
+        if join.succeeded() && self.cx.is_running() {
+            let unknown = self.cx.stranger_wire();
+            self.repair.keep_seeds_of(&join, unknown);
+            self.announce_stay();
+            self.repair.exchange_soon(&mut self.cx);
+        }
+        self.cx.done(join.id, join.outcome());
+    }
+
+    /// Tells everybody to treat a member as having left, so that nobody tries to reach it any
+    /// more; with `prune` it is also forgotten. A member that is in fact alive says so, and stays.
+    /// Unknown names succeed. Ends with [`Outcome::Spread`].
+    ///
+    /// # Errors
+    /// The node is leaving; no member can have that name; more than 256 commands wait to be spread.
+    pub fn force_leave(
+        &mut self,
+        name: &str,
+        prune: bool,
+        now: Instant,
+    ) -> Result<CommandId, CommandError> {
+        self.tape
+            .input(Some(now), || Input::ForceLeave { name, prune });
+        self.cx.advance(now);
+        self.cx.check_running()?;
+        self.news.check_awaited()?;
+        let name = self.announce_removal(name, prune)?;
+        let id = self.cx.take_command();
+        self.await_told(id, Subject::Intent(name), self.broadcast_deadline());
+        Ok(id)
+    }
+
+    /// Takes up what an earlier run of this node knew. To be called once, before any input.
+    ///
+    /// The clocks go on from where they stood, so that events and queries from before are not
+    /// delivered again, and those missed since then are. All members that the snapshot knows
+    /// count as failed until they are heard of: those that went down together with this node are
+    /// seen to be missing, and are retried. Follow it with [`rejoin`](Self::rejoin).
+    pub fn restore(&mut self, snapshot: &Snapshot) {
+        self.tape
+            .input(None, || Input::Restore(Cow::Borrowed(snapshot)));
+        self.serf.restore_clocks(snapshot, &mut self.cx);
+        for (name, &addr) in snapshot.alive().iter().chain(snapshot.failed()) {
+            self.members.restore(name, addr, &self.cx);
+        }
+        // Who knows of nobody and of no event, as after it left, comes back as a new node does.
+        if self.members.table().len() > 1 || snapshot.event_clock() > 0 {
+            self.serf.events.restore(self.serf.clocks.event.time());
+        }
+    }
+
+    /// Dials the failed members in random order until one answers, and exchanges state with it.
+    /// Events that were missed are delivered. Ends with [`Outcome::Join`],
+    /// in which at most eight addresses were contacted.
+    ///
+    /// # Errors
+    /// As for [`join`](Self::join): no members have failed, among others.
+    pub fn rejoin(&mut self, now: Instant) -> Result<CommandId, CommandError> {
+        self.tape.input(Some(now), || Input::Rejoin);
+        self.cx.advance(now);
+        // Under another name it may be in its own snapshot, and would answer itself.
+        let own = self.cx.addr;
+        let order = Order::new(self.repair.draw(), self.members.table().slots());
+        let failed: Vec<SocketAddr> = order
+            .filter_map(|slot| self.members.table().get(slot))
+            .filter(|record| record.state() == State::Dead)
+            .map(|record| record.profile.addr)
+            .filter(|addr| *addr != own)
+            .take(MAX_TRIED)
+            .collect();
+        self.begin_join(&failed, true, true, now)
+    }
+
+    /// Tells everybody that this node leaves, lingers so that they can pass it on, and stops.
+    /// Ends with [`Outcome::Spread`]; whether or not everybody could be told, the node has left
+    /// and is stopped then.
+    ///
+    /// # Errors
+    /// The node is leaving already, or has left.
+    pub fn leave(&mut self, now: Instant) -> Result<CommandId, CommandError> {
+        self.tape.input(Some(now), || Input::Leave);
+        self.cx.advance(now);
+        match self.cx.phase {
+            Phase::Running => {}
+            Phase::Leaving => return Err(CommandError::AlreadyLeaving),
+            Phase::Stopped => return Err(CommandError::NotRunning),
+        }
+        self.cx.phase = Phase::Leaving;
+        self.abandon_probe();
+        let id = self.cx.take_command();
+        let timeout = self.cx.params.broadcast_timeout;
+        self.leave = Some(Leave {
+            id,
+            deadline: self.cx.now + timeout,
+            complete: true,
+            packets: 0,
+        });
+        self.announce_leave();
+        let subject = Subject::Intent(self.cx.name.clone());
+        self.await_told(id, subject, self.cx.now + timeout / 2);
+        Ok(id)
+    }
+
+    /// Ends the command once everybody has been told, or now if there is nobody else.
+    pub(super) fn await_told(&mut self, id: CommandId, subject: Subject, deadline: Instant) {
+        let Self { cx, members, .. } = self;
+        if let Some(told) = self.news.await_told(id, subject, deadline, members, cx) {
+            self.on_told(told);
+        }
+    }
+
+    /// Ends the commands whose message has just been sent as often as it should.
+    pub(super) fn finish_told(&mut self) {
+        while let Some(told) = self.news.next_told(&self.members, &mut self.cx) {
+            self.on_told(told);
+        }
+    }
+
+    pub(super) fn on_told(&mut self, told: Told) {
+        let Told {
+            id,
+            subject,
+            complete,
+            packets,
+        } = told;
+        match &mut self.leave {
+            Some(leave) if leave.id == id => {
+                leave.complete &= complete;
+                leave.packets = packets;
+                match subject {
+                    Subject::Intent(_) => self.depart(),
+                    Subject::Update(_) => {
+                        let at = self.cx.now + self.cx.params.leave_propagate_delay;
+                        self.cx.timers.set(Timer::Stop, at);
+                    }
+                }
+            }
+            _ => self.cx.done(id, Outcome::Spread { complete, packets }),
+        }
+    }
+
+    /// Everybody knows that this node will go: it goes.
+    fn depart(&mut self) {
+        let Some(Leave { id, deadline, .. }) = self.leave else {
+            return;
+        };
+        let me = self.cx.me;
+        self.members.depart(&mut self.cx);
+        self.report(me, MemberEventKind::Leave, Cause::Departed);
+        self.news.broadcast(me, Accuser::member(me), &mut self.cx);
+        self.await_told(id, Subject::Update(me), deadline);
+    }
+
+    /// The end: of a leave, or as others keep this node's name.
+    pub(super) fn stop(&mut self) {
+        self.cx.phase = Phase::Stopped;
+        self.transport.streams.abandon_all(&mut self.cx);
+        for join in self.repair.take_joins() {
+            self.cx.done(join.id, join.outcome());
+        }
+        while let Some(told) = self.news.next_given_up(&mut self.cx) {
+            let (complete, packets) = (false, told.packets);
+            self.cx.done(told.id, Outcome::Spread { complete, packets });
+        }
+        self.serf.end_queries(&self.members, &mut self.cx);
+        self.direct
+            .end_messages(&mut self.transport.streams, &mut self.cx);
+        if let Some(leave) = mem::take(&mut self.leave) {
+            let Leave {
+                id,
+                complete,
+                packets,
+                ..
+            } = leave;
+            self.cx.done(id, Outcome::Spread { complete, packets });
+        }
+    }
+
+    /// An intent came by gossip.
+    pub(super) fn on_intent(&mut self, name: RawName<'_>, intent: Intent, prune: bool) {
+        if !self.serf.clocks.member.witness(intent.ltime()) {
+            self.cx.counters.dropped_implausible += 1;
+            return;
+        }
+        let slot = self.members.table().find(name);
+        let news = match slot {
+            None => self.members.keep_intent(name, intent, &self.cx),
+            Some(slot) => {
+                let news = self.take_intent(slot, intent, Cause::Departed);
+                let record = self.members.get(slot).filter(|_| news);
+                record.map(|record| record.profile.name.clone())
+            }
+        };
+        let Some(name) = news else { return };
+        let news = IntentNews {
+            name: name.clone(),
+            intent,
+            prune,
+        };
+        self.news
+            .pass_on_intent(slot, news, &self.members, &mut self.cx);
+        if prune && intent.is_leave() {
+            self.prune(&name);
+        }
+    }
+
+    /// Takes over an intent that a peer told in a state exchange. It is not passed on: whoever
+    /// missed it gets it the same way.
+    pub(super) fn on_exchanged_intent(&mut self, slot: Slot, intent: Intent) {
+        if self.serf.clocks.member.witness(intent.ltime()) {
+            self.take_intent(slot, intent, Cause::Departed);
+        } else {
+            self.cx.counters.dropped_implausible += 1;
+        }
+    }
+
+    /// Takes over what a peer of the reference system tells: the time of the latest intent, and
+    /// whether the member has left. One that is about to leave looks like one that stays, so a
+    /// time that is known already says nothing.
+    pub(super) fn on_member_time(&mut self, member: &MemberTime<'_>) {
+        let Some(slot) = self.members.table().find(member.name) else {
+            return;
+        };
+        let known = self.members.get(slot).map(|record| record.intent.ltime());
+        if known.is_some_and(|known| member.ltime > known) {
+            let intent = match member.left {
+                true => Intent::leave(member.ltime),
+                false => Intent::join(member.ltime),
+            };
+            self.on_exchanged_intent(slot, intent);
+        }
+    }
+
+    /// Believes an intent about a known member, unless one that counts more is known. True if it
+    /// is news, which are to be passed on.
+    fn take_intent(&mut self, slot: Slot, intent: Intent, cause: Cause) -> bool {
+        match self.members.on_intent(slot, intent, cause, &mut self.cx) {
+            Stay::Old => false,
+            Stay::News(change) => {
+                self.changed(change);
+                true
+            }
+            Stay::Unheard(later) => {
+                self.tell_intent(self.cx.name.clone(), later, false);
+                false
+            }
+            Stay::Wrong => {
+                self.cx.counters.refutations += 1;
+                self.announce_stay();
+                false
+            }
+        }
+    }
+
+    /// Tells everybody that this node is here to stay.
+    fn announce_stay(&mut self) {
+        let intent = Intent::join(self.serf.clocks.member.tick());
+        self.members.intend(intent, &mut self.cx);
+        self.tell_intent(self.cx.name.clone(), intent, false);
+    }
+
+    /// Tells everybody that this node leaves. Who hears of its silence later knows why.
+    fn announce_leave(&mut self) {
+        let intent = Intent::leave(self.serf.clocks.member.tick());
+        self.members.intend(intent, &mut self.cx);
+        self.tell_intent(self.cx.name.clone(), intent, false);
+    }
+
+    /// Tells everybody that a member is to be treated as having left. It may be this node, who does
+    /// not.
+    fn announce_removal(&mut self, name: &str, prune: bool) -> Result<Name, CommandError> {
+        let name = Name::new(name).map_err(CommandError::InvalidName)?;
+        let intent = Intent::leave(self.serf.clocks.member.tick());
+        match self.members.table().find((&name).into()) {
+            Some(slot) => {
+                let by = self.cx.name.clone();
+                self.take_intent(slot, intent, Cause::ForceLeft { by });
+            }
+            None => drop(self.members.keep_intent((&name).into(), intent, &self.cx)),
+        }
+        if name != self.cx.name {
+            self.tell_intent(name.clone(), intent, prune);
+            if prune {
+                self.prune(&name);
+            }
+        }
+        Ok(name)
+    }
+
+    fn tell_intent(&mut self, name: Name, intent: Intent, prune: bool) {
+        let news = self.members.shared(IntentNews {
+            name,
+            intent,
+            prune,
+        });
+        self.news.tell_intent(news, &mut self.cx);
+    }
+
+    /// Forgets a member that is gone, or, if it is about to go, once it should be.
+    pub(super) fn prune(&mut self, name: &Name) {
+        let Some(slot) = self.members.prune(name, &mut self.cx) else {
+            return;
+        };
+        let intent = self.members.get(slot).map(|record| record.intent);
+        let by = self.cx.name.clone();
+        self.forget(&[slot], &Cause::ForceLeft { by });
+        // Or the same intent, coming round again, would pass for news.
+        if let Some(intent) = intent {
+            let _ = self.members.keep_intent(name.into(), intent, &self.cx);
+        }
+    }
+}

@@ -1,0 +1,425 @@
+//! Input: passes each message, from a datagram or a stream, to the part that handles it.
+
+use alloc::boxed::Box;
+use core::mem;
+use core::net::SocketAddr;
+
+use super::Node;
+use super::cx::Phase;
+use super::detector::Acked;
+use super::direct::direct_seq;
+use super::transport::outbox::Output;
+use super::transport::streams::Role;
+use super::transport::talk::{self, Closed, Progress};
+use super::transport::wires::{Dest, given_or};
+use crate::action::{StreamFailure, StreamId, StreamInput};
+use crate::journal::Input;
+use crate::member::Name;
+use crate::message::{Ack, IndirectPing, Message, Ping, RawName, SerfMessage, StreamMessage};
+use crate::secret;
+use crate::serf::intent::Intent;
+use crate::time::Instant;
+use crate::wire::Wire;
+use crate::wire::memberlist::{self, Unpacker};
+use crate::wire::native::{self, MessageError, read_message, read_packet};
+
+impl Node {
+    /// Takes in a datagram that came from `from`. Whatever is wrong with it is counted, see
+    /// [`Counters`](crate::Counters). Never fires a timer.
+    #[inline]
+    pub fn handle_datagram(&mut self, from: SocketAddr, bytes: &[u8], now: Instant) {
+        self.tape
+            .input(Some(now), || Input::Datagram { from, bytes });
+        self.cx.advance(now);
+        if self.cx.phase == Phase::Stopped {
+            return;
+        }
+        self.receive(from, bytes);
+        // It belongs to a message of the same packet, or to none.
+        self.repair.heard = None;
+        self.repair.send_corrections(&mut self.cx);
+    }
+
+    /// Takes a datagram out of its envelope, and the messages out of that.
+    #[inline(always)]
+    fn receive(&mut self, from: SocketAddr, bytes: &[u8]) {
+        let Some(bytes) = self.transport.accept_datagram(bytes, &mut self.cx) else {
+            return;
+        };
+        match self.keyring() {
+            None => self.read_packet(from, bytes),
+            Some(_) => self.receive_sealed(from, bytes),
+        }
+    }
+
+    #[inline(never)]
+    fn receive_sealed(&mut self, from: SocketAddr, bytes: &[u8]) {
+        let mut copy = self.transport.envelope.take_scratch();
+        let envelope = &mut self.transport.envelope;
+        if let Some(packet) = envelope.unseal(from, bytes, &mut copy, &mut self.cx) {
+            self.read_packet(from, packet);
+            self.transport.envelope.expose(false);
+        }
+        self.transport.envelope.put_back(copy);
+    }
+
+    #[inline(always)]
+    fn read_packet(&mut self, from: SocketAddr, bytes: &[u8]) {
+        let mut messages = match read_packet(bytes) {
+            Ok(messages) if self.cx.params.wires.include(Wire::Native) => messages,
+            Err(native::PacketError::Foreign) => return self.read_memberlist_packet(from, bytes),
+            Err(native::PacketError::Corrupt) => {
+                self.cx.counters.dropped_corrupt += 1;
+                return;
+            }
+            Ok(_) | Err(native::PacketError::Version(_)) => {
+                self.cx.counters.dropped_foreign += 1;
+                return;
+            }
+        };
+        while let Some(encoded) = messages.next_encoded() {
+            // Looked at where it is read: moving a message takes longer than reading it.
+            match &encoded.and_then(read_message) {
+                Ok(message) => self.on_message(from, Wire::Native, message),
+                Err(MessageError::Unknown { .. }) => self.cx.counters.skipped_unknown += 1,
+                Err(MessageError::Malformed) => self.cx.counters.dropped_malformed += 1,
+            }
+        }
+    }
+
+    /// A packet that is not of the native wire.
+    #[inline(never)]
+    fn read_memberlist_packet(&mut self, from: SocketAddr, bytes: &[u8]) {
+        if !self.cx.accept_memberlist(bytes) {
+            return;
+        }
+        let mut unpacker = mem::take(&mut self.transport.unpacker);
+        match memberlist::read_packet(bytes, self.cx.origin(from), &mut unpacker) {
+            Ok(mut messages) => {
+                for message in messages.by_ref() {
+                    match message {
+                        Ok(message) => self.on_message(from, Wire::Memberlist, &message),
+                        Err(error) => self.cx.counters.count_refused(error),
+                    }
+                }
+                self.cx.counters.dropped_trailing += messages.trailed();
+            }
+            Err(error) => self.cx.counters.count_unreadable(error),
+        }
+        unpacker.wipe();
+        self.transport.unpacker = unpacker;
+    }
+
+    // Always inlined into the loop of either wire: handing a message over costs as much as reading it.
+    #[inline(always)]
+    fn on_message(&mut self, from: SocketAddr, wire: Wire, message: &Message<'_>) {
+        match message {
+            Message::Ping(ping) => self.on_ping(from, wire, ping),
+            Message::Ack(ack) => self.on_ack(wire, ack),
+            Message::IndirectPing(ping) => self.on_indirect_ping(from, wire, ping),
+            Message::Nack(nack) => self.detector.on_nack(nack.seq, &mut self.cx),
+            Message::Alive(alive) => self.on_alive(alive),
+            Message::Suspect(accusation) => {
+                self.on_suspect(accusation);
+                if accusation.name == self.cx.name && self.members.table().all_extended() {
+                    let from = Some(Dest::stranger(from, wire));
+                    self.repair
+                        .correct(accusation, from, &self.members, &mut self.cx);
+                }
+            }
+            Message::Dead(accusation) => {
+                let from = self
+                    .cx
+                    .answer_to(&self.members, accusation.from, from, wire);
+                self.on_dead(accusation, Some(from));
+            }
+            Message::Serf(message) => self.on_serf_message(wire, message),
+            Message::Digest(digest) => self.repair.heard = Some(*digest),
+            Message::Direct(message) => self.direct.on_direct(message, &self.members, &mut self.cx),
+            Message::DirectAck(id) => {
+                self.direct
+                    .end_message(*id, Ok(()), &mut self.transport.streams, &mut self.cx)
+            }
+            Message::StateDigest(digest) => self.states.on_state_digest(
+                digest,
+                &self.members,
+                &mut self.transport.streams,
+                &mut self.cx,
+            ),
+            Message::State(delta) => {
+                let room = self.packet_room();
+                let Self { cx, members, .. } = self;
+                let streams = &mut self.transport.streams;
+                let news = self
+                    .states
+                    .on_state(from, delta, room, members, streams, cx);
+                self.spread_state(news);
+            }
+            Message::IndirectDial(dial) => {
+                self.transport
+                    .on_indirect_dial(from, wire, dial, &self.members, &mut self.cx)
+            }
+            Message::Refused(refused) => self.detector.on_refused(refused.seq, from),
+            Message::BatchOffer(holder) => self.on_batch_offer(*holder, from),
+        }
+    }
+
+    pub(super) fn on_serf_message(&mut self, wire: Wire, message: &SerfMessage<'_>) {
+        let Self { cx, members, .. } = self;
+        let (envelope, streams) = (&mut self.transport.envelope, &mut self.transport.streams);
+        match message {
+            SerfMessage::LeaveIntent(leave) => {
+                self.on_intent(leave.node, Intent::leave(leave.ltime), leave.prune);
+            }
+            SerfMessage::JoinIntent(join) => {
+                self.on_intent(join.node, Intent::join(join.ltime), false);
+            }
+            SerfMessage::UserEvent(event) => self.on_user_event(event),
+            SerfMessage::Query(query) => {
+                let news = self.serf.on_query(query, members, envelope, cx);
+                self.spread_query(news);
+            }
+            SerfMessage::QueryResponse(response) => self.serf.on_response(response, envelope, cx),
+            SerfMessage::Relay(relay) => self.serf.on_relay(wire, relay, members, envelope, cx),
+            SerfMessage::EventOffer(offer) => self.serf.on_event_offer(offer, members, streams, cx),
+            // It belongs on a stream, where the answer has room.
+            SerfMessage::EventRequest(_) => self.cx.counters.dropped_malformed += 1,
+        }
+    }
+
+    /// Somebody asks whether this node is there.
+    #[inline]
+    fn on_ping(&mut self, from: SocketAddr, wire: Wire, ping: &Ping<'_>) {
+        let addressed = ping.target == self.cx.name || ping.target.as_bytes().is_empty();
+        if !addressed {
+            self.cx.counters.dropped_misdirected += 1;
+            return;
+        }
+        let told = self.thought_gone(ping.source_name);
+        let to = given_or(ping.source, from);
+        let heard = self.repair.heard.take();
+        if let Some(theirs) = heard {
+            self.on_asker_digest(ping.source_name, to, theirs);
+        }
+        let to = self.cx.answer_to(&self.members, ping.source_name, to, wire);
+        self.cx.push(Output::Ack {
+            seq: ping.seq,
+            to: Dest {
+                extended: heard.is_some(),
+                ..to
+            },
+            told,
+            digest: heard.is_some(),
+            forwarded: false,
+        });
+    }
+
+    /// A member that pings although it is thought to be gone, or to be leaving, should hear that first
+    /// of all: the buddy system, taken one step further.
+    #[inline]
+    fn thought_gone(&self, name: RawName<'_>) -> Option<Name> {
+        let table = self.members.table();
+        let gone = self.cx.params.lifeguard.buddy && table.len() > table.live();
+        if !gone && table.leaving() == 0 {
+            return None;
+        }
+        let record = table.get(table.find(name)?)?;
+        let told = record.is_leaving() || (gone && !record.state().is_live());
+        told.then(|| record.profile.name.clone())
+    }
+
+    /// Somebody asks this node to ping another one.
+    fn on_indirect_ping(&mut self, from: SocketAddr, wire: Wire, ping: &IndirectPing<'_>) {
+        let Self { cx, members, .. } = self;
+        let requester = given_or(ping.source, from);
+        let requester = cx.answer_to(members, ping.source_name, requester, wire);
+        let target = cx.dest_named(members, ping.target, ping.target_addr, false);
+        self.detector.on_indirect_ping(ping, requester, target, cx);
+    }
+
+    #[inline]
+    fn on_ack(&mut self, wire: Wire, ack: &Ack<'_>) {
+        let heard = self.repair.heard.take();
+        match self.detector.on_ack(ack.seq, &mut self.cx) {
+            Acked::Direct { slot, sent } => {
+                let serf = &mut self.serf;
+                serf.hear_distance(slot, sent, wire, ack.payload, &mut self.cx);
+                if let Some(theirs) = heard {
+                    self.compare(slot, theirs, true);
+                }
+            }
+            Acked::Indirect { stream } => {
+                if let Some(stream) = stream {
+                    self.transport.streams.abandon(stream, &mut self.cx);
+                }
+            }
+            Acked::Helped => return,
+            Acked::Unknown => {
+                let rivals = self.serf.take_rivals_ack(ack.seq);
+                self.cx.counters.dropped_stale_acks += u64::from(!rivals);
+                return;
+            }
+        }
+        self.detector.adjust_health(-1, &mut self.cx);
+    }
+
+    /// Takes in a connection that a peer made. `None` means that it is refused: close it. Where there
+    /// are as many as accepted, one makes room that has not said for a second what it wants.
+    ///
+    /// Otherwise report what happens on it under the id, until [`CloseStream`] is polled for it.
+    ///
+    /// [`CloseStream`]: crate::Action::CloseStream
+    pub fn accept_stream(&mut self, from: SocketAddr, now: Instant) -> Option<StreamId> {
+        self.tape.input(Some(now), || Input::Accept { from });
+        self.cx.advance(now);
+        if self.cx.phase == Phase::Stopped {
+            return None;
+        }
+        if self.transport.streams.is_full(&self.cx) {
+            match self.transport.streams.silent(&self.cx) {
+                Some(silent) => self.time_out_stream(silent),
+                None => {
+                    self.cx.counters.refused_streams += 1;
+                    return None;
+                }
+            }
+        }
+        Some(self.transport.streams.accept(from, &mut self.cx))
+    }
+
+    /// Takes in what happened on a stream. Inputs for a stream that is closed are ignored. Never
+    /// fires a timer.
+    pub fn handle_stream(&mut self, id: StreamId, input: StreamInput<'_>, now: Instant) {
+        self.tape.input(Some(now), || Input::stream(id, input));
+        self.cx.advance(now);
+        let closed = match self.transport.on_stream_input(id, input, &mut self.cx) {
+            Progress::Pending => return,
+            Progress::Closed(closed) => Some(closed),
+            Progress::Message(bytes) => self.on_stream_message(id, bytes, false),
+            Progress::Frame {
+                mut bytes,
+                len,
+                dialled,
+            } => {
+                let closed = self.on_frame(id, &mut bytes[..len], dialled);
+                if self.keyring().is_some() {
+                    secret::truncate(&mut bytes, 0);
+                }
+                closed
+            }
+        };
+        self.on_stream_closed(closed);
+    }
+
+    fn on_frame(&mut self, id: StreamId, frame: &mut [u8], dialled: bool) -> Option<Closed> {
+        let envelope = &mut self.transport.envelope;
+        match envelope.unwrap_frame(frame, dialled, &mut self.cx) {
+            Ok((message, exposed)) => {
+                let closed = self.on_stream_message(id, message, exposed);
+                self.transport.envelope.expose(false);
+                closed
+            }
+            // Under this node's own key: that the peer cannot read it either tells it what is wrong.
+            Err(fault) => self.transport.refuse_stream(id, fault, true, &mut self.cx),
+        }
+    }
+
+    /// `exposed` is true if the message came in clear although everything should be encrypted.
+    fn on_stream_message(&mut self, id: StreamId, bytes: &[u8], exposed: bool) -> Option<Closed> {
+        let stream = self.transport.streams.get(id)?;
+        let (role, peer) = (stream.role.clone(), stream.peer);
+        let mut unpacker = Unpacker::new();
+        let (wire, message) = talk::decode(bytes, peer, &mut unpacker, &mut self.cx);
+        if exposed && !matches!(message, Ok(StreamMessage::Refusal(_))) {
+            // An agent of the reference system names the cause by itself, if it cannot read the answer.
+            let sealed = wire == Wire::Memberlist;
+            let (fault, cx) = (StreamFailure::Undecryptable, &mut self.cx);
+            return self.transport.refuse_stream(id, fault, sealed, cx);
+        }
+        let key = self.transport.envelope.key_in_hand;
+        let ended = match (&role, message) {
+            (_, Err(fault)) => Err(fault),
+            (Role::Inbound, Ok(StreamMessage::Ping(ping))) if ping.target == self.cx.name => {
+                let seq = ping.seq;
+                self.cx.push(Output::WriteAck { id, seq, wire, key });
+                Ok(())
+            }
+            (Role::Inbound, Ok(StreamMessage::Serf(SerfMessage::EventRequest(event)))) => {
+                self.serf.on_event_request(id, event, key, &mut self.cx);
+                Ok(())
+            }
+            (Role::Fetch { .. }, Ok(StreamMessage::Serf(SerfMessage::UserEvent(event)))) => {
+                self.on_user_event(&event);
+                Ok(())
+            }
+            (Role::Inbound, Ok(StreamMessage::Serf(message))) => {
+                self.on_serf_message(wire, &message);
+                Ok(())
+            }
+            (Role::Inbound, Ok(StreamMessage::Direct(message))) => {
+                let Self { cx, members, .. } = self;
+                match self.direct.take_message(&message, members, cx) {
+                    Some(_) => {
+                        let seq = direct_seq(message.id);
+                        self.cx.push(Output::WriteAck { id, seq, wire, key });
+                        Ok(())
+                    }
+                    None => Err(StreamFailure::Declined),
+                }
+            }
+            (Role::Direct(id), Ok(StreamMessage::Ack(ack))) if ack.seq == direct_seq(*id) => Ok(()),
+            (Role::Inbound, Ok(StreamMessage::Sync(sync))) => {
+                self.merge(&sync, peer, wire, false).map(|()| {
+                    self.cx.counters.syncs_answered += 1;
+                    let strangers = match &self.admission {
+                        Some(admission) => {
+                            admission.strangers(&sync, peer, wire, &self.members, &self.cx)
+                        }
+                        None => Box::default(),
+                    };
+                    self.cx.push(Output::WriteSync {
+                        id,
+                        join: sync.join,
+                        dialled: false,
+                        wire,
+                        key,
+                        strangers,
+                    });
+                })
+            }
+            (Role::Sync { .. }, Ok(StreamMessage::Sync(sync))) => {
+                self.merge(&sync, peer, wire, true)
+            }
+            (Role::Ping { seq, .. }, Ok(StreamMessage::Ack(ack))) if ack.seq == *seq => Ok(()),
+            (Role::Inbound, Ok(StreamMessage::BatchRequest(heard))) => {
+                let packet = self.pack_batch(heard);
+                packet.map(|packet| self.cx.push(Output::WriteBatch { id, packet, key }))
+            }
+            (Role::Batch, Ok(StreamMessage::Batch(batch))) => self.on_batch(batch),
+            (Role::Inbound, Ok(StreamMessage::StateVersions(versions))) => {
+                let (missing, news) =
+                    self.states
+                        .missing_states(versions, &self.members, &mut self.cx);
+                self.spread_state(news);
+                self.cx.push(Output::WriteStates { id, missing, key });
+                Ok(())
+            }
+            (Role::State, Ok(StreamMessage::State(states))) => {
+                let room = self.packet_room();
+                let Self { cx, members, .. } = self;
+                let news = self.states.on_fetched_states(states, room, members, cx);
+                self.spread_state(news);
+                Ok(())
+            }
+            (_, Ok(StreamMessage::Refusal(reason))) if role != Role::Inbound => {
+                return self.transport.on_refusal(id, peer, reason, &mut self.cx);
+            }
+            (_, Ok(_)) => Err(StreamFailure::Protocol),
+        };
+        let cx = &mut self.cx;
+        match ended {
+            Ok(()) => self.transport.close_stream(id, Ok(()), cx),
+            Err(fault) => self.transport.refuse_stream_in(wire, id, fault, false, cx),
+        }
+    }
+}
