@@ -1,4 +1,5 @@
 //! Runs the programs, so that they go on working: all runtimes in one cluster.
+#![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -97,10 +98,9 @@ fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
 
 /// Whether the programs on glommio run here.
 fn glommio_runs() -> bool {
-    #[cfg(target_os = "linux")]
     match serf_glommio::check() {
         Ok(()) => return true,
-        Err(why) => drop(writeln!(std::io::stderr(), "SKIPPED: glommio: {why}")),
+        Err(why) => serf_test_support::skip_part(&format!("glommio: {why}")),
     }
     false
 }
@@ -231,12 +231,9 @@ fn instances_agree_where_keys_belong_forget_what_changed_and_answer() {
     }
 }
 
+#[serf_test_macros::needs(io_uring)]
 #[test]
-#[cfg(target_os = "linux")]
 fn nodes_share_an_executor_and_have_one_each() {
-    if !glommio_runs() {
-        return;
-    }
     let path = env!("CARGO_BIN_EXE_placement-glommio");
     let program = Program::start(path, "placement", &[]);
     program.says("shared-2 joined");
@@ -269,12 +266,9 @@ fn a_program_that_cannot_run_says_why_in_words() {
     }
 }
 
+#[serf_test_macros::needs(io_uring)]
 #[test]
-#[cfg(target_os = "linux")]
 fn where_too_little_memory_may_be_locked_the_program_says_how_to_raise_the_limit() {
-    if !glommio_runs() {
-        return;
-    }
     let path = env!("CARGO_BIN_EXE_chat-glommio");
     let mut shell = Command::new("sh");
     let limited = r#"ulimit -l 64 && exec "$0" one 127.86.3.2:0"#;

@@ -2,21 +2,13 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used)]
 
-use std::io::Write as _;
-
 use glommio::LocalExecutorBuilder;
 use rlimit::Resource;
 use serf_glommio::Unavailable;
 
+#[serf_test_macros::needs(io_uring)]
 #[test]
 fn too_little_locked_memory_is_named_with_its_limit_and_how_to_raise_it() {
-    match serf_glommio::check() {
-        Ok(()) | Err(Unavailable::MemLock { .. }) => {}
-        Err(other) => {
-            let _ = writeln!(std::io::stderr(), "SKIPPED: {other}");
-            return;
-        }
-    }
     let (_, hard) = Resource::MEMLOCK.get().unwrap();
     Resource::MEMLOCK.set(64 * 1024, hard).unwrap();
     for error in [

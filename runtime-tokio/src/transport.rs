@@ -17,7 +17,7 @@ use crate::sockets::{Datagrams, Timer, Tokio};
 
 /// What the streams and datagrams of a node run over: TLS, for instance. All members need the same.
 ///
-/// In the repository, `runtime-tokio/tests/tls.rs` has one for rustls, in 30 lines, and `tests/partition.rs`
+/// In the repository, `runtime-tokio/tests/adapter/tls.rs` has one for rustls, in 30 lines, and `tests/adapter/partition.rs`
 /// beside it one that a test can cut.
 pub trait Transport: Clone + Send + Sync + 'static {
     /// What takes the place of a [`TcpStream`].

@@ -1,4 +1,5 @@
 //! At rest, probing and being probed costs the driver no memory.
+#![cfg(target_os = "linux")]
 
 use std::time::Duration;
 

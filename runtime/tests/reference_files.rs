@@ -7,7 +7,6 @@ use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,24 +14,11 @@ use serf_core::keyring::{Key, Keyring};
 use serf_core::snapshot::{Record, Recovered};
 use serf_core::{Name, Tags};
 use serf_runtime::files::{SnapshotWriter, load_keyring, load_tags, save_keyring, save_tags};
+use serf_test_support::{fresh_ip, reference};
 use tempfile::TempDir;
-
-const REFERENCE: &str = "/usr/bin/serf";
 
 /// Longest wait for anything that is expected to happen.
 const PATIENCE: Duration = Duration::from_secs(60);
-
-/// True if the reference system is installed. Where tests must be complete (`CI=true`) it has to
-/// be; elsewhere the caller skips, and this says so.
-fn reference_is_installed() -> bool {
-    let installed = Path::new(REFERENCE).exists();
-    if !installed {
-        let ci = std::env::var("CI").is_ok_and(|ci| ci == "true");
-        assert!(!ci, "the reference serf must be installed where CI=true");
-        eprintln!("skipped: the reference serf is not installed as {REFERENCE}");
-    }
-    installed
-}
 
 fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T, String>) -> T {
     let start = Instant::now();
@@ -55,13 +41,10 @@ struct Agent {
 
 impl Agent {
     fn start(name: &str, args: &[&str]) -> Self {
-        static NEXT: AtomicU8 = AtomicU8::new(1);
-        let [_, _, high, low] = std::process::id().to_be_bytes();
-        let host = NEXT.fetch_add(1, Ordering::Relaxed);
-        let ip = Ipv4Addr::new(127, 192 + high % 63, low, host);
+        let ip = fresh_ip();
         let scratch = tempfile::tempdir().unwrap();
         let log = scratch.path().join("log");
-        let child = Command::new(REFERENCE)
+        let child = Command::new(reference())
             .args(["agent", "-node", name])
             .args(["-bind", &format!("{ip}:7946")])
             .args(["-rpc-addr", &format!("{ip}:7373")])
@@ -97,7 +80,7 @@ impl Agent {
 
     /// Runs a command against it and gives what it prints.
     fn run(&self, command: &str, args: &[&str]) -> String {
-        let output = Command::new(REFERENCE)
+        let output = Command::new(reference())
             .args([command, "-rpc-addr", &format!("{}:7373", self.ip)])
             .args(args)
             .output()
@@ -136,11 +119,9 @@ fn open(path: &Path) -> Recovered {
     recovered
 }
 
+#[serf_test_macros::needs(reference)]
 #[test]
 fn we_take_over_a_snapshot_of_the_reference_and_it_takes_ours() {
-    if !reference_is_installed() {
-        return;
-    }
     let scratch = tempfile::tempdir().unwrap();
     let path = scratch.path().join("snapshot");
     let option = format!("-snapshot={}", path.display());
@@ -191,11 +172,9 @@ fn we_take_over_a_snapshot_of_the_reference_and_it_takes_ours() {
     assert_eq!(rejoining.state.event_clock(), 70);
 }
 
+#[serf_test_macros::needs(reference)]
 #[test]
 fn keyring_and_tags_files_serve_both() {
-    if !reference_is_installed() {
-        return;
-    }
     let scratch = tempfile::tempdir().unwrap();
     let keyring_file = scratch.path().join("keyring.json");
     let tags_file = scratch.path().join("tags.json");

@@ -4,7 +4,10 @@
 #[macro_export]
 macro_rules! conformance {
     ($runtime:ty) => {
-        $crate::conformance!(@each $runtime, trouble:
+        $crate::conformance!($runtime, needs());
+    };
+    ($runtime:ty, needs $needs:tt) => {
+        $crate::conformance!(@each $runtime, $needs, trouble:
             a_stream_that_stalls_is_given_up_by_both_sides
             a_stream_that_is_cut_fails_at_once_and_the_next_works
             a_large_state_is_exchanged_both_ways
@@ -20,7 +23,7 @@ macro_rules! conformance {
             idle_connections_do_not_lock_others_out
             s_50_what_was_meant_for_a_node_that_is_gone_does_no_harm
         );
-        $crate::conformance!(@each $runtime, recording:
+        $crate::conformance!(@each $runtime, $needs, recording:
             a_recorded_cluster_with_a_killed_node_does_the_same_again
             #[ignore = "the one above runs it in a process of its own, and kills that"]
             a_node_that_is_recorded_until_it_is_killed
@@ -28,7 +31,7 @@ macro_rules! conformance {
             a_journal_goes_on_in_files_each_of_which_replays_and_of_which_some_are_kept
             a_journal_that_cannot_be_written_ends_and_the_node_goes_on
         );
-        $crate::conformance!(@each $runtime, membership:
+        $crate::conformance!(@each $runtime, $needs, membership:
             a_lone_node_knows_itself
             two_nodes_see_each_other
             news_of_a_third_node_spreads_by_gossip
@@ -42,7 +45,7 @@ macro_rules! conformance {
             tags_that_are_too_large_are_refused
             a_state_of_many_chunks_is_exchanged
         );
-        $crate::conformance!(@each $runtime, handles:
+        $crate::conformance!(@each $runtime, $needs, handles:
             a_user_event_reaches_every_node_once
             a_user_event_that_is_too_large_is_refused_with_size_and_limit
             a_replaying_join_is_told_old_user_events_and_a_plain_one_is_not
@@ -55,7 +58,7 @@ macro_rules! conformance {
             calls_from_many_tasks_are_all_answered
             a_node_at_rest_sleeps
         );
-        $crate::conformance!(@each $runtime, embedding:
+        $crate::conformance!(@each $runtime, $needs, embedding:
             a_node_that_loses_its_name_ends_with_the_reason
             a_join_goes_on_until_a_seed_is_there
             a_join_with_other_keys_names_them
@@ -65,11 +68,11 @@ macro_rules! conformance {
             tasks_that_change_tags_do_not_undo_each_others_changes
             a_view_follows_the_members
         );
-        $crate::conformance!(@each $runtime, state:
+        $crate::conformance!(@each $runtime, $needs, state:
             what_a_node_says_is_read_and_watched_by_the_others
             a_restarted_node_has_its_state_again
         );
-        $crate::conformance!(@each $runtime, addresses:
+        $crate::conformance!(@each $runtime, $needs, addresses:
             a_port_in_use_is_named
             an_unresolvable_bind_address_is_named
             an_unreachable_seed_is_named_with_the_reason
@@ -80,7 +83,7 @@ macro_rules! conformance {
             a_node_bound_to_every_address_is_reached_over_ipv6
             an_advertised_address_is_what_others_see
         );
-        $crate::conformance!(@each $runtime, layer:
+        $crate::conformance!(@each $runtime, $needs, layer:
             a_query_is_asked_of_those_that_pass_and_answers_come_as_they_are_sent
             s_24_a_query_whose_answers_nobody_takes_holds_up_no_other
             an_answer_that_cannot_be_sent_is_refused_with_the_reason
@@ -94,8 +97,9 @@ macro_rules! conformance {
             s_14_a_node_whose_name_is_taken_is_told_and_stops
         );
     };
-    (@each $runtime:ty, $part:ident: $($(#[$meta:meta])* $test:ident)*) => {
+    (@each $runtime:ty, $needs:tt, $part:ident: $($(#[$meta:meta])* $test:ident)*) => {
         $(
+            #[serf_test_macros::needs $needs]
             #[test]
             $(#[$meta])*
             fn $test() {

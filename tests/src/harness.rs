@@ -1,12 +1,11 @@
 //! What tests of any adapter need: a runtime, addresses, settings, patience.
 
-use std::net::Ipv4Addr;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures_lite::future;
 use serf_runtime::{BindError, Config, Event, Events, Handle, Member, MemberEventKind, Options};
 use serf_runtime::{MemberEvent, Status};
+pub use serf_test_support::fresh_ip as loopback;
 
 /// A runtime, as far as tests need one.
 pub trait Runtime {
@@ -48,17 +47,6 @@ pub async fn eventually<R: Runtime>(what: &str, mut holds: impl AsyncFnMut() -> 
         }
     };
     within::<R, _>(what, asking).await;
-}
-
-/// A loopback address that no other test of this process uses.
-#[must_use]
-pub fn loopback() -> Ipv4Addr {
-    static NEXT: AtomicU32 = AtomicU32::new(1);
-    let n = NEXT.fetch_add(1, Ordering::Relaxed);
-    let [_, _, c, d] = n.to_be_bytes();
-    // Processes that test at the same time mostly get blocks of their own; ports do the rest.
-    let block = 100 + (std::process::id() % 100) as u8;
-    Ipv4Addr::new(127, block, c, d)
 }
 
 /// Settings under which failures show within a second.

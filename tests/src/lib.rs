@@ -6,7 +6,7 @@
 //!
 //! The suite is in `membership`, `handles`, `embedding`, `state`, `addresses`, `layer`, `trouble` and
 //! `recording`; `harness`, `proxy` and `populous` are what its tests need. Beside this crate's library,
-//! `tests/api.rs` checks that the adapters have one API, `benches/runtimes` measures what nodes
+//! `tests/runtimes/api.rs` checks that the adapters have one API, `benches/runtimes` measures what nodes
 //! cost on each, and `no_std/` is a program without the standard library.
 
 #![forbid(unsafe_code)]

@@ -1,4 +1,5 @@
 //! A key that is forgotten is nowhere in the memory of a program in which nodes run.
+#![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used)]
 
 #[path = "../../core/tests/arena/mod.rs"]

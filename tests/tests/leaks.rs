@@ -111,6 +111,8 @@ fn nodes_that_have_stopped_leave_no_task_no_socket_and_no_thread() {
     leaves_nothing::<ManyThreads>("tokio with several threads", 0);
     leaves_nothing::<Smol>("smol", 0);
     // An executor of glommio 0.9 never closes the event descriptor by which other threads wake it.
-    leaves_nothing::<Glommio>("glommio", 1);
+    if serf_tests::runtimes::glommio_runs() {
+        leaves_nothing::<Glommio>("glommio", 1);
+    }
     leaves_nothing::<Mixed<0>>("all", 1);
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use glommio::LocalExecutorBuilder;
 use serf_runtime::{BindError, Events, Handle, Options};
 
-use super::skipped;
 use crate::Runtime;
 
 /// An executor of glommio on the thread of the test.
@@ -18,7 +17,7 @@ pub fn glommio_runs() -> bool {
     match serf_glommio::check() {
         Ok(()) => true,
         Err(why) => {
-            skipped(&format!("glommio: {why}"));
+            serf_test_support::skip_part(&format!("glommio: {why}"));
             false
         }
     }
@@ -26,9 +25,6 @@ pub fn glommio_runs() -> bool {
 
 impl Runtime for Glommio {
     fn run(test: impl Future<Output = ()>) {
-        if !glommio_runs() {
-            return;
-        }
         let small = LocalExecutorBuilder::default().io_memory(64 << 10);
         let executor = serf_glommio::executor(small);
         executor.expect("glommio starts").run(test);

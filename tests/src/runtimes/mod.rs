@@ -9,7 +9,6 @@ mod mixed;
 mod smol;
 mod tokio;
 
-use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 pub use mixed::Mixed;
@@ -28,9 +27,4 @@ async fn no_task_left<R: Runtime>(tasks: impl Fn() -> usize) {
         assert!(Instant::now() < patience, "{} tasks are left", tasks());
         R::sleep(Duration::from_millis(2)).await;
     }
-}
-
-/// Says why a test was passed over, past the capture of tests that pass.
-fn skipped(why: &str) {
-    let _ = writeln!(std::io::stderr(), "SKIPPED: {why}");
 }

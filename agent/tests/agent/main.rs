@@ -1,0 +1,41 @@
+//! Integration tests of the agent and its command line.
+
+// These tests bind addresses all over 127.0.0.0/8, which only Linux routes to loopback.
+#![cfg(target_os = "linux")]
+#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
+
+mod cluster;
+mod command_line;
+mod files;
+mod foreign_text;
+mod handler_input;
+mod handlers;
+mod http;
+mod keys;
+mod large_events;
+mod machines;
+mod many_members;
+mod mixed;
+mod names;
+mod one_way;
+mod operations;
+mod oracle;
+mod outputs;
+mod page;
+mod partition;
+mod protocol_versions;
+mod python_client;
+mod queries;
+mod recording;
+mod refusals;
+mod released;
+mod restarts;
+mod rpc_client;
+mod rpc_guards;
+mod rpc_oracle;
+mod rpc_server;
+mod rpc_transcripts;
+mod services;
+mod states;
+mod support;
+mod templates;

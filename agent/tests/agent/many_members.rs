@@ -1,0 +1,75 @@
+//! Many members that an agent hears of at once, and that do not answer.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use crate::support::{Agent, Process, Scratch, Which, eventually};
+use rmpv::Value;
+
+const MEMBERS: u16 = 20_000;
+
+fn map(entries: &[(&str, Value)]) -> Vec<u8> {
+    let entries = entries
+        .iter()
+        .map(|(key, value)| ((*key).into(), value.clone()));
+    let mut bytes = Vec::new();
+    rmpv::encode::write_value(&mut bytes, &Value::Map(entries.collect())).unwrap();
+    bytes
+}
+
+/// Tells the agent of members in a state exchange of memberlist's wire, as somebody who joins does.
+fn tell(agent: &Agent, members: u16) {
+    let mut bytes = vec![6];
+    bytes.extend(map(&[
+        ("Nodes", members.into()),
+        ("UserStateLen", 0.into()),
+        ("Join", true.into()),
+    ]));
+    for n in 0..members {
+        let [high, low] = n.to_be_bytes();
+        bytes.extend(map(&[
+            ("Name", format!("node-{n}").into()),
+            ("Addr", Value::Binary(vec![127, 80, high, low])),
+            ("Port", 7946.into()),
+            ("Incarnation", 1.into()),
+            ("State", 0.into()),
+            ("Vsn", Value::Binary(vec![1, 5, 2, 2, 5, 5])),
+        ]));
+    }
+    let mut stream = TcpStream::connect((agent.ip, 7946)).unwrap();
+    stream.write_all(&bytes).unwrap();
+    // It has read all of it when it answers.
+    stream.read_exact(&mut [0]).unwrap();
+}
+
+#[test]
+fn handlers_hear_of_every_member_of_a_large_cluster() {
+    let scratch = Scratch::new("many");
+    let file = scratch.path("joined");
+    let handler = format!("-event-handler=member-join=cat >> {file}");
+    let agent = Agent::start(Which::Ours, "alpha", &[&handler]);
+    tell(&agent, MEMBERS);
+    eventually("all members", || {
+        let told = std::fs::read_to_string(&file).unwrap_or_default();
+        let mut names: Vec<_> = told
+            .lines()
+            .filter_map(|it| it.split('\t').next())
+            .collect();
+        names.sort_unstable();
+        names.dedup();
+        let count = names.len();
+        let all = count == usize::from(MEMBERS) + 1;
+        all.then_some(()).ok_or_else(|| format!("{count} told"))
+    });
+}
+
+#[test]
+fn whoever_sets_tags_does_not_wait_for_members_that_do_not_answer() {
+    let agent = Agent::start(Which::Ours, "alpha", &["-broadcast-timeout=24h"]);
+    tell(&agent, 500);
+    let mut set = Process::start(
+        Which::Ours,
+        &["tags", "-rpc-addr", &agent.rpc_addr, "-set=a=b"],
+    );
+    assert_eq!(set.exit_code(), Some(0));
+}

@@ -1,0 +1,73 @@
+//! Outputs that nobody reads, or whose reader has gone.
+
+use std::io::pipe;
+use std::process::{Command, Stdio};
+
+use crate::support::{Agent, Process, Which, eventually, fresh_ip};
+
+/// What a pipe holds on Linux unless told otherwise.
+const PIPE: usize = 64 * 1024;
+
+/// An agent whose output goes elsewhere than to the test.
+fn agent(output: impl FnOnce(&mut Command)) -> Agent {
+    let ip = fresh_ip();
+    let (bind, rpc_addr) = (format!("-bind={ip}"), format!("{ip}:7373"));
+    let mut command = Command::new(Which::Ours.program());
+    command.args(["agent", "-node=alpha", "-log-level=debug", &bind]);
+    command.args(["-rpc-addr", &rpc_addr]);
+    output(&mut command);
+    let process = Process::of(&mut command);
+    Agent {
+        process,
+        ip,
+        rpc_addr,
+    }
+}
+
+#[test]
+fn a_standard_output_that_nobody_reads_does_not_hold_up_the_agent() {
+    let (_nobody_reads, full) = pipe().unwrap();
+    // Of the shell's outputs only the agent's is full.
+    let mut agent = agent(|command| {
+        let args: Vec<_> = command.get_args().map(ToOwned::to_owned).collect();
+        let program = command.get_program().to_owned();
+        *command = Command::new("/bin/sh");
+        command.args(["-c", "exec \"$0\" \"$@\" >&2"]).arg(program);
+        command.args(args).stderr(Stdio::from(full));
+    });
+    let run = |args: &[&str]| {
+        let rpc = ["-rpc-addr", &agent.rpc_addr];
+        Process::start(Which::Ours, &[&args[..1], &rpc, &args[1..]].concat()).exit_code()
+    };
+    eventually("the start", || match run(&["info"]) {
+        Some(0) => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
+    // The log has the payload of each.
+    let payload = "x".repeat(400);
+    for _ in 0..PIPE / payload.len() + 1 {
+        assert_eq!(
+            run(&["event", "-coalesce=false", "deploy", &payload]),
+            Some(0)
+        );
+    }
+    assert_eq!(run(&["members"]), Some(0));
+    agent.process.signal("TERM");
+    assert_eq!(agent.process.exit_code(), Some(1));
+}
+
+#[test]
+fn numbers_that_nobody_can_read_any_more_do_no_harm() {
+    let mut agent = agent(|command| {
+        let (reader, closed) = pipe().unwrap();
+        drop(reader);
+        command.stderr(closed);
+    });
+    agent.process.wait_for("Log data will now stream in");
+    agent.process.signal("USR1");
+    agent.process.wait_for("user defined signal 1");
+    agent.process.signal("TERM");
+    // Signals come one after another, and this is the code of an orderly end.
+    assert_eq!(agent.process.exit_code(), Some(1));
+    agent.process.wait_for("shutdown complete");
+}

@@ -1,0 +1,172 @@
+//! The live page, in a browser.
+
+use std::process::Command;
+
+use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip, run};
+use serde_json::{Value, json};
+
+/// Chromium without a window, told what to do by its driver. Ends when dropped.
+struct Browser {
+    driver: Process,
+    session: String,
+}
+
+impl Browser {
+    fn start(width: u32) -> Self {
+        let driver = Process::of(Command::new("chromedriver").arg("--port=0"));
+        let line = driver.wait_for("started successfully on port ");
+        let port = line.rsplit(' ').next().unwrap().trim_end_matches('.');
+        let mut browser = Self {
+            driver,
+            session: format!("http://127.0.0.1:{port}/session"),
+        };
+        let metrics = json!({ "width": width, "height": 800, "pixelRatio": 1 });
+        let options = json!({
+            "args": ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-background-networking"],
+            "mobileEmulation": { "deviceMetrics": metrics },
+        });
+        let wanted = json!({ "alwaysMatch": { "goog:chromeOptions": options } });
+        let started = browser.tell("", &json!({ "capabilities": wanted }));
+        browser.session += &format!("/{}", started["sessionId"].as_str().unwrap());
+        browser
+    }
+
+    fn tell(&self, what: &str, with: &Value) -> Value {
+        let url = format!("{}{what}", self.session);
+        let mut curl = Command::new("curl");
+        curl.args([
+            "-sS",
+            "-H",
+            "Content-Type: application/json",
+            "-d",
+            &with.to_string(),
+            &url,
+        ]);
+        let output = curl.output().unwrap();
+        let mut answer: Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert!(answer["value"]["error"].is_null(), "{answer}");
+        answer["value"].take()
+    }
+
+    fn open(&self, url: &str) {
+        self.tell("/url", &json!({ "url": url }));
+    }
+
+    fn run(&self, script: &str) -> Value {
+        self.tell("/execute/sync", &json!({ "script": script, "args": [] }))
+    }
+
+    /// Waits until this is true of the page.
+    fn wait_for(&self, what: &str) {
+        eventually(what, || {
+            let text = "return document.body.innerText";
+            let holds = self.run(&format!("return !!({what})")) == true;
+            holds
+                .then_some(())
+                .ok_or_else(|| self.run(text).to_string())
+        });
+    }
+}
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        // Its driver would leave it behind.
+        let mut curl = Command::new("curl");
+        let _ = curl.args(["-sS", "-X", "DELETE", &self.session]).output();
+        self.driver.kill();
+    }
+}
+
+#[serf_test_macros::needs(browser)]
+#[test]
+fn names_tags_and_payloads_are_text_whatever_they_contain() {
+    let browser = Browser::start(390);
+    let scratch = Scratch::new("page");
+    let name = "<img src=x onerror=document.title='caught'>";
+    let config = json!({
+        "node_name": name,
+        "tags": { "<script>": "<b>bold</b>" },
+        "services": [{ "name": "web", "port": 80 }],
+    });
+    let config = scratch.write("odd.json", &config.to_string());
+    let ip = fresh_ip();
+    let http = format!("{ip}:7374");
+    let agent = Agent::start_at(
+        Which::Ours,
+        ip,
+        "a",
+        &["-profile=local", "-http-addr", &http],
+    );
+    let other = fresh_ip();
+    let bind = format!("{other}:7946");
+    let rpc = format!("{other}:7373");
+    let _odd = Process::start(
+        Which::Ours,
+        &[
+            "agent",
+            "-config-file",
+            &config,
+            "-bind",
+            &bind,
+            "-rpc-addr",
+            &rpc,
+            "-profile=local",
+            "-join",
+            &ip.to_string(),
+        ],
+    );
+
+    browser.open(&format!("http://{http}/"));
+    let row =
+        "[...document.querySelectorAll('#list li')].find(it => it.textContent.includes('onerror'))";
+    browser.wait_for(row);
+    browser.run(&format!("{row}.querySelector('button').click()"));
+    browser.wait_for("document.querySelector('.more td')");
+    agent.run(Which::Ours, "event", &["<i>deploy</i>", "<u>v1</u>"]);
+    browser.wait_for(
+        "document.querySelector('#news').innerText.includes('<i>deploy</i> — <u>v1</u>')",
+    );
+    run(Which::Ours, &["service", "-rpc-addr", &rpc, "-out", "web"]);
+    browser.wait_for("document.querySelector('#news').innerText.includes('changed — web is out')");
+    let text = browser.run(&format!("return {row}.textContent"));
+    let text = text.as_str().unwrap();
+    for part in [name, "<script>=<b>bold</b>", "web :80"] {
+        assert!(text.contains(part), "{part} is not in {text}");
+    }
+    let made = browser
+        .run("return document.querySelectorAll('main img, main script, main u, main i i').length");
+    assert_eq!(made, 0);
+    assert_eq!(browser.run("return document.title"), "a · Serf");
+    // On a phone nothing is cut off.
+    let wide = browser.run("return document.documentElement.scrollWidth - innerWidth");
+    assert_eq!(wide, 0);
+}
+
+#[serf_test_macros::needs(browser)]
+#[test]
+fn a_node_of_the_demo_that_is_stopped_fails_before_ones_eyes_and_returns() {
+    let browser = Browser::start(1280);
+    let http = format!("{}:7374", fresh_ip());
+    let demo = Process::start(Which::Ours, &["demo", "-http-addr", &http]);
+    demo.wait_for(&format!("http://{http}/"));
+    eventually("the page", || {
+        let mut curl = Command::new("curl");
+        let done = curl
+            .args(["-fsS", "-o", "/dev/null", &format!("http://{http}/")])
+            .output();
+        let done = done.unwrap();
+        done.status
+            .success()
+            .then_some(())
+            .ok_or_else(|| format!("{done:?}"))
+    });
+    browser.open(&format!("http://{http}/"));
+    let row =
+        "[...document.querySelectorAll('#list li')].find(it => it.textContent.includes('web2'))";
+    browser.wait_for(&format!("{row} && {row}.querySelector('button.act')"));
+    browser.run(&format!("{row}.querySelector('button.act').click()"));
+    browser.wait_for(&format!("{row}.dataset.state === 'failed'"));
+    browser.wait_for("document.querySelector('#news').innerText.includes('web2 is suspected')");
+    browser.run(&format!("{row}.querySelector('button.act').click()"));
+    browser.wait_for(&format!("{row}.dataset.state === 'alive'"));
+}

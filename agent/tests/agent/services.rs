@@ -1,0 +1,168 @@
+//! Services: their checks, and what the cluster hears of them.
+
+use std::io::{Read as _, Write as _};
+use std::net::{Ipv4Addr, TcpListener};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
+
+use crate::support::{Agent, Scratch, Which, eventually, fresh_ip, run, stdout};
+use serde_json::json;
+
+/// A web server that answers every request with a status of the test's choice.
+fn web_server(ip: Ipv4Addr) -> Arc<AtomicU16> {
+    let status = Arc::new(AtomicU16::new(200));
+    let listener = TcpListener::bind((ip, 8080)).unwrap();
+    let shared = Arc::clone(&status);
+    std::thread::spawn(move || {
+        for stream in listener.incoming() {
+            let mut stream = stream.unwrap();
+            let _ = stream.read(&mut [0; 1024]);
+            let status = shared.load(Ordering::Relaxed);
+            let _ = write!(stream, "HTTP/1.1 {status} x\r\ncontent-length: 0\r\n\r\n");
+        }
+    });
+    status
+}
+
+/// Waits until this agent lists exactly these services.
+fn wait_for_services(agent: &Agent, expected: &[&str]) {
+    eventually("the services", || {
+        let listed = stdout(&agent.run(Which::Ours, "service", &[]));
+        let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
+        let listed: Vec<String> = listed.lines().map(words).collect();
+        (listed == expected)
+            .then_some(())
+            .ok_or_else(|| format!("{listed:?} instead of {expected:?}"))
+    });
+}
+
+#[test]
+fn all_members_hear_how_a_service_is_and_tags_of_other_origin_stay() {
+    let scratch = Scratch::new("health");
+    let ip = fresh_ip();
+    let status = web_server(ip);
+    let config = json!({
+        "tags": { "dc": "x" },
+        "services": [
+            { "name": "web", "port": 8080,
+              "check": { "http": format!("http://{ip}:8080/health"), "interval": "1s" } },
+            { "name": "db", "port": 5432,
+              "check": { "tcp": format!("{ip}:5432"), "interval": "1s" } },
+            { "name": "plain", "port": 9 },
+        ]
+    });
+    let config = scratch.write("agent.json", &config.to_string());
+    let args = ["-profile=local", "-config-file", &config];
+    let agent = Agent::start_at(Which::Ours, ip, "a", &args);
+    let join = ip.to_string();
+    let other = Agent::start(Which::Ours, "b", &["-profile=local", "-join", &join]);
+    let [db, plain, web] = ["db", "plain", "web"].map(|name| {
+        let port = json!({ "db": 5432, "plain": 9, "web": 8080 })[name].clone();
+        move |state: &str| format!("{name} {ip}:{port} {state} a")
+    });
+    wait_for_services(&other, &[&db("down"), &plain("up"), &web("up")]);
+
+    status.store(503, Ordering::Relaxed);
+    wait_for_services(&other, &[&db("down"), &plain("up"), &web("down")]);
+    agent
+        .process
+        .wait_for("Service 'web' is down: it answers with status 503");
+    let _db = TcpListener::bind((ip, 5432)).unwrap();
+    status.store(204, Ordering::Relaxed);
+    wait_for_services(&other, &[&db("up"), &plain("up"), &web("up")]);
+
+    // Neither do other tags disappear, nor can they hide the truth.
+    let set = ["-set", "new=1", "-set", "svc:web=1", "-delete", "svc:db"];
+    let output = agent.run(Which::Ours, "tags", &set);
+    assert!(output.status.success(), "{}", stdout(&output));
+    let tags = "dc=x,new=1,svc:db=5432,svc:plain=9,svc:web=8080";
+    eventually("all tags", || {
+        let listed = stdout(&other.run(Which::Ours, "members", &["-tag", "svc:web=8080"]));
+        listed
+            .trim_end()
+            .ends_with(tags)
+            .then_some(())
+            .ok_or(listed)
+    });
+    let wide = format!("wide={}", "x".repeat(445));
+    let output = agent.run(Which::Ours, "tags", &["-set", &wide]);
+    assert!(
+        stdout(&output).contains("limit of 512 bytes"),
+        "there is no room for `down`"
+    );
+
+    status.store(500, Ordering::Relaxed);
+    let line = agent.process.wait_for("Service 'web' is down again: ");
+    assert!(line.contains("well for 10s to count as up"), "{line}");
+}
+
+#[test]
+fn a_service_stays_out_until_it_is_taken_back_in_also_after_a_restart() {
+    let scratch = Scratch::new("out");
+    let config = json!({
+        "services": [{ "name": "web", "port": 80 }],
+        "services_file": scratch.path("services.json"),
+    });
+    let config = scratch.write("agent.json", &config.to_string());
+    let args = ["-config-file", config.as_str()];
+    let ip = fresh_ip();
+    let mut agent = Agent::start_at(Which::Ours, ip, "a", &args);
+    let output = agent.run(Which::Ours, "service", &["-out", "web"]);
+    assert_eq!(stdout(&output), "Service 'web' is taken out of service\n");
+    let out = format!("web {ip}:80 out a");
+    wait_for_services(&agent, &[&out]);
+    agent.process.kill();
+    let agent = Agent::start_at(Which::Ours, ip, "a", &args);
+    wait_for_services(&agent, &[&out]);
+    agent.run(Which::Ours, "service", &["-in", "web"]);
+    wait_for_services(&agent, &[&format!("web {ip}:80 up a")]);
+
+    let output = agent.run(Which::Ours, "service", &["-out", "cache"]);
+    assert_eq!(output.status.code(), Some(1));
+    let words = "Error changing service: this agent offers no service 'cache' (accepted are web)\n";
+    assert_eq!(stdout(&output), words);
+}
+
+#[serf_test_macros::needs(reference)]
+#[test]
+fn hashicorps_agents_show_services_and_can_offer_them() {
+    let scratch = Scratch::new("mixed");
+    let config = json!({ "services": [{ "name": "web", "port": 80 }] });
+    let config = scratch.write("agent.json", &config.to_string());
+    let ours = Agent::start(Which::Ours, "a", &["-config-file", &config]);
+    let join = ours.ip.to_string();
+    let theirs = ["-join", &join, "-tag", "svc:web=81"];
+    let theirs = Agent::start(Which::Reference, "b", &theirs);
+    let both = [
+        format!("web {}:80 up a", ours.ip),
+        format!("web {}:81 up b", theirs.ip),
+    ];
+    let both = both.each_ref().map(String::as_str);
+    wait_for_services(&ours, &both);
+    wait_for_services(&theirs, &both);
+    let usable = theirs.run(Which::Reference, "members", &["-tag", "svc:web=80"]);
+    assert!(stdout(&usable).starts_with("a "), "{}", stdout(&usable));
+    let refused = theirs.run(Which::Ours, "service", &["-out", "web"]);
+    assert!(stdout(&refused).contains("HashiCorp's does not"));
+}
+
+#[test]
+fn mistakes_in_services_keep_an_agent_from_starting() {
+    let scratch = Scratch::new("mistakes");
+    for (config, words) in [
+        (
+            json!({ "services": [{ "name": "web", "port": 80, "check": {} }] }),
+            "Invalid services: 'web': check needs one of http, tcp and command",
+        ),
+        (
+            json!({ "services": [{ "name": "web", "port": 80 }], "protocol": 2 }),
+            "Failed to setup the Serf agent: services and protocol: protocol 2 announces no tag but \
+             'role', and no service",
+        ),
+    ] {
+        let config = scratch.write("agent.json", &config.to_string());
+        let output = run(Which::Ours, &["agent", "-config-file", &config]);
+        assert_eq!(stdout(&output), format!("==> {words}\n"));
+        assert_eq!(output.status.code(), Some(1));
+    }
+}

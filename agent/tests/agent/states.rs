@@ -1,0 +1,110 @@
+//! What members say beyond their tags.
+
+use std::process::Command;
+
+use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip, stdout};
+use serde_json::json;
+
+fn state(agent: &Agent, args: &[&str]) -> String {
+    stdout(&agent.run(Which::Ours, "state", args))
+}
+
+fn wait_for_state(agent: &Agent, args: &[&str], expected: &str) {
+    eventually("the state of members", || {
+        let said = state(agent, args);
+        (said == expected).then_some(()).ok_or(said)
+    });
+}
+
+#[test]
+fn a_configuration_reaches_late_joiners_and_their_files() {
+    let scratch = Scratch::new("states");
+    let http = fresh_ip();
+    let config = json!({
+        "profile": "local", "state": { "config/min": "1" },
+        "http_addr": format!("{http}:7374"), "http_auth": "t0ken",
+    });
+    let config = scratch.write("first.json", &config.to_string());
+    let first = Agent::start(Which::Ours, "first", &["-config-file", &config]);
+    let join = first.ip.to_string();
+    let second = Agent::start(Which::Ours, "second", &["-profile=local", "-join", &join]);
+    let done = "Successfully updated the state of the agent\n";
+    assert_eq!(state(&second, &["-set", "config/max=10"]), done);
+    wait_for_state(&first, &["-get", "config/max"], "10\n");
+    assert_eq!(state(&first, &["-set", "config/max=a\nb"]), done);
+
+    let template = json!({
+        "source": scratch.write("max.j2", "{{ state['config/max'] }} {{ node('second').state['config/max'] }}\n"),
+        "destination": scratch.path("max"), "wait": "100ms",
+    });
+    let config = json!({ "profile": "local", "templates": [template] });
+    let config = scratch.write("late.json", &config.to_string());
+    let late = Agent::start(
+        Which::Ours,
+        "late",
+        &["-config-file", &config, "-join", &join],
+    );
+    eventually("the file of a late joiner", || {
+        let text = std::fs::read_to_string(scratch.path("max")).unwrap_or_default();
+        (text == "a\\nb 10\n").then_some(()).ok_or(text)
+    });
+    let all = "first\tconfig/max\ta\\nb\nfirst\tconfig/min\t1\nsecond\tconfig/max\t10\n";
+    wait_for_state(&late, &["config/"], all);
+    assert_eq!(state(&late, &["-node=second"]), "second\tconfig/max\t10\n");
+    assert_eq!(state(&late, &["-get", "config/max"]), "a\nb\n");
+    assert!(state(&late, &["-set", "=x"]).contains("accepted is KEY=VALUE"));
+    assert!(state(&late, &["-get", "none"]).contains("No member has the key 'none'"));
+
+    let rpc = format!("-rpc-addr={}:7373", late.ip);
+    let watching = Process::start(Which::Ours, &["state", "-watch", &rpc, "config/m"]);
+    watching.wait_for("second\tconfig/max\t10");
+    let post = |path: &str, headers: &[&str], body: &str| {
+        let url = format!("http://{http}:7374{path}");
+        let mut curl = Command::new("curl");
+        curl.args(["-sS", "-d", body, &url]);
+        curl.args(headers.iter().flat_map(|header| ["-H", header]));
+        String::from_utf8(curl.output().unwrap().stdout).unwrap()
+    };
+    let token = ["Authorization: Bearer t0ken"];
+    assert!(post("/v1/state?key=config/mid", &[], "5").contains("error"));
+    assert_eq!(post("/v1/state?key=config/mid", &token, "5"), "{}\n");
+    watching.wait_for("first\tconfig/mid\t5");
+    assert_eq!(post("/v1/state?delete=config/mid", &token, ""), "{}\n");
+    eventually("the end of a key", || {
+        let lines = watching.lines();
+        let gone = lines.iter().any(|line| line == "first\tconfig/mid");
+        gone.then_some(()).ok_or_else(|| lines.join("\n"))
+    });
+    assert_eq!(state(&second, &["-delete", "config/max"]), done);
+    wait_for_state(&late, &["-node=second"], "");
+    let large = format!("a={}", "x".repeat(70_000));
+    assert!(state(&second, &["-set", &large]).contains("at most 65536 are accepted"));
+}
+
+#[test]
+fn a_restart_keeps_what_was_set_and_configured() {
+    let scratch = Scratch::new("state-restart");
+    let snapshot = scratch.path("snapshot");
+    let config = |max: &str| {
+        let config = json!({ "snapshot_path": snapshot, "state": { "max": max } });
+        scratch.write("agent.json", &config.to_string())
+    };
+    let args = |config: String| format!("-config-file={config}");
+    let mut agent = Agent::start(Which::Ours, "a", &[&args(config("10"))]);
+    state(&agent, &["-set", "by-hand=1"]);
+    state(&agent, &["-set", "lease=1", "-ttl", "1h"]);
+    assert_eq!(
+        state(&agent, &[]),
+        "a\tby-hand\t1\na\tlease\t1\na\tmax\t10\n"
+    );
+    eventually("the file", || {
+        let text = std::fs::read_to_string(format!("{snapshot}.state")).unwrap_or_default();
+        text.contains("by-hand").then_some(()).ok_or(text)
+    });
+    agent.process.kill();
+    let agent = Agent::start_at(Which::Ours, agent.ip, "a", &[&args(config("20"))]);
+    assert_eq!(state(&agent, &[]), "a\tby-hand\t1\na\tmax\t20\n");
+    config("30");
+    agent.process.signal("HUP");
+    wait_for_state(&agent, &[], "a\tby-hand\t1\na\tmax\t30\n");
+}

@@ -1,0 +1,202 @@
+//! Templates: files that follow the cluster.
+
+use std::fs;
+
+use crate::support::{Agent, Scratch, Which, eventually, stdout};
+use serde_json::json;
+
+const SOURCE: &str = "{% for s in services.web %}\n{{ s.address }}\n{% endfor %}\n";
+
+/// Waits until the file has exactly this content.
+fn wait_for_content(path: &str, expected: &str) {
+    eventually("the content of a file", || {
+        let content = fs::read_to_string(path).unwrap_or_default();
+        (content == expected)
+            .then_some(())
+            .ok_or_else(|| format!("{content:?} instead of {expected:?}"))
+    });
+}
+
+/// An agent with this template, beside what else it has.
+fn follower(scratch: &Scratch, template: &serde_json::Value, args: &[&str]) -> Agent {
+    let mut template = template.clone();
+    template["source"] = scratch.write("list.j2", SOURCE).into();
+    template["destination"] = scratch.path("list").into();
+    template["wait"] = "100ms".into();
+    let config = json!({ "templates": [template] }).to_string();
+    let config = scratch.write("agent.json", &config);
+    let mut all = vec!["-profile=local", "-config-file", config.as_str()];
+    all.extend(args);
+    Agent::start(Which::Ours, "lb", &all)
+}
+
+fn web(name: &str, join: &str) -> Agent {
+    let args = ["-profile=local", "-tag", "svc:web=80", "-join", join];
+    Agent::start(Which::Ours, name, &args)
+}
+
+#[test]
+fn a_file_follows_the_services_and_its_command_runs_only_when_it_changed() {
+    let scratch = Scratch::new("follow");
+    let runs = scratch.path("runs");
+    let command = format!("wc -l < {} >> {runs}", scratch.path("list"));
+    let lb = follower(&scratch, &json!({ "command": command }), &[]);
+    let list = scratch.path("list");
+    fs::write(&list, "from before\n").unwrap();
+    let join = lb.ip.to_string();
+    let a = web("a", &join);
+    wait_for_content(&runs, "1\n");
+    wait_for_content(&list, &format!("{}:80\n", a.ip));
+    // A change that is none for the file.
+    a.run(Which::Ours, "tags", &["-set", "x=1"]);
+    let b = web("b", &join);
+    wait_for_content(&runs, "1\n2\n");
+    let mut both = [a.ip, b.ip];
+    both.sort_by_key(|ip| *ip != a.ip);
+    wait_for_content(&list, &format!("{}:80\n{}:80\n", both[0], both[1]));
+    b.run(Which::Ours, "leave", &[]);
+    wait_for_content(&runs, "1\n2\n1\n");
+    assert!(!fs::exists(scratch.path("list.serf-old")).unwrap());
+
+    let tried = scratch.write("try.j2", "{{ services.web | length }} of {{ node.name }}");
+    let output = lb.run(Which::Ours, "render", &[&tried]);
+    assert_eq!(stdout(&output), "1 of lb");
+    let wrong = scratch.write("wrong.j2", "\n{{ nope }}");
+    let output = lb.run(Which::Ours, "render", &[&wrong]);
+    assert!(
+        stdout(&output).contains("wrong.j2:2"),
+        "{}",
+        stdout(&output)
+    );
+}
+
+#[test]
+fn what_a_check_refuses_does_not_stay_and_what_failed_is_tried_again() {
+    let scratch = Scratch::new("refused");
+    let (fine, ready, ran) = (
+        scratch.path("fine"),
+        scratch.path("ready"),
+        scratch.path("ran"),
+    );
+    let tries = scratch.path("tries");
+    let template = json!({
+        "check": format!("echo >> {tries}; test -e {fine} || {{ echo no good: $$; exit 1; }}"),
+        "command": format!("test -e {ready} && echo ran >> {ran}"),
+    });
+    let list = scratch.write("list", "from before\n");
+    let lb = follower(&scratch, &template, &[]);
+    let a = web("a", &lb.ip.to_string());
+    lb.process.wait_for("no good: ");
+    wait_for_content(&tries, "\n\n");
+    assert_eq!(fs::read_to_string(&list).unwrap(), "from before\n");
+    fs::write(&fine, "").unwrap();
+    lb.process.wait_for("written, but");
+    let lines = lb.process.lines();
+    let told = lines.iter().filter(|line| line.contains("no good"));
+    assert_eq!(told.count(), 1, "the same again, but for a number");
+    wait_for_content(&list, &format!("{}:80\n", a.ip));
+    fs::write(&ready, "").unwrap();
+    wait_for_content(&ran, "ran\n");
+}
+
+#[test]
+fn a_check_of_the_new_file_by_its_path_comes_before_it_is_in_place() {
+    let scratch = Scratch::new("a draft");
+    let (list, seen) = (scratch.write("list", "from before\n"), scratch.path("seen"));
+    let check = format!("cat %s '{list}' >'{seen}'; test -e '{seen}.fine'");
+    let lb = follower(&scratch, &json!({ "check": check }), &[]);
+    let a = web("a", &lb.ip.to_string());
+    let new = format!("{}:80\n", a.ip);
+    wait_for_content(&seen, &format!("{new}from before\n"));
+    assert_eq!(fs::read_to_string(&list).unwrap(), "from before\n");
+    scratch.write("seen.fine", "");
+    wait_for_content(&list, &new);
+}
+
+#[test]
+fn who_knows_nobody_writes_nothing_and_who_loses_everybody_keeps_them() {
+    let scratch = Scratch::new("harmless");
+    let http = crate::support::fresh_ip();
+    let http = format!("{http}:8080");
+    let list = scratch.write("list", "from before\n");
+    // It offers the service itself, and still does not know better.
+    let args = ["-tag", "svc:web=80", "-http-addr", &http];
+    let lb = follower(&scratch, &json!({}), &args);
+    lb.run(Which::Ours, "tags", &["-set", "x=1"]);
+    let tried = scratch.write("try.j2", "{{ node.tags.x }}");
+    eventually("the view of the change", || {
+        let output = stdout(&lb.run(Which::Ours, "render", &[&tried]));
+        (output == "1").then_some(()).ok_or(output)
+    });
+    assert_eq!(fs::read_to_string(&list).unwrap(), "from before\n");
+
+    let join = lb.ip.to_string();
+    let mut all = ["a", "b", "c"].map(|name| web(name, &join));
+    let full = || fs::read_to_string(&list).unwrap().lines().count() == 4;
+    eventually("all services", || {
+        full().then_some(()).ok_or("not yet".to_owned())
+    });
+    for agent in &mut all {
+        agent.process.kill();
+    }
+    lb.wait_for_members(&[
+        ("a", "failed"),
+        ("b", "failed"),
+        ("c", "failed"),
+        ("lb", "alive"),
+    ]);
+    lb.process
+        .wait_for("of 3 other members failed or fell silent at once");
+    eventually("all services again", || {
+        full().then_some(()).ok_or("not yet".to_owned())
+    });
+    let health = eventually("the health", || {
+        let mut stream = std::net::TcpStream::connect(&http).map_err(|e| e.to_string())?;
+        std::io::Write::write_all(&mut stream, b"GET /healthz HTTP/1.0\r\n\r\n").unwrap();
+        std::io::read_to_string(stream).map_err(|e| e.to_string())
+    });
+    assert!(
+        health.contains("503") && health.contains("doubt: "),
+        "{health}"
+    );
+    // An operator knows better.
+    for name in ["a", "b", "c"] {
+        lb.run(Which::Ours, "force-leave", &[name]);
+    }
+    eventually("what is left", || {
+        let list = fs::read_to_string(&list).unwrap();
+        (list.lines().count() == 1).then_some(()).ok_or(list)
+    });
+}
+
+#[test]
+fn a_hangup_takes_up_changed_services_and_templates() {
+    let scratch = Scratch::new("hangup");
+    let list = scratch.path("list");
+    let write = |services: &[&str], source: &str| {
+        let service = |name: &&str| json!({ "name": name, "port": 80 });
+        let services: Vec<_> = services.iter().map(service).collect();
+        let template = json!({
+            "source": scratch.write("list.j2", source), "destination": list, "wait": "100ms",
+        });
+        let config = json!({ "services": services, "templates": [template] });
+        scratch.write("agent.json", &config.to_string())
+    };
+    let config = write(&["api", "web"], "{{ services | join(' ') }}\n");
+    let args = ["-profile=local", "-config-file", &config];
+    let agent = Agent::start(Which::Ours, "a", &args);
+    let join = agent.ip.to_string();
+    let _other = Agent::start(Which::Ours, "b", &["-profile=local", "-join", &join]);
+    wait_for_content(&list, "api web\n");
+    write(&["cache", "web"], "now {{ services | join(' ') }}\n");
+    agent.process.signal("HUP");
+    wait_for_content(&list, "now cache web\n");
+    write(&[], "none {{ services | length }}\n");
+    agent.process.signal("HUP");
+    wait_for_content(&list, "none 0\n");
+    // Only the text of the template.
+    write(&[], "new\n");
+    agent.process.signal("HUP");
+    wait_for_content(&list, "new\n");
+    agent.process.wait_for("==> Templates are read again");
+}

@@ -1,0 +1,12 @@
+//! Integration tests of the tokio adapter.
+
+#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
+
+mod in_memory;
+#[cfg(target_os = "linux")]
+mod partition;
+#[cfg(target_os = "linux")]
+mod stall;
+#[cfg(target_os = "linux")]
+mod tls;
+mod virtual_time;

@@ -1,0 +1,125 @@
+//! `serf-sim postmortem` as a shell sees it.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use serf_sim::World;
+
+/// Exit code, output and errors.
+fn run(place: &Path, args: &str) -> (Option<i32>, String, String) {
+    let output = Command::new(env!("CARGO_BIN_EXE_serf-sim"))
+        .args(args.split(' '))
+        .current_dir(place)
+        .output()
+        .unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    (
+        output.status.code(),
+        text(output.stdout),
+        text(output.stderr),
+    )
+}
+
+#[test]
+fn journals_of_several_nodes_become_a_story_a_page_and_a_scenario() {
+    let place = tempfile::tempdir().unwrap();
+    let mut world = World::builder(1).build();
+    for node in 0..8 {
+        world.add();
+        world.record(node);
+        world.start(node);
+    }
+    world.join_all_through(0);
+    let wait = |world: &mut World, seconds| world.run_for(Duration::from_secs(seconds)).unwrap();
+    wait(&mut world, 20);
+    world.pause(5);
+    wait(&mut world, 30);
+    world.resume(5);
+    wait(&mut world, 30);
+    for node in [1, 2, 5] {
+        std::fs::write(
+            place.path().join(format!("{node}")),
+            world.journal(node).unwrap(),
+        )
+        .unwrap();
+    }
+    let run = |args: &str| run(place.path(), args);
+    let (code, said, wrong) = run("postmortem 1 2 5 --report page.html --scenario again.toml");
+    assert_eq!((code, wrong.as_str()), (Some(0), ""), "{said}");
+    for part in [
+        "node-5 was taken for failed from",
+        "it stood still from",
+        "suspects it",
+    ] {
+        assert!(said.contains(part), "{part}: {said}");
+    }
+    let page = std::fs::read_to_string(place.path().join("page.html")).unwrap();
+    assert!(page.contains("node-5 was taken for failed from") && page.contains("<svg"));
+    let (code, said, _) = run("run again.toml");
+    assert_eq!(code, Some(0), "{said}");
+    assert!(
+        said.contains("running nodes taken for failed") && said.contains("pauses"),
+        "{said}"
+    );
+
+    let (code, _, wrong) = run("postmortem 1 again.toml");
+    assert_eq!(code, Some(2));
+    assert!(wrong.contains("cannot replay 'again.toml'"), "{wrong}");
+}
+
+/// Two agents of ours, one with JSON, and two of HashiCorp's wrote these logs. A fifth one was killed, then one
+/// stopped for a quarter of a minute, then all left.
+#[test]
+fn logs_of_agents_become_one_too() {
+    let place = tempfile::tempdir().unwrap();
+    let logs = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/logs");
+    for log in std::fs::read_dir(logs).unwrap() {
+        let log = log.unwrap();
+        let text = std::fs::read_to_string(log.path()).unwrap();
+        // One machine has another time zone.
+        let text = match log.file_name() == "theirs-1.log" {
+            true => text.replace("12/23 04:", "12/23 09:"),
+            false => text,
+        };
+        std::fs::write(place.path().join(log.file_name()), text).unwrap();
+    }
+    let files = "ours-1.log ours-2.log theirs-1.log theirs-2.log victim.log";
+    let args = format!("postmortem {files} --report page.html --scenario again.toml");
+    let (code, said, wrong) = run(place.path(), &args);
+    assert_eq!((code, wrong.as_str()), (Some(0), ""), "{said}");
+    let cases: Vec<&str> = said
+        .lines()
+        .filter(|line| line.contains("was taken for failed from"))
+        .collect();
+    assert_eq!(
+        cases,
+        [
+            "victim was taken for failed from 15.00 s to the end",
+            "theirs-2 was taken for failed from 25.00 s until 36.01 s"
+        ]
+    );
+    for part in [
+        "says nothing more after 12.00 s: it had ended, most likely",
+        "theirs-1 got no answer to its probe",
+        "from 22.00 s to 36.00 s, and then goes on: it stood still",
+        "theirs-2 hears that it is accused",
+    ] {
+        assert!(said.contains(part), "{part}: {said}");
+    }
+    let again = std::fs::read_to_string(place.path().join("again.toml")).unwrap();
+    for part in [
+        "nodes = 5",
+        "[fault.crash]\nnodes = [4]",
+        "[fault.pause]\nnodes = [3]",
+    ] {
+        assert!(again.contains(part), "{part}: {again}");
+    }
+    let (code, said, _) = run(place.path(), "run again.toml");
+    assert_eq!(code, Some(0), "{said}");
+
+    std::fs::write(place.path().join("other"), "nothing of the kind\n").unwrap();
+    let (code, _, wrong) = run(place.path(), "postmortem other");
+    assert_eq!(code, Some(2));
+    assert!(wrong.contains("no line there is about a member"), "{wrong}");
+}

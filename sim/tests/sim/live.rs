@@ -1,0 +1,76 @@
+//! A world that somebody watches, and takes a hand in.
+
+use std::time::Duration;
+
+use serf_sim::chronicle::News;
+use serf_sim::scenario::{Frame, Live, Scenario};
+
+const CALM: &str = "lasts = \"1m\"\ncluster = { nodes = 30, joined = true }";
+
+/// Goes on for this long, in steps as a page takes them.
+fn run(live: &mut Live, milliseconds: u64) -> Vec<Frame> {
+    let steps = 0..milliseconds / 50;
+    let frames = steps.map(|_| live.run(Duration::from_millis(50)).unwrap());
+    frames.collect()
+}
+
+#[test]
+fn what_was_done_is_repeated_to_the_last_bit_by_the_scenario_and_by_its_settings() {
+    let mut live = Live::start(&Scenario::parse(CALM).unwrap(), 5).unwrap();
+    run(&mut live, 2_000);
+    live.event(3);
+    live.crash(&[4, 5]);
+    run(&mut live, 9_000);
+    live.set_network(Some(Duration::from_millis(20)), None);
+    live.cut(&[0, 1, 2]);
+    run(&mut live, 20_000);
+    live.set_network(None, Some(0.1));
+    live.heal();
+    live.start_again(&[4]);
+    run(&mut live, 15_000);
+    let hash = live.world().trace_hash().to_string();
+
+    let again = live.scenario();
+    let parsed = Scenario::parse(&again.to_toml()).unwrap();
+    assert_eq!(parsed.run(5).trace, hash);
+    let added = live.additions(0, 0);
+    let added: Vec<(&str, &str)> = added
+        .iter()
+        .map(|(key, value)| (&**key, &**value))
+        .collect();
+    assert_eq!(Scenario::parse_with(CALM, &added).unwrap(), again);
+}
+
+#[test]
+fn an_event_and_a_death_are_seen_hop_by_hop() {
+    let mut live = Live::start(&Scenario::parse(CALM).unwrap(), 1).unwrap();
+    live.event(3);
+    let frames = run(&mut live, 3_000);
+    let hops = frames.iter().flat_map(|frame| &frame.hops);
+    let told: Vec<_> = hops.filter(|hop| hop.news == News::Event).collect();
+    assert_eq!(told.len(), 30);
+    assert_eq!((told[0].node, told[0].from), (3, None));
+    // Everybody else has it from somebody who had it before.
+    for (nth, hop) in told.iter().enumerate().skip(1) {
+        let from = hop.from.unwrap();
+        assert!(told[..nth].iter().any(|it| it.node == from), "{hop:?}");
+    }
+
+    live.crash(&[7]);
+    let frames = run(&mut live, 30_000);
+    let last = frames.last().unwrap();
+    assert_eq!(
+        (last.doubters[7], last.running, last.agreeing),
+        (29, 29, 29)
+    );
+    assert_eq!(last.states.find('d'), Some(7));
+    let story: Vec<String> = live.story(7).into_iter().map(|it| it.1).collect();
+    let story = story.join("\n");
+    for part in [
+        "crashes",
+        "is the first to hear that it is suspected",
+        "of 29 to take it for failed",
+    ] {
+        assert!(story.contains(part), "{part}: {story}");
+    }
+}

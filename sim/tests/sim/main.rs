@@ -1,0 +1,21 @@
+//! Integration tests of the simulator, and of the protocol in it.
+
+#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
+
+mod checks;
+mod chronicle;
+mod faults;
+mod gaps;
+mod layer;
+mod lifeguard;
+mod live;
+mod membership;
+mod much_news;
+mod news;
+mod owners;
+mod postmortem;
+mod replay;
+mod scenarios;
+mod states;
+mod storm;
+mod streams;
