@@ -17,11 +17,11 @@ const MEMLOCK_OF_ALL: u64 = 64 * 1024 * 1024;
 /// The setting by which an administrator switches io_uring off.
 const SWITCH: &str = "/proc/sys/kernel/io_uring_disabled";
 
-/// Why glommio cannot run here, and what to do about it.
+/// The reason glommio cannot run on this host. The message includes the remedy.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Unavailable {
-    /// The process may lock too little memory.
+    /// The locked memory limit is too low.
     #[error(
         "RLIMIT_MEMLOCK is {limit} bytes, glommio needs {needed}: raise it with `ulimit -l {}`, \
          `LimitMEMLOCK={needed}` in a systemd unit, or `--ulimit memlock={needed}` for a container",
@@ -30,10 +30,10 @@ pub enum Unavailable {
     MemLock {
         /// The soft limit of the process, in bytes.
         limit: u64,
-        /// What is needed, in bytes.
+        /// The required limit, in bytes.
         needed: u64,
     },
-    /// The system's administrator has switched io_uring off.
+    /// io_uring is disabled by the `kernel.io_uring_disabled` sysctl.
     #[error(
         "io_uring is switched off: kernel.io_uring_disabled is {setting}; allow it with \
          `sysctl kernel.io_uring_disabled=0`, or with 1 and this process in the group \
@@ -43,17 +43,17 @@ pub enum Unavailable {
         /// The value of the setting: 1 or 2.
         setting: String,
     },
-    /// The kernel allows io_uring, but something in between does not.
+    /// A security policy, such as a seccomp filter, blocks io_uring.
     #[error(
         "io_uring_setup is refused ({source}), most likely by a seccomp filter such as that of a \
          container: run it with a profile that allows io_uring_setup, io_uring_enter and \
          io_uring_register, for example `--security-opt seccomp=unconfined`"
     )]
     Filtered {
-        /// What the kernel said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The kernel has no io_uring, or one without what glommio needs.
+    /// The kernel lacks io_uring or an operation that glommio needs.
     #[error(
         "Linux {release} lacks {missing}, which glommio needs: use 5.8 or later, built with \
          CONFIG_IO_URING, and no seccomp filter that hides it"
@@ -61,18 +61,18 @@ pub enum Unavailable {
     Kernel {
         /// The release of the running kernel.
         release: String,
-        /// What it lacks.
+        /// The missing feature.
         missing: &'static str,
     },
-    /// Something else, such as too few file descriptors.
+    /// Another error, such as running out of file descriptors.
     #[error("cannot start a glommio executor: {0}")]
     Other(#[source] io::Error),
 }
 
-/// Opens a ring and asks what it can do, to see whether an executor would start on this thread.
+/// Probes io_uring to check that an executor can start on this thread.
 ///
 /// # Errors
-/// Says what is in the way and how to change it.
+/// Returns the unmet requirement.
 pub fn check() -> Result<(), Unavailable> {
     let ring = IoUring::new(2).map_err(explain)?;
     let mut probe = Probe::new();
@@ -91,11 +91,10 @@ pub fn check() -> Result<(), Unavailable> {
     Ok(())
 }
 
-/// Makes an executor, as [`LocalExecutorBuilder::make`] does, where [`check`] finds nothing in the
-/// way.
+/// Runs [`check`], then creates an executor with [`LocalExecutorBuilder::make`].
 ///
 /// # Errors
-/// As [`check`]; or what glommio says about the builder's settings.
+/// Fails if the check fails or glommio rejects the builder's settings.
 pub fn executor(builder: LocalExecutorBuilder) -> Result<LocalExecutor, Unavailable> {
     check()?;
     builder.make().map_err(|error| explain(error.into()))

@@ -6,11 +6,11 @@ use std::rc::Rc;
 
 use serf_runtime::Handle;
 
-/// A running node, seen from its own executor. Clones are cheap and stand for the same node.
+/// A handle to a node on the current executor. Clones are cheap and refer to the same node.
 ///
-/// It has all the calls of [`Handle`], and cannot move to another thread: whoever holds one can
-/// rely on the node being on this thread. So never block the thread on one of its calls; the node
-/// could not answer. For other threads there is [`remote`](Self::remote).
+/// It has all the methods of [`Handle`], but is not `Send`. The node runs on the same thread, so
+/// blocking that thread on one of these methods deadlocks. Use [`remote`](Self::remote) for other
+/// threads.
 ///
 /// ```compile_fail
 /// fn moves_to_another_thread<T: Send>() {}
@@ -31,10 +31,9 @@ impl LocalHandle {
         }
     }
 
-    /// The handle for other threads, and for other runtimes on them: asking wakes the node's
-    /// executor, and the answer wakes whoever waits for it.
+    /// Returns a handle that can be used from any thread or runtime.
     ///
-    /// The node runs for as long as there is a handle of either kind, and its executor.
+    /// The node runs as long as its executor does and a handle of either kind exists.
     #[must_use]
     pub fn remote(&self) -> Handle {
         self.handle.clone()

@@ -1,9 +1,8 @@
-//! Serf on glommio: cluster membership, failure detection and events over gossip, for programs
-//! with one thread per core and io_uring.
+//! Serf on glommio: cluster membership, failure detection and events over gossip, for
+//! thread-per-core programs on io_uring.
 //!
-//! glommio is for Linux. On other systems this crate is empty and has no dependencies; the compiler
-//! says so to whoever calls [`bind`] there. A program for several systems can depend on it under
-//! `[target.'cfg(target_os = "linux")'.dependencies]`.
+//! glommio supports only Linux. On other systems this crate is empty and has no dependencies.
+//! Portable programs can list it under `[target.'cfg(target_os = "linux")'.dependencies]`.
 //!
 //! ```no_run
 //! # #[cfg(target_os = "linux")]
@@ -30,34 +29,31 @@
 //!
 //! # Threads
 //!
-//! A node lives on the executor on which [`bind`] was called: its loop, its sockets and its
-//! streams never leave that thread. [`LocalHandle`] stays there, too; [`LocalHandle::remote`]
-//! gives the [`Handle`] that any other thread or runtime may use. Both make the same calls.
+//! A node's event loop, sockets and streams stay on the executor that called [`bind`], as does its
+//! [`LocalHandle`]. [`LocalHandle::remote`] returns a [`Handle`] with the same methods for other
+//! threads and runtimes.
 //!
-//! One executor takes as many nodes as you like, and as many executors as you like take one each.
-//! A task that keeps its executor busy without yielding holds up the nodes on it. The loop runs
-//! in the task queue in which `bind` is called: call it from one with
-//! [`Latency::Matters`](glommio::Latency) if the program has long-running tasks in others.
+//! An executor can run any number of nodes. A task that does not yield stalls the nodes on its
+//! executor. The event loop runs in the task queue that called `bind`, so use a queue with
+//! [`Latency::Matters`](glommio::Latency) if other queues have long-running tasks.
 //!
 //! # Receives are never cancelled
 //!
-//! A receive that was handed to the kernel and then cancelled may already have taken a datagram,
-//! which is lost with it. The ring is therefore asked only to *peek*: that takes nothing out of
-//! the socket, and what is there is then received without waiting. Accepts are waited for until
-//! they end, also when the node stops.
+//! Cancelling a submitted receive can lose a datagram. The adapter therefore submits only a *peek*,
+//! and then reads without blocking. Pending accepts are awaited to completion, even during
+//! shutdown.
 //!
-//! # What the kernel must allow
+//! # Kernel requirements
 //!
-//! Linux 5.8 or later, io_uring permitted, and 512 KiB of lockable memory. [`check`] says which of
-//! it is missing and how to come by it, and [`executor`] asks it first: glommio itself panics, or
-//! ends the process, where the kernel is too old. A node needs none of the memory that an
-//! executor registers for files: with many executors,
-//! [`io_memory`](glommio::LocalExecutorBuilder::io_memory) can be a few pages.
+//! glommio needs Linux 5.8 or later, permission to use io_uring, and 512 KiB of lockable memory. It
+//! panics or aborts on an older kernel, so [`executor`] first calls [`check`], which reports what
+//! is missing. Nodes do not use the memory that an executor registers for file I/O, so
+//! [`io_memory`](glommio::LocalExecutorBuilder::io_memory) can be as small as a few pages.
 //!
 //! # Licence
 //!
-//! Among glommio's dependencies, `bitmaps` is under the Mozilla Public License 2.0; all others are
-//! permissive.
+//! glommio's dependency `bitmaps` is under the Mozilla Public License 2.0. All others have
+//! permissive licences.
 
 #[cfg(target_os = "linux")]
 mod available;
@@ -80,27 +76,26 @@ pub use handle::LocalHandle;
 
 /// Starts a node on the current glommio executor.
 ///
-/// The node knows only itself until it joins others, or others join it.
+/// The node forms a cluster of one until it joins another or is joined.
 ///
 /// # Errors
-/// Says which option cannot be satisfied and why. Nothing is left running.
+/// Fails if an option is invalid or a socket or file cannot be opened. Nothing is left running.
 ///
 /// # Panics
-/// Outside of a glommio executor.
+/// Panics if called outside a glommio executor.
 #[cfg(target_os = "linux")]
 pub async fn bind(options: Options) -> Result<LocalHandle, BindError> {
     let (handle, _) = bind_with_events(options).await?;
     Ok(handle)
 }
 
-/// Starts a node as [`bind`] does, with a subscription from the very start: its first event is
-/// that the node itself joined.
+/// Starts a node like [`bind`] and returns a subscription whose first event is the node's own join.
 ///
 /// # Errors
-/// As [`bind`].
+/// See [`bind`].
 ///
 /// # Panics
-/// As [`bind`].
+/// See [`bind`].
 #[cfg(target_os = "linux")]
 pub async fn bind_with_events(options: Options) -> Result<(LocalHandle, Events), BindError> {
     let Started {

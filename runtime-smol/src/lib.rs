@@ -19,8 +19,8 @@
 //! # }
 //! ```
 //!
-//! [`bind`] uses smol's global executor, [`bind_on`] one of your own. Everything else is the same
-//! on every runtime and documented where it comes from, `serf-runtime`.
+//! [`bind`] uses smol's global executor, and [`bind_on`] takes your own. The rest of the API is
+//! re-exported from `serf-runtime` and is the same on every runtime.
 
 #![forbid(unsafe_code)]
 
@@ -35,29 +35,28 @@ use sockets::Smol;
 
 /// Starts a node on smol's global executor.
 ///
-/// The node knows only itself until it joins others, or others join it.
+/// The node forms a cluster of one until it joins another or is joined.
 ///
 /// # Errors
-/// Says which option cannot be satisfied and why. Nothing is left running.
+/// Fails if an option is invalid or a socket or file cannot be opened. Nothing is left running.
 pub async fn bind(options: Options) -> Result<Handle, BindError> {
     let (handle, _) = bind_with_events(options).await?;
     Ok(handle)
 }
 
-/// Starts a node as [`bind`] does, with a subscription from the very start: its first event is
-/// that the node itself joined.
+/// Starts a node like [`bind`] and returns a subscription whose first event is the node's own join.
 ///
 /// # Errors
-/// As [`bind`].
+/// See [`bind`].
 pub async fn bind_with_events(options: Options) -> Result<(Handle, Events), BindError> {
     run(Smol::default(), options).await
 }
 
-/// Starts a node as [`bind`] does, on an executor of your own: it runs whenever that does. The
-/// node holds on to the executor until it has stopped.
+/// Starts a node like [`bind`] on the given executor, which the caller must run. The node keeps the
+/// executor alive until it stops.
 ///
 /// # Errors
-/// As [`bind`].
+/// See [`bind`].
 pub async fn bind_on(
     executor: Arc<Executor<'static>>,
     options: Options,
@@ -66,10 +65,10 @@ pub async fn bind_on(
     Ok(handle)
 }
 
-/// Starts a node as [`bind_with_events`] and [`bind_on`] do.
+/// Starts a node like [`bind_with_events`] on the given executor.
 ///
 /// # Errors
-/// As [`bind`].
+/// See [`bind`].
 pub async fn bind_with_events_on(
     executor: Arc<Executor<'static>>,
     options: Options,

@@ -18,8 +18,8 @@
 //! # }
 //! ```
 //!
-//! Everything but [`bind`] is the same on every runtime and documented where it comes from,
-//! `serf-runtime`.
+//! [`bind`] starts a node. The types it takes and returns are re-exported from `serf-runtime` and
+//! are the same on every runtime.
 
 #![forbid(unsafe_code)]
 
@@ -31,28 +31,27 @@ pub use serf_runtime::*;
 use sockets::Tokio;
 pub use transport::{Transport, bind_over};
 
-/// Starts a node on the current tokio runtime, which needs its I/O and time drivers enabled.
+/// Starts a node on the current tokio runtime, which must have I/O and time enabled.
 ///
-/// The node knows only itself until it joins others, or others join it.
+/// The node forms a cluster of one until it joins another or is joined.
 ///
 /// # Errors
-/// Says which option cannot be satisfied and why. Nothing is left running.
+/// Fails if an option is invalid or a socket or file cannot be opened. Nothing is left running.
 ///
 /// # Panics
-/// Outside of a tokio runtime.
+/// Panics if called outside a tokio runtime.
 pub async fn bind(options: Options) -> Result<Handle, BindError> {
     let (handle, _) = bind_with_events(options).await?;
     Ok(handle)
 }
 
-/// Starts a node as [`bind`] does, with a subscription from the very start: its first event is
-/// that the node itself joined.
+/// Starts a node like [`bind`] and returns a subscription whose first event is the node's own join.
 ///
 /// # Errors
-/// As [`bind`].
+/// See [`bind`].
 ///
 /// # Panics
-/// As [`bind`].
+/// See [`bind`].
 pub async fn bind_with_events(options: Options) -> Result<(Handle, Events), BindError> {
     let Started {
         handle,

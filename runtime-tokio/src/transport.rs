@@ -15,47 +15,51 @@ use tokio::sync::{Mutex, OnceCell};
 use crate::resolver;
 use crate::sockets::{Datagrams, Timer, Tokio};
 
-/// What the streams and datagrams of a node run over: TLS, for instance. All members need the same.
+/// A layer, such as TLS, that wraps a node's streams and datagrams. All members must use the same
+/// one.
 ///
-/// In the repository, `runtime-tokio/tests/adapter/tls.rs` has one for rustls, in 30 lines, and `tests/adapter/partition.rs`
-/// beside it one that a test can cut.
+/// The repository has two examples in `runtime-tokio/tests/adapter`: `tls.rs` uses rustls, and
+/// `partition.rs` lets a test partition the network.
 pub trait Transport: Clone + Send + Sync + 'static {
-    /// What takes the place of a [`TcpStream`].
+    /// The wrapped [`TcpStream`].
     type Stream: AsyncRead + AsyncWrite + Send + 'static;
 
-    /// Begins a stream to the member at the other end of this connection. The node gives up by itself
-    /// if that takes too long.
+    /// Wraps an outbound connection. The node applies its own timeout.
     fn connect(&self, tcp: TcpStream) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 
-    /// Takes a stream from whoever has connected, or refuses it with an error. The same holds for its time.
+    /// Wraps an inbound connection, or rejects it with an error. The node applies its own timeout.
     fn accept(&self, tcp: TcpStream) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 
-    /// Sends a datagram through the socket of the node, which does not block. As it is, by default.
+    /// Sends a datagram on the node's non-blocking socket. The default sends it unchanged.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if there is no room for it; any other error loses it.
+    /// Returns [`io::ErrorKind::WouldBlock`] if the send buffer is full. Any other error drops the
+    /// datagram.
     fn send(&self, udp: &UdpSocket, bytes: &[u8], to: SocketAddr) -> io::Result<usize> {
         udp.send_to(bytes, to)
     }
 
-    /// Takes a datagram from the socket, and answers how long it is in `buf` and whose it is. As it came, by
-    /// default.
+    /// Receives a datagram into `buf` and returns its length and sender. The default leaves it
+    /// unchanged.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if the socket has none; any other error loses it.
+    /// Returns [`io::ErrorKind::WouldBlock`] if none is available. Any other error drops the
+    /// datagram.
     fn receive(&self, udp: &UdpSocket, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         udp.recv_from(buf)
     }
 }
 
-/// Starts a node as [`bind_with_events`](crate::bind_with_events) does, which runs over `transport`. Joins
-/// and state exchanges are streams. Gossip and probes are datagrams, which [`Options::keyring`] encrypts.
+/// Starts a node like [`bind_with_events`](crate::bind_with_events) over `transport`.
+///
+/// Joins and push/pull use streams. Gossip and probes use datagrams, which [`Options::keyring`]
+/// encrypts.
 ///
 /// # Errors
-/// As [`bind`](crate::bind).
+/// See [`bind`](crate::bind).
 ///
 /// # Panics
-/// As [`bind`](crate::bind).
+/// See [`bind`](crate::bind).
 pub async fn bind_over<T: Transport>(
     options: Options,
     transport: T,

@@ -1,11 +1,11 @@
-//! For writers of adapters: a node's event loop, and what it needs of a runtime.
+//! The event loop and the traits for adding a runtime.
 //!
-//! An adapter implements [`Runtime`] and the traits of its sockets and timer, and its `bind` calls
-//! [`start`] and spawns [`EventLoop::run`]. Everything else is here. Nothing asks for `Send`:
-//! what the loop returns can move between threads if the runtime's own parts can.
+//! An adapter implements [`Runtime`] and the socket and timer traits. Its `bind` calls [`start`]
+//! and spawns [`EventLoop::run`]. There are no `Send` bounds: the loop's future is `Send` if the
+//! runtime's types are.
 //!
-//! For another kind of loop there is [`Driver`], the half that needs neither timer nor sockets;
-//! and for no runtime at all `serf_core::Node`.
+//! To write a custom loop, use [`Driver`], which needs no timer or sockets. Without a runtime, use
+//! `serf_core::Node`.
 
 use std::fmt;
 use std::io;
@@ -38,78 +38,77 @@ pub use crate::streams::Task;
 pub use crate::tasks::tasks;
 pub use serf_core::{Instant, StreamId, StreamInput};
 
-/// What a node needs of a runtime.
+/// The I/O, timers and task spawning that a node needs.
 pub trait Runtime: Clone + 'static {
-    /// Its UDP sockets.
+    /// The UDP socket type.
     type Datagrams: Datagrams;
-    /// Its TCP listeners.
+    /// The TCP listener type.
     type Listener: Listener<Stream = Self::Stream>;
-    /// Its TCP connections.
+    /// The TCP connection type.
     type Stream: Stream;
-    /// Its timers.
+    /// The timer type.
     type Timer: Timer;
 
-    /// Takes over a bound, non-blocking socket.
+    /// Registers a bound, non-blocking socket with the runtime.
     ///
     /// # Errors
-    /// What the system said. The socket is closed.
+    /// Returns the I/O error and closes the socket.
     fn datagrams(&self, socket: UdpSocket) -> io::Result<Self::Datagrams>;
 
-    /// Takes over a listening, non-blocking socket.
+    /// Registers a listening, non-blocking socket with the runtime.
     ///
     /// # Errors
-    /// What the system said. The socket is closed.
+    /// Returns the I/O error and closes the socket.
     fn listener(&self, socket: TcpListener) -> io::Result<Self::Listener>;
 
-    /// Connects to an address. Dropping the future gives up.
+    /// Connects to an address. Dropping the future cancels the attempt.
     fn connect(&self, to: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>>;
 
-    /// A timer that never fires unless it is set.
+    /// Returns a timer that does not fire until it is set.
     fn timer(&self) -> Self::Timer;
 
-    /// The clock that its timers go by, started now: the system's, unless the runtime has its own.
+    /// Returns a new clock that matches this runtime's timers. The default is the system clock.
     fn clock(&self) -> Clock {
         Clock::new()
     }
 
-    /// Runs [`Task::run`] besides the loop. Nothing needs to be kept of it: tasks end by
-    /// themselves, and the loop waits for them.
+    /// Spawns [`Task::run`] as a detached task. Tasks end on their own, and the event loop waits
+    /// for them.
     fn spawn(&self, task: Task<Self>);
 
-    /// Lets other tasks run, and the runtime look at its sockets.
+    /// Yields, so that the runtime can run other tasks and poll for I/O.
     fn yield_now(&self) -> impl Future<Output = ()> {
         future::yield_now()
     }
 }
 
-/// A UDP socket as the loop uses it: wait until it holds something, then take it without waiting.
+/// A readiness-based UDP socket.
 pub trait Datagrams {
-    /// Waits until a datagram, or an error, is likely to be there. Dropping the future loses
-    /// nothing.
+    /// Waits until a datagram or an error is likely to be available. Must be cancel safe.
     ///
     /// # Errors
-    /// An error that the socket reported; it can be used further.
+    /// Returns a socket error. The socket remains usable.
     fn readable(&mut self) -> impl Future<Output = io::Result<()>>;
 
-    /// Takes a datagram, as far as the runtime knows of one. What does not fit is cut off.
+    /// Receives a datagram without blocking, truncating it to `buf`. May rely on cached readiness.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if there is none; else what the system reported.
+    /// Returns [`io::ErrorKind::WouldBlock`] if none is available, or another I/O error.
     fn try_receive(&mut self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)>;
 
-    /// Takes a datagram by asking the system itself. For runtimes that remember what they learnt
-    /// when they last looked at all sockets, which may be long ago if a task kept the thread busy.
+    /// Receives a datagram, bypassing cached readiness, which can be stale after a task blocked the
+    /// thread.
     ///
     /// # Errors
-    /// As [`try_receive`](Self::try_receive).
+    /// See [`try_receive`](Self::try_receive).
     fn receive_now(&mut self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         self.try_receive(buf)
     }
 
-    /// Hands a datagram to the system.
+    /// Sends a datagram without blocking.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if there is no room for it; else what the system said.
+    /// Returns [`io::ErrorKind::WouldBlock`] if the send buffer is full, or another I/O error.
     fn try_send(&mut self, bytes: &[u8], to: SocketAddr) -> io::Result<usize>;
 
     /// Closes the socket, so that its address is free when this returns.
@@ -124,14 +123,14 @@ pub trait Datagrams {
 
 /// A TCP listener.
 pub trait Listener {
-    /// What it accepts.
+    /// The type of accepted connections.
     type Stream;
 
-    /// The next connection. Dropping the future loses none.
+    /// Accepts the next connection. Must be cancel safe.
     ///
     /// # Errors
-    /// What the system said, which can be about a single connection, or that there are no more
-    /// file descriptors; the listener can be used further.
+    /// Fails for an aborted connection or when out of file descriptors. The listener remains
+    /// usable.
     fn accept(&mut self) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>>;
 
     /// Closes the listener, so that its address is free when this returns.
@@ -144,56 +143,56 @@ pub trait Listener {
     }
 }
 
-/// A TCP connection, read and written at the same time. It should send without delay
-/// (`TCP_NODELAY`). Dropping it, or a future of it, gives up.
+/// A TCP connection that supports concurrent reads and writes. It should set `TCP_NODELAY`.
+/// Dropping it or one of its futures abandons the connection.
 pub trait Stream {
-    /// Reads what there is, at least a byte; waits for it. Zero means that the peer has finished.
+    /// Waits for data and returns the number of bytes read, or zero at the end of the stream.
     fn read(&self, buf: &mut [u8]) -> impl Future<Output = io::Result<usize>>;
 
-    /// Writes some of the bytes, at least one; waits for room.
+    /// Waits for buffer space, writes at least one byte, and returns the number written.
     fn write(&self, bytes: &[u8]) -> impl Future<Output = io::Result<usize>>;
 
-    /// Tells the peer that nothing more will be written.
+    /// Shuts down the write half.
     fn finish(&self) -> impl Future<Output = io::Result<()>>;
 }
 
-/// A timer that is set anew again and again.
+/// A resettable timer.
 pub trait Timer {
-    /// Makes it fire at this instant, and not at another that was set before.
+    /// Sets the deadline, replacing any previous one.
     fn set(&mut self, at: SystemInstant);
 
-    /// Waits until it fires. Dropping the future changes nothing.
+    /// Waits until the deadline. Must be cancel safe.
     fn fired(&mut self) -> impl Future<Output = ()>;
 }
 
-/// A node that was started, and waits for its loop to run.
+/// A node whose event loop has not been spawned yet.
 #[derive(Debug)]
 pub struct Started<R: Runtime> {
-    /// What `bind` returns.
+    /// The handle for `bind` to return.
     pub handle: Handle,
-    /// A subscription from the very start.
+    /// A subscription that begins with the node's first event.
     pub events: Events,
-    /// To be spawned: [`EventLoop::run`].
+    /// The loop to spawn with [`EventLoop::run`].
     pub event_loop: EventLoop<R>,
 }
 
-/// A lookup under way.
+/// A pending host name lookup.
 pub type Resolving = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
 
-/// Resolves the names of hosts in the way of the runtime.
+/// A runtime-specific host name resolver.
 #[derive(Clone)]
 pub struct Resolver(Arc<dyn Fn(String, u16) -> Resolving + Send + Sync>);
 
 impl Resolver {
-    /// A resolver that calls `start` for each name and port. It must start the lookup in a task
-    /// or thread of its own and return at once, and the future that it returns must be at home
-    /// in any executor: handles are used from anywhere.
+    /// Creates a resolver that calls `start` with each host and port.
+    ///
+    /// `start` must spawn the lookup and return immediately. Its future must work on any executor,
+    /// because handles can be used from any of them.
     pub fn new(start: impl Fn(String, u16) -> Resolving + Send + Sync + 'static) -> Self {
         Self(Arc::new(start))
     }
 
-    /// The system's resolver, in a thread of a pool that shrinks again. For runtimes that have
-    /// none of their own.
+    /// Returns the system resolver, running on a blocking thread pool.
     #[must_use]
     pub fn system() -> Self {
         Self::new(|name, port| {
@@ -213,11 +212,11 @@ impl fmt::Debug for Resolver {
     }
 }
 
-/// Does everything about starting a node but running its loop: checks the options, binds the
-/// sockets, chooses the address to advertise, draws the seed.
+/// Validates the options, binds the sockets, selects the advertised address and seeds a node. The
+/// caller runs its event loop.
 ///
 /// # Errors
-/// Says which option cannot be satisfied and why. Nothing is left behind.
+/// Fails if an option is invalid or a socket or file cannot be opened.
 pub async fn start<R: Runtime>(
     runtime: R,
     options: Options,

@@ -84,26 +84,26 @@ fn parse_port(text: &str) -> Result<u16, AddressError> {
     }
 }
 
-/// Text that is not an address.
+/// An error from parsing an address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AddressError {
-    /// No host.
+    /// The host is empty.
     EmptyHost,
-    /// A slash with no node name in front of it.
+    /// The node name before the slash is empty.
     EmptyNodeName,
     /// A `[` without a `]`.
     OpenBracket,
-    /// Something other than an IPv6 address in brackets.
+    /// The text in brackets is not an IPv6 address.
     NotV6,
-    /// Something other than a colon and a port after the `]`.
+    /// The `]` is followed by something other than `:port`.
     AfterBracket,
-    /// Not a port number.
+    /// The port is invalid.
     Port {
-        /// What stands in its place.
+        /// The invalid text.
         text: String,
     },
-    /// A name where only an IP address is accepted.
+    /// A host name was given where an IP address is required.
     NotIp,
 }
 

@@ -7,13 +7,12 @@ use serf_core::Member;
 
 type Rule = dyn Fn(&Member) -> Result<(), String> + Send + Sync;
 
-/// Says of somebody unknown whether it may be a member, or why not: see
-/// [`Options::admit`](crate::Options::admit).
+/// An admission rule for unknown nodes. See [`Options::admit`](crate::Options::admit).
 #[derive(Clone)]
 pub struct Admission(Arc<Rule>);
 
 impl Admission {
-    /// The rule that `rule` is.
+    /// Creates a rule from a closure.
     pub fn new(rule: impl Fn(&Member) -> Result<(), String> + Send + Sync + 'static) -> Self {
         Self(Arc::new(rule))
     }

@@ -4,10 +4,8 @@ use std::time::{Duration, Instant as SystemInstant};
 
 use serf_core::Instant;
 
-/// Turns a monotonic clock into the core's [`Instant`] and back: the system's, or the one that a
-/// runtime has its timers go by.
-///
-/// The core's time starts where the clock was created.
+/// Converts between a monotonic clock and the core's [`Instant`], which counts from this clock's
+/// creation.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
     read: fn() -> SystemInstant,
@@ -15,13 +13,13 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// The system's clock, started now.
+    /// Creates a clock based on the system's monotonic clock.
     #[must_use]
     pub fn new() -> Self {
         Self::reading(SystemInstant::now)
     }
 
-    /// The clock that `read` reads, started now.
+    /// Creates a clock that gets the time from `read`.
     #[must_use]
     pub fn reading(read: fn() -> SystemInstant) -> Self {
         let start = read();
@@ -34,8 +32,8 @@ impl Clock {
         Instant::ZERO + (self.read)().saturating_duration_since(self.start)
     }
 
-    /// The system's name for an instant of the core, for arming a timer. What lies more than a
-    /// year after the start is taken as a year after it, since not every system can name it.
+    /// Converts a core instant to a system instant for arming a timer. The result is capped at one
+    /// year after the clock's start to avoid overflow.
     #[must_use]
     pub fn to_system(&self, instant: Instant) -> SystemInstant {
         const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);

@@ -21,7 +21,7 @@ use crate::view::View;
 /// Commands that may wait for the driver; callers beyond that wait for room.
 const CAPACITY: usize = 64;
 
-/// Something that a [`Handle`](crate::Handle) asks of the driver.
+/// A request from a [`Handle`](crate::Handle) to the driver.
 #[derive(Debug)]
 pub struct Command(pub(crate) Kind);
 
@@ -148,19 +148,19 @@ impl WeakAsker {
     }
 }
 
-/// The commands of all handles, for the adapter to pass on to the driver.
+/// The queue of commands from all handles, which the adapter forwards to the driver.
 #[derive(Debug)]
 pub struct Commands(Pin<Box<Receiver<Command>>>);
 
 impl Commands {
-    /// The next command; waits for one. `None` once the last handle is gone.
+    /// Waits for the next command. Returns `None` once the last handle is dropped.
     ///
-    /// Dropping the returned future loses nothing, and asking anew after that allocates nothing.
+    /// This method is cancel safe and does not allocate when called again after cancellation.
     pub async fn next(&mut self) -> Option<Command> {
         self.0.next().await
     }
 
-    /// The next command, if one waits already.
+    /// Returns the next command if one is queued.
     pub fn try_next(&mut self) -> Option<Command> {
         self.0.try_recv().ok()
     }

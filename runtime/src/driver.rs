@@ -38,59 +38,60 @@ const FILES: Duration = Duration::from_secs(2);
 /// The most peers whose refusals are remembered, as many as a join tries.
 const REFUSALS: usize = 1024;
 
-/// What the adapter has to do next, as answered by [`Driver::poll`].
+/// An I/O operation for the adapter to perform, returned by [`Driver::poll`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
 pub enum Io {
-    /// Send the buffer as one datagram. Count what the system refuses, and go on.
+    /// Send the buffer as one datagram. On error, count it and continue.
     Send {
-        /// Where to.
+        /// The destination.
         to: SocketAddr,
     },
     /// Connect to `to` and report [`StreamInput::Opened`] or [`StreamInput::Failed`].
     Open {
         /// The id to report under.
         id: StreamId,
-        /// Where to.
+        /// The destination.
         to: SocketAddr,
     },
-    /// Append the buffer to what is to be written to the stream.
+    /// Queue the buffer for writing to the stream.
     Write {
-        /// Which stream.
+        /// The stream.
         id: StreamId,
     },
-    /// Write out what is left, then close. Nothing needs to be reported about it any more.
+    /// Flush and close the stream. No further input for it is expected.
     Close {
-        /// Which stream.
+        /// The stream.
         id: StreamId,
-        /// Close at once and write nothing more.
+        /// Close immediately without flushing.
         abort: bool,
     },
-    /// Wait for input, at the longest until this instant.
+    /// Wait for input or until this deadline.
     Wait(Instant),
     /// The node has stopped: end all tasks, close the sockets, then drop the driver.
     Stop,
 }
 
-/// A node and everything around it that is the same on every runtime: its callers, its
-/// subscribers, its clock and its log.
+/// The runtime-independent part of a running node: its pending calls, subscribers, clock and
+/// logging.
 ///
-/// The adapter owns the sockets, the timer and the loop. One turn of the loop:
+/// The adapter owns the sockets, the timer and the loop. Each iteration does the following:
 ///
-/// 1. [`poll`](Self::poll) and do as told, until it answers [`Io::Wait`] or [`Io::Stop`].
-/// 2. Sleep until that instant, or until a socket or a command is ready.
-/// 3. [`wake`](Self::wake): the clock is read, once.
-/// 4. Pass on what the sockets hold, up to some bound ([`datagram`](Self::datagram),
-///    [`accept`](Self::accept), [`stream`](Self::stream)).
-/// 5. Only then [`tick`](Self::tick). After a stall the ack that a probe waits for is often in
-///    the socket already; a late scheduler must not turn into a false suspicion.
-/// 6. Pass on commands, up to some bound ([`command`](Self::command)).
+/// 1. Call [`poll`](Self::poll) and perform the I/O until it returns [`Io::Wait`] or [`Io::Stop`].
+/// 2. Sleep until the deadline, or until a socket or command is ready.
+/// 3. Call [`wake`](Self::wake) to read the clock.
+/// 4. Pass a bounded amount of input to [`Self::datagram`], [`Self::accept`] and [`Self::stream`].
+/// 5. Call [`tick`](Self::tick).
+/// 6. Pass a bounded number of commands to [`command`](Self::command).
 ///
-/// None of this blocks or waits. When the driver is dropped, pending calls and subscriptions end
-/// and [`Handle::stopped`](crate::Handle::stopped) resolves, so drop it last.
+/// Input must precede the tick. After a stall, a probe's ack is often already in the socket, and
+/// ticking first would cause a false suspicion.
+///
+/// None of these methods block. Dropping the driver ends pending calls and subscriptions and
+/// resolves [`Handle::stopped`](crate::Handle::stopped), so drop it last.
 #[derive(Debug)]
 pub struct Driver {
-    /// What the sockets did; the adapter counts.
+    /// Socket counters, which the adapter updates.
     pub counters: SocketCounters,
     node: Node,
     clock: Clock,
@@ -159,25 +160,24 @@ impl Driver {
         self.rejoining = self.node.rejoin(self.now).is_ok();
     }
 
-    /// Reads the clock. All inputs until the next wake count as happening now.
+    /// Reads the clock. All inputs until the next call get this timestamp.
     pub fn wake(&mut self) {
         self.now = self.clock.now();
         self.counters.wakes += 1;
     }
 
-    /// True if a tick is due. Then it is worth asking the socket itself what it holds, should
-    /// the runtime have told only what it held a while ago.
+    /// Returns whether a tick is due. If so, read the socket first, bypassing any cached readiness.
     #[must_use]
     pub fn due(&self) -> bool {
         self.deadline <= self.now
     }
 
-    /// A datagram arrived.
+    /// Handles a received datagram.
     pub fn datagram(&mut self, from: SocketAddr, bytes: &[u8]) {
         self.node.handle_datagram(canonical(from), bytes, self.now);
     }
 
-    /// A peer connected. `None` if it is refused: close the connection.
+    /// Handles an inbound connection. Returns `None` if it is rejected and must be closed.
     pub fn accept(&mut self, from: SocketAddr) -> Option<StreamId> {
         let accepted = self.node.accept_stream(canonical(from), self.now);
         match accepted {
@@ -187,12 +187,12 @@ impl Driver {
         accepted
     }
 
-    /// Something happened on a stream.
+    /// Handles input from a stream.
     pub fn stream(&mut self, id: StreamId, input: StreamInput<'_>) {
         self.node.handle_stream(id, input, self.now);
     }
 
-    /// Lets timers fire, if any are due.
+    /// Fires any expired timers.
     pub fn tick(&mut self) {
         self.alarms.ring(self.now);
         if self.due() {
@@ -203,7 +203,7 @@ impl Driver {
         }
     }
 
-    /// Starts what a handle asks for, or answers it.
+    /// Handles a command from a handle.
     pub fn command(&mut self, command: Command) {
         match command.0 {
             Kind::Call(call, reply) => self.call(call, reply),
@@ -253,13 +253,13 @@ impl Driver {
         }
     }
 
-    /// Stops the node without leaving; the next [`poll`](Self::poll) answers [`Io::Stop`].
-    /// Also for when the last handle is gone.
+    /// Stops the node without leaving. The next [`poll`](Self::poll) returns [`Io::Stop`]. Call
+    /// this when the last handle is dropped.
     pub fn stop(&mut self) {
         self.stopping = true;
     }
 
-    /// What to do next. Bytes that go with it replace what is in `buf`.
+    /// Returns the next I/O operation. Its data, if any, replaces the contents of `buf`.
     pub fn poll(&mut self, buf: &mut Vec<u8>) -> Io {
         loop {
             buf.clear();
@@ -345,8 +345,7 @@ impl Driver {
         self.keeper.event(event, &self.node);
     }
 
-    /// Waits until what the node leaves on disk is there, or has failed to get there. For the end,
-    /// when the sockets are closed. A disk that hangs is not waited for for more than two seconds.
+    /// Waits up to two seconds for pending file writes. Call this after closing the sockets.
     pub async fn finish_files(&mut self) {
         let (working, done) = mpsc::channel::<()>();
         let files = async {
@@ -361,13 +360,13 @@ impl Driver {
         drop(working);
     }
 
-    /// The clock that the instants of [`Io::Wait`] refer to.
+    /// Returns the clock that [`Io::Wait`] deadlines refer to.
     #[must_use]
     pub fn clock(&self) -> Clock {
         self.clock
     }
 
-    /// The settings of the node.
+    /// Returns the node's settings.
     #[must_use]
     pub fn params(&self) -> &Params {
         self.node.params()

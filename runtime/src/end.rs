@@ -6,11 +6,11 @@ use std::sync::{Arc, OnceLock};
 use async_channel::{Receiver, Sender, bounded};
 use serf_core::Name;
 
-/// Why a node stopped although nobody had asked it to.
+/// The reason a node stopped unexpectedly.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum EndError {
-    /// Another node has the same name, and most members know that one by it.
+    /// The node lost a name conflict: most members associate its name with another node.
     #[error(
         "the node at {rival} has the name '{name}', too, and most members know that one by it: give \
          this node another name, or stop the other one"
@@ -21,7 +21,7 @@ pub enum EndError {
         /// The address of the other node.
         rival: SocketAddr,
     },
-    /// Its runtime ended while it ran.
+    /// The runtime shut down while the node was running.
     #[error("the node's runtime ended while the node was running")]
     Interrupted,
 }

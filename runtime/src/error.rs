@@ -9,82 +9,83 @@ use serf_core::{CommandError, ConfigError, InvalidName, RespondError, StreamFail
 use crate::address::AddressError;
 use crate::files::FileError;
 
-/// Why a node could not be started; nothing is left running.
+/// An error from starting a node. Nothing is left running.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BindError {
-    /// The node's name cannot be used.
+    /// The node name is invalid.
     #[error(transparent)]
     Name(#[from] InvalidName),
     /// A setting is out of bounds.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The tags do not fit, or the address to advertise is one that nobody can reach.
+    /// The tags are too large, or the advertised address is not routable.
     #[error(transparent)]
     Refused(CommandError),
     /// The event capacity is out of bounds.
     #[error("event_capacity is {capacity}, accepted is 1 to {limit}")]
     EventCapacity {
-        /// What was asked for.
+        /// The requested capacity.
         capacity: usize,
-        /// The most that is accepted.
+        /// The maximum capacity.
         limit: usize,
     },
-    /// No Serf protocol version that can be spoken.
+    /// The Serf protocol version is unsupported.
     #[error("protocol is {0}, accepted is {min} to {max}", min = Versions::CURRENT.delegate_min, max = Versions::CURRENT.delegate_max)]
     Protocol(u8),
-    /// The address to bind cannot be understood.
+    /// The bind address is malformed.
     #[error("invalid bind address '{address}': {reason}")]
     BindAddress {
-        /// As given.
+        /// The configured address.
         address: String,
-        /// What is wrong with it.
+        /// The parse error.
         reason: AddressError,
     },
-    /// The address to advertise cannot be understood.
+    /// The advertise address is malformed.
     #[error("invalid advertise address '{address}': {reason}")]
     AdvertiseAddress {
-        /// As given.
+        /// The configured address.
         address: String,
-        /// What is wrong with it.
+        /// The parse error.
         reason: AddressError,
     },
-    /// The name of the host to bind could not be resolved.
+    /// The host name in the bind address could not be resolved.
     #[error("cannot resolve the name in bind address '{address}': {source}")]
     Unresolved {
-        /// As given.
+        /// The configured address.
         address: String,
-        /// What the resolver said.
+        /// The resolver's error.
         source: io::Error,
     },
-    /// Bound to every address of the machine, which has none.
+    /// The bind address is a wildcard, and the host has no address to advertise.
     #[error("no IP address found to advertise for {bound}; give an advertise address")]
     NoAddress {
         /// The bound address.
         bound: SocketAddr,
     },
-    /// Bound to every address of the machine, which could not be listed.
+    /// The bind address is a wildcard, and the host's interfaces could not be listed.
     #[error("cannot list this machine's addresses to advertise one for {bound}: {source}")]
     Interfaces {
         /// The bound address.
         bound: SocketAddr,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The sockets could not be opened: the port is in use, the address is not of this machine.
+    /// A socket could not be bound, for example because the port is in use or the address is not
+    /// local.
     #[error("cannot bind {protocol} address {addr}: {source}")]
     Socket {
         /// `UDP` or `TCP`.
         protocol: &'static str,
         /// The address.
         addr: SocketAddr,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The snapshot or the keyring file cannot be used.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The system gave no random seed.
+    /// The operating system's random number generator failed.
     #[error("cannot draw a random seed: {0}")]
     Entropy(getrandom::Error),
 }
@@ -94,23 +95,23 @@ pub enum BindError {
 #[error("the node has stopped")]
 pub struct Stopped;
 
-/// Why a call did not do what it was asked for.
+/// An error from a [`Handle`](crate::Handle) method.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// The node refused; nothing has changed.
+    /// The node rejected the call, which had no effect.
     #[error(transparent)]
     Refused(#[from] CommandError),
-    /// The node has stopped, perhaps before the call had ended.
+    /// The node stopped before or during the call.
     #[error(transparent)]
     Stopped(#[from] Stopped),
 }
 
-/// Why a query could not be answered.
+/// An error from responding to a query.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AnswerError {
-    /// It was answered before, its time is over, or the answer is too large.
+    /// The query was already answered or has expired, or the response is too large.
     #[error(transparent)]
     Refused(#[from] RespondError),
     /// The node has stopped.
@@ -118,23 +119,23 @@ pub enum AnswerError {
     Stopped(#[from] Stopped),
 }
 
-/// Why a message to one member did not arrive.
+/// An error from sending a direct message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SendError {
-    /// It was not sent, or the node has stopped.
+    /// The message was rejected locally, or the node has stopped.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// The member has not acknowledged it. It may have arrived all the same, if only that was lost.
+    /// No acknowledgement was received. The message may still have been delivered.
     #[error("the message was not acknowledged: {0}")]
     Unacknowledged(StreamFailure),
 }
 
-/// Why a join reached nobody.
+/// An error from a join that reached no member.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum JoinError {
-    /// The join was not tried, or not to its end.
+    /// The node rejected the join or stopped during it.
     #[error(transparent)]
     Call(#[from] CallError),
     /// Every address failed; each is listed with its reason.
@@ -148,14 +149,14 @@ impl From<Stopped> for JoinError {
     }
 }
 
-/// One address through which a join failed. A name that resolves to several can fail as often.
+/// A failed attempt to join through one address. A host name yields one per resolved address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub struct SeedFailure {
     /// The seed as given to `join`.
     pub seed: String,
-    /// The address that was tried, if it came so far.
+    /// The address that was tried, or `None` if parsing or resolution failed.
     pub addr: Option<SocketAddr>,
-    /// Why it failed.
+    /// The cause of the failure.
     pub reason: SeedFailureReason,
 }
 
@@ -170,30 +171,31 @@ impl fmt::Display for SeedFailure {
     }
 }
 
-/// Why a seed failed.
+/// The reason a seed could not be joined.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SeedFailureReason {
-    /// It is not an address.
+    /// The seed is not a valid address.
     #[error("{0}")]
     Malformed(#[from] AddressError),
-    /// Its name could not be resolved; what the resolver said.
+    /// Name resolution failed with this message.
     #[error("cannot resolve the name: {0}")]
     Unresolved(String),
-    /// The exchange with it failed.
+    /// The push/pull failed.
     #[error("{0}")]
     Exchange(StreamFailure),
-    /// It does not want this node, by its [rule](crate::Options::admit). These are its words, cut to 200 bytes.
+    /// The seed's [admission rule](crate::Options::admit) rejected this node. The reason is
+    /// truncated to 200 bytes.
     #[error("it says {0:?}")]
     NotAdmitted(String),
-    /// It was not tried: it is on another machine, where nobody reaches the address that this node
-    /// announces.
+    /// The seed was skipped because it is on another host, which cannot reach this node's
+    /// advertised address.
     #[error(
         "this node announces {announced}, which is reached on this machine alone: give it another \
          address to bind or to advertise, or start it again if there was no network before"
     )]
     OutOfReach {
-        /// What the node announces.
+        /// The advertised address.
         announced: IpAddr,
     },
 }

@@ -34,7 +34,7 @@ const SHARE: usize = 64;
 /// The largest datagram there is.
 const MAX_DATAGRAM: usize = 65_536;
 
-/// The loop of a node on a runtime, as [`Driver`] describes it.
+/// The event loop that runs a [`Driver`] on a runtime.
 pub struct EventLoop<R: Runtime> {
     runtime: R,
     datagrams: R::Datagrams,
@@ -88,9 +88,10 @@ impl<R: Runtime> EventLoop<R> {
         })
     }
 
-    /// Runs the node until it stops: it left, was shut down, or its last handle is gone. When
-    /// this returns all tasks have ended and all sockets are closed. If it is dropped before, the
-    /// node stops at once, and its tasks end as soon as they run.
+    /// Runs the node until it leaves, is shut down, or its last handle is dropped.
+    ///
+    /// On return, all tasks have ended and all sockets are closed. Dropping the future stops the
+    /// node immediately, and its tasks end when next polled.
     pub async fn run(mut self) {
         self.streams.listen();
         let mut armed = None;

@@ -9,23 +9,23 @@ use std::task::{Context, Poll};
 use async_broadcast::{InactiveReceiver, Receiver, RecvError, Sender};
 use serf_core::Event;
 
-/// A subscription to what happens, from [`Handle::events`](crate::Handle::events).
+/// An event subscription, returned by [`Handle::events`](crate::Handle::events).
 ///
-/// Each subscriber sees every event since it subscribed, in order, unless it falls more than the
-/// event capacity behind; then it is told how many it missed and goes on with the oldest still
-/// kept. Events that come all at once, as those of all members when a large cluster is joined,
-/// count as one for that. When the node has stopped, what is left is handed out and then `None`.
+/// A subscriber receives every event since it subscribed, in order. If it falls behind by more than
+/// the event capacity, it receives [`Lagged`] and resumes at the oldest retained event. A batch of
+/// simultaneous events, such as the joins of a large cluster, counts as one against the capacity.
 ///
-/// Also a [`Stream`](futures_core::Stream) of the same items.
+/// This type also implements [`Stream`](futures_core::Stream).
 #[derive(Debug)]
 pub struct Events {
     receiver: Receiver<Event>,
 }
 
 impl Events {
-    /// The next event; waits for one. Dropping the returned future loses nothing.
+    /// Waits for the next event. Returns `None` once the node has stopped and the buffer is
+    /// drained.
     ///
-    /// `None` once the node has stopped and everything before that was handed out.
+    /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<Result<Event, Lagged>> {
         poll_fn(|cx| self.poll(cx)).await
     }
@@ -49,10 +49,10 @@ impl futures_core::Stream for Events {
     }
 }
 
-/// A subscriber was too slow: the oldest events it had not taken yet made room for newer ones.
+/// The subscriber fell behind, and its oldest unread events were dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Lagged {
-    /// How many events it missed here.
+    /// The number of dropped events.
     pub missed: u64,
 }
 

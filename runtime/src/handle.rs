@@ -19,12 +19,13 @@ use crate::state::{StateChanges, States};
 use crate::stats::Stats;
 use crate::view::View;
 
-/// A running node. Clones are cheap and stand for the same node.
+/// A handle to a running node. Clones are cheap and refer to the same node.
 ///
-/// When the last one is dropped, the node shuts down as with [`Handle::shutdown`]: others will
-/// see it fail. Call [`Handle::leave`] first to part in good order.
+/// Dropping the last handle stops the node like [`Handle::shutdown`], and peers see it fail. Call
+/// [`Handle::leave`] first to leave gracefully.
 ///
-/// A call whose future is dropped midway is not undone; only its outcome is lost.
+/// Unless noted otherwise, dropping a method's future discards the result but does not undo the
+/// operation.
 #[derive(Debug, Clone)]
 pub struct Handle {
     pub(crate) shared: Arc<Shared>,
@@ -50,63 +51,79 @@ impl Handle {
         }
     }
 
-    /// The node's name.
+    /// Returns the node's name.
     #[must_use]
     pub fn name(&self) -> &Name {
         &self.shared.name
     }
 
-    /// The address that is bound, with the real port if 0 was asked for.
+    /// Returns the bound address, including the assigned port if port 0 was requested.
     #[must_use]
     pub fn bind_addr(&self) -> SocketAddr {
         self.shared.bind_addr
     }
 
-    /// The address that others are told to reach the node at.
+    /// Returns the address advertised to other members.
     #[must_use]
     pub fn advertise_addr(&self) -> SocketAddr {
         self.shared.advertise_addr
     }
 
-    /// Leaves the cluster in good order: tells the others, gives them time to pass it on, then
-    /// stops the node. When this returns, the node has stopped and its sockets are closed.
+    /// Leaves the cluster gracefully.
+    ///
+    /// Broadcasts the leave, waits for it to propagate, and stops the node. Its sockets are closed
+    /// when this returns.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// if !node.leave().await?.complete {
+    ///     eprintln!("some members may see this node as failed");
+    /// }
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
-    /// The node is leaving already, or has stopped.
+    /// Fails if the node is already leaving or has stopped.
     pub async fn leave(&self) -> Result<Left, CallError> {
         let Spread { complete, packets } = self.spread(Call::Leave).await?;
         self.stopped().await;
         Ok(Left { complete, packets })
     }
 
-    /// Declares a failed member to have left, so that nobody tries to reach it any more; with
-    /// `prune` it is also forgotten at once. A name that nobody has is no error.
+    /// Marks a failed member as left, so that the cluster stops trying to reconnect to it. With
+    /// `prune`, it is also removed from member lists. An unknown name is not an error.
     ///
     /// # Errors
-    /// The node is leaving or has stopped.
+    /// Fails if the node is leaving or has stopped.
     pub async fn force_leave(&self, name: &str, prune: bool) -> Result<Spread, CallError> {
         let name = name.to_owned();
         self.spread(Call::ForceLeave { name, prune }).await
     }
 
-    /// Sends an event to all members, this one included: each is told it once, as
-    /// [`Event::User`](serf_core::Event::User). Returns its time; with its name and payload that
-    /// is its identity. Nobody answers it, and its spreading is not waited for.
+    /// Broadcasts a user event and returns its Lamport time, without waiting for delivery.
     ///
-    /// Members remember the last 512 times of the event clock
-    /// ([`event_buffer`](serf_core::Config::event_buffer)) and refuse older events. So this waits while one
-    /// that has not gone out yet is older than half of that: a burst of 256 goes at once, and more than that
-    /// at the rate at which gossip spreads them, some hundred a second with the settings for a LAN. Gossip
-    /// may pass over a member. The next exchange of states tells it, unless 512 later events came in
-    /// between: then it hears of the gap, as [`EventsMissed`](serf_core::Event::EventsMissed). Dropping the
-    /// future before it returns takes the event back if it still waits.
+    /// Each member, including this one, receives it once as
+    /// [`Event::User`](serf_core::Event::User). The time, name and payload identify the event. With
+    /// `coalesce`, receivers may deliver only the latest of several events with this name that
+    /// arrive close together.
     ///
-    /// With `coalesce`, receivers may pass on only the latest of several events of this name that
-    /// come in quick succession.
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.user_event("deploy", b"v1.4.2", false).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// Members reject events older than [`event_buffer`](serf_core::Config::event_buffer) Lamport
+    /// times. This method therefore applies backpressure while an unsent event is older than half
+    /// of that window. Dropping the future while it waits cancels the event.
+    ///
+    /// Anti-entropy repairs events that a member missed. If they are no longer retained, the member
+    /// emits [`EventsMissed`](serf_core::Event::EventsMissed).
     ///
     /// # Errors
-    /// The event is larger than [`user_event_size_limit`](serf_core::Config::user_event_size_limit),
-    /// or the node is leaving or has stopped.
+    /// Fails if the event exceeds
+    /// [`user_event_size_limit`](serf_core::Config::user_event_size_limit), or the node is leaving
+    /// or has stopped.
     pub async fn user_event(
         &self,
         name: &str,
@@ -124,16 +141,26 @@ impl Handle {
             .await?
     }
 
-    /// Sends a message to one member, of whatever size up to 8 MiB, and waits until it has it. Its
-    /// application is told the message once, as [`Event::Message`](serf_core::Event::Message).
+    /// Sends a message of up to 8 MiB to one member and waits for the acknowledgement.
     ///
-    /// What fits in a packet takes one round trip, anything else a connection. Two that are sent at the
-    /// same time may arrive in either order.
+    /// The member receives it once as [`Event::Message`](serf_core::Event::Message). A message that
+    /// fits in a packet takes one round trip, and a larger one uses a TCP connection. Concurrent
+    /// messages may arrive in any order.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.send("web-2", b"take over shard 7").await?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
-    /// The member is not known, has failed or left, or does not understand messages, as agents of
-    /// HashiCorp's and of the first release do not; the payload is too large; 256 messages are under way;
-    /// no acknowledgement came; the node is leaving or has stopped.
+    /// Fails if:
+    ///
+    /// - the member is unknown, has failed or has left;
+    /// - the member does not support direct messages (HashiCorp's agents and release d0ac3ab);
+    /// - the payload is too large, or 256 messages are already in flight;
+    /// - no acknowledgement arrives;
+    /// - the node is leaving or has stopped.
     pub async fn send(&self, member: &str, payload: &[u8]) -> Result<(), SendError> {
         let (member, payload) = (member.to_owned(), payload.to_owned());
         match self.call(Call::Send { member, payload }).await? {
@@ -142,13 +169,24 @@ impl Handle {
         }
     }
 
-    /// Asks all members, this one included, or those that pass the filters in `params`. They are
-    /// told it as [`Event::Query`](serf_core::Event::Query); their answers are streamed as they
-    /// come, until the time of the query is over.
+    /// Sends a query to all members that match the filters in `params`, including this one.
+    ///
+    /// Members receive it as [`Event::Query`](serf_core::Event::Query). The returned stream ends
+    /// when all of them have responded or declined, or when the query times out.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// use serf_runtime::QueryParams;
+    /// let mut answers = node.query("load", b"", QueryParams::default()).await?;
+    /// while let Some(answer) = answers.next().await {
+    ///     println!("{answer:?}");
+    /// }
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
-    /// The query is larger than [`query_size_limit`](serf_core::Config::query_size_limit) or than
-    /// fits in a packet, a filter cannot be used, or the node is leaving or has stopped.
+    /// Fails if the query exceeds [`query_size_limit`](serf_core::Config::query_size_limit) or one
+    /// packet, a filter is invalid, or the node is leaving or has stopped.
     pub async fn query(
         &self,
         name: &str,
@@ -166,10 +204,22 @@ impl Handle {
             .await?
     }
 
-    /// Answers a query that came as [`Event::Query`](serf_core::Event::Query), once.
+    /// Responds to a query received as [`Event::Query`](serf_core::Event::Query).
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// use serf_runtime::Event;
+    /// let mut events = node.events();
+    /// while let Some(event) = events.next().await {
+    ///     if let Event::Query(query) = event? {
+    ///         node.respond(query.key, b"0.42").await?;
+    ///     }
+    /// }
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
-    /// It was answered before, its asker does not listen any more, or the answer is larger than
+    /// Fails if the query was already answered or has expired, the payload exceeds
     /// [`query_response_size_limit`](serf_core::Config::query_response_size_limit), or the node has
     /// stopped.
     pub async fn respond(&self, query: QueryKey, payload: &[u8]) -> Result<(), AnswerError> {
@@ -178,23 +228,23 @@ impl Handle {
         Ok(self.shared.asker.ask(answer).await??)
     }
 
-    /// Tells the asker of a query that there is no answer, so that it need not wait for one.
+    /// Declines a query, so that the requester does not wait for this node.
     ///
     /// # Errors
-    /// It was answered before, its asker does not listen any more, or the node has stopped.
+    /// Fails if the query was already answered or has expired, or the node has stopped.
     pub async fn decline(&self, query: QueryKey, why: NoAnswer) -> Result<(), AnswerError> {
         let decline = |reply| Kind::Decline(query, why, reply);
         Ok(self.shared.asker.ask(decline).await??)
     }
 
-    /// Has every member, this one included, do something with a key; waits until all have answered
-    /// or the time for it is over. The report says who did it, who could not, and who was silent.
+    /// Runs a keyring operation on every member, including this one, and waits for all responses or
+    /// the timeout. The report lists the members that succeeded, failed and did not respond.
     ///
-    /// To rotate: install the new key, use it, remove the old one, each when the report of the step
-    /// before is [complete](KeyReport::is_complete).
+    /// To rotate keys, install the new key, use it, then remove the old one. Start each step only
+    /// when the previous report is [complete](KeyReport::is_complete).
     ///
     /// # Errors
-    /// The node is leaving or has stopped, or too many queries are under way.
+    /// Fails if too many queries are in flight, or the node is leaving or has stopped.
     pub async fn key_operation(&self, operation: KeyOperation) -> Result<KeyReport, CallError> {
         match self.call(Call::Keys(operation)).await? {
             Outcome::Keys(report) => Ok(report),
@@ -202,31 +252,39 @@ impl Handle {
         }
     }
 
-    /// Where a member is, this node included, in the space of round trips; the estimated round
-    /// trip between two is [`Coordinate::distance_to`]. `None` if the member is not known or was
-    /// not heard of yet, or if [`coordinates`](serf_core::Config::coordinates) are off.
+    /// Returns the network coordinate of a member or of this node. [`Coordinate::distance_to`]
+    /// estimates the round-trip time between two coordinates.
+    ///
+    /// Returns `None` if the member or its coordinate is unknown, or
+    /// [`coordinates`](serf_core::Config::coordinates) are disabled.
     ///
     /// # Errors
-    /// The node has stopped.
+    /// Fails if the node has stopped.
     pub async fn coordinate(&self, member: &str) -> Result<Option<Coordinate>, Stopped> {
         let member = member.to_owned();
         let ask = |reply| Kind::Coordinate(member, reply);
         self.shared.asker.ask(ask).await
     }
 
-    /// Replaces the node's tags and tells the others.
+    /// Replaces all of the node's tags and broadcasts the change.
     ///
     /// # Errors
-    /// The tags are too large, or the node is leaving or has stopped.
+    /// Fails if the tags are too large, or the node is leaving or has stopped.
     pub async fn set_tags(&self, tags: Tags) -> Result<Spread, CallError> {
         self.spread(Call::SetTags(tags)).await
     }
 
-    /// Sets one tag, leaves the others as they are, and tells the other members. Tasks that do so at the
-    /// same time do not undo each other's changes.
+    /// Sets one tag and broadcasts the change. The update is atomic, so concurrent calls for other
+    /// tags are not lost.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.set_tag("draining", "true").await?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
-    /// As [`set_tags`](Self::set_tags).
+    /// See [`set_tags`](Self::set_tags).
     pub async fn set_tag(
         &self,
         key: impl Into<String>,
@@ -236,25 +294,31 @@ impl Handle {
         self.spread(Call::ChangeTags(changes)).await
     }
 
-    /// Removes one tag, as [`set_tag`](Self::set_tag) sets one. Does no harm if it is not there.
+    /// Atomically removes one tag, if present, and broadcasts the change.
     ///
     /// # Errors
-    /// The node is leaving or has stopped.
+    /// Fails if the node is leaving or has stopped.
     pub async fn remove_tag(&self, key: impl Into<String>) -> Result<Spread, CallError> {
         self.spread(Call::ChangeTags(vec![(key.into(), None)]))
             .await
     }
 
-    /// Sets a key in the state of this node: what it says beyond its tags, some 64 kB in keys that change
-    /// one by one. All members are told at once, and those that join later. Answers the version, which is
-    /// higher than that of any value heard of before.
+    /// Sets a key in this node's key-value state, which is replicated to current and future
+    /// members. Returns the value's version, which is higher than any this node has seen.
     ///
-    /// With a [snapshot](crate::Options::snapshot), the node has its state again after a restart, in the file
-    /// beside it that ends in `.state`.
+    /// With a [snapshot](crate::Options::snapshot), the state is saved in `SNAPSHOT.state` and
+    /// survives restarts.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.set_state("config/max", "10").await?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
-    /// The key is empty or has more than 256 bytes, the state gets larger than
-    /// [`state_size_limit`](serf_core::Config::state_size_limit), or the node is leaving or has stopped.
+    /// Fails if the key is empty or longer than 256 bytes, the state would exceed
+    /// [`state_size_limit`](serf_core::Config::state_size_limit), or the node is leaving or has
+    /// stopped.
     pub async fn set_state(
         &self,
         key: impl Into<String>,
@@ -263,11 +327,11 @@ impl Handle {
         self.change_state(key.into(), value.into(), None).await
     }
 
-    /// The same for a time: after that the key is gone everywhere, unless it is set again before. It is not
-    /// there after a restart.
+    /// Sets a key like [`set_state`](Self::set_state), with a time to live. The key expires on all
+    /// members unless it is set again, and is not persisted.
     ///
     /// # Errors
-    /// As [`set_state`](Self::set_state).
+    /// See [`set_state`](Self::set_state).
     pub async fn set_state_for(
         &self,
         key: impl Into<String>,
@@ -290,10 +354,10 @@ impl Handle {
             .await?
     }
 
-    /// Removes a key from the state of this node. False if it is not there.
+    /// Removes a key from this node's state and returns whether it was present.
     ///
     /// # Errors
-    /// The node is leaving or has stopped.
+    /// Fails if the node is leaving or has stopped.
     pub async fn remove_state(&self, key: impl Into<String>) -> Result<bool, CallError> {
         let key = key.into();
         self.shared
@@ -302,10 +366,11 @@ impl Handle {
             .await?
     }
 
-    /// The state of a member, this node included; `None` if it has none, or is not known.
+    /// Returns the key-value state of a member or of this node, or `None` if it is unknown or has
+    /// no state.
     ///
     /// # Errors
-    /// The node has stopped.
+    /// Fails if the node has stopped.
     pub async fn state(&self, member: &str) -> Result<Option<Arc<NodeState>>, Stopped> {
         let member = member.to_owned();
         self.shared
@@ -314,84 +379,120 @@ impl Handle {
             .await
     }
 
-    /// The states of all members, which follow them by themselves: for whoever reads them often.
+    /// Returns a live view of every member's state, which is cheap to read repeatedly.
     ///
     /// # Errors
-    /// The node has stopped.
+    /// Fails if the node has stopped.
     pub async fn states(&self) -> Result<States, Stopped> {
         self.shared.asker.ask(Kind::States).await
     }
 
-    /// Each change under the keys that begin with `prefix`, in the states of all members. First come the
-    /// values that there are.
+    /// Watches the keys that start with `prefix` in every member's state. Yields the current values
+    /// first, then changes.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut changes = node.watch_state("config/").await?;
+    /// while let Ok(change) = changes.next().await {
+    ///     println!("{}: {} = {:?}", change.member, change.key, change.value);
+    /// }
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
-    /// The node has stopped.
+    /// Fails if the node has stopped.
     pub async fn watch_state(&self, prefix: impl Into<String>) -> Result<StateChanges, Stopped> {
         Ok(StateChanges::new(self.states().await?, prefix.into()))
     }
 
-    /// A view of the members that follows them by itself: for whoever needs to know often who is there,
-    /// or to be told when that changes.
+    /// Returns a live view of the members, which is cheap to read and can be watched for changes.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut view = node.view().await?;
+    /// while view.changed().await.is_ok() {
+    ///     println!("{} members are alive", view.alive().len());
+    /// }
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
-    /// The node has stopped.
+    /// Fails if the node has stopped.
     pub async fn view(&self) -> Result<View, Stopped> {
         self.shared.asker.ask(Kind::View).await
     }
 
-    /// All members that this node knows, of any status, itself included, in no meaningful order.
+    /// Returns all known members of any status, including this node, in unspecified order.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// for member in node.members().await? {
+    ///     println!("{} at {}", member.name(), member.addr());
+    /// }
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
-    /// The node has stopped.
+    /// Fails if the node has stopped.
     pub async fn members(&self) -> Result<Vec<Member>, Stopped> {
         self.shared.asker.ask(Kind::Members).await
     }
 
-    /// The node itself, as a member.
+    /// Returns this node's own member record.
     ///
     /// # Errors
-    /// The node has stopped.
+    /// Fails if the node has stopped.
     pub async fn local(&self) -> Result<Member, Stopped> {
         self.shared.asker.ask(Kind::Local).await
     }
 
-    /// The node in numbers.
+    /// Returns the node's current statistics.
     ///
     /// # Errors
-    /// The node has stopped.
+    /// Fails if the node has stopped.
     pub async fn stats(&self) -> Result<Stats, Stopped> {
         self.shared.asker.ask(Kind::Stats).await
     }
 
-    /// Subscribes to events from now on. Each subscriber gets all of them, and none slows the
-    /// node or another subscriber; see [`Events`].
+    /// Subscribes to future events. A slow subscriber does not block the node or other subscribers;
+    /// see [`Events`].
     ///
-    /// Subscribe first, then ask for [`members`](Self::members), to miss nothing.
+    /// To avoid missing a change, subscribe before calling [`members`](Self::members).
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut events = node.events();
+    /// while let Some(event) = events.next().await {
+    ///     match event {
+    ///         Ok(event) => println!("{event:?}"),
+    ///         Err(lagged) => eprintln!("missed {} events", lagged.missed),
+    ///     }
+    /// }
+    /// # Ok(()) }
+    /// ```
     #[must_use]
     pub fn events(&self) -> Events {
         self.shared.subscriptions.subscribe()
     }
 
-    /// Stops the node without leaving: others will see it fail. When this returns, the node has
-    /// stopped and its sockets are closed. Does nothing to a node that has stopped.
+    /// Stops the node without leaving, so peers see it fail. Its sockets are closed when this
+    /// returns. Has no effect on a stopped node.
     pub async fn shutdown(&self) {
         if self.shared.asker.tell(Kind::Shutdown).await.is_ok() {
             self.stopped().await;
         }
     }
 
-    /// Waits until the node has stopped, for whatever reason; [`ended`](Self::ended) tells which.
+    /// Waits until the node has stopped. Use [`ended`](Self::ended) to get the reason.
     pub async fn stopped(&self) {
         let _ = self.ended().await;
     }
 
-    /// Waits until the node has stopped. `Ok` if it was asked to: it left, was shut down, or its last
-    /// handle was dropped.
+    /// Waits until the node has stopped. Returns `Ok` after a leave or shutdown.
     ///
     /// # Errors
-    /// It stopped although nobody had asked it to, above all because another node has its name. A
-    /// program should end with this error, and not start the node again as it was.
+    /// Fails if the node stopped unexpectedly, usually after losing a name conflict. The program
+    /// should exit with this error rather than restart the node with the same options.
     pub async fn ended(&self) -> Result<(), EndError> {
         self.shared.end.come().await
     }
@@ -411,24 +512,24 @@ impl Handle {
     }
 }
 
-/// How a leave went.
+/// The result of a graceful leave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Left {
-    /// True if the others were told as often as it takes for all to hear, or if there were no
-    /// others; false if that took longer than
-    /// [`broadcast_timeout`](serf_core::Config::broadcast_timeout).
+    /// Whether the leave was fully transmitted within
+    /// [`broadcast_timeout`](serf_core::Config::broadcast_timeout). Also `true` if there were no
+    /// peers.
     pub complete: bool,
-    /// In how many packets it was sent to others by then.
+    /// The number of packets that carried the leave.
     pub packets: u32,
 }
 
-/// How spreading a message went.
+/// The result of a broadcast.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Spread {
-    /// True if the message was sent as often as it takes for all to hear, or if there was nobody
-    /// to tell; false if that takes longer than
-    /// [`broadcast_timeout`](serf_core::Config::broadcast_timeout). It is sent on in either case.
+    /// Whether the message was fully transmitted within
+    /// [`broadcast_timeout`](serf_core::Config::broadcast_timeout). Also `true` if there were no
+    /// peers. Transmission continues after a timeout.
     pub complete: bool,
-    /// In how many packets it was sent to others by then.
+    /// The number of packets that have carried the message so far.
     pub packets: u32,
 }

@@ -13,41 +13,55 @@ use crate::error::{CallError, JoinError, SeedFailure, SeedFailureReason, Stopped
 use crate::handle::Handle;
 
 impl Handle {
-    /// Joins a cluster through any of its members, exchanging state with every one of `seeds`.
+    /// Joins a cluster by running a push/pull with each of `seeds`.
     ///
-    /// A seed is `host`, `host:port`, `ip`, `ip:port`, `[v6]`, `[v6]:port` or a bare IPv6
-    /// address, with a `nodename/` in front if you like. Without a port it is the port that this
-    /// node has bound. All addresses that a name resolves to are tried, a few at a time and each
-    /// for at most three times [`stream_timeout`](serf_core::Config::stream_timeout): to connect, until
-    /// it answers, and for the answer. Ends when every address was tried.
+    /// A seed is `host`, `host:port`, `ip`, `ip:port`, `[v6]`, `[v6]:port` or a bare IPv6 address,
+    /// optionally prefixed with `nodename/`. The port defaults to this node's bound port. Every
+    /// resolved address is tried, a few at a time, before this returns.
+    /// [`stream_timeout`](serf_core::Config::stream_timeout) applies separately to connecting,
+    /// waiting for the response and reading it.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// let joined = node.join(&["10.0.0.1", "seed.example.org:7946"]).await?;
+    /// for failure in joined.failed {
+    ///     eprintln!("warning: {failure}");
+    /// }
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
-    /// Not one exchange succeeded; every address is listed with its reason. Or the node refused
-    /// (no seeds, too many, it is leaving) or has stopped. Nothing is tried again:
-    /// [`join_retrying`](Self::join_retrying) does that.
+    /// Fails if no address succeeds, there are no seeds or too many, or the node is leaving or has
+    /// stopped. Use [`join_retrying`](Self::join_retrying) to retry.
     pub async fn join<S: AsRef<str>>(&self, seeds: &[S]) -> Result<Joined, JoinError> {
         self.join_through(seeds, false).await
     }
 
-    /// Joins as [`join`](Self::join) does, through addresses that need not be looked up, such as that of
-    /// another node in the same test.
+    /// Joins like [`join`](Self::join) through socket addresses.
     ///
     /// # Errors
-    /// As `join`.
+    /// See [`join`](Self::join).
     pub async fn join_addrs(&self, seeds: &[SocketAddr]) -> Result<Joined, JoinError> {
         let seeds: Vec<String> = seeds.iter().map(SocketAddr::to_string).collect();
         self.join(&seeds).await
     }
 
-    /// Joins as [`join`](Self::join) does, and tries again after each `pause` until that succeeds: for
-    /// services whose instances start at once, in any order. Names are looked up anew each time. The log
-    /// has a warning for each failure.
+    /// Joins like [`join`](Self::join), retrying after `pause` until it succeeds. Each attempt
+    /// resolves names again, and each failure logs a warning.
     ///
-    /// A node reaches itself, too, so that all instances can have the same seeds, and the first one goes
-    /// on alone. Drop the future to give up, or choose with [`join_while`](Self::join_while).
+    /// Reaching itself counts as success, so all instances can share one seed list and start in any
+    /// order. Drop the future to cancel, or use [`join_while`](Self::join_while) for a custom retry
+    /// policy.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    /// node.join_retrying(&["web.example.org"], Duration::from_secs(5)).await?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
-    /// What time does not change: the node refused, as without any seed, or has stopped.
+    /// Fails only on permanent errors, such as an empty seed list or a stopped node.
     pub async fn join_retrying<S: AsRef<str>>(
         &self,
         seeds: &[S],
@@ -62,12 +76,14 @@ impl Handle {
         self.join_while(seeds, false, again).await
     }
 
-    /// Joins as [`join`](Self::join) does, or, with `replay`, as
-    /// [`join_replaying`](Self::join_replaying). After each failure `again` says how long to wait before
-    /// the next attempt, or `None` to give up. The time is that of the node's runtime.
+    /// Joins with a custom retry policy, such as exponential backoff.
+    ///
+    /// After each failure, `again` returns the delay before the next attempt, on the runtime's
+    /// clock, or `None` to give up. With `replay`, attempts behave like
+    /// [`join_replaying`](Self::join_replaying).
     ///
     /// # Errors
-    /// The last failure, or the node has stopped.
+    /// Returns the last failure, or an error if the node has stopped.
     pub async fn join_while<S: AsRef<str>>(
         &self,
         seeds: &[S],
@@ -87,11 +103,11 @@ impl Handle {
         }
     }
 
-    /// Joins as [`join`](Self::join) does, and is also told the recent user events of the cluster
-    /// that is joined, as if they happened now. A plain join passes over what happened before it.
+    /// Joins like [`join`](Self::join) and also delivers the cluster's recent user events, which a
+    /// plain join ignores.
     ///
     /// # Errors
-    /// As `join`.
+    /// See [`join`](Self::join).
     pub async fn join_replaying<S: AsRef<str>>(&self, seeds: &[S]) -> Result<Joined, JoinError> {
         self.join_through(seeds, true).await
     }
@@ -236,7 +252,7 @@ enum Lookup {
     Pending(crate::adapter::Resolving),
 }
 
-/// How a join went.
+/// The result of a successful join.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Joined {
     /// The addresses with which state was exchanged: at least one.

@@ -1,25 +1,22 @@
-//! What the runtime adapters of Serf share.
+//! The runtime-independent parts of Serf's async API.
 //!
-//! Applications use an adapter crate such as `serf-tokio`, which re-exports what is here: bind a
-//! node with [`Options`], steer it with a [`Handle`], listen to its [`Events`].
+//! Applications use an adapter such as `serf-tokio`, which re-exports this crate: start a node with
+//! [`Options`], control it through a [`Handle`], and subscribe to its [`Events`]. To support
+//! another runtime, see [`adapter`].
 //!
-//! Whoever writes an adapter finds its other half in [`adapter`]: everything about driving a node
-//! that needs neither a timer nor an asynchronous socket.
+//! # Source layout
 //!
-//! # The source
-//!
-//! - [`adapter`]: what a runtime has to bring
-//! - `event_loop`, `streams`, `tasks`: the loop; streams, a task each; counting tasks, so that none
-//!   is left when a node has stopped
-//! - `driver`: a node with its callers, subscribers, clock and log: what happens in one turn of the
-//!   loop
-//! - `handle`, `join`, `command`, `query`, `events`, `view`, `state`, `end`, `options`, `error`, `stats`: what
-//!   applications have of it
-//! - `outlet`, `alarms`: callers that wait, for room or for a time
-//! - `board`: what readers look at without asking the node
-//! - `keeper`, `recorder`, [`files`]: when snapshot, keys and journal are written, and how
-//! - `sockets`, `address`, `advertise`, `clock`: sockets, addresses as people write them, the one
-//!   that others are told, and the time
+//! - [`adapter`]: the traits that a runtime implements
+//! - `event_loop`, `streams`, `tasks`: the loop, one task per stream, and task tracking for
+//!   shutdown
+//! - `driver`: one loop iteration, with pending calls, subscribers, the clock and logging
+//! - `handle`, `join`, `command`, `query`, `events`, `view`, `state`, `end`, `options`, `error`,
+//!   `stats`: the application API
+//! - `outlet`, `alarms`: event backpressure and timers for callers
+//! - `board`: the watch channel behind live views
+//! - `keeper`, `recorder`, [`files`]: persistence of the snapshot, keys and journal
+//! - `sockets`, `address`, `advertise`, `clock`: socket setup, address parsing and selection, and
+//!   time
 
 #![forbid(unsafe_code)]
 

@@ -12,14 +12,14 @@ use crate::admission::Admission;
 use crate::error::BindError;
 use crate::files::JournalLimits;
 
-/// The port that is bound where none is given.
+/// The default gossip port.
 pub const DEFAULT_PORT: u16 = 7946;
 
 /// The most events that can be kept for a slow subscriber.
 const MAX_EVENT_CAPACITY: usize = 1 << 20;
 
-/// How a node is to be started. [`Options::new`] fills in the defaults; `bind` of the adapter
-/// checks everything and names what is wrong.
+/// Options for starting a node. [`Options::new`] sets the defaults, and the adapter's `bind`
+/// validates them.
 ///
 /// ```
 /// use serf_runtime::{Config, Options};
@@ -31,53 +31,51 @@ const MAX_EVENT_CAPACITY: usize = 1 << 20;
 pub struct Options {
     /// The node's name, unique in the cluster; 1 to [`Name::MAX_LEN`] bytes.
     pub name: String,
-    /// The address to bind for datagrams and streams alike, `0.0.0.0:7946` by default: an IP
-    /// address or a name that resolves to one, and a port. `0.0.0.0` stands for every address of
-    /// the machine, those of IPv6 included. Without a port it is
-    /// [`DEFAULT_PORT`]; port 0 takes one that is free for both.
+    /// The UDP and TCP listen address: an IP address or host name, with an optional port. Defaults
+    /// to `0.0.0.0:7946`.
+    ///
+    /// `0.0.0.0` binds all interfaces, including IPv6. The port defaults to [`DEFAULT_PORT`], and
+    /// port 0 selects one that is free for both protocols.
     pub bind: String,
-    /// The address that others are told to reach the node at: an IP address, with the bound port
-    /// if it has none. By default the bound address, or, if that stands for every address of the
-    /// machine, its first private one; an IPv6 one if it has no other that others reach.
+    /// The IP address to advertise, with an optional port that defaults to the bound one.
+    ///
+    /// Defaults to the bind address or, for a wildcard, the host's first private address. IPv6 is
+    /// used if there is no routable IPv4 address.
     pub advertise: Option<String>,
     /// The settings of the protocol; [`Config::lan`] by default.
     pub config: Config,
     /// The node's tags; none by default.
     pub tags: Tags,
-    /// The seed of all the node's randomness. By default it is drawn from the system; give one
-    /// to make a node's choices repeatable.
+    /// The seed of the node's random number generator. Defaults to system entropy. Set it to make
+    /// random choices reproducible.
     pub seed: Option<[u8; 32]>,
     /// The keys to encrypt with; none by default, unless they come from
     /// [`keyring_file`](Self::keyring_file).
     pub keyring: Option<Keyring>,
-    /// The file that the keys are kept in: read at the start, if no keys are given, and replaced
-    /// whenever they change. None by default.
+    /// The keyring file. It is read at startup unless a keyring is given, and rewritten whenever
+    /// the keys change. Defaults to none.
     pub keyring_file: Option<PathBuf>,
-    /// The file in which the node remembers, across restarts, whom it knew and which events it has
-    /// had. With one it finds back into its cluster by itself. None by default.
+    /// The file that persists known members and event clocks, so that the node rejoins after a
+    /// restart. Defaults to none.
     pub snapshot: Option<PathBuf>,
-    /// Whether it finds back also after it left of its own will; not by default.
+    /// Whether to rejoin from the snapshot even after a graceful leave. Defaults to `false`.
     pub rejoin_after_leave: bool,
-    /// The label of the cluster; whoever has another one is not heard. None by default.
+    /// The cluster label. Traffic with a different label is ignored. Defaults to no label.
     pub label: Label,
-    /// The file in which the node journals everything that goes into it, for `serf-sim replay`, and
-    /// how much of that is kept. None by default.
+    /// The path and limits of the journal for `serf-sim replay`. Defaults to none.
     pub record: Option<(PathBuf, JournalLimits)>,
-    /// The Serf protocol version to speak, 2 to 5, 5 by default: see
-    /// [`Versions::speaking`](serf_core::Versions::speaking). For clusters with members that
-    /// understand no newer one.
+    /// The Serf protocol version, from 2 to 5 (the default). Lower it for clusters with old
+    /// members; see [`Versions::speaking`](serf_core::Versions::speaking).
     pub protocol: u8,
-    /// How many events are kept for the slowest subscriber, 1024 by default, 1 to 1,048,576. Their
-    /// room is allocated at the start; it grows if more come at once. Raising it lets subscribers
-    /// pause for longer before they miss events.
+    /// The number of events buffered for the slowest subscriber, from 1 to 1,048,576. Defaults to
+    /// 1024. The buffer is allocated at startup and grows to fit a larger batch.
     pub event_capacity: usize,
-    /// Who may be a member, as far as this node is concerned; everybody by default. See
-    /// [`admit`](Self::admit).
+    /// This node's admission rule. By default all nodes are admitted. See [`admit`](Self::admit).
     pub admission: Option<Admission>,
 }
 
 impl Options {
-    /// The defaults, for a node of this name.
+    /// Returns the default options for a node with this name.
     #[must_use]
     pub fn new(name: impl Into<String>) -> Self {
         Self {
@@ -120,7 +118,7 @@ impl Options {
         self
     }
 
-    /// Sets [`Options::tags`]; [`tags::of`](crate::tags::of) makes some from an array.
+    /// Sets [`Options::tags`]. [`tags::of`](crate::tags::of) builds tags from an array.
     #[must_use]
     pub fn tags(mut self, tags: Tags) -> Self {
         self.tags = tags;
@@ -176,12 +174,11 @@ impl Options {
         self
     }
 
-    /// Has the node journal everything that goes into it, and hashes of what it does, for `serf-sim
-    /// replay`: sets [`Options::record`].
+    /// Records the node's inputs and hashes of its outputs for `serf-sim replay`.
     ///
-    /// Keys are left out, all else is in there as it came: names, addresses, tags, events and
-    /// queries. A journal that is there already is kept as `PATH.1`. A disk that is full or slow
-    /// ends the journal, which the log says, and never holds up the node.
+    /// Keys are omitted. Names, addresses, tags, events and queries are stored as received. An
+    /// existing journal is renamed to `PATH.1`. If the disk is full or slow, recording stops and
+    /// this is logged; the node is never blocked.
     #[must_use]
     pub fn record(mut self, path: impl Into<PathBuf>, limits: JournalLimits) -> Self {
         self.record = Some((path.into(), limits));
@@ -202,17 +199,18 @@ impl Options {
         self
     }
 
-    /// Has the node ask `rule` about whoever it does not know, before that one is a member here: it sees
-    /// name, address, tags and versions. If it answers with a reason why not, this node takes no notice of
-    /// the newcomer, declines its join with that reason, and reports it as
-    /// [`Event::Excluded`](serf_core::Event::Excluded).
+    /// Sets an admission rule, which is called with each unknown node's name, address, tags and
+    /// versions.
     ///
-    /// The rule is for this node: give all of them the same. It has to answer at once, as the node waits
-    /// for it, and may be asked again a minute later. Members that are known are not asked of again, also
-    /// when their tags change.
+    /// If the rule returns an error, this node ignores the other, rejects its join with that
+    /// reason, and emits [`Event::Excluded`](serf_core::Event::Excluded).
     ///
-    /// It keeps mistakes apart, not attackers: whoever has the key, or reaches a cluster without one, can
-    /// give itself any name and tags, and its events and queries are heard.
+    /// The rule is local, so configure it on every member. It runs on the event loop and must not
+    /// block. A rejected node may be checked again after a minute. Admitted members are not checked
+    /// again, even if their tags change.
+    ///
+    /// This guards against misconfiguration, not attackers. Anyone with the key, or with access to
+    /// an unencrypted cluster, can choose any name and tags, and send events and queries.
     ///
     /// ```
     /// use serf_runtime::Options;

@@ -14,9 +14,9 @@ enum Item {
     End(QuerySummary, u64),
 }
 
-/// The answers to one query, as they come. From [`Handle::query`](crate::Handle::query).
+/// The responses to a query, returned by [`Handle::query`](crate::Handle::query).
 ///
-/// Taking them slowly, or not at all, holds up nobody else. Dropping this ends the query.
+/// A slow reader does not block the node. Dropping this ends the query.
 #[derive(Debug)]
 pub struct Answers {
     query: QueryKey,
@@ -25,10 +25,10 @@ pub struct Answers {
 }
 
 impl Answers {
-    /// The next answer; waits for one. `None` when the time of the query is over, or the node has
-    /// stopped.
+    /// Waits for the next answer. Returns `None` once all members have answered, the query has
+    /// timed out, or the node has stopped.
     ///
-    /// Dropping the returned future loses nothing.
+    /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<Answer> {
         if self.summary.is_some() {
             return None;
@@ -43,20 +43,21 @@ impl Answers {
         }
     }
 
-    /// Which query this is.
+    /// Returns the query's identifier.
     #[must_use]
     pub fn query(&self) -> QueryKey {
         self.query
     }
 
-    /// What came back in all, once [`next`](Self::next) has said that this is all. `None` before
-    /// that, and if the node stopped first.
+    /// Returns the totals once [`next`](Self::next) has returned `None`, unless the node stopped
+    /// first.
     #[must_use]
     pub fn summary(&self) -> Option<QuerySummary> {
         self.summary.map(|(summary, _)| summary)
     }
 
-    /// How many answers were lost because they were not taken; zero before the end.
+    /// Returns the number of answers dropped because they were not read in time. It is zero until
+    /// the query ends.
     #[must_use]
     pub fn lost(&self) -> u64 {
         self.summary.map_or(0, |(_, lost)| lost)

@@ -24,16 +24,15 @@ pub struct Sockets {
     pub udp: UdpSocket,
     /// For state exchanges.
     pub tcp: TcpListener,
-    /// The address of both, as it was asked for: sockets at `0.0.0.0` may be of IPv6, and reach
-    /// both families.
+    /// The requested address of both sockets. For `0.0.0.0` they may be dual-stack IPv6 sockets.
     pub addr: SocketAddr,
 }
 
 impl Sockets {
-    /// Opens both. Port 0 takes one that is free for both.
+    /// Binds both sockets. Port 0 selects a port that is free for both.
     ///
     /// # Errors
-    /// Names the protocol and the address, and what the system said.
+    /// Returns the I/O error together with the protocol and address.
     pub fn bind(addr: SocketAddr) -> Result<Self, BindError> {
         let mut tries = if addr.port() == 0 { PORT_TRIES } else { 1 };
         loop {
@@ -147,8 +146,8 @@ fn open(addr: SocketAddr, kind: Type, protocol: Protocol) -> io::Result<Socket> 
     Ok(socket)
 }
 
-/// The form in which a socket bound to `bound` sends to `to`: a socket of IPv6 reaches IPv4
-/// addresses under mapped ones, a socket of IPv4 knows only plain ones.
+/// Converts `to` to the address family of a socket bound to `bound`, using IPv4-mapped addresses
+/// for an IPv6 socket.
 #[must_use]
 pub fn sendable(to: SocketAddr, bound: SocketAddr) -> SocketAddr {
     match canonical(to) {
@@ -159,7 +158,7 @@ pub fn sendable(to: SocketAddr, bound: SocketAddr) -> SocketAddr {
     }
 }
 
-/// The plain form of an address that a socket reported, whatever family the socket is of.
+/// Converts an IPv4-mapped address to plain IPv4.
 #[must_use]
 pub fn canonical(addr: SocketAddr) -> SocketAddr {
     match addr.ip().to_canonical() {
@@ -169,7 +168,7 @@ pub fn canonical(addr: SocketAddr) -> SocketAddr {
     }
 }
 
-/// What the core is told about an error on a stream.
+/// Converts an I/O error to the core's stream failure.
 #[must_use]
 pub fn stream_failure(error: &io::Error) -> StreamFailure {
     use io::ErrorKind as Kind;

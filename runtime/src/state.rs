@@ -11,23 +11,21 @@ use crate::error::Stopped;
 /// States by the names of their members.
 type All = BTreeMap<Name, Arc<NodeState>>;
 
-/// The states of all members as they are now, from [`Handle::states`](crate::Handle::states). Clones
-/// follow the same node, each at its own pace. Nothing has to be caught up with.
+/// A live view of every member's key-value state, returned by
+/// [`Handle::states`](crate::Handle::states). Each clone tracks changes independently.
 #[derive(Debug, Clone)]
 pub struct States(Reader<All>);
 
 impl States {
-    /// The states by member, of those that have one. What is returned does not change, and is cheap to
-    /// take.
-    ///
-    /// When the node has stopped, they are as they were then.
+    /// Returns a cheap, immutable snapshot of the states by member name. After the node stops,
+    /// returns the final snapshot.
     #[must_use]
     pub fn all(&self) -> Arc<BTreeMap<Name, Arc<NodeState>>> {
         self.0.get()
     }
 
-    /// The newest value of a key, whoever has set it, and who that was. So the last one to say something
-    /// is right. It goes when that member removes it, or is forgotten; then an older one is the newest.
+    /// Returns the newest value of a key across all members, and its owner (last writer wins). If
+    /// that member removes the key or is reaped, the next newest value takes over.
     #[must_use]
     pub fn newest(&self, key: &str) -> Option<(Name, StateValue)> {
         let states = self.all();
@@ -35,7 +33,7 @@ impl States {
         newest.map(|(name, value)| (name.clone(), value.clone()))
     }
 
-    /// The same in states that were [taken](Self::all) before.
+    /// Like [`newest`](Self::newest), for a snapshot from [`all`](Self::all).
     #[must_use]
     pub fn newest_in<'a>(
         states: &'a BTreeMap<Name, Arc<NodeState>>,
@@ -47,29 +45,30 @@ impl States {
         values.max_by_key(|(_, value)| value.version())
     }
 
-    /// Waits until something has changed since this was last called, or since the states were asked for.
-    /// Dropping the future loses nothing.
+    /// Waits for a change since the previous call, or since this view was created.
+    ///
+    /// This method is cancel safe.
     ///
     /// # Errors
-    /// The node has stopped.
+    /// Fails if the node has stopped.
     pub async fn changed(&mut self) -> Result<(), Stopped> {
         self.0.changed().await
     }
 }
 
-/// A key that has another value than before, from [`StateChanges`].
+/// A change to one key, yielded by [`StateChanges`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StateChange {
-    /// Whose state it is in.
+    /// The member that owns the key.
     pub member: Name,
     /// The key.
     pub key: String,
-    /// Its value now; `None` if it was removed, has expired, or went with its member.
+    /// The new value, or `None` if the key was removed or expired, or its member was reaped.
     pub value: Option<String>,
 }
 
-/// What changes under some keys, from [`Handle::watch_state`](crate::Handle::watch_state).
+/// Changes under a key prefix, returned by [`Handle::watch_state`](crate::Handle::watch_state).
 #[derive(Debug)]
 pub struct StateChanges {
     states: States,
@@ -91,11 +90,13 @@ impl StateChanges {
         changes
     }
 
-    /// The next change; waits for one. First come all values that there are. Whoever takes them slowly
-    /// misses values that were replaced since, and never the last one. Dropping the future loses nothing.
+    /// Waits for the next change, starting with the existing values. A slow reader may skip
+    /// intermediate values, but always receives the latest.
+    ///
+    /// This method is cancel safe.
     ///
     /// # Errors
-    /// The node has stopped, and everything before that was handed out.
+    /// Fails once the node has stopped and all changes have been read.
     pub async fn next(&mut self) -> Result<StateChange, Stopped> {
         loop {
             if let Some(change) = self.waiting.pop_front() {

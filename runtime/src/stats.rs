@@ -3,65 +3,65 @@
 use crate::files::SnapshotStatus;
 use serf_core::{Counters, LamportTime, QueueReport};
 
-/// A node at a moment, in numbers. From [`Handle::stats`](crate::Handle::stats).
+/// A snapshot of a node's statistics, returned by [`Handle::stats`](crate::Handle::stats).
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
-    /// What the protocol did, and what it dropped and why.
+    /// Protocol counters, including drops by cause.
     pub counters: Counters,
-    /// What the sockets did.
+    /// Socket counters.
     pub sockets: SocketCounters,
     /// Lifeguard's local health score: 0 is healthy.
     pub health_score: u8,
     /// Members of any status, this node included.
     pub members: usize,
-    /// Members that take part, suspected ones and this node included.
+    /// Live members, including suspects and this node.
     pub alive: usize,
     /// Members that failed.
     pub failed: usize,
     /// Members that left or are leaving.
     pub left: usize,
-    /// What waits to be spread.
+    /// The state of the broadcast queues.
     pub queues: QueueReport,
-    /// The time that the next join or leave will have.
+    /// The Lamport time of the next join or leave.
     pub member_time: LamportTime,
-    /// The time that the next user event will have.
+    /// The Lamport time of the next user event.
     pub event_time: LamportTime,
-    /// The time that the next query will have.
+    /// The Lamport time of the next query.
     pub query_time: LamportTime,
-    /// How often this node's coordinate became invalid and started over.
+    /// The number of times this node's coordinate was reset because it became invalid.
     pub coordinate_resets: u32,
-    /// True if there are keys.
+    /// Whether the node has a keyring.
     pub encrypted: bool,
-    /// True if nothing that came lately could be decrypted: the node is alone although there are
-    /// others, and needs a key that they have.
+    /// Whether no recent traffic could be decrypted, which means that a missing key isolates this
+    /// node.
     pub cannot_decrypt: bool,
-    /// How the writing of the snapshot goes; `None` without one.
+    /// The snapshot writer's status, if a snapshot is configured.
     pub snapshot: Option<SnapshotStatus>,
-    /// Subscriptions to events.
+    /// The number of event subscriptions.
     pub subscribers: usize,
 }
 
-/// Counts of what an adapter's sockets did since the start. Each only grows.
+/// Monotonic counters of socket activity since startup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SocketCounters {
-    /// Times the driver woke up. A node at rest wakes a few times per gossip interval.
+    /// Wake-ups of the event loop.
     pub wakes: u64,
     /// Datagrams that the system refused to send: no route, too large, filtered.
     pub send_errors: u64,
     /// Datagrams dropped because the socket's send buffer was full.
     pub send_buffer_full: u64,
-    /// Errors reported on receiving, most of them news that an earlier datagram bounced.
+    /// Receive errors, mostly ICMP reports about earlier datagrams.
     pub receive_errors: u64,
-    /// Streams that this node dialled.
+    /// Outbound streams opened.
     pub streams_dialled: u64,
-    /// Streams that peers opened and this node took.
+    /// Inbound streams accepted.
     pub streams_accepted: u64,
-    /// Connections that could not be accepted, for example for want of file descriptors.
+    /// Failed accepts, for example when out of file descriptors.
     pub accept_errors: u64,
     /// Connections closed at once because too many were open.
     pub refused_connections: u64,
-    /// Streams cut because the node wrote more to them than a message may have.
+    /// Streams aborted because their output exceeded the message size limit.
     pub overflowed_streams: u64,
 }

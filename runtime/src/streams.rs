@@ -257,7 +257,7 @@ enum Job<R: Runtime> {
 }
 
 impl<R: Runtime> Task<R> {
-    /// Does the task's work, until it is done or the node stops.
+    /// Runs the task until it completes or the node stops.
     pub async fn run(self) {
         let Self {
             job,

@@ -4,9 +4,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 static TASKS: AtomicUsize = AtomicUsize::new(0);
 
-/// How many tasks the nodes of this process have: event loops and stream tasks that have neither
-/// ended nor been dropped. Zero when all nodes have stopped, which tests of an adapter can ask on
-/// a runtime that cannot tell its tasks.
+/// Returns the number of live event loops and stream tasks in this process. Adapter tests can use
+/// it to detect leaks, since it is zero once all nodes have stopped.
 #[must_use]
 pub fn tasks() -> usize {
     TASKS.load(Ordering::Acquire)

@@ -11,27 +11,24 @@ use crate::error::Stopped;
 /// Members by name.
 type Members = BTreeMap<Name, Member>;
 
-/// The members as they are now, from [`Handle::view`](crate::Handle::view). Clones follow the same
-/// node, each at its own pace.
+/// A live view of the members, returned by [`Handle::view`](crate::Handle::view). Each clone tracks
+/// changes independently.
 ///
-/// Nothing has to be caught up with: whoever looks sees what is so now, however much has happened
-/// since. It changes with every [`MemberEvent`]. Whether a member is
-/// [suspected](Member::suspected) or about to leave is no such event;
-/// [`Handle::members`](crate::Handle::members) tells.
+/// The view is updated on every [`MemberEvent`] and never lags. Becoming
+/// [suspected](Member::suspected) or starting to leave is not such an event; use
+/// [`Handle::members`](crate::Handle::members) to see those.
 #[derive(Debug, Clone)]
 pub struct View(Reader<Members>);
 
 impl View {
-    /// All members of any status by name, as they are now. What is returned does not change, and is
-    /// cheap to take.
-    ///
-    /// When the node has stopped, they are as they were then.
+    /// Returns a cheap, immutable snapshot of all members by name. After the node stops, returns
+    /// the final snapshot.
     #[must_use]
     pub fn members(&self) -> Arc<BTreeMap<Name, Member>> {
         self.0.get()
     }
 
-    /// The members that are alive, in the order of their names, this node included.
+    /// Returns the live members, including this node, sorted by name.
     #[must_use]
     pub fn alive(&self) -> Vec<Member> {
         let members = self.members();
@@ -39,11 +36,12 @@ impl View {
         alive.cloned().collect()
     }
 
-    /// Waits until something has changed since this was last called, or since the view was made.
-    /// Dropping the future loses nothing.
+    /// Waits for a change since the previous call, or since this view was created.
+    ///
+    /// This method is cancel safe.
     ///
     /// # Errors
-    /// The node has stopped.
+    /// Fails if the node has stopped.
     pub async fn changed(&mut self) -> Result<(), Stopped> {
         self.0.changed().await
     }

@@ -16,16 +16,17 @@ const WHAT: &str = "journal";
 /// How many pieces may wait for the disk, a few kilobytes each as a rule.
 const QUEUE: usize = 256;
 
-/// How much of a journal is kept.
+/// Size and retention limits for journal files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct JournalLimits {
-    /// How many bytes a file may have, 64 MiB by default. When it is full, the next one begins with
-    /// the whole state of the node, so that each can be replayed by itself. Lowering it writes that
-    /// state more often, which takes a node some milliseconds per thousand members it knows; where
-    /// the state takes more than half of a file, files get twice as large as the state.
+    /// The size in bytes at which a file is rotated. Defaults to 64 MiB.
+    ///
+    /// Each file begins with a checkpoint so that it can be replayed alone, and writing one takes a
+    /// few milliseconds per thousand members. A file may always grow to twice the size of its
+    /// checkpoint.
     pub file_bytes: u64,
-    /// How many files are kept, 4 by default: `FILE`, the newest, and those before it, also of runs
-    /// before this one, as `FILE.1`, `FILE.2` and so on. Zero counts as one.
+    /// The number of files to keep, across restarts: `FILE` (the newest), `FILE.1` and so on.
+    /// Defaults to 4. Zero is treated as one.
     pub files: u32,
 }
 

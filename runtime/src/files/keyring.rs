@@ -28,10 +28,10 @@ pub fn load_keyring(path: &Path) -> Result<Keyring, FileError> {
     Keyring::from_keys(keys).map_err(|keyring| error(keyring.into()))
 }
 
-/// Replaces a keyring file, or creates it so that only its owner may read it.
+/// Atomically replaces a keyring file. A new file is readable only by its owner.
 ///
 /// # Errors
-/// The system's; the old file is still there then.
+/// Fails on an I/O error, leaving the old file intact.
 pub fn save_keyring(path: &Path, keyring: &Keyring) -> Result<(), FileError> {
     let subject = Subject { what: WHAT, path };
     let texts: Vec<_> = keyring.keys().iter().map(Key::to_base64).collect();

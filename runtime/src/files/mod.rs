@@ -1,8 +1,7 @@
-//! What a node keeps in files: its snapshot, state, keyring and tags (wire-protocol reference,
-//! section 10).
+//! Persistence for a node's snapshot, key-value state, keyring and tags.
 //!
-//! Nothing here needs a runtime. Loading and saving block, so an adapter does that before the node
-//! starts or where blocking is allowed; [`SnapshotWriter`] has a thread of its own.
+//! This module needs no runtime. The load and save functions block, so call them before the node
+//! starts or on a blocking thread. [`SnapshotWriter`] runs its own thread.
 
 mod journal;
 mod keyring;
@@ -35,14 +34,13 @@ const MAX_SIZE: u64 = 8 * 1024 * 1024;
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {action} {what} '{}': {reason}", path.display())]
 pub struct FileError {
-    /// What was tried: `open`, `read`, `write`, `replace`, ...
+    /// The failed operation, such as `open`, `read`, `write` or `replace`.
     pub action: &'static str,
-    /// What the file is to the node: `snapshot`, `state file`, `journal`, `keyring file` or
-    /// `tags file`.
+    /// The kind of file: `snapshot`, `state file`, `journal`, `keyring file` or `tags file`.
     pub what: &'static str,
     /// The file.
     pub path: PathBuf,
-    /// Why it failed.
+    /// The cause of the failure.
     #[source]
     pub reason: FileErrorReason,
 }
@@ -51,34 +49,34 @@ pub struct FileError {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum FileErrorReason {
-    /// The system said no.
+    /// An I/O error occurred.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// It is larger than is accepted.
+    /// The file exceeds the size limit.
     #[error("it is larger than {MAX_SIZE} bytes")]
     TooLarge,
-    /// It is not the JSON that is expected.
+    /// The file does not contain the expected JSON.
     #[error("expected {expected}; the mistake is at line {line}, column {column}")]
     Json {
-        /// What is expected.
+        /// A description of the expected content.
         expected: &'static str,
         /// The line, from 1.
         line: usize,
         /// The column, from 1.
         column: usize,
     },
-    /// It is no JSON at all, and it is known why.
+    /// The file is not valid JSON, for a recognised reason.
     #[error(transparent)]
     NotJson(#[from] NotJson),
-    /// A key cannot be used.
+    /// A key is invalid.
     #[error("key {number}: {error}")]
     Key {
         /// The number of the key, from 1.
         number: usize,
-        /// What is wrong with it.
+        /// The reason it is invalid.
         error: KeyringError,
     },
-    /// The keys are no keyring.
+    /// The keys do not form a valid keyring.
     #[error(transparent)]
     Keyring(#[from] KeyringError),
 }

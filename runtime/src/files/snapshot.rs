@@ -25,12 +25,11 @@ const COMPACT: &str = ".compact";
 /// [`max_members`](serf_core::Config::max_members) was raised.
 const QUEUE: usize = 131_072;
 
-/// Keeps a node's snapshot up to date, on a thread of its own.
+/// Writes a node's snapshot on a background thread.
 ///
-/// [`append`](Self::append) never waits. What is appended is in the file at most half a second
-/// later, and after a leave or at [`close`](Self::close) on the disk. If the file cannot be
-/// written, the node goes on without: the trouble shows in [`status`](Self::status), and every 30
-/// seconds the writer tries to replace the file by one that has everything.
+/// [`append`](Self::append) never blocks. Records are written within 500 ms, and synced to disk
+/// after a leave or on [`close`](Self::close). Write errors do not stop the node: they appear in
+/// [`status`](Self::status), and the writer tries to rewrite the whole file every 30 seconds.
 #[derive(Debug)]
 pub struct SnapshotWriter {
     records: queue::Sender<Record>,
@@ -39,18 +38,16 @@ pub struct SnapshotWriter {
     ended: async_channel::Receiver<()>,
 }
 
-/// How the writing goes.
+/// The status of a [`SnapshotWriter`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SnapshotStatus {
-    /// Records that were lost: the queue was full because the disk is slow, or the member's name
-    /// has a line break in it.
+    /// Records dropped because the queue was full or a member name contained a line break.
     pub dropped: u64,
-    /// How often the system refused to write.
+    /// The number of failed writes.
     pub failures: u64,
-    /// How often the file was replaced by a shorter one.
+    /// The number of compactions.
     pub compactions: u64,
-    /// What is wrong at the moment. While this is `None`, the file has everything that was
-    /// written but not dropped.
+    /// The current write error. If `None`, no record is missing from the file because of an error.
     pub trouble: Option<String>,
 }
 
@@ -62,14 +59,14 @@ fn lock(status: &SharedStatus) -> MutexGuard<'_, SnapshotStatus> {
 }
 
 impl SnapshotWriter {
-    /// Opens a snapshot, or creates an empty one, and says what is in it.
+    /// Opens or creates a snapshot and returns its contents.
     ///
-    /// What cannot be read in the file is skipped, as listed in [`Recovered`]. An unfinished last
-    /// line is cut off. A file that is no regular one, such as `/dev/null`, is never read or
-    /// replaced. With `rejoin_after_leave`, a leave forgets nothing.
+    /// Unreadable lines are skipped and listed in [`Recovered`], and an incomplete last line is
+    /// truncated. A special file such as `/dev/null` is never read or replaced. With
+    /// `rejoin_after_leave`, a leave does not clear the state.
     ///
     /// # Errors
-    /// The file cannot be opened, read or cut.
+    /// Fails if the file cannot be opened, read or truncated.
     pub fn open(
         path: impl Into<PathBuf>,
         rejoin_after_leave: bool,
@@ -134,16 +131,16 @@ impl SnapshotWriter {
         }
     }
 
-    /// How the writing goes.
+    /// Returns the current status.
     #[must_use]
     pub fn status(&self) -> SnapshotStatus {
         lock(&self.status).clone()
     }
 
-    /// Waits until everything appended is on the disk or has failed to get there, and says which.
+    /// Flushes and syncs all records, and returns the final status.
     ///
-    /// A disk that hangs makes it wait for as long; whoever must not wait so long gives up on the
-    /// future. Dropping the writer does the same without waiting.
+    /// There is no timeout, so drop the future to stop waiting for a hung disk. Dropping the writer
+    /// flushes in the background.
     pub async fn close(self) -> SnapshotStatus {
         drop(self.records);
         // Nothing is ever sent: this is the end of the thread.
@@ -151,7 +148,7 @@ impl SnapshotWriter {
         lock(&self.status).clone()
     }
 
-    /// [`close`](Self::close) for callers that may block.
+    /// The blocking version of [`close`](Self::close).
     pub fn close_blocking(self) -> SnapshotStatus {
         drop(self.records);
         let _ = self.ended.recv_blocking();

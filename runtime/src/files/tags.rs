@@ -24,10 +24,10 @@ pub fn load_tags(path: &Path) -> Result<Option<Tags>, FileError> {
     Ok(Some(tags.unwrap_or_default()))
 }
 
-/// Replaces a tags file, or creates it so that only its owner may read it.
+/// Atomically replaces a tags file. A new file is readable only by its owner.
 ///
 /// # Errors
-/// The system's; the old file is still there then.
+/// Fails on an I/O error, leaving the old file intact.
 pub fn save_tags(path: &Path, tags: &Tags) -> Result<(), FileError> {
     let subject = Subject { what: WHAT, path };
     let json = serde_json::to_vec_pretty(tags).expect("texts are always JSON");

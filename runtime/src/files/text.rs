@@ -2,14 +2,14 @@
 
 use std::str;
 
-/// Why a file that people write by hand is no JSON: what they should do about it.
+/// A common reason why a hand-edited file is not valid JSON.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NotJson {
-    /// Nothing but white space.
+    /// The file is empty or contains only whitespace.
     #[error("it is empty")]
     Empty,
-    /// Two bytes for each character, as Windows calls "Unicode".
+    /// The file is UTF-16, which Windows calls "Unicode".
     #[error("it is saved as UTF-16: save it as UTF-8")]
     Utf16,
     /// A character in a legacy code page.
@@ -20,7 +20,7 @@ pub enum NotJson {
         /// The line, from 1.
         line: usize,
     },
-    /// Copied from a page together with what surrounds it there.
+    /// The file contains a Markdown code fence.
     #[error(
         "line {line} is a Markdown fence (```): the file is only what stands between the fences"
     )]
@@ -28,32 +28,32 @@ pub enum NotJson {
         /// The line, from 1.
         line: usize,
     },
-    /// JSON has none.
+    /// The file contains a comment.
     #[error("line {line} has a comment, which JSON does not know: remove it")]
     Comment {
         /// The line, from 1.
         line: usize,
     },
-    /// As word processors write them.
+    /// The file contains typographic quotes.
     #[error("line {line} has other quotes than \": replace them")]
     Quotes {
         /// The line, from 1.
         line: usize,
     },
-    /// A comma with nothing behind it.
+    /// The file contains a trailing comma.
     #[error("a comma before line {line}, column {column}, has nothing behind it: remove it")]
     Comma {
-        /// The line of what follows, from 1.
+        /// The line of the next token, from 1.
         line: usize,
-        /// The column of what follows, from 1.
+        /// The column of the next token, from 1.
         column: usize,
     },
 }
 
-/// The text of a file that people write by hand, without the mark that some editors put in front.
+/// Decodes a file as UTF-8 and strips any byte order mark.
 ///
 /// # Errors
-/// It is empty, or not UTF-8.
+/// Fails if the file is empty or not UTF-8.
 pub fn json_text(bytes: &[u8]) -> Result<&str, NotJson> {
     // JSON begins with a character of ASCII, of which UTF-16 makes a zero and another byte.
     let utf16 = matches!(
@@ -75,7 +75,7 @@ pub fn json_text(bytes: &[u8]) -> Result<&str, NotJson> {
     }
 }
 
-/// What stands where JSON was expected, if it is one of the things that people put there.
+/// Returns the common mistake that caused a parse error, if it is recognised.
 #[must_use]
 pub fn explain(text: &str, error: &serde_json::Error) -> Option<NotJson> {
     if !(error.is_syntax() || error.is_eof()) {
