@@ -77,7 +77,7 @@ impl Demo {
     pub(crate) async fn crash(&self, name: &str) -> Result<(), String> {
         let mut nodes = self.nodes.lock().await;
         let handle = find(&mut nodes, name)?.handle.take();
-        let handle = handle.ok_or_else(|| format!("{name} does not run"))?;
+        let handle = handle.ok_or_else(|| format!("{name} is not running"))?;
         handle.shutdown().await;
         Ok(())
     }
@@ -104,10 +104,7 @@ fn find<'n>(
     name: &str,
 ) -> Result<&'n mut Node, String> {
     let known = || NODES.map(|(name, _)| name).join(", ");
-    let unknown = format!(
-        "no node of the demo is called '{name}' (accepted are {})",
-        known()
-    );
+    let unknown = format!("unknown demo node '{name}' (expected one of {})", known());
     nodes.get_mut(name).ok_or(unknown)
 }
 

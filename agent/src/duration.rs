@@ -13,8 +13,8 @@ pub struct GoDuration(pub Duration);
 /// A text that is not a duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "invalid duration \"{text}\": accepted are numbers with a unit of ns, us, ms, s, m or h, \
-     such as 300ms, 1.5h or 2m30s"
+    "invalid duration \"{text}\": expected a number with a unit of ns, us, ms, s, m or h, such \
+     as 300ms, 1.5h or 2m30s"
 )]
 pub struct InvalidDuration {
     text: String,

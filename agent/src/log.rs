@@ -184,8 +184,7 @@ impl Log {
     pub fn install(&self) {
         let log = self.clone();
         STDOUT.mark_gaps(move |count, why| {
-            let text =
-                format!("{count} lines are missing here, as they could not be written: {why}");
+            let text = format!("Dropped {count} log lines after a write error: {why}");
             log.line(Level::Warn, "agent", &text, &[]).printed()
         });
         let _ = tracing::subscriber::set_global_default(Collector(self.clone()));
@@ -239,7 +238,8 @@ impl Log {
             }
             if state.unprinted > 0 {
                 let lost = state.unprinted;
-                let notice = format!("Lost {lost} lines here, as nobody read this output in time");
+                let notice =
+                    format!("Dropped {lost} log lines because the output was not read in time");
                 let notice = self.line(Level::Warn, "agent", &notice, &[]);
                 if state.print(&notice) {
                     state.unprinted = 0;

@@ -271,7 +271,7 @@ pub async fn start<R: Runtime>(
         if let Some(state) = &remembered.state
             && let Err(error) = node.restore_state(state, clock.now())
         {
-            warn!(%error, "the node begins without the state that it had");
+            warn!(%error, "starting without the saved key-value state");
         }
     }
     let (publisher, subscriptions) = events::channel(options.event_capacity);

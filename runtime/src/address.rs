@@ -113,9 +113,9 @@ impl fmt::Display for AddressError {
             Self::EmptyHost => f.write_str("empty host"),
             Self::EmptyNodeName => f.write_str("empty node name provided"),
             Self::OpenBracket => f.write_str("'[' without ']'"),
-            Self::NotV6 => f.write_str("what stands in brackets is not an IPv6 address"),
+            Self::NotV6 => f.write_str("the text in brackets is not an IPv6 address"),
             Self::AfterBracket => f.write_str("after ']' only a colon and a port may follow"),
-            Self::Port { text } => write!(f, "'{text}' is not a port, accepted is 0 to 65535"),
+            Self::Port { text } => write!(f, "invalid port '{text}': expected 0 to 65535"),
             Self::NotIp => f.write_str("not an IP address"),
         }
     }

@@ -12,8 +12,8 @@ use serf_core::Name;
 pub enum EndError {
     /// The node lost a name conflict: most members associate its name with another node.
     #[error(
-        "the node at {rival} has the name '{name}', too, and most members know that one by it: give \
-         this node another name, or stop the other one"
+        "the node at {rival} has the name '{name}' and won the conflict vote: rename this node \
+         or stop the other one"
     )]
     NameTaken {
         /// The name.

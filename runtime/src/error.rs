@@ -23,7 +23,7 @@ pub enum BindError {
     #[error(transparent)]
     Refused(CommandError),
     /// The event capacity is out of bounds.
-    #[error("event_capacity is {capacity}, accepted is 1 to {limit}")]
+    #[error("event_capacity is {capacity}, expected 1 to {limit}")]
     EventCapacity {
         /// The requested capacity.
         capacity: usize,
@@ -31,7 +31,7 @@ pub enum BindError {
         limit: usize,
     },
     /// The Serf protocol version is unsupported.
-    #[error("protocol is {0}, accepted is {min} to {max}", min = Versions::CURRENT.delegate_min, max = Versions::CURRENT.delegate_max)]
+    #[error("protocol is {0}, expected {min} to {max}", min = Versions::CURRENT.delegate_min, max = Versions::CURRENT.delegate_max)]
     Protocol(u8),
     /// The bind address is malformed.
     #[error("invalid bind address '{address}': {reason}")]
@@ -86,7 +86,7 @@ pub enum BindError {
     #[error(transparent)]
     File(#[from] FileError),
     /// The operating system's random number generator failed.
-    #[error("cannot draw a random seed: {0}")]
+    #[error("cannot generate a random seed: {0}")]
     Entropy(getrandom::Error),
 }
 
@@ -191,8 +191,8 @@ pub enum SeedFailureReason {
     /// The seed was skipped because it is on another host, which cannot reach this node's
     /// advertised address.
     #[error(
-        "this node announces {announced}, which is reached on this machine alone: give it another \
-         address to bind or to advertise, or start it again if there was no network before"
+        "this node advertises {announced}, which other hosts cannot reach: set a different bind \
+         or advertise address, or restart the node if it started before the network was up"
     )]
     OutOfReach {
         /// The advertised address.

@@ -58,7 +58,7 @@ pub struct Lagged {
 
 impl fmt::Display for Lagged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "missed {} events by taking them too slowly", self.missed)
+        write!(f, "the subscriber lagged and missed {} events", self.missed)
     }
 }
 

@@ -81,7 +81,7 @@ impl Recording {
         let path = self.path.display();
         let mut piece = Vec::new();
         if !node.take_journal(&mut piece) {
-            warn!(%path, "the journal ends here: too much came at once");
+            warn!(%path, "recording stopped: the journal buffer overflowed");
             return false;
         }
         if piece.is_empty() {
@@ -94,7 +94,7 @@ impl Recording {
         if written.is_ok() && self.in_file >= full {
             let mut beginning = Vec::new();
             if !(node.restart_journal() && node.take_journal(&mut beginning)) {
-                warn!(%path, "the journal ends here: the node's state is too large for it");
+                warn!(%path, "recording stopped: the node's state is too large for a checkpoint");
                 return false;
             }
             self.beginning = beginning.len() as u64;
@@ -105,7 +105,7 @@ impl Recording {
         match written {
             Ok(()) => true,
             Err(Lost::Slow) => {
-                warn!(%path, "the journal ends here: the disk does not keep up");
+                warn!(%path, "recording stopped: the disk is too slow");
                 false
             }
             // That has been said where it happened.

@@ -23,7 +23,7 @@ pub async fn a_node_that_loses_its_name_ends_with_the_reason<R: Runtime>() {
     let (name, rival) = (b.name().clone(), b.advertise_addr());
     let reason = EndError::NameTaken { name, rival };
     assert_eq!(end, Err(reason.clone()));
-    assert!(reason.to_string().contains("has the name 'b', too"));
+    assert!(reason.to_string().contains("has the name 'b' and won"));
     b.leave().await.unwrap();
     assert_eq!(b.ended().await, Ok(()));
     a.shutdown().await;

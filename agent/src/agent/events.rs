@@ -42,7 +42,7 @@ pub(super) async fn follow(agent: Arc<Agent>, mut events: Events) {
                     pipeline.push(event, now())
                 }
                 Some(Err(lagged)) => {
-                    tracing::warn!(target: "agent", "{lagged}; comparing with the list of members");
+                    tracing::warn!(target: "agent", "{lagged}; resynchronising from the member list");
                     let members = agent.handle.members().await.unwrap_or_default();
                     let own = members.iter().find(|it| it.name() == agent.handle.name());
                     if let Some(own) = own {
@@ -237,7 +237,7 @@ fn log(event: &Event) {
         }
         Event::Excluded { name, addr, why } => tracing::warn!(
             target: "memberlist",
-            "Leaving out {name} at {addr}: {why}"
+            "Excluding {name} at {addr}: {why}"
         ),
         Event::NameConflict { holder, claimant } => tracing::error!(
             target: "serf",
@@ -247,20 +247,21 @@ fn log(event: &Event) {
         ),
         Event::DatagramsLost { member } => tracing::warn!(
             target: "memberlist",
-            "{} answers over TCP but not over UDP: datagrams may be filtered on the way",
+            "{} answers over TCP but not over UDP: check for a firewall that drops datagrams",
             member.name()
         ),
         Event::Undecryptable { from, all: true } => tracing::error!(
             target: "memberlist",
-            "Nothing that others send can be decrypted, such as what comes from {from}: this node \
-             needs a key that they have (see encrypt_key, keyring_file and `serf keys -list` there)"
+            "Cannot decrypt any incoming traffic, for example from {from}: this node lacks the \
+             cluster's key (check encrypt_key and keyring_file, and run `serf keys -list` on a \
+             peer)"
         ),
         Event::Undecryptable { from, all: false } => tracing::warn!(
             target: "memberlist",
-            "No key decrypts what came from {from}: it has another key, or none"
+            "Cannot decrypt a message from {from}: it uses a different key or none"
         ),
         Event::Decrypting => {
-            tracing::info!(target: "memberlist", "What others send can be decrypted again");
+            tracing::info!(target: "memberlist", "Incoming traffic can be decrypted again");
         }
         Event::KeyringChanged => tracing::info!(target: "serf", "The keys of this node changed"),
         Event::Declined { peer, reason } => tracing::error!(
@@ -274,8 +275,8 @@ fn log(event: &Event) {
             lost: false,
         } => tracing::warn!(
             target: "serf",
-            "Keeping the name that {rival} claims, too: {for_me} members know this node by it, \
-             {for_rival} the other one; give one of the two another name"
+            "Keeping the name that {rival} also claims, with {for_me} votes against {for_rival}: \
+             rename one of the two nodes"
         ),
         Event::NameVote {
             rival,
@@ -284,8 +285,8 @@ fn log(event: &Event) {
             lost: true,
         } => tracing::error!(
             target: "serf",
-            "Lost the vote about the name of this node: {for_rival} members know {rival} by it, \
-             {for_me} this one, which ends now: give it another name (node_name), or stop the other one"
+            "Lost the name conflict with {rival}, with {for_me} votes against {for_rival}; \
+             shutting down: change node_name or stop the other node"
         ),
         Event::Query(query) => tracing::debug!(
             target: "serf",
@@ -296,7 +297,7 @@ fn log(event: &Event) {
         ),
         Event::Message { from, payload } => tracing::debug!(
             target: "serf",
-            "Ignoring a message of {} bytes from {from}: these are for programs that embed a node",
+            "Ignoring a direct message of {} bytes from {from}: only embedded nodes handle these",
             payload.len()
         ),
         Event::HealthChanged { score } => {

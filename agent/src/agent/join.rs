@@ -75,7 +75,8 @@ fn describe_failure(failure: &SeedFailure) -> String {
             format!("Failed to join {ip}: dial tcp {addr}: i/o timeout")
         }
         SeedFailureReason::Exchange(StreamFailure::Reset) => format!(
-            "Failed to join {ip}: {addr}: {reason}: it may have too many at the moment, or be no member"
+            "Failed to join {ip}: {addr}: {reason}: the peer may be at its connection limit, or \
+             may not be a Serf agent"
         ),
         // The reason may be in the words of a peer.
         _ => format!(

@@ -29,14 +29,14 @@ pub(super) async fn address(settings: &Settings, console: Console) {
     if !announces_any(settings) || !joins_others(settings) || has_address() {
         return;
     }
-    console.status("Waiting for the network: this machine has no address that others reach");
+    console.status("Waiting for the network: this host has no routable address");
     let found = async {
         while !has_address() {
             tokio::time::sleep(STEP).await;
         }
     };
     if tokio::time::timeout(LIMIT, found).await.is_err() {
-        console.status("There is still none: going on without");
+        console.status("No routable address found; starting anyway");
     }
 }
 
@@ -115,7 +115,7 @@ pub(super) fn start_again(company: &[SocketAddr]) -> String {
             .exec(),
         Err(error) => error,
     };
-    format!("Cannot start again: {error}")
+    format!("Cannot restart: {error}")
 }
 
 /// Whether the address to announce is chosen among those of the machine.

@@ -17,8 +17,8 @@ pub(super) async fn watch(agent: Arc<Agent>) {
             // The first words are those of the reference system.
             tracing::warn!(
                 target: "memberlist",
-                "Got ping for unexpected node, {} times lately: others know the address of this one \
-                 by another name, perhaps of a node that had it before",
+                "Got ping for unexpected node, {} times recently: peers associate this address \
+                 with another name, possibly that of its previous owner",
                 count - known
             );
             known = count;

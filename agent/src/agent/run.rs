@@ -270,7 +270,7 @@ impl Started {
                     return Ok(self.end(ExitCode::FAILURE).await);
                 }
                 () = &mut address => {
-                    self.console.status("This machine has another address now: starting again with it");
+                    self.console.status("The host's address has changed; restarting");
                     let company = network::company(&agent.handle).await;
                     agent.handle.shutdown().await;
                     printer::finish(OUTPUT_LIMIT);
@@ -356,8 +356,8 @@ impl Started {
         match self.agent.rival() {
             Some(rival) => {
                 self.console.status(&format!(
-                    "The node at {rival} has the name '{name}', too, and most members know that \
-                     one by it: give this node another name (-node), or stop the other one"
+                    "The node at {rival} has the name '{name}' and won the conflict vote: rename \
+                     this node (-node) or stop the other one"
                 ));
                 supervisor::not_again()
             }
@@ -436,6 +436,8 @@ async fn resolve(what: &str, addr: &str) -> Result<String, String> {
         .map_err(|error| format!("Invalid {what} address: '{addr}': {error}"))?;
     match found.next() {
         Some(found) => Ok(found.to_string()),
-        None => Err(format!("Invalid {what} address: '{addr}' has none")),
+        None => Err(format!(
+            "Invalid {what} address: '{addr}' resolves to no IP address"
+        )),
     }
 }

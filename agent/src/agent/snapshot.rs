@@ -21,18 +21,18 @@ pub(super) async fn watch(agent: Arc<Agent>) {
         match (&known.trouble, &status.trouble) {
             (before, Some(trouble)) if before.as_ref() != Some(trouble) => tracing::error!(
                 target: "serf",
-                "Cannot write the snapshot: {trouble}. The node runs on and tries again; until \
-                 then a restart would not know what happens now"
+                "Cannot write the snapshot: {trouble}. Retrying; until then a restart would lose \
+                 recent changes"
             ),
             (Some(_), None) => {
-                tracing::info!(target: "serf", "The snapshot is written again, and complete");
+                tracing::info!(target: "serf", "The snapshot is up to date again");
             }
             _ => {}
         }
         if status.dropped > known.dropped {
             tracing::warn!(
                 target: "serf",
-                "The snapshot lacks {} changes: the disk is too slow for them",
+                "The snapshot lacks {} changes because the disk is too slow",
                 status.dropped - known.dropped
             );
         }

@@ -78,10 +78,7 @@ impl Loaded {
             told.push(format!("Applied: {}", applied.join(", ")));
         }
         if !later.is_empty() {
-            told.push(format!(
-                "Changes after a restart only: {}",
-                later.join(", ")
-            ));
+            told.push(format!("Changes that need a restart: {}", later.join(", ")));
         }
         if !self.discovery.templates.is_empty() {
             told.push("Templates are read again".to_owned());
@@ -134,8 +131,8 @@ impl Source {
             addr.map_or(Ok(()), |addr| check_listener(key, addr))?;
         }
         if settings.protocol_version < 3 && !discovery.services.is_empty() {
-            let text = "Failed to setup the Serf agent: services and protocol: protocol 2 announces \
-                        no tag but 'role', and no service";
+            let text = "Failed to setup the Serf agent: services and protocol: protocol 2 advertises only \
+             the 'role' tag, so it cannot advertise services";
             return Err(text.to_owned());
         }
         Ok(Loaded {
@@ -209,7 +206,7 @@ mod tests {
         let new = r#"{"log_level": "warn", "tags": {"a": "b"}, "bind": "127.0.0.1"}"#;
         let expected = [
             "Applied: log_level, tags",
-            "Changes after a restart only: bind, rpc_addr",
+            "Changes that need a restart: bind, rpc_addr",
         ];
         assert_eq!(agent.replace(loaded(new), true), expected);
         // It still runs with what it was started with.

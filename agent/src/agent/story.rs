@@ -40,7 +40,7 @@ impl Stories {
         };
         let detail = match event {
             Event::Refuted { incarnation, .. } => {
-                format!("; answered with incarnation {incarnation}")
+                format!("; refuted with incarnation {incarnation}")
             }
             _ => String::new(),
         };
@@ -105,23 +105,20 @@ pub(crate) fn tell(local: &Name, event: &Event) -> Option<(Name, &'static str, S
             because(&event.cause, event.member.name()),
         ),
         Event::Suspected { member, by } if by == local => {
-            let cause = "it answered neither this node's probe nor its helpers'".to_owned();
+            let cause = "direct and indirect probes failed".to_owned();
             (member.name().clone(), "suspected", cause)
         }
         Event::Suspected { member, by } => (
             member.name().clone(),
             "suspected",
-            format!("accused by {by}"),
+            format!("suspected by {by}"),
         ),
         Event::Refuted { accuser, .. } => {
-            let accuser = accuser.as_deref().unwrap_or("a member that was not named");
-            (local.clone(), "refuted", format!("accused by {accuser}"))
+            let accuser = accuser.as_deref().unwrap_or("an unknown member");
+            (local.clone(), "refuted", format!("suspected by {accuser}"))
         }
         Event::NameConflict { holder, claimant } => {
-            let cause = format!(
-                "{claimant} claims the name, too; {} holds it",
-                holder.addr()
-            );
+            let cause = format!("{claimant} claims the name, which {} holds", holder.addr());
             (holder.name().clone(), "name-conflict", cause)
         }
         Event::NameVote {
@@ -131,21 +128,19 @@ pub(crate) fn tell(local: &Name, event: &Event) -> Option<(Name, &'static str, S
             lost,
         } => {
             let end = if *lost {
-                "this node gives way"
+                "this node yields"
             } else {
                 "it stays"
             };
-            let cause = format!(
-                "{for_me} members know it by its address, {for_rival} know {rival} by its name: {end}"
-            );
+            let cause = format!("{for_me} votes for this node, {for_rival} for {rival}: {end}");
             (local.clone(), "name-vote", cause)
         }
         Event::Undecryptable { from, all: true } => {
-            let cause = format!("no key decrypts what {from} and others send");
+            let cause = format!("cannot decrypt traffic from {from} and others");
             (local.clone(), "cannot-decrypt", cause)
         }
         Event::Decrypting => {
-            let cause = "something could be decrypted again".to_owned();
+            let cause = "traffic can be decrypted again".to_owned();
             (local.clone(), "decrypting", cause)
         }
         Event::KeyringChanged => {
@@ -153,7 +148,7 @@ pub(crate) fn tell(local: &Name, event: &Event) -> Option<(Name, &'static str, S
             (local.clone(), "keyring-changed", cause)
         }
         Event::DatagramsLost { member } => {
-            let cause = "it answered over a stream, not to datagrams: they may be filtered";
+            let cause = "it responded over TCP but not UDP; datagrams may be filtered";
             (member.name().clone(), "datagrams-lost", cause.to_owned())
         }
         _ => return None,
@@ -163,18 +158,20 @@ pub(crate) fn tell(local: &Name, event: &Event) -> Option<(Name, &'static str, S
 fn because(cause: &Cause, subject: &Name) -> String {
     match cause {
         Cause::Announced => "it announced itself".to_owned(),
-        Cause::Departed => "it, or an operator for it, said that it leaves".to_owned(),
-        Cause::LeaveWithdrawn => "it had joined again since it was said to leave".to_owned(),
+        Cause::Departed => "it announced a leave, or was forced to leave".to_owned(),
+        Cause::LeaveWithdrawn => "it rejoined after the leave was announced".to_owned(),
         Cause::SuspicionExpired { accusers } => {
             let accusers: Vec<&str> = accusers.iter().map(Name::as_str).collect();
             let accusers = accusers.join(", ");
-            format!("it did not refute in time what it was accused of by {accusers}")
+            format!("suspicion timed out (suspected by {accusers})")
         }
-        Cause::Declared { by } if by == subject => "it said so itself".to_owned(),
-        Cause::Declared { by } => format!("{by} waited out its suspicion and declared it failed"),
+        Cause::Declared { by } if by == subject => "it announced its own leave".to_owned(),
+        Cause::Declared { by } => format!("suspicion timed out at {by}"),
         Cause::ForceLeft { by } => format!("an operator at {by} forced it to leave"),
-        Cause::Expired => "it was gone for longer than it is remembered".to_owned(),
-        Cause::Evicted => "the member table was full, and it was gone the longest".to_owned(),
+        Cause::Expired => "its retention period expired".to_owned(),
+        Cause::Evicted => {
+            "evicted from the full member table as the longest-departed member".to_owned()
+        }
         other => format!("{other:?}"),
     }
 }
@@ -229,10 +226,10 @@ mod tests {
         assert_eq!(
             shown,
             [
-                ("b", 1, "accused by x; answered with incarnation 0"),
-                ("a", 41, "accused by x; answered with incarnation 40"),
-                ("a", 1, "accused by y; answered with incarnation 41"),
-                ("a", 1, "accused by x; answered with incarnation 42"),
+                ("b", 1, "suspected by x; refuted with incarnation 0"),
+                ("a", 41, "suspected by x; refuted with incarnation 40"),
+                ("a", 1, "suspected by y; refuted with incarnation 41"),
+                ("a", 1, "suspected by x; refuted with incarnation 42"),
             ]
         );
         assert!(told[1].since <= told[1].time);

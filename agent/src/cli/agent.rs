@@ -10,54 +10,54 @@ use crate::agent::{Source, run};
 use crate::config::RawConfig;
 use crate::duration::GoDuration;
 
-/// Runs an agent: one node of a cluster. It runs until it is interrupted, which makes it leave.
+/// Runs an agent, which is one node of a cluster. On interrupt it leaves the cluster and exits.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf agent")]
 pub(super) struct Agent {
     /// Address to bind for gossip: ip, ip:port, [v6] or [v6]:port [default: 0.0.0.0:7946]
     #[arg(long, value_name = "ADDR")]
     bind: Option<String>,
-    /// Address to tell other members [default: the bound one, or the first private one]
+    /// Address to advertise to other members [default: the bind address, or the first private
+    /// address]
     #[arg(long, value_name = "ADDR")]
     advertise: Option<String>,
-    /// JSON file, or directory of *.json files, to read configuration from; repeat for more
+    /// JSON file, or directory of *.json files, to read configuration from; repeatable
     #[arg(long, value_name = "PATH", visible_alias = "config-dir")]
     config_file: Vec<PathBuf>,
-    /// Address of a member to join; repeat for more. Fails if none can be reached
+    /// Address to join at startup; repeatable. The agent exits if none is reachable
     #[arg(long, value_name = "ADDR")]
     join: Vec<String>,
-    /// Address of a member to join in the background until it works; repeat for more
+    /// Address to join in the background, with retries; repeatable
     #[arg(long, value_name = "ADDR")]
     retry_join: Vec<String>,
-    /// Time between two attempts to join [default: 30s]
+    /// Delay between join attempts [default: 30s]
     #[arg(long, value_name = "DURATION")]
     retry_interval: Option<GoDuration>,
-    /// Attempts to join after the first, then fail [default: 0, without end]
+    /// Number of join retries before the agent exits [default: 0, unlimited]
     #[arg(long, value_name = "COUNT")]
     retry_max: Option<i64>,
-    /// Also deliver user events of the past on joins at the start and in the background
+    /// Replay past user events on -join and -retry-join
     #[arg(long)]
     replay: bool,
-    /// Command to run on events, with the events in front: user:deploy=./deploy.sh; repeat for
-    /// more
+    /// Command to run on events, with an optional filter: user:deploy=./deploy.sh; repeatable
     #[arg(long, value_name = "[FILTERS=]COMMAND")]
     event_handler: Vec<String>,
-    /// Lowest level of log lines to print: trace, debug, info, warn, err [default: info]
+    /// Minimum log level: trace, debug, info, warn, err [default: info]
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
     /// Name of this node, unique in the cluster [default: the host name]
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
-    /// Timing: lan, wan or local [default: lan]
+    /// Timing profile: lan, wan or local [default: lan]
     #[arg(long, value_name = "PROFILE")]
     profile: Option<String>,
-    /// Serf protocol version to speak [default: the newest]
+    /// Serf protocol version [default: the latest]
     #[arg(long, value_name = "VERSION")]
     protocol: Option<i64>,
-    /// Longest wait for a message to have been spread [default: 5s]
+    /// Maximum wait for a broadcast to be sent [default: 5s]
     #[arg(long, value_name = "DURATION")]
     broadcast_timeout: Option<GoDuration>,
-    /// Tag of this node; repeat for more
+    /// Tag of this node; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     tag: Vec<String>,
     /// Role of this node (deprecated: use -tag role=NAME)
@@ -66,19 +66,19 @@ pub(super) struct Agent {
     /// Address of the RPC listener, or the path of its socket [default: 127.0.0.1:7373]
     #[arg(long, value_name = "ADDR")]
     rpc_addr: Option<String>,
-    /// Address for metrics, health and the cluster as JSON over HTTP [default: none]
+    /// Listen address for metrics, health and the HTTP API [default: none]
     #[arg(long, value_name = "ADDR")]
     http_addr: Option<String>,
-    /// How log lines are printed: text or json [default: text]
+    /// Log format: text or json [default: text]
     #[arg(long, value_name = "FORMAT")]
     log_format: Option<String>,
-    /// Also log to the system's logger
+    /// Also log to syslog
     #[arg(long)]
     syslog: bool,
-    /// Network interface to bind to, and for -discover; with -bind it must have that address
+    /// Network interface for gossip and -discover; must have the -bind address, if one is given
     #[arg(long, value_name = "NAME")]
     iface: Option<String>,
-    /// Find and join the members with the same cluster name on the local network, by mDNS
+    /// Cluster name for mDNS discovery on the local network
     #[arg(long, value_name = "CLUSTER")]
     discover: Option<String>,
     /// Network interface for -discover [default: that of -iface, or all]
@@ -90,53 +90,49 @@ pub(super) struct Agent {
     /// Do not discover over IPv6
     #[arg(long)]
     mdns_disable_ipv6: bool,
-    /// Key to encrypt gossip with, in base64: 16, 24 or 32 bytes (see `serf keygen`)
+    /// Gossip encryption key: 16, 24 or 32 bytes in base64 (see `serf keygen`)
     #[arg(long, value_name = "KEY")]
     encrypt: Option<String>,
-    /// File with the keys to encrypt gossip with, kept up to date when `serf keys` changes them;
-    /// excludes -encrypt
+    /// File of gossip encryption keys, updated by `serf keys`; conflicts with -encrypt
     #[arg(long, value_name = "FILE")]
     keyring_file: Option<String>,
-    /// File in which the node remembers the others and what it has seen, to find back after a
-    /// restart
+    /// File that persists members and event clocks, so that the agent rejoins after a restart
     #[arg(long, value_name = "FILE")]
     snapshot: Option<String>,
-    /// Find back with -snapshot also after a leave
+    /// Rejoin from the snapshot even after a graceful leave
     #[arg(long)]
     rejoin: bool,
-    /// Label of the cluster; members with another one are not heard [default: none]
+    /// Cluster label; traffic with a different label is ignored [default: none]
     #[arg(long, value_name = "LABEL")]
     label: Option<String>,
-    /// File in which tags are kept that are changed while the agent runs; excludes -tag
+    /// File that persists changes made with `serf tags`; conflicts with -tag
     #[arg(long, value_name = "FILE")]
     tags_file: Option<String>,
-    /// Which wires to speak: auto (to each member the best that both know), native or memberlist
-    /// [default: auto]
+    /// Wire format: auto (negotiated per member), native or memberlist [default: auto]
     #[arg(long, value_name = "WIRE")]
     wire: Option<String>,
-    /// Do not compress messages of the memberlist wire
+    /// Do not compress memberlist streams
     #[arg(long)]
     disable_compression: bool,
-    /// With a key, also accept what is not encrypted: while a running cluster gets its first key
+    /// Accept plaintext even when a key is set, to enable encryption in a running cluster
     #[arg(long)]
     accept_unencrypted: bool,
-    /// With a key, still send what is not encrypted: while a running cluster gets its first key
+    /// Send plaintext even when a key is set, to enable encryption in a running cluster
     #[arg(long)]
     send_unencrypted: bool,
-    /// File in which to journal everything that goes into the node, for `serf-sim replay`; keys are
-    /// left out
+    /// Record all of the node's inputs, except keys, to this journal for `serf-sim replay`
     #[arg(long, value_name = "FILE")]
     record: Option<String>,
-    /// Bytes that a file of -record may have before the next one begins [default: 67108864]
+    /// Size in bytes at which the journal rotates [default: 67108864]
     #[arg(long, value_name = "BYTES")]
     record_size: Option<i64>,
-    /// Files of -record that are kept, the newest included [default: 4]
+    /// Number of journal files to keep, including the current one [default: 4]
     #[arg(long, value_name = "COUNT")]
     record_files: Option<i64>,
-    /// What the node runs on: tokio, or smol or glommio if they are in this build [default: tokio]
+    /// Async runtime of the node: tokio, or smol or glommio if compiled in [default: tokio]
     #[arg(long, value_name = "RUNTIME")]
     runtime: Option<String>,
-    /// Only check the configuration and print all of it as JSON, defaults included
+    /// Validate the configuration, print it as JSON with all defaults, and exit
     #[arg(long)]
     check_config: bool,
     /// Ignored

@@ -10,8 +10,8 @@ use crate::agent::{Source, run};
 use crate::config::RawConfig;
 use crate::demo::Demo;
 
-/// Starts a small cluster in one process, and a page that shows it. There one can stop a node, and
-/// watch how the others find out. Nothing is installed, and nothing is left behind.
+/// Runs a small cluster in one process, with a web page on which you can stop nodes and watch
+/// failure detection. It installs nothing and leaves no files.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf demo")]
 pub(super) struct Demonstration {
@@ -51,10 +51,10 @@ impl Run for Demonstration {
         let serf = std::env::args_os().next().unwrap_or_else(|| "serf".into());
         let serf = serf.display();
         say(format_args!(
-            "Nine nodes run in this process, and know each other by gossip. See them at\n\n    \
-             http://{http}/\n\nStop one there, and watch how the others find out. Or ask in another \
-             terminal:\n\n    {serf} members -rpc-addr {rpc}\n    {serf} why -rpc-addr {rpc} \
-             web1\n\nCtrl-C ends all of it."
+            "A cluster of nine nodes is running in this process. Open\n\n    http://{http}/\n\n\
+             to stop a node and watch the others detect it, or run in another terminal:\n\n    \
+             {serf} members -rpc-addr {rpc}\n    \
+             {serf} why -rpc-addr {rpc} web1\n\nPress Ctrl-C to exit."
         ));
         Ok(run(source, Some(demo)).await)
     }

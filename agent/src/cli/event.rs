@@ -12,8 +12,8 @@ use super::{Failure, Run};
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf event")]
 pub(super) struct Event {
-    /// Whether receivers may keep only the latest of several events of this name in quick
-    /// succession
+    /// Let receivers deliver only the latest of several events with this name that arrive close
+    /// together
     #[arg(
         long,
         value_name = "BOOL",
@@ -25,7 +25,7 @@ pub(super) struct Event {
     coalesce: bool,
     #[command(flatten)]
     remote: Remote,
-    /// Name of the event and, if it has one, its payload
+    /// Event name and optional payload
     #[arg(value_names = ["NAME", "PAYLOAD"], num_args = 0..)]
     args: Vec<String>,
 }

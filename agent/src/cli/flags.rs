@@ -24,7 +24,7 @@ pub(crate) enum FlagError {
     #[error("bad flag syntax: {0}")]
     Syntax(String),
     /// Neither true nor false.
-    #[error("invalid boolean value \"{value}\" for -{flag}: accepted are true and false")]
+    #[error("invalid boolean value \"{value}\" for -{flag}: expected true or false")]
     NotBoolean {
         /// The flag.
         flag: String,
@@ -72,7 +72,7 @@ fn describe(error: &clap::Error) -> String {
     let flag = flag.split(' ').next().unwrap_or(flag);
     let flag = flag.trim_start_matches('-');
     let reason = match source.is::<ParseIntError>() {
-        true => "accepted are whole numbers".to_owned(),
+        true => "expected an integer".to_owned(),
         false => source.to_string(),
     };
     format!("invalid value {value:?} for flag -{flag}: {reason}")

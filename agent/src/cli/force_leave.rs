@@ -11,12 +11,12 @@ use crate::rpc::client::ClientError;
 use crate::rpc::protocol::MembersFilteredRequest;
 use crate::rpc::protocol::error::AUTH_REQUIRED;
 
-/// Declares a failed member as left, so that nobody tries to reach it any more. A member that is
-/// in fact alive comes back.
+/// Marks a failed member as left, so that the cluster stops trying to reconnect to it. A member
+/// that is still alive rejoins.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf force-leave")]
 pub(super) struct ForceLeave {
-    /// Also forget the member at once
+    /// Also remove the member from the member list
     #[arg(long)]
     prune: bool,
     #[command(flatten)]

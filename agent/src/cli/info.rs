@@ -6,7 +6,7 @@ use super::output::{Format, say, say_json};
 use super::remote::{Remote, failed};
 use super::{Failure, Run};
 
-/// Shows numbers about a running agent.
+/// Shows statistics of a running agent.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf info")]
 pub(super) struct Info {

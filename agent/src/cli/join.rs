@@ -10,7 +10,7 @@ use super::{Failure, Run};
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf join")]
 pub(super) struct Join {
-    /// Also deliver user events of the past
+    /// Replay past user events
     #[arg(long)]
     replay: bool,
     #[command(flatten)]

@@ -7,7 +7,7 @@ use serf_core::keyring::Key;
 use super::output::say;
 use super::{Failure, Run};
 
-/// Makes a new encryption key and prints it in the form that an agent takes.
+/// Generates an encryption key and prints it in base64.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf keygen")]
 pub(super) struct Keygen {

@@ -6,7 +6,7 @@ use super::output::say;
 use super::remote::{Remote, failed};
 use super::{Failure, Run};
 
-/// Makes a running agent leave its cluster gracefully and end.
+/// Makes a running agent leave its cluster gracefully and exit.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf leave")]
 pub(super) struct Leave {

@@ -11,11 +11,11 @@ use super::remote::{Remote, failed, tags};
 use super::{Failure, Run};
 use crate::rpc::protocol::{Member, MembersFilteredRequest};
 
-/// Lists the members of the cluster, as a running agent knows it.
+/// Lists the cluster members known to a running agent.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf members")]
 pub(super) struct Members {
-    /// Also show the protocol versions, and which wire the agent speaks to each member (text only)
+    /// Also show each member's protocol versions and wire format (text only)
     #[arg(long)]
     detailed: bool,
     /// Output format: text or json
@@ -45,7 +45,7 @@ pub(super) struct Members {
         hide_default_value = true
     )]
     status: String,
-    /// Only members with a matching tag; repeat for more
+    /// Only members with a matching tag; repeatable
     #[arg(long, value_name = "KEY=REGEX")]
     tag: Vec<String>,
     #[command(flatten)]

@@ -81,37 +81,31 @@ impl Entry {
 
 const COMMANDS: &[Entry] = &[
     Entry::of::<agent::Agent>("agent", "Runs a Serf agent"),
-    Entry::of::<demo::Demonstration>("demo", "Starts a small cluster to look at"),
+    Entry::of::<demo::Demonstration>("demo", "Runs a small demo cluster with a web page"),
     Entry::of::<event::Event>("event", "Sends a user event to all members"),
-    Entry::of::<force_leave::ForceLeave>("force-leave", "Declares a failed member as left"),
-    Entry::of::<info::Info>("info", "Shows numbers about a running agent"),
+    Entry::of::<force_leave::ForceLeave>("force-leave", "Marks a failed member as left"),
+    Entry::of::<info::Info>("info", "Shows statistics of a running agent"),
     Entry::of::<join::Join>("join", "Makes a running agent join a cluster"),
-    Entry::of::<keygen::Keygen>("keygen", "Makes a new encryption key"),
+    Entry::of::<keygen::Keygen>("keygen", "Generates an encryption key"),
     Entry::of::<keys::Keys>("keys", "Changes the encryption keys of the cluster"),
-    Entry::of::<leave::Leave>("leave", "Makes a running agent leave its cluster and end"),
+    Entry::of::<leave::Leave>("leave", "Makes a running agent leave its cluster and exit"),
     Entry::of::<members::Members>("members", "Lists the members of the cluster"),
-    Entry::of::<monitor::Monitor>(
-        "monitor",
-        "Follows the log and the events of a running agent",
-    ),
-    Entry::of::<query::Query>("query", "Asks the members of the cluster something"),
+    Entry::of::<monitor::Monitor>("monitor", "Streams the log and events of a running agent"),
+    Entry::of::<query::Query>("query", "Sends a query and prints the responses"),
     Entry::of::<reachability::Reachability>(
         "reachability",
-        "Compares who answers with who counts as alive",
+        "Tests whether all live members are reachable",
     ),
-    Entry::of::<render::Render>("render", "Tries a template with what an agent sees now"),
+    Entry::of::<render::Render>("render", "Renders a template with an agent's current data"),
     Entry::of::<rtt::Rtt>("rtt", "Estimates the round-trip time between two members"),
     Entry::of::<service::Service>(
         "service",
         "Lists the services of all members, or takes one out",
     ),
-    Entry::of::<state::State>(
-        "state",
-        "Shows or changes what members say beyond their tags",
-    ),
+    Entry::of::<state::State>("state", "Gets or sets per-node key-value state"),
     Entry::of::<tags::Tags>("tags", "Changes the tags of a running agent"),
     Entry::of::<version::Version>("version", "Prints the version"),
-    Entry::of::<why::Why>("why", "Tells what happened to a member, and why"),
+    Entry::of::<why::Why>("why", "Shows a member's status changes and their causes"),
 ];
 
 /// Runs the command line. The arguments are those after the program's name.

@@ -11,8 +11,8 @@ use super::{Failure, Run};
 use crate::rpc::codec::Decode;
 use crate::rpc::protocol::LogRecord;
 
-/// Shows the recent log of a running agent, then follows its log and its events. The level may be
-/// lower than the agent's own.
+/// Shows an agent's recent log, then streams its log and events. The level may be more verbose than
+/// the agent's own.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf monitor")]
 pub(super) struct Monitor {

@@ -12,27 +12,27 @@ use crate::duration::GoDuration;
 use crate::rpc::codec::Bytes;
 use crate::rpc::protocol::{QueryRecord, QueryRequest, query};
 
-/// Asks the members of the cluster something and shows their answers. Ends when the time of the
-/// query is over, and says on standard error who did not answer.
+/// Sends a query and prints the responses until all members have answered or it times out. Members
+/// that did not answer are listed on standard error.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf query")]
 pub(super) struct Query {
-    /// Output format: text, as the answers come, or json, at the end
+    /// Output format: text (streamed) or json (printed at the end)
     #[arg(long, default_value = "text")]
     format: String,
-    /// Ask only this member; repeat for more
+    /// Ask only this member; repeatable
     #[arg(long, value_name = "NAME")]
     node: Vec<String>,
-    /// Ask only members with a matching tag; repeat for more
+    /// Ask only members with a matching tag; repeatable
     #[arg(long, value_name = "KEY=REGEX")]
     tag: Vec<String>,
-    /// How long to wait for answers [default: a time that grows with the cluster]
+    /// How long to wait for responses [default: scales with the cluster size]
     #[arg(long, value_name = "DURATION")]
     timeout: Option<GoDuration>,
     /// Do not ask for acknowledgements
     #[arg(long)]
     no_ack: bool,
-    /// Through how many other members each answer also travels, 0 to 255
+    /// Number of other members that relay each response, 0 to 255
     #[arg(
         long,
         value_name = "COUNT",
@@ -42,7 +42,7 @@ pub(super) struct Query {
     relay_factor: i64,
     #[command(flatten)]
     remote: Remote,
-    /// Name of the query and, if it has one, its payload
+    /// Query name and optional payload
     #[arg(value_names = ["NAME", "PAYLOAD"], num_args = 0..)]
     args: Vec<String>,
 }

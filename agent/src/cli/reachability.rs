@@ -9,12 +9,12 @@ use super::remote::{Remote, failed};
 use super::{Failure, Run};
 use crate::rpc::protocol::{QueryRequest, query};
 
-/// Asks all members for a sign of life, and compares who answers with who counts as alive. Ends
-/// with 0 only if these are the same.
+/// Tests network reachability by asking all members for an acknowledgement. Exits with 0 only if
+/// exactly the live members respond.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf reachability")]
 pub(super) struct Reachability {
-    /// Show the answers as they come, and how long it took
+    /// Show each acknowledgement and the elapsed time
     #[arg(long)]
     verbose: bool,
     #[command(flatten)]
@@ -118,12 +118,12 @@ impl Test {
         let (acks, live) = (self.acks, self.live.len());
         if acks > live {
             let title = "Received more acks than live nodes! Acks from non-live nodes:";
-            let why = "Members that count as failed do answer: they are taken for failed by \
-                       mistake, for example because packets get lost.";
+            let why = "Members marked as failed responded. These are false positives, possibly caused by \
+             packet loss.";
             differ(title, &self.acked, &self.live, why);
         } else if acks < live {
             let title = "Received less acks than live nodes! Missing acks from:";
-            let why = "They did not get the question, or the answer was lost on its way back.";
+            let why = "Either the query or its acknowledgement was lost.";
             differ(title, &self.live, &self.acked, why);
         } else if !self.repeated {
             say("Successfully contacted all live nodes");
@@ -131,11 +131,11 @@ impl Test {
         if acks != live {
             for line in [
                 "",
-                "What to look at:",
-                "* Can every node reach the bind address, or the advertised one, of every other?",
-                "* Do firewalls let UDP and TCP through, to the gossip port, in both directions?",
-                "* Is there address translation between nodes? Then advertise the outer address.",
-                "* What do `serf why NODE` and the logs on both sides say?",
+                "Troubleshooting:",
+                "* Can every node reach the advertised address of every other node?",
+                "* Do firewalls allow UDP and TCP on the gossip port in both directions?",
+                "* Is there NAT between the nodes? If so, advertise the external address.",
+                "* Check `serf why NODE` and the logs on both sides.",
             ] {
                 say(line);
             }

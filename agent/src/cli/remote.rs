@@ -18,8 +18,8 @@ const SOCKET: &str = "/run/serf/rpc.sock";
 /// Where the agent is.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Remote {
-    /// RPC address of the agent, or the path of its socket [default: SERF_RPC_ADDR, or
-    /// /run/serf/rpc.sock if that is there, or 127.0.0.1:7373]
+    /// RPC address or socket path of the agent [default: SERF_RPC_ADDR, else /run/serf/rpc.sock if
+    /// it exists, else 127.0.0.1:7373]
     #[arg(long, value_name = "ADDR")]
     rpc_addr: Option<String>,
     /// RPC token of the agent [default: SERF_RPC_AUTH or none]

@@ -13,27 +13,27 @@ use crate::rpc::codec::Decode;
 use crate::rpc::protocol::{StateEntry, StateRequest};
 use crate::text;
 
-/// Shows what the members say beyond their tags, or changes what a running agent says: texts under
-/// keys, which reach all members at once, and those that join later. Removal comes first.
+/// Gets or sets per-node key-value state, which is replicated to current and future members.
+/// Deletions are applied first.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf state")]
 pub(super) struct State {
-    /// Key to set in the state of the agent; repeat for more
+    /// Key to set in the state of the agent; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
-    /// Have the keys that are set go after this time, unless they are set again, such as 30s
+    /// Time to live of the keys being set, such as 30s
     #[arg(long, value_name = "TIME")]
     ttl: Option<String>,
-    /// Key to remove from the state of the agent, if it is there; repeat for more
+    /// Key to delete from the agent's state; repeatable
     #[arg(long, value_name = "KEY")]
     delete: Vec<String>,
-    /// Print the newest value of this key alone, whichever member has set it
+    /// Print only the newest value of this key across all members
     #[arg(long, value_name = "KEY")]
     get: Option<String>,
-    /// Go on with each change, until interrupted; a key that is gone has no value
+    /// Stream changes until interrupted; a removed key has no value
     #[arg(long)]
     watch: bool,
-    /// Only the state of this member; repeat for more
+    /// Only the state of this member; repeatable
     #[arg(long, value_name = "NAME")]
     node: Vec<String>,
     /// Output format: text or json
@@ -41,7 +41,7 @@ pub(super) struct State {
     format: String,
     #[command(flatten)]
     remote: Remote,
-    /// Only keys that begin with this
+    /// Only keys with this prefix
     prefix: Vec<String>,
 }
 
@@ -83,11 +83,11 @@ impl Run for State {
         let changes = !self.set.is_empty() || !self.delete.is_empty();
         let reads = self.watch || self.get.is_some() || !self.prefix.is_empty();
         if changes && (reads || !self.node.is_empty()) {
-            let text = "-set and -delete change the state of the agent, and show nothing";
+            let text = "-set and -delete cannot be combined with options that read state";
             return Err(Failure::Usage(text.to_owned()));
         }
         if self.ttl.is_some() && self.set.is_empty() {
-            return Err(Failure::Usage("-ttl goes with -set".to_owned()));
+            return Err(Failure::Usage("-ttl requires -set".to_owned()));
         }
         if self.prefix.len() > 1 || (self.get.is_some() && (self.watch || !self.prefix.is_empty()))
         {
@@ -119,7 +119,7 @@ impl Run for State {
                     }
                 }
             }
-            return Err(Failure::Message("The agent has ended".to_owned()));
+            return Err(Failure::Message("The agent has exited".to_owned()));
         }
         let entries = client.state(&request).await.map_err(failed)?;
         if let Some(key) = &self.get {
@@ -144,7 +144,7 @@ fn pairs(texts: &[String]) -> Result<BTreeMap<String, String>, Failure> {
     let pair = |text: &String| match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
         _ => {
-            let text = format!("Error: Invalid -set '{text}' (accepted is KEY=VALUE)");
+            let text = format!("Error: Invalid -set '{text}' (expected KEY=VALUE)");
             Err(Failure::Message(text))
         }
     };
@@ -157,7 +157,7 @@ impl State {
             None => None,
             Some(Ok(GoDuration(ttl))) if !ttl.is_zero() => Some(ttl),
             Some(_) => {
-                let text = "Error: Invalid -ttl (accepted is a time such as 30s)";
+                let text = "Error: Invalid -ttl (expected a duration, such as 30s)";
                 return Err(Failure::Message(text.to_owned()));
             }
         };

@@ -6,14 +6,14 @@ use super::output::say;
 use super::remote::{Remote, failed, tags};
 use super::{Failure, Run};
 
-/// Changes the tags of a running agent. Removal comes first.
+/// Changes the tags of a running agent. Deletions are applied first.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf tags")]
 pub(super) struct Tags {
-    /// Tag to set; repeat for more
+    /// Tag to set; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
-    /// Tag to remove, if there is one; repeat for more
+    /// Tag to delete; repeatable
     #[arg(long, value_name = "KEY")]
     delete: Vec<String>,
     #[command(flatten)]

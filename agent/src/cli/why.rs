@@ -10,8 +10,8 @@ use super::remote::{Remote, failed_unless_known};
 use super::{Failure, Run};
 use crate::rpc::protocol::Happening;
 
-/// Tells what a running agent has seen happen to a member, or to all, and why: the latest changes,
-/// newest last. Every agent tells the story from its own point of view, and forgets it when it ends.
+/// Shows recent status changes of one or all members and their causes, oldest first. The history is
+/// local to the agent and is not persisted.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf why")]
 pub(super) struct Why {
@@ -99,20 +99,20 @@ impl Run for Why {
             [node] if !node.is_empty() => Some(node.as_str()),
             _ => {
                 return Err(Failure::Usage(
-                    "Name one member, or none for all".to_owned(),
+                    "At most one member name may be specified".to_owned(),
                 ));
             }
         };
         let format = Format::parse(&self.format)?;
         let client = self.remote.connect().await?;
         let asked = client.history(node.unwrap_or_default()).await;
-        let answer = asked.map_err(failed_unless_known("Error asking why"))?;
+        let answer = asked.map_err(failed_unless_known("Error retrieving member history"))?;
         if answer.status.is_empty() && answer.history.is_empty() {
             return Err(Failure::Message(match node {
                 Some(node) => {
-                    format!("There is no member '{node}', and nothing is remembered of one")
+                    format!("There is no member '{node}', and no history for that name")
                 }
-                None => "This agent remembers nothing, or tells of one member only: name it".into(),
+                None => "This agent has no history, or is too old to list all members: specify a member name".into(),
             }));
         }
         let entry = |happening| Entry::new(happening, node);

@@ -130,7 +130,7 @@ pub(crate) fn check_listener(key: &str, text: &str) -> Result<(), String> {
         let closed = !host.contains(':') || (host.starts_with('[') && host.ends_with(']'));
         closed && port.parse::<u16>().is_ok()
     });
-    let error = || format!("Invalid {key}: '{text}' (accepted is address:port)");
+    let error = || format!("Invalid {key}: '{text}' (expected address:port)");
     complete.then_some(()).ok_or_else(error)
 }
 
@@ -158,7 +158,7 @@ mod tests {
         }
         for wrong in ["127.0.0.1", "8600", "::1:80", "a:99999", "a:"] {
             let error = check_listener("dns_addr", wrong).unwrap_err();
-            let expected = format!("Invalid dns_addr: '{wrong}' (accepted is address:port)");
+            let expected = format!("Invalid dns_addr: '{wrong}' (expected address:port)");
             assert_eq!(error, expected);
         }
     }
@@ -195,7 +195,7 @@ mod tests {
         let error = on("0.0.0.0:7946", "eth7").unwrap_err();
         assert_eq!(
             error,
-            "Invalid network interface: there is no 'eth7' that is up (accepted are lo, eth0, eth1, eth2)"
+            "Invalid network interface: 'eth7' does not exist or is down (available: lo, eth0, eth1, eth2)"
         );
         assert!(on("[::]:1", "lo").unwrap_err().contains("IPv6"));
     }

@@ -62,7 +62,7 @@ impl Document {
             Some(nearest) => format!("did you mean '{nearest}'?"),
             None => {
                 let all: Vec<&str> = known.keys().map(String::as_str).collect();
-                format!("accepted are {}", all.join(", "))
+                format!("expected one of {}", all.join(", "))
             }
         };
         Err(serde_json::Error::custom(format!(

@@ -12,24 +12,24 @@ pub enum InvalidConfig {
     #[error("Failed to setup the Serf agent: {0}")]
     Conflict(&'static str),
     /// Another profile.
-    #[error("Unknown profile: {0} (accepted are lan, wan and local)")]
+    #[error("Unknown profile: {0} (expected lan, wan or local)")]
     Profile(String),
     /// Another level.
     #[error("Invalid log level: {0}. Valid log levels are: [TRACE DEBUG INFO WARN ERR]")]
     LogLevel(String),
     /// Another format.
-    #[error("Invalid log_format: '{0}' (accepted are text and json)")]
+    #[error("Invalid log_format: '{0}' (expected text or json)")]
     LogFormat(String),
     /// Another choice of wires.
-    #[error("Invalid wire: '{0}' (accepted are auto, native and memberlist)")]
+    #[error("Invalid wire: '{0}' (expected auto, native or memberlist)")]
     Wire(String),
     /// Another runtime, or one that is not in this build; says which are accepted.
     #[error("Invalid runtime: {0}")]
     Runtime(String),
     /// Another facility.
     #[error(
-        "Syslog setup failed: invalid syslog facility: {0} (accepted are KERN, USER, MAIL, \
-         DAEMON, AUTH, SYSLOG, LPR, NEWS, UUCP, CRON, AUTHPRIV, FTP and LOCAL0 to LOCAL7)"
+        "Syslog setup failed: invalid syslog facility: {0} (expected KERN, USER, MAIL, DAEMON, \
+         AUTH, SYSLOG, LPR, NEWS, UUCP, CRON, AUTHPRIV, FTP or LOCAL0 to LOCAL7)"
     )]
     SyslogFacility(String),
     /// Another protocol version, in words that operators know.
@@ -51,7 +51,7 @@ pub enum InvalidConfig {
     #[error(transparent)]
     EventHandler(#[from] InvalidScript),
     /// A number out of bounds.
-    #[error("Invalid {key}: {value} (accepted are {min} to {max} {unit})")]
+    #[error("Invalid {key}: {value} (expected {min} to {max} {unit})")]
     OutOfBounds {
         /// Which.
         key: &'static str,
@@ -65,7 +65,7 @@ pub enum InvalidConfig {
         unit: &'static str,
     },
     /// A duration out of bounds.
-    #[error("Invalid {key}: {value} (accepted are durations up to 720h0m0s)")]
+    #[error("Invalid {key}: {value} (expected a duration up to 720h0m0s)")]
     Duration {
         /// Which.
         key: &'static str,
@@ -73,16 +73,16 @@ pub enum InvalidConfig {
         value: crate::duration::GoDuration,
     },
     /// No key.
-    #[error("Invalid encryption key: {0} (accepted are 16, 24 or 32 bytes in base64)")]
+    #[error("Invalid encryption key: {0} (expected 16, 24 or 32 bytes in base64)")]
     EncryptionKey(#[from] KeyringError),
     /// No label.
-    #[error("Invalid label: it has {0} bytes (accepted are up to 255)")]
+    #[error("Invalid label: {0} bytes long (expected at most 255)")]
     Label(usize),
     /// A cluster name that mDNS cannot carry.
-    #[error("Invalid discover: '{0}' (accepted are names of 1 to 25 bytes without dots)")]
+    #[error("Invalid discover: '{0}' (expected a name of 1 to 25 bytes without dots)")]
     Discover(String),
     /// No address.
-    #[error("Invalid {what} address: '{text}' (accepted are ip, ip:port, [v6] and [v6]:port)")]
+    #[error("Invalid {what} address: '{text}' (expected ip, ip:port, [v6] or [v6]:port)")]
     Address {
         /// Which.
         what: &'static str,
@@ -90,7 +90,7 @@ pub enum InvalidConfig {
         text: String,
     },
     /// No such interface.
-    #[error("Invalid network interface: there is no '{name}' that is up (accepted are {known})")]
+    #[error("Invalid network interface: '{name}' does not exist or is down (available: {known})")]
     Interface {
         /// As given.
         name: String,
@@ -98,7 +98,7 @@ pub enum InvalidConfig {
         known: String,
     },
     /// The interface does not have the address to bind.
-    #[error("Interface '{name}' has no '{ip}' address (accepted are {known})")]
+    #[error("Interface '{name}' has no '{ip}' address (available: {known})")]
     NotOnInterface {
         /// The interface.
         name: String,

@@ -42,7 +42,7 @@ pub(super) fn object(given: &str) -> serde_json::Result<Object> {
     if !rest.trim().is_empty() {
         let line = 1 + read.matches('\n').count();
         object.passed_over.push(format!(
-            "Warning: what follows the first object is ignored, from line {line} on"
+            "Warning: ignoring text after the first object, from line {line} on"
         ));
     }
     tidy(&mut object.given);

@@ -30,15 +30,15 @@ impl Runtime {
     pub(super) fn refusal(text: &str) -> String {
         let names: Vec<&str> = Self::ALL.iter().map(|(name, _)| *name).collect();
         let accepted = match &names[..] {
-            [one] => format!("accepted is {one}"),
-            all => format!("accepted are {}", all.join(", ")),
+            [one] => format!("expected {one}"),
+            all => format!("expected one of {}", all.join(", ")),
         };
         match text {
             "glommio" if !cfg!(target_os = "linux") => {
                 format!("'{text}' runs on Linux only ({accepted})")
             }
             "smol" | "glommio" => format!(
-                "'{text}' is not in this build ({accepted}); it takes one with `--features {text}`"
+                "'{text}' is not in this build ({accepted}); rebuild with `--features {text}`"
             ),
             _ => format!("'{text}' ({accepted})"),
         }

@@ -188,7 +188,7 @@ impl Settings {
         if protocol_version < 3 {
             if protocol.wires == Wires::Native {
                 return Err(InvalidConfig::Conflict(
-                    "wire and protocol: protocol 2 cannot be spoken on the native wire",
+                    "wire and protocol: the native wire format does not support protocol 2",
                 ));
             }
             protocol.wires = Wires::Memberlist;
@@ -318,7 +318,7 @@ fn exclude_each_other(raw: &RawConfig) -> Result<(), InvalidConfig> {
     }
     if raw.mdns.disable_ipv4 && raw.mdns.disable_ipv6 {
         return Err(InvalidConfig::Conflict(
-            "mdns.disable_ipv4 and mdns.disable_ipv6 leave nothing to discover with",
+            "mdns.disable_ipv4 and mdns.disable_ipv6 cannot both be set",
         ));
     }
     Ok(())
@@ -372,7 +372,7 @@ fn discover(
     // With what goes in front, as much as a service name may have.
     if cluster.len() > 25 || cluster.contains('.') {
         let invalid = InvalidConfig::Discover(cluster);
-        warnings.push(format!("Warning: nobody is discovered. {invalid}"));
+        warnings.push(format!("Warning: discovery is disabled. {invalid}"));
         return Ok(None);
     }
     let interface = given(raw.mdns.interface.clone()).or_else(|| given(raw.interface.clone()));
@@ -537,7 +537,7 @@ mod tests {
         assert!(error(r#"{"event_handlers": ["x=y"]}"#).contains("'x' invoking 'y'"));
         assert_eq!(
             error(r#"{"user_event_size_limit": 9217}"#),
-            "Invalid user_event_size_limit: 9217 (accepted are 1 to 9216 bytes)"
+            "Invalid user_event_size_limit: 9217 (expected 1 to 9216 bytes)"
         );
         for (key, wrong, accepted) in [
             ("record_size", -1, "1048576 to 1099511627776 bytes"),
@@ -546,10 +546,10 @@ mod tests {
             ("record_files", 1001, "1 to 1000 files"),
         ] {
             let error = error(&format!(r#"{{"record": "/j", "{key}": {wrong}}}"#));
-            let words = format!("Invalid {key}: {wrong} (accepted are {accepted})");
+            let words = format!("Invalid {key}: {wrong} (expected {accepted})");
             assert_eq!(error, words);
         }
-        assert!(error(r#"{"log_format": "xml"}"#).contains("text and json"));
+        assert!(error(r#"{"log_format": "xml"}"#).contains("text or json"));
         assert!(error(r#"{"enable_syslog": true, "syslog_facility": "x"}"#).contains("LOCAL7"));
         assert!(
             error(r#"{"encrypt_key": "AAAA"}"#).contains("key size must be 16, 24 or 32 bytes")

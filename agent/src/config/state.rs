@@ -58,7 +58,7 @@ impl RawState {
         let limit = self.clone().with_defaults().state_size_limit;
         if !(1..=MOST).contains(&limit) {
             return Err(format!(
-                "Invalid state_size_limit: {limit} (accepted are 1 to {MOST} bytes)"
+                "Invalid state_size_limit: {limit} (expected 1 to {MOST} bytes)"
             ));
         }
         if let Some(key) = self
@@ -67,7 +67,7 @@ impl RawState {
             .find(|key| !(1..=256).contains(&key.len()))
         {
             return Err(format!(
-                "Invalid state: a key has 1 to 256 bytes, not {}",
+                "Invalid state: a key must be 1 to 256 bytes long, not {}",
                 key.len()
             ));
         }
@@ -77,7 +77,7 @@ impl RawState {
         let size = values.collect::<NodeState>().size();
         match size > limit {
             true => Err(format!(
-                "Invalid state: it has {size} bytes, with 32 for each key; state_size_limit is {limit}"
+                "Invalid state: {size} bytes, including 32 per key, but state_size_limit is {limit}"
             )),
             false => Ok(limit),
         }
@@ -95,8 +95,8 @@ mod tests {
     #[test]
     fn what_cannot_be_is_refused_with_what_is_accepted() {
         let error = |text: &str| raw(text).unwrap().limit().unwrap_err();
-        assert!(error(r#"{"state_size_limit": -1}"#).contains("accepted are 1 to 1048576"));
-        assert!(error(r#"{"state": {"": "x"}}"#).contains("1 to 256 bytes, not 0"));
+        assert!(error(r#"{"state_size_limit": -1}"#).contains("expected 1 to 1048576"));
+        assert!(error(r#"{"state": {"": "x"}}"#).contains("1 to 256 bytes long, not 0"));
         let large = r#"{"state_size_limit": 40, "state": {"a": "xxxxxxxx"}}"#;
         assert!(error(large).contains("it has 41 bytes"));
         let wrong = raw(r#"{"state": {"a": 1}}"#).unwrap_err().to_string();

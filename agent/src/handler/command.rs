@@ -102,7 +102,7 @@ async fn answer(node: &Handle, event: &AgentEvent, output: &[u8]) -> bool {
 fn describe(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
         (Some(code), _) => format!("exit status {code}"),
-        (None, Some(signal)) => format!("ended by signal {signal}"),
+        (None, Some(signal)) => format!("killed by signal {signal}"),
         (None, None) => status.to_string(),
     }
 }
@@ -186,7 +186,7 @@ async fn end_after(limit: Option<Duration>, process: Option<u32>, command: &str)
         return std::future::pending().await;
     };
     tokio::time::sleep(limit).await;
-    tracing::warn!(target: "agent", "Ending script '{command}' after {limit:?}");
+    tracing::warn!(target: "agent", "Killing script '{command}' after {limit:?}");
     for signal in [Signal::TERM, Signal::KILL] {
         // It may have ended meanwhile.
         let _ = kill_process_group(group, signal);
@@ -226,7 +226,7 @@ mod tests {
     async fn a_handler_need_not_read_and_may_end_by_a_signal() {
         let (status, output) = run("kill -9 $$", &"x".repeat(1 << 20)).await;
         assert_eq!(output, "");
-        assert_eq!(describe(status), "ended by signal 9");
+        assert_eq!(describe(status), "killed by signal 9");
     }
 
     #[tokio::test]
@@ -250,7 +250,7 @@ mod tests {
     async fn a_handler_that_takes_too_long_is_ended_with_all_that_it_started() {
         let limit = Some(Duration::from_millis(100));
         let (status, output) = run_for(limit, "sleep 600 & echo $!; wait", "").await;
-        assert_eq!(describe(status), "ended by signal 15");
+        assert_eq!(describe(status), "killed by signal 15");
         let sleeping = output.trim();
         // A process that nobody has waited for yet is there still, and does nothing.
         let state = format!("! grep -q '^State:.*sleeping' /proc/{sleeping}/status");

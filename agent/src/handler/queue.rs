@@ -185,7 +185,7 @@ impl Handlers {
             return false;
         };
         if !late.missed.push(event) {
-            dropped(event, &format!("'{command}', which runs still"));
+            dropped(event, &format!("'{command}', which is still running"));
         }
         true
     }
@@ -225,7 +225,7 @@ impl Running {
         }
         tracing::warn!(
             target: "agent",
-            "Script '{}' still runs after {wait:?}: the other handlers go on without it",
+            "Script '{}' is still running after {wait:?}; continuing with the other handlers",
             this.command
         );
         let late = Late {
@@ -259,7 +259,7 @@ impl Running {
 fn dropped(event: &AgentEvent, whose: &str) {
     tracing::warn!(
         target: "agent",
-        "Dropped event '{event}' for {whose}: {WAITING} wait already"
+        "Dropped event '{event}' for {whose}: {WAITING} events are already queued"
     );
 }
 

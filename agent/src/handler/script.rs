@@ -14,8 +14,9 @@ pub struct EventScript {
 /// A handler with a filter that is not known.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "Invalid event script: Event '{filter}' invoking '{command}' (accepted are *, member-join, \
-     member-leave, member-failed, member-update, member-reap, user, user:NAME, query, query:NAME)"
+    "Invalid event script: Event '{filter}' invoking '{command}' (expected one of *, \
+     member-join, member-leave, member-failed, member-update, member-reap, user, user:NAME, \
+     query, query:NAME)"
 )]
 pub struct InvalidScript {
     /// The filter.

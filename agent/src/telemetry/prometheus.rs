@@ -76,7 +76,7 @@ mod tests {
         telemetry.count_one_of("serf.events", "name", "a\"b");
         telemetry.count_one_of("serf.events", "name", "c\n");
         telemetry.measure("agent.invoke", "script", "x", Duration::from_millis(250));
-        let expected = "# HELP serf_agent_invoke_seconds How long event handlers took, by command line.\n\
+        let expected = "# HELP serf_agent_invoke_seconds Run time of event handlers, by command line.\n\
             # TYPE serf_agent_invoke_seconds summary\n\
             serf_agent_invoke_seconds_sum{script=\"x\"} 0.25\n\
             serf_agent_invoke_seconds_count{script=\"x\"} 1\n\

@@ -115,7 +115,7 @@ fn an_agent_that_hears_others_and_has_none_of_their_keys_says_so() {
     stranger.process.wait_for("[WARN] agent: Join failed: ");
     let log = agent
         .process
-        .wait_for("[ERR] memberlist: Nothing that others send can be decrypted");
+        .wait_for("[ERR] memberlist: Cannot decrypt any incoming traffic");
     assert!(log.contains("keys -list"), "{log}");
     eventually("the reason", || {
         let answer = health();

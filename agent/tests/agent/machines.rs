@@ -98,7 +98,7 @@ fn an_agent_that_only_its_own_machine_reaches_does_not_join_others() {
     let args = "-bind=127.0.0.1 -retry-join=10.84.0.2";
     let agent = agent_in(&["--net"], &before, args);
     let told = agent.wait_for("Failed to join 10.84.0.2");
-    assert!(told.contains("this node announces 127.0.0.1"), "{told}");
+    assert!(told.contains("this node advertises 127.0.0.1"), "{told}");
 }
 
 #[serf_test_macros::needs(namespaces)]

@@ -61,7 +61,7 @@ fn versions_that_nobody_speaks_are_refused_with_those_that_are() {
     }
     let args = ["agent", "-check-config", "-protocol=2", "-wire=native"];
     let output = crate::support::run(Which::Ours, &args);
-    assert!(stdout(&output).contains("protocol 2 cannot be spoken"));
+    assert!(stdout(&output).contains("does not support protocol 2"));
 }
 
 #[test]

@@ -135,8 +135,5 @@ fn all_of_it_is_in_the_effective_configuration() {
     let output = run(Which::Ours, &wrong);
     assert_eq!(output.status.code(), Some(1));
     let told = stdout(&output);
-    assert!(
-        told.contains("Invalid record_size: 5 (accepted are "),
-        "{told}"
-    );
+    assert!(told.contains("Invalid record_size: 5 (expected "), "{told}");
 }

@@ -282,8 +282,5 @@ fn a_join_that_the_other_side_closes_says_what_that_may_mean() {
     let join = format!("-join={}", full.local_addr().unwrap().ip());
     std::thread::spawn(move || full.incoming().for_each(drop));
     let said = refused(Which::Ours, &[&join]);
-    assert!(
-        said.contains("it may have too many at the moment"),
-        "{said}"
-    );
+    assert!(said.contains("may be at its connection limit"), "{said}");
 }

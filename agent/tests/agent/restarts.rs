@@ -165,11 +165,11 @@ fn an_agent_whose_name_belongs_to_another_ends_and_says_so() {
     let socket = [("NOTIFY_SOCKET", "/nonexistent")];
     let mut supervised = Process::start_in(Which::Ours, &supervised, &socket);
     assert_eq!(supervised.exit_code(), Some(78));
-    let told = second.process.wait_for("has the name 'alpha', too");
+    let told = second.process.wait_for("has the name 'alpha' and won");
     let rival = format!("{}:7946", first.ip);
     assert!(told.contains(&rival), "{told}");
     second
         .process
-        .wait_for("[ERR] serf: Lost the vote about the name of this node");
+        .wait_for("[ERR] serf: Lost the name conflict");
     first.wait_for_members(&all);
 }

@@ -70,9 +70,7 @@ fn the_longest_idle_of_too_many_clients_makes_room() {
         assert!(agent.run(Which::Ours, "members", &[]).status.success());
     }
     assert!(clients[0].is_closed());
-    agent
-        .process
-        .wait_for("it was idle, and others need its place");
+    agent.process.wait_for("evicted as idle");
     // Who came late is still served.
     let last = clients.last_mut().unwrap();
     last.send("members", 1, None);

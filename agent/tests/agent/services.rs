@@ -156,8 +156,8 @@ fn mistakes_in_services_keep_an_agent_from_starting() {
         ),
         (
             json!({ "services": [{ "name": "web", "port": 80 }], "protocol": 2 }),
-            "Failed to setup the Serf agent: services and protocol: protocol 2 announces no tag but \
-             'role', and no service",
+            "Failed to setup the Serf agent: services and protocol: protocol 2 advertises only the \
+             'role' tag, so it cannot advertise services",
         ),
     ] {
         let config = scratch.write("agent.json", &config.to_string());

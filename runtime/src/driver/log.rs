@@ -43,7 +43,7 @@ impl Driver {
             }
             None => warn!(
                 target: "serf",
-                "Failed to re-join any previously known node: {} tried, and each is tried again",
+                "Failed to re-join any previously known node: tried {}, and will retry",
                 failed.len()
             ),
         }
@@ -81,10 +81,10 @@ pub(super) fn event(event: &Event) {
         } => error!(
             target: TARGET,
             %rival,
-            "another node has the name of this one, and most members know that one by it: this node stops"
+            "lost a name conflict vote; stopping"
         ),
         Event::Excluded { name, addr, why } => {
-            warn!(target: TARGET, name = name.as_str(), %addr, %why, "left out of the membership");
+            warn!(target: TARGET, name = name.as_str(), %addr, %why, "excluded from the membership");
         }
         Event::Message { from, payload } => {
             debug!(target: TARGET, from = from.as_str(), bytes = payload.len(), "message");

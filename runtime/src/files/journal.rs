@@ -77,7 +77,7 @@ impl JournalWriter {
         let path = path.to_owned();
         let write = move || {
             if let Err(error) = write(file, &queue, &path, limits.files) {
-                error!(%error, path = %path.display(), "the journal ends here: it cannot be written");
+                error!(%error, path = %path.display(), "recording stopped: cannot write the journal");
             }
             drop(running);
         };

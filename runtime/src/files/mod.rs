@@ -56,7 +56,7 @@ pub enum FileErrorReason {
     #[error("it is larger than {MAX_SIZE} bytes")]
     TooLarge,
     /// The file does not contain the expected JSON.
-    #[error("expected {expected}; the mistake is at line {line}, column {column}")]
+    #[error("expected {expected}; error at line {line}, column {column}")]
     Json {
         /// A description of the expected content.
         expected: &'static str,

@@ -93,7 +93,7 @@ impl SnapshotWriter {
         let recovered = replay.finish();
         if metadata.is_file() && metadata.len() != recovered.complete {
             let cut = cut(&path, recovered.complete);
-            cut.map_err(|error| subject.error("cut the unfinished end of", error))?;
+            cut.map_err(|error| subject.error("truncate the incomplete last line of", error))?;
         }
 
         let status = SharedStatus::default();

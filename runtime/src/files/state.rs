@@ -39,7 +39,7 @@ impl StateFile {
         }
         let path = with_suffix(snapshot, ".state");
         let read = load_state(&path).unwrap_or_else(|error| {
-            warn!("{error}; the node begins without the state that it had");
+            warn!("{error}; starting without the saved key-value state");
             None
         });
         let file = Self {
@@ -96,7 +96,7 @@ fn begin(path: PathBuf) -> (SyncSender<Arc<NodeState>>, async_channel::Receiver<
     };
     let thread = thread::Builder::new().name("serf-state".to_owned());
     if let Err(error) = thread.spawn(write) {
-        error!(%error, "no thread to save the state of the node");
+        error!(%error, "cannot start a thread to save the key-value state");
     }
     (writer, ended)
 }

@@ -20,7 +20,7 @@ pub fn load_tags(path: &Path) -> Result<Option<Tags>, FileError> {
     };
     // `null` is what the reference system writes for tags that were never set.
     let tags: Option<Tags> =
-        parse(&text, "a JSON object of texts").map_err(|reason| subject.error("read", reason))?;
+        parse(&text, "a JSON object of strings").map_err(|reason| subject.error("read", reason))?;
     Ok(Some(tags.unwrap_or_default()))
 }
 

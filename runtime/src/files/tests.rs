@@ -155,7 +155,7 @@ fn mistakes_in_a_file_are_shown_with_their_place() {
         ),
         (
             "[\n1]",
-            "expected a JSON array of keys in base64; the mistake is at line 2, column 1",
+            "expected a JSON array of keys in base64; error at line 2, column 1",
         ),
     ] {
         let (_dir, path) = scratch(content);
@@ -167,7 +167,7 @@ fn mistakes_in_a_file_are_shown_with_their_place() {
     let (_dir, path) = scratch("{\"a\": 1}");
     let error = load_tags(&path).unwrap_err().to_string();
     let path = path.display();
-    let expected = "expected a JSON object of texts; the mistake is at line 1, column 7";
+    let expected = "expected a JSON object of strings; error at line 1, column 7";
     assert_eq!(error, format!("cannot read tags file '{path}': {expected}"));
 }
 

@@ -21,27 +21,25 @@ pub enum NotJson {
         line: usize,
     },
     /// The file contains a Markdown code fence.
-    #[error(
-        "line {line} is a Markdown fence (```): the file is only what stands between the fences"
-    )]
+    #[error("line {line} is a Markdown fence (```): remove the fences")]
     Fence {
         /// The line, from 1.
         line: usize,
     },
     /// The file contains a comment.
-    #[error("line {line} has a comment, which JSON does not know: remove it")]
+    #[error("line {line} has a comment, which JSON does not allow: remove it")]
     Comment {
         /// The line, from 1.
         line: usize,
     },
     /// The file contains typographic quotes.
-    #[error("line {line} has other quotes than \": replace them")]
+    #[error("line {line} has invalid quotes: replace them with \"")]
     Quotes {
         /// The line, from 1.
         line: usize,
     },
     /// The file contains a trailing comma.
-    #[error("a comma before line {line}, column {column}, has nothing behind it: remove it")]
+    #[error("trailing comma before line {line}, column {column}: remove it")]
     Comma {
         /// The line of the next token, from 1.
         line: usize,

@@ -42,9 +42,9 @@ pub(super) enum Closed {
     Request(String),
     #[error("Client sending commands before auth")]
     Stranger,
-    #[error("it did not shake hands, show the token or finish a message within {READ_TIMEOUT:?}")]
+    #[error("the handshake, authentication or a message did not complete within {READ_TIMEOUT:?}")]
     TimedOut,
-    #[error("it was idle, and others need its place")]
+    #[error("evicted as idle at the connection limit")]
     Crowded,
 }
 

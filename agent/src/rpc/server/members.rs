@@ -41,7 +41,7 @@ pub(super) fn search(
         }
         if Instant::now() > end {
             return Err(format!(
-                "Search given up after {MAX_TIME:?}: use fewer or simpler patterns"
+                "Search timed out after {MAX_TIME:?}: use fewer or simpler patterns"
             ));
         }
     }
@@ -111,7 +111,8 @@ fn anchored(pattern: &str, room: usize) -> Result<Regex, String> {
     compiled.map_err(|error| {
         let reason = match error {
             regex::Error::CompiledTooBig(_) => {
-                format!("it takes more than {room} bytes of memory, its share of {MAX_COMPILED}")
+                format!("it needs more than {room} bytes of memory, its share of the {MAX_COMPILED}-byte \
+                 limit")
             }
             // The error draws a picture of the pattern; its last line says what is wrong.
             other => other

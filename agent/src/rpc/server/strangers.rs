@@ -33,7 +33,7 @@ impl Strangers {
             if let Some(more @ 1..) = unlogged {
                 tracing::warn!(
                     target: "agent.ipc",
-                    "Closed {more} more clients that had not shown who they are"
+                    "Closed {more} more unauthenticated connections"
                 );
             }
         });

@@ -204,7 +204,7 @@ impl Log {
                 let mut status = lock(&self.status);
                 status.compactions += 1;
                 if status.trouble.take().is_some() {
-                    tracing::info!(path = %self.path.display(), "the snapshot is whole again");
+                    tracing::info!(path = %self.path.display(), "the snapshot is up to date again");
                 }
             }
             Err(error) => {

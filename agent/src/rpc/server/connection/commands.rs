@@ -63,7 +63,7 @@ impl Connection {
         }
         if request.existing.len() > MAX_SEEDS {
             let text = format!(
-                "{} addresses: accepted are {MAX_SEEDS}",
+                "{} addresses: the limit is {MAX_SEEDS}",
                 request.existing.len()
             );
             return self.reply_with(&text, &msg::JoinResponse { num: 0 }).await;
