@@ -32,12 +32,12 @@ impl Clock {
         Instant::ZERO + (self.read)().saturating_duration_since(self.start)
     }
 
-    /// Converts a core instant to a system instant for arming a timer. The result is capped at one
-    /// year after the clock's start to avoid overflow.
+    /// Converts a core instant to a system instant for arming a timer. The result is capped at 100
+    /// years after the clock's start to avoid overflow.
     #[must_use]
     pub fn to_system(&self, instant: Instant) -> SystemInstant {
-        const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
-        self.start + instant.since(Instant::ZERO).min(YEAR)
+        const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+        self.start + instant.since(Instant::ZERO).min(CENTURY)
     }
 }
 
@@ -57,5 +57,14 @@ mod tests {
         let later = clock.to_system(Instant::from_millis(1500));
         assert_eq!(later - clock.start, Duration::from_millis(1500));
         assert!(clock.to_system(Instant::FAR_FUTURE) > later);
+    }
+
+    #[test]
+    fn deadlines_stay_exact_after_years_of_uptime() {
+        let (clock, uptime) = (Clock::new(), Duration::from_secs(10 * 365 * 24 * 3600));
+        assert_eq!(
+            clock.to_system(Instant::ZERO + uptime) - clock.start,
+            uptime
+        );
     }
 }
