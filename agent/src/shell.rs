@@ -107,6 +107,7 @@ mod tests {
         assert_eq!(failure, Err("exit status: 3: first\nwrong".to_owned()));
     }
 
+    #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn a_command_that_takes_too_long_is_killed_with_what_it_started() {
         let scratch = std::env::temp_dir().join(format!("serf-shell-{}", std::process::id()));

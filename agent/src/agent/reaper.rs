@@ -56,6 +56,7 @@ fn zombies(parent: u32) -> impl Iterator<Item = Process> {
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
 

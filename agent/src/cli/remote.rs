@@ -110,8 +110,8 @@ mod tests {
         assert_eq!(default_address(Path::new("/nowhere/rpc.sock")), ADDRESS);
         // Some file that is there.
         assert_eq!(
-            default_address(Path::new("/proc/self/stat")),
-            "/proc/self/stat"
+            default_address(Path::new("/dev/null")),
+            "/dev/null"
         );
     }
 }

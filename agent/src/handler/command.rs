@@ -246,6 +246,7 @@ mod tests {
         assert!(killed.success(), "it should have run on: {sleeping}");
     }
 
+    #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn a_handler_that_takes_too_long_is_ended_with_all_that_it_started() {
         let limit = Some(Duration::from_millis(100));
