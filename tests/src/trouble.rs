@@ -125,9 +125,11 @@ pub async fn s_49_a_peer_that_does_not_read_is_dropped<R: Runtime>() {
         let socket = socket.unwrap();
         // The answer does not fit in what the kernel keeps for either side.
         socket.set_recv_buffer_size(4096).unwrap();
+        // Built before connecting, so that it does not count against the stream timeout.
+        let request = first_words(&mut populous(), to);
         socket.connect(&to.into()).unwrap();
         let mut stream = TcpStream::from(socket);
-        stream.write_all(&first_words(&mut populous(), to)).unwrap();
+        stream.write_all(&request).unwrap();
         stream
     })
     .await;
@@ -430,7 +432,8 @@ pub async fn idle_connections_do_not_lock_others_out<R: Runtime>() {
     for mut stream in idle {
         let patience = Some(Duration::from_secs(30));
         stream.set_read_timeout(patience).unwrap();
-        let end = stream.read(&mut [0; 1]);
+        // Unlike `read`, this retries when interrupted.
+        let end = stream.read_to_end(&mut Vec::new());
         let closed = end.map_err(|e| e.kind());
         assert!(
             matches!(closed, Ok(0) | Err(ErrorKind::ConnectionReset)),

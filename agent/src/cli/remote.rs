@@ -109,9 +109,6 @@ mod tests {
     fn an_agent_is_looked_for_at_the_socket_of_the_service_first() {
         assert_eq!(default_address(Path::new("/nowhere/rpc.sock")), ADDRESS);
         // Some file that is there.
-        assert_eq!(
-            default_address(Path::new("/dev/null")),
-            "/dev/null"
-        );
+        assert_eq!(default_address(Path::new("/dev/null")), "/dev/null");
     }
 }

@@ -175,7 +175,7 @@ fn why_tells_what_happened_to_a_member() {
     assert_eq!(stdout(&output), json);
     let all = stdout(&alpha.run(Which::Ours, "why", &[]));
     let last = all.lines().last().unwrap();
-    assert!(last.contains("  beta   member-failed  it did"), "{all}");
+    assert!(last.contains("  beta   member-failed  suspicion"), "{all}");
     assert!(all.contains("  alpha  member-join    "), "{all}");
 
     let output = alpha.run(Which::Ours, "why", &["nobody"]);

@@ -88,6 +88,8 @@ fn files_of_a_journal_are_as_large_and_as_many_as_the_operator_wants() {
     let flood_until_another_is = |than: Option<u64>| {
         eventually("a full file", || {
             noise.send_to(&[0; 60_000], (agent.ip, 7946)).unwrap();
+            // Files rotate between batches of input, so keep a slow agent's batches small.
+            agent.members();
             let file = std::fs::metadata(&journals[1]).ok();
             let file = file.map(|file| file.ino()).filter(|ino| Some(*ino) != than);
             file.ok_or_else(|| "the first is not full".to_owned())

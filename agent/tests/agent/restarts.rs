@@ -121,7 +121,7 @@ fn trouble_with_the_snapshot_is_told_and_the_agent_runs_on() {
     let told = agent
         .process
         .wait_for("[ERR] serf: Cannot write the snapshot: ");
-    assert!(told.contains("runs on"), "{told}");
+    assert!(told.contains("Retrying"), "{told}");
     agent.wait_for_members(&[("alpha", "alive")]);
 }
 
