@@ -95,6 +95,9 @@ pub enum CommandError {
         /// At most how many.
         limit: usize,
     },
+    /// The node cannot broadcast as fast as it is asked to. Retry once
+    /// [`Node::is_congested`](crate::Node::is_congested) returns false.
+    Overloaded,
 }
 
 impl fmt::Display for CommandError {
@@ -158,6 +161,9 @@ impl fmt::Display for CommandError {
                 "the state of the node would have {size} bytes, at most {limit} are accepted \
                  (with 32 for each key)"
             ),
+            Self::Overloaded => {
+                f.write_str("the broadcast queue is full; retry later, or send more slowly")
+            }
             Self::Busy { limit } => write!(f, "{limit} such commands are under way already"),
         }
     }

@@ -126,6 +126,7 @@ mod member;
 pub mod message;
 mod name;
 mod node;
+mod reconcile;
 mod rng;
 mod secret;
 mod serf;

@@ -10,10 +10,13 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::message::RawName;
 pub use crate::name::{InvalidName, Name};
 use crate::serf::intent::Intent;
+use crate::swim::ring;
 use crate::tags::Tags;
 use crate::wire::native::Announcement;
+use crate::wire::understands_tree;
 use crate::wire::{Wire, understands_extensions, understands_native};
 use description::Description;
 
@@ -174,6 +177,12 @@ pub struct Profile {
     /// It understands, on that wire, what was added since the first release: digests, messages to one
     /// member, and offers of events.
     pub(crate) extended: bool,
+    /// True if it supports the broadcast tree and delta repair. All others are legacy members.
+    pub(crate) tree: bool,
+    /// The hash of its name.
+    pub(crate) id: u64,
+    /// Its position on the ring.
+    pub(crate) position: u64,
     /// Name, address, versions and the metadata, as they go over the wire.
     pub(crate) announced: Announcement,
 }
@@ -184,6 +193,9 @@ impl Profile {
             announced: Announcement::new((&name).into(), addr, versions, meta),
             native: understands_native(meta),
             extended: understands_native(meta) && understands_extensions(meta),
+            tree: understands_native(meta) && understands_tree(meta),
+            id: name_hash((&name).into()),
+            position: ring::position(addr, meta),
             name,
             addr,
             versions,
@@ -342,4 +354,9 @@ impl Member {
     pub fn suspected(&self) -> bool {
         self.suspected
     }
+}
+
+/// Returns the hash that identifies a member in hops and in repair. It is part of the wire format.
+pub(crate) fn name_hash(name: RawName<'_>) -> u64 {
+    xxhash_rust::xxh3::xxh3_64(name.as_bytes())
 }

@@ -12,9 +12,14 @@ use crate::member::{Name, VersionRange, Versions};
 use crate::serf::clock::LamportTime;
 use crate::serf::intent::Intent;
 
+mod broadcast;
 mod serf;
 mod state;
 
+pub(crate) use broadcast::{
+    ChainedEvent, Fragment, HopItem, Payload, RepairMessage, RepairStep, SyncExtension, Topic,
+};
+pub use broadcast::{Checksums, Hop, HopAck};
 pub use serf::{
     Clocks, EventId, EventOffer, Filter, Filters, JoinIntent, LeaveIntent, MemberTime, Names,
     Query, QueryResponse, Relay, SerfMessage, StateEntry, UserEvent,
@@ -103,6 +108,12 @@ pub enum Message<'a> {
     Refused(Nack),
     /// This member, the sender, has more news of members than packets hold. On the native wire only.
     BatchOffer(RawName<'a>),
+    /// Payloads of the broadcast tree or of repair. Native wire format only.
+    Hop(Hop<'a>),
+    /// Acknowledges a hop. Native wire format only.
+    HopAck(HopAck),
+    /// Precedes a ping or an ack, and supersedes both digests. Native wire format only.
+    Checksums(Checksums),
 }
 
 /// What the sender of a ping or an ack holds, in a few bytes: it stands before either in the packet.

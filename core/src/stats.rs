@@ -110,9 +110,9 @@ counters! {
     dropped_old_events,
     /// User events dropped: more of one time than are remembered.
     dropped_flooding_events,
-    /// Exchanges of state as gossip had missed a user event.
+    /// Repairs that this node requested for user events.
     event_gaps,
-    /// Exchanges of state with members that held something else, of whatever kind, as a probe showed.
+    /// Repairs that this node requested, of any kind.
     differences,
     /// Queries received that were meant for this node, its own included.
     queries,
@@ -125,8 +125,7 @@ counters! {
     /// Operations on keys dropped, and answers to them: they came without encryption, or before this
     /// node was in touch with a cluster.
     dropped_key_operations,
-    /// User events and queries that were taken, but are too large for a packet: gossip skips them, and
-    /// only offers the events.
+    /// User events and queries that were accepted, but are too large to be gossiped.
     skipped_too_large,
     /// Acks of queries that this node asked.
     query_acks,
@@ -186,7 +185,7 @@ counters! {
     failed_probes,
     /// Of the failed probes, those in which the member's machine refused connections, also to others.
     refused_probes,
-    /// Batches of news about members taken in, over streams.
+    /// Batches of membership updates received during bursts.
     batches,
     /// Probes answered only through helpers.
     probes_saved_by_helpers,
@@ -218,6 +217,18 @@ counters! {
     stalls,
     /// Times the clock handed in ran backwards (it was taken as standing still).
     clock_went_back,
+    /// Reports of lost user events. Each report covers at least one event.
+    events_missed,
+    /// Payloads that were retransmitted to a peer because its ack did not arrive in time.
+    link_retransmits,
+    /// Payloads that were left to repair because a peer did not acknowledge them or its queue was full.
+    link_drops,
+    /// Broadcasts that were routed around a relay.
+    relays_bypassed,
+    /// Bytes of summaries, requests and deltas sent for repair.
+    repair_bytes_sent,
+    /// Repair messages that were not answered because of the rate limit.
+    refused_repairs,
 }
 
 /// How a queue is doing.

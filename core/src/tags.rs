@@ -141,6 +141,18 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
+/// Returns the value of one tag in metadata, without allocating.
+pub(crate) fn find<'a>(meta: &'a [u8], wanted: &str) -> Option<&'a [u8]> {
+    let mut reader = Reader::new(meta.strip_prefix(&[MAGIC])?);
+    for _ in 0..reader.map_len().ok()? {
+        let (key, value) = (reader.text().ok()?, reader.text().ok()?);
+        if key == wanted.as_bytes() {
+            return Some(value);
+        }
+    }
+    None
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -112,6 +112,11 @@ impl Admission {
         shares.fold(0, u64::wrapping_add)
     }
 
+    /// Returns the refused members as other nodes know them.
+    pub(super) fn refused_records(&self) -> impl Iterator<Item = &Record> {
+        self.refused.values().map(|it| &it.record)
+    }
+
     /// Applies the verdict on a waiting newcomer. Returns its record, or `None` if it was not waiting.
     pub(super) fn decide(
         &mut self,

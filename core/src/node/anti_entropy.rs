@@ -3,14 +3,12 @@
 //!
 //! What is taken from an exchange is in [`merge`](super::merge).
 //!
-//! - `digests`: what is compared with each probe
 //! - `join`: joins under way, and their seeds
 //! - `reconnect`: whom to dial to find members again that are lost
 //! - `healing`: what is different after a partition
 //! - `correct`: telling peers that a member whom they hold for dead has refuted that
 
 mod correct;
-mod digests;
 mod healing;
 mod join;
 mod reconnect;
@@ -22,31 +20,23 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use self::correct::Corrections;
-use self::digests::Digests;
 use self::healing::Healing;
 pub(super) use self::join::Join;
 use super::cx::Cx;
 use super::members::Members;
 use super::timers::Timer;
 use crate::config::Params;
-use crate::message::Digest;
 use crate::rng::{Purpose, Rng};
 use crate::swim::record::State;
 use crate::swim::scaling;
 use crate::time::nanos;
 use crate::wire::Wire;
 
-/// Who has held the same as somebody else within so many probe intervals has nothing to exchange.
-const AGREED: u32 = 8;
-
 /// The exchanges of state.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(super) struct AntiEntropy {
-    /// What the sender of the packet in hand holds, as it says before it asks or answers.
-    pub(super) heard: Option<Digest>,
     corrections: Corrections,
-    digests: Digests,
     /// The pause before the last early exchange after a join.
     early: Duration,
     healing: Healing,
@@ -60,8 +50,6 @@ impl AntiEntropy {
     pub(super) fn new(params: &Params, seed: [u8; 32]) -> Self {
         Self {
             early: params.push_pull_interval,
-            heard: None,
-            digests: Digests::default(),
             healing: Healing::default(),
             corrections: Corrections::default(),
             joins: Vec::new(),
@@ -75,6 +63,7 @@ impl AntiEntropy {
         &mut self,
         members: &Members,
         busy: bool,
+        agreed: bool,
         cx: &mut Cx,
     ) -> Option<(SocketAddr, Wire)> {
         let wait = self.next_wait(members, cx);
@@ -84,7 +73,7 @@ impl AntiEntropy {
         }
         let key = self.rng.next_u64();
         let partner = members.random(key, cx, |record| record.state() == State::Alive)?;
-        if partner.profile.extended && self.agreed_within(cx.params.probe_interval * AGREED, cx) {
+        if partner.profile.tree && agreed {
             return None;
         }
         Some((partner.profile.addr, cx.wire_to(&partner.profile)))

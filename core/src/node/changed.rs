@@ -1,9 +1,13 @@
 //! What a change of beliefs sets off: all that follows from it is decided here.
 
+use super::compat::Gateway;
+use super::dissemination::accusation;
+use crate::message::{Message, Payload, SerfMessage, StateDelta};
+use alloc::vec::Vec;
+
 use super::Node;
 use super::members::{Change, Heard};
-use super::state::StateNews;
-use super::timers::Timer;
+use super::state::StateUpdate;
 use super::transport::outbox::Output;
 use super::transport::streams::{Purpose, Role};
 use super::transport::talk::Closed;
@@ -12,8 +16,6 @@ use crate::action::StreamFailure;
 use crate::event::{Cause, Event, MemberEventKind};
 use crate::member::{Name, Status};
 use crate::message::{self, Accusation, Alive};
-use crate::serf::event::UserEvent;
-use crate::serf::event_buffer;
 use crate::serf::limits::user_event_fits;
 use crate::serf::query_news::QueryNews;
 use crate::swim::accuser::Accuser;
@@ -26,7 +28,6 @@ impl Node {
         if matches!(change, Change::None | Change::Refuted) {
             return;
         }
-        self.repair.member_changed(&self.cx);
         let me = Accuser::member(self.cx.me);
         match change {
             Change::None | Change::Refuted => {}
@@ -86,6 +87,17 @@ impl Node {
     fn pass_on(&mut self, slot: Slot, by: Accuser, urgent: bool) {
         let Self { cx, members, .. } = self;
         self.news.pass_on(slot, by, urgent, members, cx);
+        // Legacy members cannot pull batches.
+        if members.table().legacy() > 0
+            && self.news.is_storm(members, cx)
+            && let Some(record) = members.get(slot)
+        {
+            let by = || members.name_of(by).unwrap_or(&members.own(cx).profile.name);
+            let update = accusation(record, by).unwrap_or(Message::Alive(record.alive()));
+            self.compat
+                .gateway
+                .forward(&update, &mut self.broadcast, members, cx);
+        }
     }
 
     /// A member is suspected: all that follows from it, but that others are told.
@@ -102,7 +114,7 @@ impl Node {
         // A refutation has a deadline, also at those who are too sick to fetch anything.
         self.pass_on(slot, Accuser::member(slot), before == Some(State::Suspect));
         if before == Some(State::Dead) {
-            self.repair.count_return(live, &self.cx);
+            self.sync.count_return(live, &self.cx);
         }
         if came {
             self.report(slot, MemberEventKind::Join, Cause::Announced);
@@ -159,7 +171,7 @@ impl Node {
     /// [`come_back`](super::anti_entropy::AntiEntropy::come_back).
     fn come_back(&mut self) {
         let live = self.members.table().live();
-        if let Some(time) = self.repair.come_back(live, &mut self.cx) {
+        if let Some(time) = self.sync.come_back(live, &mut self.cx) {
             self.members.postpone_suspicions(time, &mut self.cx);
         }
     }
@@ -253,7 +265,7 @@ impl Node {
         match change {
             Change::Refuted => {
                 let Self { cx, members, .. } = self;
-                self.repair.correct(dead, from, members, cx);
+                self.sync.correct(dead, from, members, cx);
             }
             Change::RefutedHere { .. } => {
                 self.changed(change);
@@ -263,46 +275,100 @@ impl Node {
         }
     }
 
-    /// An event came by gossip.
-    pub(super) fn on_user_event(&mut self, event: &message::UserEvent<'_>) {
-        let expected = self.serf.clocks.event.time();
-        if let Some(event) = self.serf.take_user_event(event, &mut self.cx) {
-            self.repair.event_came(expected, &self.cx);
-            self.spread_user_event(event);
+    /// Delivers an event without an origin, and gossips it on.
+    pub(super) fn on_user_event(&mut self, message: &message::UserEvent<'_>) {
+        let Some(event) = self.serf.on_gossiped_event(message, &mut self.cx) else {
+            return;
+        };
+        if user_event_fits(message, self.packet_room()) {
+            return self.news.tell_event(event, &mut self.cx);
         }
-    }
-
-    /// Has gossip tell an event, or, if no packet can take it, that it is to be had here.
-    pub(super) fn spread_user_event(&mut self, event: UserEvent) {
-        match user_event_fits(&event.message(), self.packet_room()) {
-            true => self.news.tell_event(event, &mut self.cx),
-            false => self.spread_large_event(&event),
-        }
-    }
-
-    /// Tells others that they can have an event from this node.
-    fn spread_large_event(&mut self, event: &UserEvent) {
         self.cx.counters.skipped_too_large += 1;
-        self.repair.event_is_fetched(&self.cx);
-        let Self { cx, members, .. } = self;
-        self.news.offer_event(event_buffer::id(event), members, cx);
-        // Several in a row need one exchange.
-        let at = cx.now + cx.params.gossip_interval;
-        cx.timers.set_earlier(Timer::LargeEvent, at);
+        self.send_to_all(&Payload::GossipedEvent(*message));
+        Gateway::schedule_sync(&mut self.cx);
     }
 
-    /// Broadcasts the query that `serf` returned.
+    /// Delivers the events that the log has released.
+    pub(super) fn deliver_events(&mut self) {
+        for event in self.serf.deliver_events(&mut self.cx) {
+            self.forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event.message())));
+        }
+    }
+
+    /// Applies a tag update from the tree. It is gossiped only if it also changes the member's state.
+    pub(super) fn on_tags(&mut self, alive: &Alive<'_>) {
+        let slot = match self.members.hear(alive, &self.cx) {
+            Heard::Member(slot) => slot,
+            Heard::Newcomer => return self.on_newcomer(alive),
+            Heard::OldNews => return,
+        };
+        match self.members.on_alive(slot, alive, &mut self.cx) {
+            Change::Alive {
+                before: Some(State::Alive),
+                updated,
+                ..
+            } => {
+                self.cx.counters.announcements += 1;
+                if updated {
+                    self.report(slot, MemberEventKind::Update, Cause::Announced);
+                }
+            }
+            change => self.changed(change),
+        }
+        self.forward_to_legacy(&Message::Alive(*alive));
+    }
+
+    /// Gossips the query that `serf` returned.
     pub(super) fn spread_query(&mut self, news: Option<QueryNews>) {
         if let Some(news) = news {
             self.news.tell_query(news, &mut self.cx);
         }
     }
 
-    /// Broadcasts the changes that `states` returned.
-    pub(super) fn spread_state(&mut self, news: impl IntoIterator<Item = StateNews>) {
-        for news in news {
-            self.news.tell_state(news, &mut self.cx);
+    /// Applies changes of a member's state. `from_legacy` is true unless they came over a link.
+    pub(super) fn on_state(&mut self, delta: &StateDelta<'_>, from_legacy: bool) {
+        if let Some(update) = self.states.apply(delta, &self.members, &mut self.cx) {
+            let legacy_owner = self
+                .members
+                .get(update.slot)
+                .is_some_and(|it| !it.profile.tree);
+            self.spread_state(
+                update,
+                update.slot == self.cx.me || from_legacy && legacy_owner,
+            );
         }
+    }
+
+    /// Passes a change of state on to legacy followers, and to the tree if it `enters` the tree here.
+    pub(super) fn spread_state(&mut self, update: StateUpdate, enters: bool) {
+        let Self {
+            cx,
+            members,
+            broadcast,
+            ..
+        } = self;
+        let mut buffer = Vec::new();
+        if (enters || members.table().legacy() > 0)
+            && let Some(delta) = self.states.encode(update, &mut buffer, members, cx.now)
+        {
+            if enters {
+                broadcast.send_to_all(&Payload::State(delta), None, members, cx);
+            }
+            self.compat
+                .gateway
+                .forward(&Message::State(delta), broadcast, members, cx);
+        }
+    }
+
+    pub(super) fn send_to_all(&mut self, payload: &Payload<'_>) {
+        self.broadcast
+            .send_to_all(payload, None, &self.members, &mut self.cx);
+    }
+
+    pub(super) fn forward_to_legacy(&mut self, message: &Message<'_>) {
+        self.compat
+            .gateway
+            .forward(message, &mut self.broadcast, &self.members, &mut self.cx);
     }
 
     /// Reports the end of a stream to the part that opened it.
@@ -332,17 +398,7 @@ impl Node {
                     self.cx.push(Output::Refused { seq, to });
                 }
             }
-            Role::Fetch { event } => {
-                self.serf
-                    .on_fetch_ended(event, &mut self.transport.streams, &mut self.cx)
-            }
-            Role::Sync {
-                purpose: Purpose::LargeEvent,
-                ..
-            } => {}
-            Role::Sync { .. } if result.is_ok() => self.repair.exchanged(&self.cx),
-            Role::State if result.is_err() => self.states.on_states_not_fetched(),
-            Role::Inbound | Role::Sync { .. } | Role::State | Role::Batch => {}
+            Role::Inbound | Role::Sync { .. } | Role::State => {}
         }
     }
 }

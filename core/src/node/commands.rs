@@ -11,6 +11,7 @@ use crate::error::CommandError;
 use crate::event::{Cause, Exclusion, MemberEventKind};
 use crate::journal::{Input, KeyMark};
 use crate::member::Profile;
+use crate::message::{Message, Payload, SerfMessage};
 use crate::serf::clock::LamportTime;
 use crate::serf::key_report::KeyOperation;
 use crate::serf::keyring::Keyring;
@@ -37,19 +38,42 @@ impl Node {
         self.cx.advance(now);
         self.cx.check_running()?;
         self.news.check_awaited()?;
+        self.broadcast.check_awaited()?;
         let me = self.cx.me;
         let old = &self.own_record().profile;
         let meta = tags::announce(tags, old.versions, self.cx.params.wires)?;
         let changed = old.meta() != meta;
         let profile = Profile::new(old.name.clone(), old.addr, old.versions, &meta);
+        // The tree cannot announce a change of its own shape.
+        let same_place = (old.tree, old.position) == (profile.tree, profile.position);
+        self.cx.tree = profile.tree;
         self.members.announce(Some(profile), &mut self.cx);
-        self.news.broadcast(me, Accuser::member(me), &mut self.cx);
         if changed {
             self.report(me, MemberEventKind::Update, Cause::Announced);
         }
         let id = self.cx.take_command();
-        self.await_told(id, Subject::Update(me), self.broadcast_deadline());
+        if same_place && self.sends_by_tree() && self.alive_count() > 1 {
+            let own = self.own_record().clone();
+            self.broadcast.send_to_all(
+                &Payload::Tags(own.alive()),
+                Some(id),
+                &self.members,
+                &mut self.cx,
+            );
+            self.forward_to_legacy(&Message::Alive(own.alive()));
+        } else {
+            self.news.broadcast(me, Accuser::member(me), &mut self.cx);
+            self.await_told(id, Subject::Update(me), self.broadcast_deadline());
+        }
         Ok(id)
+    }
+
+    /// Returns false if this node sends by gossip: by configuration, or because all its peers are
+    /// legacy members.
+    pub(super) fn sends_by_tree(&self) -> bool {
+        let table = self.members.table();
+        let only_legacy_peers = table.legacy() > 0 && table.legacy() + 1 >= table.live();
+        self.cx.tree && self.cx.params.gossip_burst > 0 && !only_legacy_peers
     }
 
     pub(super) fn broadcast_deadline(&self) -> Instant {
@@ -77,14 +101,18 @@ impl Node {
             coalesce,
         });
         self.cx.advance(now);
-        let (ltime, event) = self
-            .serf
-            .user_event(name, payload, coalesce, &mut self.cx)?;
-        if let Some(event) = event {
-            self.repair.event_came(ltime, &self.cx);
-            self.spread_user_event(event);
+        self.cx.check_running()?;
+        self.broadcast.check_capacity(&self.cx)?;
+        let event = self.serf.new_event(name, payload, coalesce, &self.cx)?;
+        if self.sends_by_tree() {
+            let chained = self.serf.chain(event, &self.cx);
+            self.send_to_all(&Payload::Event(chained));
+            self.serf.on_chained_event(&chained, &mut self.cx);
+            self.deliver_events();
+        } else {
+            self.on_user_event(&event);
         }
-        Ok(ltime)
+        Ok(event.ltime)
     }
 
     /// Asks all members, or those that pass the filters, this one included. Each ack and response
@@ -112,10 +140,23 @@ impl Node {
         self.cx.advance(now);
         let Self { cx, members, .. } = self;
         let envelope = &mut self.transport.envelope;
+        self.broadcast.check_capacity(cx)?;
         let (key, news) = self
             .serf
             .query(name, payload, params, members, envelope, cx)?;
-        self.spread_query(news);
+        match news
+            .as_ref()
+            .filter(|it| !it.is_about_keys())
+            .map(|it| it.message())
+        {
+            Some(message @ SerfMessage::Query(query))
+                if self.sends_by_tree() && self.alive_count() > 1 =>
+            {
+                self.send_to_all(&Payload::Query(query));
+                self.forward_to_legacy(&Message::Serf(message));
+            }
+            _ => self.spread_query(news),
+        }
         Ok(key)
     }
 
@@ -217,12 +258,12 @@ impl Node {
         self.tape.input(Some(now), input);
         self.cx.advance(now);
         let expires = ttl.map(|ttl| self.cx.now + ttl);
-        let room = self.packet_room();
+        self.broadcast.check_capacity(&self.cx)?;
         let Self { cx, members, .. } = self;
-        let (version, news) =
-            self.states
-                .change_state(key, Some(value), expires, room, members, cx)?;
-        self.spread_state(news);
+        let (version, news) = self
+            .states
+            .change_state(key, Some(value), expires, members, cx)?;
+        self.spread_state(news, true);
         Ok(version)
     }
 
@@ -238,12 +279,10 @@ impl Node {
         if own.is_none_or(|own| own.value(key).is_none()) {
             return Ok(false);
         }
-        let room = self.packet_room();
+        self.broadcast.check_capacity(&self.cx)?;
         let Self { cx, members, .. } = self;
-        let (_, news) = self
-            .states
-            .change_state(key, None, None, room, members, cx)?;
-        self.spread_state(news);
+        let (_, news) = self.states.change_state(key, None, None, members, cx)?;
+        self.spread_state(news, true);
         Ok(true)
     }
 
@@ -259,7 +298,7 @@ impl Node {
         let news = self
             .states
             .restore_state(saved, &self.members, &mut self.cx)?;
-        self.spread_state(news);
+        self.spread_state(news, true);
         Ok(())
     }
 

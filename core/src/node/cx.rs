@@ -40,6 +40,10 @@ pub(super) struct Cx {
     pub(super) me: Slot,
     next_seq: u32,
     pub(super) phase: Phase,
+    /// True if this node advertises the broadcast tree. Copied from its own record.
+    pub(super) tree: bool,
+    /// The bytes of a packet that remain after the label and encryption.
+    pub(super) packet_room: usize,
     pub(super) outbox: Outbox,
     pub(super) timers: Timers,
     pub(super) counters: Counters,
@@ -63,6 +67,8 @@ impl Cx {
             me,
             next_seq: first_seq,
             phase: Phase::Running,
+            tree: false,
+            packet_room: params.packet_budget,
             outbox: Outbox::new(params.max_pending_actions),
             timers: Timers::new(),
             counters: Counters::default(),

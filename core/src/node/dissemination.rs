@@ -8,12 +8,10 @@
 //! - `pace`: how soon a round of gossip follows another
 //! - `queues`: the messages of Serf's layer
 //! - `fill`: filling the free space of packets
-//! - `offers`: telling who has an event that no packet can take
 //! - `storm`: passing on news of members, which is fetched when there is much of it
 //! - `told`: commands that wait until everybody has been told
 
 mod fill;
-mod offers;
 mod pace;
 mod queues;
 mod storm;
@@ -28,6 +26,7 @@ pub(super) use self::fill::accusation;
 use self::pace::Pace;
 use self::queues::Queues;
 use self::storm::Storm;
+pub(super) use self::storm::batches_suffice;
 use self::told::Awaited;
 pub(super) use self::told::{Subject, Told};
 use super::cx::Cx;
@@ -126,7 +125,7 @@ impl Dissemination {
                 let counts = alone || record.state() == State::Alive;
                 let accused = cx.params.lifeguard.buddy && record.state() != State::Alive;
                 let to = cx.dest(&record.profile);
-                let offer = self.storm.offers > 0 && to.extended;
+                let offer = self.storm.offers > 0 && to.tree;
                 self.storm.offers = self.storm.offers.saturating_sub(counts.into());
                 let gossip = Output::Gossip {
                     to,

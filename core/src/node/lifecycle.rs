@@ -91,16 +91,16 @@ impl Node {
     ) -> Result<CommandId, CommandError> {
         self.cx.advance(now);
         self.cx.check_running()?;
-        self.repair.check_join(seeds)?;
+        self.sync.check_join(seeds)?;
         let id = self.cx.take_command();
-        self.repair
+        self.sync
             .begin_join(Join::new(id, seeds, replay, one_is_enough));
         self.dial_seeds(id);
         Ok(id)
     }
 
     fn dial_seeds(&mut self, id: CommandId) {
-        while let Some(seed) = self.repair.next_seed(id) {
+        while let Some(seed) = self.sync.next_seed(id) {
             let wire = self.cx.stranger_wire();
             self.exchange(Purpose::Join(id), (seed, wire));
         }
@@ -113,14 +113,14 @@ impl Node {
         seed: SocketAddr,
         result: Result<Wire, StreamFailure>,
     ) {
-        let Some(join) = self.repair.seed_done(id, seed, result) else {
+        let Some(join) = self.sync.seed_done(id, seed, result) else {
             return self.dial_seeds(id);
         };
         if join.succeeded() && self.cx.is_running() {
             let unknown = self.cx.stranger_wire();
-            self.repair.keep_seeds_of(&join, unknown);
+            self.sync.keep_seeds_of(&join, unknown);
             self.announce_stay();
-            self.repair.exchange_soon(&mut self.cx);
+            self.sync.exchange_soon(&mut self.cx);
         }
         self.cx.done(join.id, join.outcome());
     }
@@ -164,6 +164,9 @@ impl Node {
         // Who knows of nobody and of no event, as after it left, comes back as a new node does.
         if self.members.table().len() > 1 || snapshot.event_clock() > 0 {
             self.serf.events.restore(self.serf.clocks.event.time());
+            self.serf
+                .log
+                .raise_floor(self.serf.events.floor(), self.cx.now);
         }
     }
 
@@ -178,7 +181,7 @@ impl Node {
         self.cx.advance(now);
         // Under another name it may be in its own snapshot, and would answer itself.
         let own = self.cx.addr;
-        let order = Order::new(self.repair.draw(), self.members.table().slots());
+        let order = Order::new(self.sync.draw(), self.members.table().slots());
         let failed: Vec<SocketAddr> = order
             .filter_map(|slot| self.members.table().get(slot))
             .filter(|record| record.state() == State::Dead)
@@ -273,13 +276,15 @@ impl Node {
     pub(super) fn stop(&mut self) {
         self.cx.phase = Phase::Stopped;
         self.transport.streams.abandon_all(&mut self.cx);
-        for join in self.repair.take_joins() {
+        for join in self.sync.take_joins() {
             self.cx.done(join.id, join.outcome());
         }
         while let Some(told) = self.news.next_given_up(&mut self.cx) {
             let (complete, packets) = (false, told.packets);
             self.cx.done(told.id, Outcome::Spread { complete, packets });
         }
+        self.broadcast
+            .finish_commands(Instant::FAR_FUTURE, &mut self.cx);
         self.serf.end_queries(&self.members, &mut self.cx);
         self.direct
             .end_messages(&mut self.transport.streams, &mut self.cx);

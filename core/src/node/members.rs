@@ -10,11 +10,13 @@
 //!
 //! - `hear`: announcements, suspicion, death, refutation (wire-protocol reference, sections 6.2 to 6.6)
 //! - `stay`: whether a member stays or leaves (section 8.2)
+//! - `delta`: the table as a data set for repair
 //! - `excluded`: who cannot be a member here
 //! - `forget`: who is forgotten, and when
 //! - `restored`: members that are known from a snapshot alone
 //! - `prefetch`: fetching memory early for a batch of news
 
+mod delta;
 mod excluded;
 mod forget;
 mod hear;
@@ -30,6 +32,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::delta::MemberItem;
 use self::excluded::Excluded;
 pub(super) use self::hear::{Heard, same_endpoint};
 pub(super) use self::stay::Stay;
@@ -38,6 +41,7 @@ use super::timers::Timer;
 use crate::event::Cause;
 use crate::member::{Name, Profile, Status};
 use crate::message::Alive;
+use crate::message::RawName;
 use crate::serf::intent::{Intent, IntentNews};
 use crate::serf::intents::Intents;
 use crate::swim::accuser::{Accuser, Strangers};
@@ -164,6 +168,11 @@ impl Members {
     /// Returns the record of this node.
     pub(super) fn own(&self, cx: &Cx) -> &Record {
         self.get(cx.me).expect("a node never forgets itself")
+    }
+
+    /// Returns the member of this name.
+    pub(super) fn named(&self, name: RawName<'_>) -> Option<&Record> {
+        self.table.get(self.table.find(name)?)
     }
 
     /// A member picked by a random key among those that `eligible` accepts, never this node.

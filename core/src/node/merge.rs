@@ -1,31 +1,24 @@
-//! Repair: comparing digests, and merging an exchange of state (push/pull; wire-protocol reference,
+//! Merging a full state exchange (push/pull; wire-protocol reference,
 //! section 6.5) or a batch of member updates (see `dissemination/storm`).
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Node;
+use super::dissemination::batches_suffice;
 use super::members::Change;
-use super::transport::streams::Purpose;
 use crate::action::StreamFailure;
 use crate::event::Cause;
-use crate::message::{
-    Accusation, Digest, Message, RawName, SerfMessage, StateEntry, Sync, SyncEntry, SyncState,
-};
+use crate::message::{Accusation, Message, SerfMessage, StateEntry, Sync, SyncEntry, SyncState};
 use crate::serf::intent::Intent;
 use crate::serf::limits::user_event_fits;
-use crate::swim::bloom::Bloom;
 use crate::swim::record::{Record, State};
 use crate::swim::table::Slot;
-use crate::wire::native::{self, MessageError, PacketWriter};
+use crate::wire::native::{self, MessageError};
 use crate::wire::{Wire, memberlist};
 
 /// No entry of an exchange takes fewer bytes, in either wire.
 const SHORTEST_ENTRY: usize = 16;
-
-/// Bytes of news in a batch, at the most: of ten thousand members. The rest comes with the next one.
-const LARGEST: usize = 1 << 20;
 
 /// So many messages are read, and their members fetched from memory, before the first is dealt with.
 const AT_ONCE: usize = 64;
@@ -57,6 +50,14 @@ impl Node {
         wire: Wire,
         dialled: bool,
     ) -> Result<(), StreamFailure> {
+        // Only a node that enters a cluster skips its past. One that joins its own cluster again still
+        // needs every event.
+        let is_peer = |(_, it): (Slot, &Record)| it.profile.addr == peer;
+        let enters = !self.serf.events.is_in_touch()
+            || dialled
+                && sync.join
+                && self.sync.joins_without_past()
+                && !self.members.table().iter().any(is_peer);
         let newcomer = dialled && self.members.table().len() <= 1;
         if newcomer {
             // The peer's word, as far as it can be true.
@@ -87,14 +88,30 @@ impl Node {
         }
         let forgotten = self.members.take_unconfirmed(sync.count as usize);
         self.forget(&forgotten, &Cause::Expired);
-        self.merge_state(sync, wire, newcomer);
+        let extension = (wire == Wire::Native && self.cx.tree)
+            .then(|| native::sync_extension(sync.user_state))
+            .flatten();
+        self.merge_state(sync, wire, newcomer, extension.is_some());
+        if enters {
+            self.serf
+                .log
+                .raise_floor(self.serf.events.floor(), self.cx.now);
+        }
+        if let Some(extension) = &extension {
+            self.serf.apply_log(extension.events, &mut self.cx);
+            self.serf.apply_gossiped(extension.gossiped, &mut self.cx);
+            if dialled {
+                self.repair_after_sync(extension);
+            }
+        }
+        self.deliver_events();
         Ok(())
     }
 
     /// Takes in what can be read, and lets the rest be counted. `skip` steps over an entry that says
     /// nothing but what the record does, if it can tell so at a glance. False if the peer knows nobody
     /// whom this node could understand, itself included.
-    fn merge_entries<'a, E, I: Iterator<Item = Result<SyncEntry<'a>, E>>>(
+    pub(super) fn merge_entries<'a, E, I: Iterator<Item = Result<SyncEntry<'a>, E>>>(
         &mut self,
         mut entries: I,
         skip: impl Fn(&mut I, &Record) -> bool,
@@ -202,7 +219,7 @@ impl Node {
     fn settle_differences(&mut self, differences: &Differences<'_>) {
         let Differences { accused, returned } = differences;
         let live = self.members.table().live();
-        let (repair, cx) = (&mut self.repair, &self.cx);
+        let (repair, cx) = (&mut self.sync, &self.cx);
         if repair.shows_a_cut(accused.len(), *returned, live, cx) {
             return;
         }
@@ -218,7 +235,7 @@ impl Node {
             return match self.members.on_suspect(accusation, &mut self.cx) {
                 // In this node's name it would be one more piece of news for all, from each of thousands.
                 Change::Suspected { slot, by }
-                    if self.members.table().all_extended()
+                    if batches_suffice(&self.members, &self.cx)
                         && self.news.has_much(&self.members, &self.cx) =>
                 {
                     self.on_suspected(slot, by)
@@ -242,16 +259,19 @@ impl Node {
     ///
     /// `newcomer` is true if nobody but this node was known before the exchange, and it chose the
     /// peer: then there is no clock of its own to hold an implausible one against.
-    fn merge_state(&mut self, sync: &Sync<'_>, wire: Wire, newcomer: bool) {
+    fn merge_state(&mut self, sync: &Sync<'_>, wire: Wire, newcomer: bool, extended: bool) {
         let (join, state) = (sync.join, sync.user_state);
         match wire {
             Wire::Native => {
-                self.merge_state_entries(native::StateEntries::new(state), join, newcomer, false);
+                let wanted =
+                    |it: &Result<_, _>| !(extended && matches!(it, Ok(StateEntry::Event(_))));
+                let entries = native::StateEntries::new(state).filter(wanted);
+                self.merge_state_entries(entries, join, newcomer);
             }
             // Not of a member of Serf: there is nothing to take over but the members.
             Wire::Memberlist if state.is_empty() => {}
             Wire::Memberlist => match memberlist::StateEntries::new(state) {
-                Ok(entries) => self.merge_state_entries(entries, join, newcomer, !join),
+                Ok(entries) => self.merge_state_entries(entries, join, newcomer),
                 Err(error) => self.cx.counters.count_refused(error),
             },
         }
@@ -262,24 +282,21 @@ impl Node {
         entries: impl Iterator<Item = Result<StateEntry<'a>, E>>,
         join: bool,
         newcomer: bool,
-        spread: bool,
     ) {
         for entry in entries {
             match entry {
                 Ok(StateEntry::Clocks(clocks)) => {
-                    let without_past = self.repair.joins_without_past();
+                    let without_past = self.sync.joins_without_past();
                     self.serf
                         .merge_clocks(&clocks, join, newcomer, without_past, &mut self.cx);
                 }
                 Ok(StateEntry::Event(event))
-                    if spread && !user_event_fits(&event, self.packet_room()) =>
+                    if !join && !user_event_fits(&event, self.packet_room()) =>
                 {
                     self.on_user_event(&event);
                 }
                 Ok(StateEntry::Event(event)) => {
-                    if self.serf.take_user_event(&event, &mut self.cx).is_some() {
-                        self.repair.event_was_missed(&self.cx);
-                    }
+                    self.serf.on_gossiped_event(&event, &mut self.cx);
                 }
                 Ok(StateEntry::Member(member)) => self.on_member_time(&member),
                 Err(_) => self.cx.counters.dropped_malformed += 1,
@@ -287,83 +304,13 @@ impl Node {
         }
     }
 
-    /// What this node holds, for a packet to somebody who compares it.
-    pub(super) fn digest(&self) -> Option<Digest> {
-        let serf = &self.serf;
-        // The clock shows intents of which nothing is to be seen in the table, as about the dead.
-        let members = self.members.table().live_digest();
-        let members = members.wrapping_add(serf.clocks.member.time().get());
-        // Others have them for members.
-        let refused = self.admission.as_ref().map_or(0, |it| it.live_digest());
-        let members = members.wrapping_add(refused);
-        let clock = serf.clocks.event.time();
-        self.repair.digest(members, &serf.events, clock, &self.cx)
-    }
-
-    /// Somebody who pings this node has said what it holds.
-    pub(super) fn on_asker_digest(&mut self, name: RawName<'_>, addr: SocketAddr, theirs: Digest) {
-        let slot = self.members.table().find(name);
-        let known = |slot: &Slot| {
-            self.members
-                .get(*slot)
-                .is_some_and(|record| record.profile.addr == addr)
-        };
-        if let Some(slot) = slot.filter(known) {
-            self.compare(slot, theirs, false);
-        }
-    }
-
-    /// Exchanges state with a member that holds something else.
-    pub(super) fn compare(&mut self, slot: Slot, theirs: Digest, answered: bool) {
-        let Some(own) = self.digest() else {
-            return;
-        };
-        let Some(record) = self.members.get(slot) else {
-            return;
-        };
-        if record.state() != State::Alive || self.transport.streams.any(Purpose::Periodic) {
-            return;
-        }
-        let partner = (record.profile.addr, Wire::Native);
-        let (events, cx) = (&self.serf.events, &mut self.cx);
-        if self.repair.differs(own, theirs, answered, events, cx) {
-            self.exchange(Purpose::Periodic, partner);
-        }
-    }
-
-    /// Somebody has much news. It is dialled where it is known to be; where many join at once it may not be known yet.
-    pub(super) fn on_batch_offer(&mut self, name: RawName<'_>, from: SocketAddr) {
-        let Self { cx, members, .. } = self;
-        let streams = &mut self.transport.streams;
-        if self.news.may_fetch(cx) && !streams.any_batch() {
-            let holder = members.table().find(name).and_then(|it| members.get(it));
-            self.news.begin_fetch(cx);
-            streams.batch(holder.map_or(from, |it| it.profile.addr), cx);
-        }
-    }
-
-    /// The recent news of members for somebody who has `heard` some of it.
-    pub(super) fn pack_batch(&self, heard: &[u8]) -> Result<Box<[u8]>, StreamFailure> {
-        let heard = Bloom::read(heard).ok_or(StreamFailure::Protocol)?;
-        let mut packet = Vec::with_capacity(self.cx.params.packet_budget);
-        let limit = LARGEST.min(self.cx.params.max_stream_message / 2);
-        let mut writer = PacketWriter::new(&mut packet, limit);
-        self.news
-            .fill_batch(&mut writer, heard, &self.members, &self.cx);
-        writer.finish();
-        Ok(packet.into())
-    }
-
     /// Takes in the news that was fetched, as from packets of gossip.
-    pub(super) fn on_batch(&mut self, packet: &[u8]) -> Result<(), StreamFailure> {
-        // More may be on its way: to compare what nodes hold would be of no use yet.
-        self.repair.member_changed(&self.cx);
-        if packet.is_empty() {
-            self.news.on_batch(0, &self.members, &mut self.cx);
-            return Ok(());
-        }
+    pub(super) fn on_batch(&mut self, packet: &[u8]) {
+        // An empty batch has no header.
+        let Ok(messages) = native::read_packet(packet) else {
+            return self.news.on_batch(0, &self.members, &mut self.cx);
+        };
         self.cx.counters.batches += 1;
-        let messages = native::read_packet(packet).map_err(|_| StreamFailure::Protocol)?;
         let mut messages = messages.peekable();
         let mut some = Vec::with_capacity(AT_ONCE);
         while messages.peek().is_some() {
@@ -379,7 +326,6 @@ impl Node {
             self.members.prefetch(&some);
             some.iter().for_each(|message| self.on_fetched(message));
         }
-        Ok(())
     }
 
     fn on_fetched(&mut self, message: &Message<'_>) {

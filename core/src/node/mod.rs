@@ -8,6 +8,9 @@
 //! | `members` | the members, suspicions | what is believed of whom, and what has changed in that |
 //! | `detector` | the probe under way, local health | whom to probe, and who did not answer |
 //! | `dissemination` | what is still to be told | what goes into a packet, and when the next one goes out |
+//! | `broadcast` | the ring, links to peers | who relays a payload, and when it is retransmitted |
+//! | `repair` | backoff and rate limits | when to ask a peer for missing data |
+//! | `compat` | legacy followers | how members without the tree are served |
 //! | `anti_entropy` | joins, seeds, signs of a cut | with whom to exchange state, and when |
 //! | `serf` | clocks, events, queries, keys | Serf's layer |
 //! | `state` | the key-value state of all members | what has changed in it, and what a peer lacks |
@@ -28,13 +31,16 @@
 //! - `commands`, `view`: what the application does, and what it reads
 //! - `lifecycle`: joining, rejoining and leaving
 //! - `changed`: what a change sets off
-//! - `merge`: comparing digests, and merging what a peer holds
+//! - `replication`: which part gets a broadcast payload; the steps of a repair
+//! - `merge`: merging a push/pull or a batch of updates
 //! - `output`, `packet`: turning decisions into actions and bytes; filling datagrams
 
 mod admission;
 mod anti_entropy;
+mod broadcast;
 mod changed;
 mod commands;
+mod compat;
 mod cx;
 mod detector;
 mod direct;
@@ -45,6 +51,8 @@ mod merge;
 mod output;
 mod packet;
 mod receive;
+mod repair;
+mod replication;
 mod serf;
 mod state;
 #[cfg(test)]
@@ -64,12 +72,15 @@ use serde::{Deserialize, Serialize};
 
 use self::admission::Admission;
 use self::anti_entropy::AntiEntropy;
+use self::broadcast::Broadcast;
+use self::compat::Compat;
 use self::cx::Cx;
 use self::detector::Detector;
 use self::direct::Direct;
 use self::dissemination::Dissemination;
 use self::lifecycle::Leave;
 use self::members::Members;
+use self::repair::Repair;
 use self::serf::Serf;
 use self::state::States;
 use self::timers::Timer;
@@ -112,7 +123,10 @@ pub struct Node {
     transport: Transport,
     news: Dissemination,
     serf: Serf,
-    repair: AntiEntropy,
+    repair: Repair,
+    compat: Compat,
+    broadcast: Broadcast,
+    sync: AntiEntropy,
     direct: Direct,
     leave: Option<Leave>,
 }
@@ -180,6 +194,8 @@ impl Node {
         let first_message = setup.next_u64().wrapping_add(now.as_nanos() << 20);
 
         let mut cx = Cx::new(params, name, addr, me, first_seq, now);
+        cx.tree = members.own(&cx).profile.tree;
+        cx.packet_room -= PACKET_OVERHEAD + label.header_len();
         cx.timers.set(Timer::Probe, probe);
         cx.timers.set(Timer::Reap, reap);
         cx.timers.set(Timer::PushPull, push_pull);
@@ -191,7 +207,10 @@ impl Node {
             transport: Transport::new(label, Rng::new(seed, Purpose::Nonce)),
             news: Dissemination::new(gossip, seed),
             serf: Serf::new(&cx.params, seed),
-            repair: AntiEntropy::new(&cx.params, seed),
+            repair: Repair::default(),
+            compat: Compat::default(),
+            broadcast: Broadcast::default(),
+            sync: AntiEntropy::new(&cx.params, seed),
             direct: Direct::new(first_message),
             admission: None,
             leave: None,
@@ -258,7 +277,7 @@ impl Node {
         twin.members = self.members.twin();
         twin.serf.copy_from(&self.serf);
         twin.members.watch_suspicions(&mut twin.cx);
-        twin.repair.begin_anywhere(&twin.members, &mut twin.cx);
+        twin.sync.begin_anywhere(&twin.members, &mut twin.cx);
         match self.keyring() {
             Some(keys) => Some(twin.with_keyring(keys.clone())),
             None => Some(twin),

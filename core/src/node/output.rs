@@ -7,16 +7,18 @@ use core::time::Duration;
 use zeroize::Zeroizing;
 
 use super::Node;
+use super::compat::write_versions;
 use super::cx::Phase;
 use super::dissemination::accusation;
 use super::packet::{Fill, Packer};
 use super::serf::relayed;
 use super::transport::frame::{StreamWrite, write_memberlist_sync, write_sync};
 use super::transport::outbox::Output;
+use super::transport::wires::Dest;
 use crate::action::Action;
 use crate::member::Name;
 use crate::message::{
-    Ack, Direct, EventOffer, IndirectPing, Message, Nack, Ping, RawName, Relay, SerfMessage,
+    Ack, Direct, IndirectPing, Message, Nack, Payload, Ping, RawName, Relay, SerfMessage,
     StreamMessage,
 };
 use crate::serf::limits::RESPONSE_PACKET;
@@ -55,18 +57,25 @@ impl Node {
                     to,
                     suspected,
                 }) => {
-                    let digest = if to.extended { self.digest() } else { None };
-                    self.pack(|it| it.write_ping(seq, &target, to, suspected, digest, buf))
+                    let sums = if to.tree {
+                        self.advertised_checksums()
+                    } else {
+                        None
+                    };
+                    self.pack(|it| it.write_ping(seq, &target, to, suspected, sums, buf))
                 }
                 Some(Output::Ack {
                     seq,
                     to,
                     told,
-                    digest,
                     forwarded,
                 }) => {
-                    let digest = if digest { self.digest() } else { None };
-                    self.pack(|it| it.write_ack(seq, to, told.as_ref(), digest, forwarded, buf))
+                    let sums = if to.tree {
+                        self.advertised_checksums()
+                    } else {
+                        None
+                    };
+                    self.pack(|it| it.write_ack(seq, to, told.as_ref(), sums, forwarded, buf))
                 }
                 Some(other) => match self.render(other, buf) {
                     Some(action) => return action,
@@ -151,7 +160,16 @@ impl Node {
                 let message = Message::Serf(query.message());
                 sent(self.pack(|it| it.lone_packet(to, buf, message, query.is_about_keys())))
             }
-            Output::Response { to, response } => {
+            Output::Response {
+                link: Some(peer),
+                response,
+                ..
+            } => {
+                let payload = Payload::Response(response.message(source_name));
+                self.broadcast.send(&peer, &payload, &mut self.cx);
+                None
+            }
+            Output::Response { to, response, .. } => {
                 let sealed = response.sealed;
                 let response = response.message(source_name);
                 let message = Message::Serf(SerfMessage::QueryResponse(response));
@@ -193,13 +211,13 @@ impl Node {
                 answer: *answer,
             }),
             Output::QueryEnded { query, summary } => Some(Action::QueryEnded { query, summary }),
-            Output::OfferEvent { to, event } => {
-                let offer = EventOffer {
-                    event,
-                    from: source_name,
-                };
-                let message = Message::Serf(SerfMessage::EventOffer(offer));
-                sent(self.pack(|it| it.packet(to, buf, message)))
+            Output::Transmit(peer) => {
+                let transmission = self.broadcast.transmit(peer, &mut self.cx)?;
+                sent(self.pack(|it| it.write_transmission(transmission, buf)))
+            }
+            Output::HopAck { to, ack } => {
+                let to = Dest::stranger(to, Wire::Native);
+                sent(self.pack(|it| it.lone_packet(to, buf, Message::HopAck(ack), false)))
             }
             Output::OpenStream { id, to } => Some(Action::OpenStream { id, to }),
             Output::WritePing {
@@ -245,19 +263,6 @@ impl Node {
                         .write_message(to, buf, &message, &mut self.cx),
                 )
             }
-            Output::WriteEventRequest { id, event, key } => {
-                let request = StreamMessage::Serf(SerfMessage::EventRequest(event));
-                let to = StreamWrite::request(id, Wire::Native, key);
-                Some(
-                    self.transport
-                        .write_message(to, buf, &request, &mut self.cx),
-                )
-            }
-            Output::WriteEvent { id, event, key } => {
-                let event = StreamMessage::Serf(SerfMessage::UserEvent(event.message()));
-                let to = StreamWrite::reply(id, Wire::Native, key);
-                Some(self.transport.write_message(to, buf, &event, &mut self.cx))
-            }
             Output::WriteRefusal {
                 id,
                 reason,
@@ -294,7 +299,9 @@ impl Node {
                 let start = buf.len();
                 match wire {
                     Wire::Native => {
-                        let state = self.serf.write_state();
+                        let legacy_peer = dialled && join || self.members.table().legacy() > 0;
+                        let checksums = self.checksums();
+                        let state = self.serf.write_state(checksums, legacy_peer, &self.cx);
                         write_sync(buf, join, &state, &self.members, &mut self.cx);
                     }
                     Wire::Memberlist => {
@@ -305,7 +312,7 @@ impl Node {
                 Some(self.transport.write_stream(to, buf, start, &mut self.cx))
             }
             Output::WriteStateVersions { id, key } => {
-                let versions = self.states.write_state_versions(&self.members, &self.cx);
+                let versions = write_versions(&self.states, &self.members, &self.cx);
                 let message = StreamMessage::StateVersions(&versions);
                 let to = StreamWrite::request(id, Wire::Native, key);
                 Some(
@@ -313,26 +320,8 @@ impl Node {
                         .write_message(to, buf, &message, &mut self.cx),
                 )
             }
-            Output::WriteStates { id, missing, key } => {
-                let states = self.states.write_states(&missing, &self.members, &self.cx);
-                let message = StreamMessage::State(&states);
-                let to = StreamWrite::reply(id, Wire::Native, key);
-                Some(
-                    self.transport
-                        .write_message(to, buf, &message, &mut self.cx),
-                )
-            }
-            Output::WriteBatchRequest { id, key } => {
-                let heard = self.news.heard(&self.cx);
-                let message = StreamMessage::BatchRequest(&heard);
-                let to = StreamWrite::request(id, Wire::Native, key);
-                Some(
-                    self.transport
-                        .write_message(to, buf, &message, &mut self.cx),
-                )
-            }
-            Output::WriteBatch { id, packet, key } => {
-                let message = StreamMessage::Batch(&packet);
+            Output::WriteStates { id, list, key } => {
+                let message = StreamMessage::State(&list);
                 let to = StreamWrite::reply(id, Wire::Native, key);
                 Some(
                     self.transport

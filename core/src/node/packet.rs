@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
+use super::broadcast::{Content, Transmission};
 use super::cx::Cx;
 use super::dissemination::Dissemination;
 use super::members::Members;
@@ -11,7 +12,7 @@ use super::state::States;
 use super::transport::Transport;
 use super::transport::wires::{Dest, Writer};
 use crate::member::Name;
-use crate::message::{Accusation, Ack, Digest, Message, Ping, StateDigest};
+use crate::message::{Accusation, Ack, Checksums, Hop, Message, Ping, StateDigest};
 use crate::serf::limits::RESPONSE_PACKET;
 use crate::swim::record::State;
 use crate::swim::table::Slot;
@@ -36,7 +37,7 @@ impl Packer<'_> {
         target: &Name,
         to: Dest,
         suspected: Option<u32>,
-        digest: Option<Digest>,
+        checksums: Option<Checksums>,
         buf: &mut Vec<u8>,
     ) -> Option<SocketAddr> {
         let (source, name) = (self.cx.addr, self.cx.name.clone());
@@ -61,7 +62,7 @@ impl Packer<'_> {
             true => Fill::Not,
             false => Fill::Told,
         };
-        self.filled_packet(to, buf, digest, Some(ping), &[accusation, leaving], fill)
+        self.filled_packet(to, buf, checksums, Some(ping), &[accusation, leaving], fill)
     }
 
     /// An ack, with this node's coordinate if it is its own; `told` hears what is believed of it.
@@ -70,7 +71,7 @@ impl Packer<'_> {
         seq: u32,
         to: Dest,
         told: Option<&Name>,
-        digest: Option<Digest>,
+        checksums: Option<Checksums>,
         forwarded: bool,
         buf: &mut Vec<u8>,
     ) -> Option<SocketAddr> {
@@ -107,7 +108,7 @@ impl Packer<'_> {
             true => Fill::Not,
             false => Fill::Ack,
         };
-        let sent = self.filled_packet(to, buf, digest, Some(ack), &[accusation], fill);
+        let sent = self.filled_packet(to, buf, checksums, Some(ack), &[accusation], fill);
         if !own.is_empty() {
             self.transport.scratch = own;
         }
@@ -139,6 +140,41 @@ impl Packer<'_> {
             false => Fill::Told,
         };
         self.filled_packet(to, buf, None, None, &alive, fill)
+    }
+
+    /// Writes a packet of a link.
+    pub(super) fn write_transmission(
+        &mut self,
+        Transmission { to, seq, content }: Transmission,
+        buf: &mut Vec<u8>,
+    ) -> Option<SocketAddr> {
+        match &content {
+            &Content::Hop { target, ref items } => {
+                self.lone_packet(to, buf, Message::Hop(Hop { seq, target, items }), false)
+            }
+            Content::Legacy { target, items } => {
+                let name = self.cx.name.clone();
+                let ping = Ping {
+                    seq,
+                    target: target.into(),
+                    source: self.cx.addr,
+                    source_name: (&name).into(),
+                };
+                let messages = items
+                    .iter()
+                    .map(|it| native::read_message(&it.payload).ok());
+                let messages: Vec<_> = messages.chain([Some(Message::Ping(ping))]).collect();
+                // Nothing is piggybacked, and unlike a lone packet it keeps to the packet budget.
+                self.filled_packet(
+                    Dest { news: false, ..to },
+                    buf,
+                    None,
+                    None,
+                    &messages,
+                    Fill::Ack,
+                )
+            }
+        }
     }
 
     /// A packet of a message, filled up with news.
@@ -185,7 +221,7 @@ impl Packer<'_> {
         &mut self,
         to: Dest,
         buf: &mut Vec<u8>,
-        digest: Option<Digest>,
+        checksums: Option<Checksums>,
         first: Option<Message<'_>>,
         more: &[Option<Message<'_>>],
         fill: Fill,
@@ -204,8 +240,8 @@ impl Packer<'_> {
         let len = match to.wire {
             Wire::Native => {
                 let mut writer = native::PacketWriter::new(buf, room);
-                if let Some(digest) = digest {
-                    let _ = writer.push(&Message::Digest(digest));
+                if let Some(checksums) = checksums {
+                    let _ = writer.push(&Message::Checksums(checksums));
                 }
                 self.fill_packet(&mut writer, to, first.as_ref(), more, fill);
                 writer.finish()
@@ -264,7 +300,7 @@ impl Packer<'_> {
             let _ = push(writer, message);
         }
         let probes = matches!(first, Some(Message::Ping(_) | Message::Ack(_)));
-        if self.states.is_in_use() && to.extended && probes {
+        if self.states.is_in_use() && to.extended && !to.tree && probes {
             self.push_state_digest(writer);
         }
         if !self.news.has_news() {
@@ -278,7 +314,7 @@ impl Packer<'_> {
         };
         let exposed = self.transport.envelope.exposes;
         self.news
-            .fill(writer, self.members, counts, exposed, to.extended, self.cx);
+            .fill(writer, self.members, counts, exposed, self.cx);
     }
 
     /// Says what this node holds of the states of all, if there is anything.

@@ -5,6 +5,7 @@ use core::mem;
 use core::net::SocketAddr;
 
 use super::Node;
+use super::compat::{Compat, answer_versions};
 use super::cx::Phase;
 use super::detector::Acked;
 use super::direct::direct_seq;
@@ -16,6 +17,7 @@ use crate::action::{StreamFailure, StreamId, StreamInput};
 use crate::journal::Input;
 use crate::member::Name;
 use crate::message::{Ack, IndirectPing, Message, Ping, RawName, SerfMessage, StreamMessage};
+use crate::message::{HopAck, StateDelta};
 use crate::secret;
 use crate::serf::intent::Intent;
 use crate::time::Instant;
@@ -36,8 +38,8 @@ impl Node {
         }
         self.receive(from, bytes);
         // It belongs to a message of the same packet, or to none.
-        self.repair.heard = None;
-        self.repair.send_corrections(&mut self.cx);
+        (self.repair.received, self.compat.digest) = (None, None);
+        self.sync.send_corrections(&mut self.cx);
     }
 
     /// Takes a datagram out of its envelope, and the messages out of that.
@@ -123,7 +125,7 @@ impl Node {
                 self.on_suspect(accusation);
                 if accusation.name == self.cx.name && self.members.table().all_extended() {
                     let from = Some(Dest::stranger(from, wire));
-                    self.repair
+                    self.sync
                         .correct(accusation, from, &self.members, &mut self.cx);
                 }
             }
@@ -134,27 +136,32 @@ impl Node {
                 self.on_dead(accusation, Some(from));
             }
             Message::Serf(message) => self.on_serf_message(wire, message),
-            Message::Digest(digest) => self.repair.heard = Some(*digest),
+            Message::Hop(hop) => self.on_hop(from, hop),
+            Message::HopAck(ack) => {
+                self.broadcast.on_ack(*ack, &self.members, &mut self.cx);
+            }
+            Message::Checksums(checksums) => self.repair.received = Some(*checksums),
+            Message::Digest(digest) => self.compat.digest = Some(*digest),
             Message::Direct(message) => self.direct.on_direct(message, &self.members, &mut self.cx),
             Message::DirectAck(id) => {
                 self.direct
                     .end_message(*id, Ok(()), &mut self.transport.streams, &mut self.cx)
             }
-            Message::StateDigest(digest) => self.states.on_state_digest(
+            Message::StateDigest(digest) => self.compat.on_state_digest(
                 digest,
+                self.states.state_digest(&self.members),
                 &self.members,
                 &mut self.transport.streams,
                 &mut self.cx,
             ),
-            Message::State(delta) => {
-                let room = self.packet_room();
-                let Self { cx, members, .. } = self;
-                let streams = &mut self.transport.streams;
-                let news = self
-                    .states
-                    .on_state(from, delta, room, members, streams, cx);
-                self.spread_state(news);
-            }
+            Message::State(offer) if offer.changes.is_empty() => Compat::on_state_offer(
+                offer,
+                &self.states,
+                &self.members,
+                &mut self.transport.streams,
+                &mut self.cx,
+            ),
+            Message::State(delta) => self.on_state(delta, true),
             Message::IndirectDial(dial) => {
                 self.transport
                     .on_indirect_dial(from, wire, dial, &self.members, &mut self.cx)
@@ -181,8 +188,11 @@ impl Node {
             }
             SerfMessage::QueryResponse(response) => self.serf.on_response(response, envelope, cx),
             SerfMessage::Relay(relay) => self.serf.on_relay(wire, relay, members, envelope, cx),
-            SerfMessage::EventOffer(offer) => self.serf.on_event_offer(offer, members, streams, cx),
-            // It belongs on a stream, where the answer has room.
+            SerfMessage::EventOffer(offer) => {
+                self.compat
+                    .on_event_offer(offer, &self.serf.events, members, streams, cx)
+            }
+            // This node offers no events.
             SerfMessage::EventRequest(_) => self.cx.counters.dropped_malformed += 1,
         }
     }
@@ -197,19 +207,40 @@ impl Node {
         }
         let told = self.thought_gone(ping.source_name);
         let to = given_or(ping.source, from);
-        let heard = self.repair.heard.take();
-        if let Some(theirs) = heard {
-            self.on_asker_digest(ping.source_name, to, theirs);
+        let (checksums, digest) = (self.repair.received.take(), self.compat.digest.take());
+        if let Some(theirs) = checksums {
+            self.on_checksums(theirs, |node| {
+                node.members
+                    .named(ping.source_name)
+                    .filter(|it| it.profile.addr == to)
+            });
+        }
+        if let Some(theirs) = digest {
+            let own = (self.members_checksum(), &self.serf.events);
+            let Self {
+                cx,
+                members,
+                transport,
+                ..
+            } = self;
+            self.compat.on_digest(
+                (ping.source_name, theirs),
+                own,
+                members,
+                &mut transport.streams,
+                cx,
+            );
         }
         let to = self.cx.answer_to(&self.members, ping.source_name, to, wire);
         self.cx.push(Output::Ack {
             seq: ping.seq,
             to: Dest {
-                extended: heard.is_some(),
+                extended: digest.is_some(),
+                tree: checksums.is_some(),
                 ..to
             },
             told,
-            digest: heard.is_some(),
+
             forwarded: false,
         });
     }
@@ -239,13 +270,14 @@ impl Node {
 
     #[inline]
     fn on_ack(&mut self, wire: Wire, ack: &Ack<'_>) {
-        let heard = self.repair.heard.take();
+        let checksums = self.repair.received.take();
         match self.detector.on_ack(ack.seq, &mut self.cx) {
             Acked::Direct { slot, sent } => {
                 let serf = &mut self.serf;
                 serf.hear_distance(slot, sent, wire, ack.payload, &mut self.cx);
-                if let Some(theirs) = heard {
-                    self.compare(slot, theirs, true);
+                self.broadcast.on_probe(self.cx.now.since(sent));
+                if let Some(theirs) = checksums {
+                    self.on_checksums(theirs, |node| node.members.get(slot));
                 }
             }
             Acked::Indirect { stream } => {
@@ -255,6 +287,14 @@ impl Node {
             }
             Acked::Helped => return,
             Acked::Unknown => {
+                // A legacy peer acknowledges a link's packet by answering the ping in it.
+                let hop = HopAck {
+                    seq: ack.seq,
+                    partial: false,
+                };
+                if self.broadcast.on_ack(hop, &self.members, &mut self.cx) {
+                    return;
+                }
                 let rivals = self.serf.take_rivals_ack(ack.seq);
                 self.cx.counters.dropped_stale_acks += u64::from(!rivals);
                 return;
@@ -344,14 +384,6 @@ impl Node {
                 self.cx.push(Output::WriteAck { id, seq, wire, key });
                 Ok(())
             }
-            (Role::Inbound, Ok(StreamMessage::Serf(SerfMessage::EventRequest(event)))) => {
-                self.serf.on_event_request(id, event, key, &mut self.cx);
-                Ok(())
-            }
-            (Role::Fetch { .. }, Ok(StreamMessage::Serf(SerfMessage::UserEvent(event)))) => {
-                self.on_user_event(&event);
-                Ok(())
-            }
             (Role::Inbound, Ok(StreamMessage::Serf(message))) => {
                 self.on_serf_message(wire, &message);
                 Ok(())
@@ -391,24 +423,15 @@ impl Node {
                 self.merge(&sync, peer, wire, true)
             }
             (Role::Ping { seq, .. }, Ok(StreamMessage::Ack(ack))) if ack.seq == *seq => Ok(()),
-            (Role::Inbound, Ok(StreamMessage::BatchRequest(heard))) => {
-                let packet = self.pack_batch(heard);
-                packet.map(|packet| self.cx.push(Output::WriteBatch { id, packet, key }))
-            }
-            (Role::Batch, Ok(StreamMessage::Batch(batch))) => self.on_batch(batch),
             (Role::Inbound, Ok(StreamMessage::StateVersions(versions))) => {
-                let (missing, news) =
-                    self.states
-                        .missing_states(versions, &self.members, &mut self.cx);
-                self.spread_state(news);
-                self.cx.push(Output::WriteStates { id, missing, key });
+                let list = answer_versions(versions, &self.states, &self.members, &self.cx).into();
+                self.cx.push(Output::WriteStates { id, list, key });
                 Ok(())
             }
             (Role::State, Ok(StreamMessage::State(states))) => {
-                let room = self.packet_room();
-                let Self { cx, members, .. } = self;
-                let news = self.states.on_fetched_states(states, room, members, cx);
-                self.spread_state(news);
+                for delta in native::Items::<StateDelta<'_>>::new(states).flatten() {
+                    self.on_state(&delta, true);
+                }
                 Ok(())
             }
             (_, Ok(StreamMessage::Refusal(reason))) if role != Role::Inbound => {

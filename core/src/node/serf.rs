@@ -1,7 +1,6 @@
 //! What Serf adds to the membership: clocks, user events, queries, operations on keys, distances.
 //!
 //! - `user_event`: user events (wire-protocol reference, section 8.4)
-//! - `large_event`: those that no packet can take
 //! - `query`, `respond`: questions to all members or to some; the answering side (section 8.5)
 //! - `reminder`: asking those again who have not heard a query
 //! - `keys`: key operations, which are queries that nodes answer by themselves (section 8.7)
@@ -12,7 +11,6 @@
 mod conflict;
 mod distance;
 mod keys;
-mod large_event;
 mod query;
 mod reminder;
 mod respond;
@@ -27,6 +25,7 @@ use self::conflict::Vote;
 use self::keys::KeyTasks;
 use self::reminder::Reminders;
 pub(super) use self::respond::{Response, relayed};
+use super::compat::GossipedEvents;
 use super::cx::Cx;
 use super::timers::Timer;
 use crate::config::Params;
@@ -35,9 +34,12 @@ use crate::serf::clock::{LamportClock, LamportTime};
 use crate::serf::collector::Collectors;
 use crate::serf::coordinate::client::CoordinateClient;
 use crate::serf::event_buffer::EventBuffer;
-use crate::serf::fetches::Fetches;
+use crate::serf::event_log::EventLog;
 use crate::serf::query_buffer::QueryBuffer;
 use crate::serf::responder::Responder;
+
+/// Bytes of event history for each unit of `event_buffer`.
+const HISTORY_PER_TIME: usize = 4096;
 
 /// The state of Serf's layer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -47,7 +49,10 @@ pub(super) struct Serf {
     coordinates: Option<Box<CoordinateClient>>,
     pub(super) clocks: NodeClocks,
     pub(super) events: EventBuffer,
-    fetches: Fetches,
+    pub(super) log: EventLog,
+    pub(super) gossiped: GossipedEvents,
+    /// The origin of this run, and the time of its last event.
+    own_chain: Option<(u64, LamportTime)>,
     queries: QueryBuffer,
     /// Queries of this node, and what has come back.
     collectors: Collectors,
@@ -80,7 +85,9 @@ impl Serf {
                 query: LamportClock::new(),
             },
             events: EventBuffer::new(params.event_buffer),
-            fetches: Fetches::default(),
+            log: EventLog::new((params.event_buffer as usize).saturating_mul(HISTORY_PER_TIME)),
+            gossiped: GossipedEvents::default(),
+            own_chain: None,
             queries: QueryBuffer::new(params.query_buffer),
             collectors: Collectors::default(),
             responder: Responder::default(),
@@ -96,6 +103,8 @@ impl Serf {
     pub(super) fn copy_from(&mut self, other: &Self) {
         self.clocks = other.clocks.clone();
         self.events = other.events.clone();
+        self.log = other.log.clone();
+        self.gossiped = other.gossiped.clone();
         self.queries = other.queries.clone();
     }
 

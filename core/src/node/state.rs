@@ -1,17 +1,10 @@
 //! The [state](crate::state) of all nodes: what this one has set, and what it knows of the others.
 //!
 //! - `commands`: setting and reading
-//! - `spread`: a change goes around at once, as user events do
-//! - `fetch`: whoever missed some gets it over a stream, and only that
-//!
-//! Pings and acks say in one number what their senders hold. If two hold something else, each dials the
-//! other, says what it knows up to which version, and is answered with what it misses. A change that is
-//! too large for a packet goes around without its content, and is fetched from whoever tells of it. So is a
-//! new generation, as what was known before is good until all of the new one is there.
+//! - `delta`: encoding and applying changes, for broadcast and repair
 
 mod commands;
-mod fetch;
-mod spread;
+mod delta;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -21,8 +14,8 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use self::fetch::Repair;
-pub(super) use self::spread::StateNews;
+use self::delta::Held;
+pub(super) use self::delta::StateUpdate;
 use super::cx::Cx;
 use super::members::Members;
 use super::timers::Timer;
@@ -48,7 +41,7 @@ struct Store {
     size: usize,
     /// What this node holds in one number, and with which live members that is right.
     digest: Option<(u64, u32)>,
-    repair: Repair,
+    held: Held,
 }
 
 impl Default for Store {
@@ -58,7 +51,7 @@ impl Default for Store {
             clock: LamportClock::new(),
             size: 0,
             digest: None,
-            repair: Repair::default(),
+            held: Held::default(),
         }
     }
 }
@@ -83,13 +76,13 @@ impl Store {
         }
         self.size += state.size();
         self.digest = None;
-        self.repair.changed(cx);
         if let Some(before) = self.of.insert(slot, Arc::new(state)) {
             self.size -= before.size();
         }
     }
 
     fn forget(&mut self, slot: Slot) {
+        self.held.retain(|held, _| held != slot);
         if let Some(state) = self.of.remove(&slot) {
             self.size -= state.size();
             self.digest = None;
@@ -146,6 +139,12 @@ impl States {
         let states = self.store.iter().flat_map(|states| states.of.values());
         let next = states.filter_map(|it| it.next_expiry()).min();
         cx.timers.set_first(Timer::State, next);
+    }
+
+    /// Returns a checksum of the states of all live members; zero if there are none.
+    #[inline]
+    pub(super) fn state_digest(&mut self, members: &Members) -> u32 {
+        self.store.as_mut().map_or(0, |it| it.digest(members))
     }
 
     /// Returns false if no state has been set or heard of.

@@ -69,8 +69,10 @@ impl Node {
             Timer::Reminder => self.serf.remind(members, cx),
             Timer::Direct => self.direct.retry_messages(members, streams, cx),
             Timer::State => self.states.expire_states(members, cx),
-            Timer::LargeEvent => self.serf.tell_who_cannot_fetch(members, streams, cx),
+            Timer::LargeEvent => self.compat.gateway.sync(members, streams, cx),
             Timer::LastCall => self.detector.make_last_calls(members, cx),
+            Timer::Link => self.broadcast.on_timer(&self.members, &mut self.cx),
+            Timer::Gap => self.repair_gaps(),
             Timer::Stop => self.stop(),
         }
     }
@@ -112,7 +114,7 @@ impl Node {
     }
 
     fn gossip(&mut self) {
-        let healing = self.repair.is_healing(&self.cx);
+        let healing = self.sync.is_healing(&self.cx);
         if !self.news.gossip(&self.members, healing, &mut self.cx) {
             self.members.rest();
         }
@@ -122,7 +124,10 @@ impl Node {
     fn push_pull(&mut self) {
         let Self { cx, members, .. } = self;
         let busy = self.transport.streams.any(Purpose::Periodic);
-        if let Some(partner) = self.repair.next_partner(members, busy, cx) {
+        if let Some(partner) = self
+            .sync
+            .next_partner(members, busy, self.repair.has_agreed(cx), cx)
+        {
             self.exchange(Purpose::Periodic, partner);
         }
     }
@@ -134,10 +139,10 @@ impl Node {
         if !self.cx.is_running() || self.transport.streams.any(Purpose::Reconnect) {
             return;
         }
-        if let Some(member) = self.repair.lost_member(&self.members, &self.cx) {
+        if let Some(member) = self.sync.lost_member(&self.members, &self.cx) {
             self.exchange(Purpose::Reconnect, member);
         }
-        if let Some(seed) = self.repair.lost_seed(&self.members) {
+        if let Some(seed) = self.sync.lost_seed(&self.members) {
             self.exchange(Purpose::Reconnect, seed);
         }
     }
@@ -154,6 +159,7 @@ impl Node {
         self.cx.timers.set(Timer::Reap, at);
         self.serf.responder.expire(self.cx.now);
         self.news.expire_recent(&self.cx);
+        self.broadcast.reap(&self.cx);
         let expired = self.members.expired(&self.cx);
         self.forget(&expired, &Cause::Expired);
     }

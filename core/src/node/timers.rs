@@ -45,6 +45,10 @@ pub(super) enum Timer {
     Direct,
     /// A value in the state of a member expires.
     State,
+    /// A link has a packet to send or to retransmit.
+    Link,
+    /// Ask for missing events or state changes.
+    Gap,
     /// Tell members of a large event that cannot fetch it.
     LargeEvent,
     /// Tell a member that refused connections once more that it is suspected.
@@ -76,6 +80,8 @@ impl Timer {
         Self::Reminder,
         Self::Direct,
         Self::State,
+        Self::Link,
+        Self::Gap,
         Self::LargeEvent,
         Self::LastCall,
         Self::Stop,

@@ -7,6 +7,7 @@ use super::Node;
 use super::cx::Phase;
 use crate::config::Params;
 use crate::member::{Member, Name};
+use crate::message::Payload;
 use crate::serf::clock::LamportTime;
 use crate::serf::coordinate::Coordinate;
 use crate::serf::keyring::Keyring;
@@ -113,7 +114,31 @@ impl Node {
     /// How the queues of what is to be spread are doing. Looks at every message in them.
     #[must_use]
     pub fn queues(&self) -> QueueReport {
-        self.news.report(self.cx.now)
+        let mut report = self.news.report(self.cx.now);
+        let queue = |select: fn(Payload<'_>) -> bool| self.broadcast.queue(select, &self.cx);
+        report.events = report
+            .events
+            .and(queue(|it| matches!(it, Payload::Event(_))));
+        report.queries = report
+            .queries
+            .and(queue(|it| matches!(it, Payload::Query(_))));
+        report
+    }
+
+    /// Returns true if the application should wait before it broadcasts more.
+    ///
+    /// Check again after the next input. If the application keeps sending, the node eventually refuses
+    /// with [`CommandError::Overloaded`](crate::CommandError::Overloaded).
+    #[must_use]
+    pub fn is_congested(&self) -> bool {
+        // A gossiped event is lost if it is still queued when it leaves the receivers' buffers.
+        let lags = |oldest: LamportTime| {
+            oldest.after(self.cx.params.event_buffer.div_ceil(2)) <= self.event_time()
+        };
+        self.broadcast.is_congested(&self.cx)
+            || !self.sends_by_tree()
+                && self.alive_count() > 1
+                && self.news.oldest_event().is_some_and(lags)
     }
 
     /// True once the node has left and waits for nothing any more.

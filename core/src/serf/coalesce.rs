@@ -12,6 +12,7 @@ use core::time::Duration;
 
 use crate::event::{MemberEvent, MemberEventKind};
 use crate::member::Name;
+use crate::serf::clock::LamportTime;
 use crate::serf::event::UserEvent;
 use crate::time::Instant;
 
@@ -169,6 +170,8 @@ pub struct UserCoalescer {
     /// For each name the events of its latest time.
     waiting: BTreeMap<Arc<str>, Vec<UserEvent>>,
     count: usize,
+    /// The time of the newest event of each name, so that a late older one is never handed out.
+    newest: BTreeMap<Arc<str>, LamportTime>,
 }
 
 impl UserCoalescer {
@@ -179,19 +182,20 @@ impl UserCoalescer {
             burst: Burst::new(periods),
             waiting: BTreeMap::new(),
             count: 0,
+            newest: BTreeMap::new(),
         }
     }
 
-    /// Lets an event wait, or drops it if one of its name that is later waits. Returns it if it
-    /// is to be handed out at once.
+    /// Holds an event back, or drops it if a newer one of its name has been pushed. Returns the event
+    /// if it is to be handled at once.
     #[must_use = "an event that comes back does not wait"]
     pub fn push(&mut self, event: UserEvent, now: Instant) -> Option<UserEvent> {
         if self.burst.periods.off() || !event.coalesce {
             return Some(event);
         }
-        let latest = self.waiting.get(&event.name).map(|events| events[0].ltime);
-        if latest.is_none_or(|latest| latest <= event.ltime) {
-            if latest.is_some_and(|latest| latest < event.ltime) {
+        if self.record_newest(&event) {
+            let waiting = self.waiting.get(&event.name);
+            if waiting.is_some_and(|events| events[0].ltime < event.ltime) {
                 let outdated = self.waiting.remove(&event.name);
                 self.count -= outdated.map_or(0, |events| events.len());
             }
@@ -227,6 +231,19 @@ impl UserCoalescer {
         self.count = 0;
         let waiting = core::mem::take(&mut self.waiting);
         waiting.into_values().flatten().collect()
+    }
+
+    /// Returns false if a newer event of this name is known.
+    fn record_newest(&mut self, event: &UserEvent) -> bool {
+        if self.newest.len() >= 3 * MAX_WAITING {
+            let mut times: Vec<_> = self.newest.values().copied().collect();
+            let cutoff = *times.select_nth_unstable(2 * MAX_WAITING).1;
+            self.newest
+                .retain(|name, time| *time > cutoff || self.waiting.contains_key(name));
+        }
+        let newest = self.newest.entry(Arc::clone(&event.name)).or_default();
+        *newest = event.ltime.max(*newest);
+        *newest == event.ltime
     }
 }
 

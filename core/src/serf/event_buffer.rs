@@ -235,6 +235,13 @@ impl EventBuffer {
         self.digest.wrapping_sub(others.fold(0, u64::wrapping_add))
     }
 
+    /// Returns the time after that of the newest event.
+    pub(crate) fn end(&self) -> LamportTime {
+        self.by_time
+            .last_key_value()
+            .map_or(self.floor(), |(time, _)| time.after(1))
+    }
+
     /// The time before which events are refused.
     pub(crate) const fn floor(&self) -> LamportTime {
         self.window.floor()

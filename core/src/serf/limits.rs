@@ -8,6 +8,7 @@ use core::fmt;
 use core::net::{IpAddr, SocketAddr};
 
 use crate::message::{Filter, Filters, Query, QueryResponse, Relay, UserEvent};
+use crate::message::{Message, SerfMessage};
 
 /// Bytes that a user event may have, unless configured otherwise.
 pub(crate) const DEFAULT_USER_EVENT: usize = 512;
@@ -158,6 +159,18 @@ pub(crate) fn query_fits(query: &Query<'_>, room: usize) -> bool {
     // What cannot be read of the filters is not passed on, but would be kept.
     let (Filters::Native(filters) | Filters::Memberlist(filters)) = query.filters;
     PACKET + query_len(query).max(filters.len()) <= room
+}
+
+/// Returns an upper bound on what a message of `native_len` bytes takes in a packet of either format.
+pub(crate) fn gossip_len(message: &Message<'_>, native_len: usize) -> usize {
+    /// The field names of any other message in msgpack.
+    const FIELD_NAMES: usize = 80;
+    PACKET
+        + match message {
+            Message::Serf(SerfMessage::UserEvent(event)) => user_event_len(event),
+            Message::Serf(SerfMessage::Query(query)) => query_len(query),
+            _ => native_len + FIELD_NAMES,
+        }
 }
 
 /// Every message begins with its type and with how many fields it has.

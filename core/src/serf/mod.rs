@@ -10,7 +10,7 @@
 //!   not known yet
 //! - `event`, `event_buffer`, `coalesce`: user events; those of recent times; a burst of events as
 //!   one, which is for the agent
-//! - `fetches`: events that are too large for a packet, and who has them
+//! - `event_log`: each sender's events in order, and their history
 //! - `query`, `query_buffer`, `filter`, `pattern`: queries; those of recent times; for whom they
 //!   are; regular expressions as Go has them
 //! - `collector`, `responder`: the asker's side of a query, and the other one
@@ -25,7 +25,7 @@ pub(crate) mod collector;
 pub(crate) mod coordinate;
 pub(crate) mod event;
 pub(crate) mod event_buffer;
-pub(crate) mod fetches;
+pub(crate) mod event_log;
 pub(crate) mod filter;
 pub(crate) mod intent;
 pub(crate) mod intents;

@@ -3,6 +3,7 @@
 //! None of them knows time sources, bytes or the network; [`node`](crate::node) puts them together.
 //!
 //! - `table`, `record`, `index`, `pool`: the members that a node knows
+//! - `ring`: their order for broadcast trees
 //! - `order`: a random order of visiting slots that takes no memory
 //! - `updates`, `broadcasts`: queues of what is still to be told: about members; of Serf's layer
 //!   (intents, queries, events)
@@ -59,6 +60,7 @@ pub(crate) mod order;
 pub(crate) mod pool;
 pub(crate) mod recent;
 pub(crate) mod record;
+pub(crate) mod ring;
 mod row;
 pub(crate) mod scaling;
 pub(crate) mod suspicion;

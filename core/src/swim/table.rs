@@ -301,6 +301,16 @@ impl Table {
         self.shares.plain == 0
     }
 
+    /// Returns how many live members do not support the broadcast tree.
+    pub(crate) fn legacy(&self) -> usize {
+        self.shares.legacy as usize
+    }
+
+    /// Returns a number that grows whenever the live members, their positions or their capabilities change.
+    pub(crate) fn epoch(&self) -> u64 {
+        self.shares.epoch
+    }
+
     pub(crate) fn census(&self) -> &Census {
         &self.census
     }
@@ -344,6 +354,11 @@ struct Shares {
     live: u64,
     /// No hash, but a count: see [`Table::all_extended`].
     plain: u32,
+    /// See [`Table::legacy`].
+    legacy: u32,
+    /// For one record, a nonzero number that changes with its place on the ring. For the table, see
+    /// [`Table::epoch`].
+    epoch: u64,
 }
 
 impl Record {
@@ -368,6 +383,8 @@ impl Shares {
                 false => 0,
             },
             plain: u32::from(record.state().is_live() && !record.profile.extended),
+            legacy: u32::from(record.state().is_live() && !record.profile.tree),
+            epoch: u64::from(record.state().is_live()) * record.profile.position.max(1),
         }
     }
 
@@ -375,6 +392,9 @@ impl Shares {
         self.view = self.view.wrapping_sub(before.view).wrapping_add(after.view);
         self.live = self.live.wrapping_sub(before.live).wrapping_add(after.live);
         self.plain = self.plain - before.plain + after.plain;
+        self.legacy = self.legacy - before.legacy + after.legacy;
+        let place = |it: Self| (it.epoch, it.legacy, it.plain);
+        self.epoch += u64::from(place(before) != place(after));
     }
 }
 

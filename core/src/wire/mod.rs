@@ -143,14 +143,17 @@ const SPOKEN: u8 = 0xc1;
 /// from 16 on. No format begins with it.
 const EXTENSIONS: u8 = 0xd1;
 
+/// Advertises the broadcast tree and delta repair: kinds from 30 on.
+const TREE: u8 = 0xd2;
+
 /// Adds to encoded tags that the native wire is understood; false, with `meta` as it was, if there
 /// is no room for that. Such a node is spoken to in memberlist's.
 pub(crate) fn append_spoken(meta: &mut alloc::vec::Vec<u8>) -> bool {
     let room = tags::META_LIMIT.saturating_sub(meta.len());
-    let spoken = [SPOKEN, native::FIRST_BYTE, EXTENSIONS];
+    let spoken = [SPOKEN, native::FIRST_BYTE, EXTENSIONS, TREE];
     meta.extend_from_slice(match room {
         0 | 1 => &[],
-        2 => &spoken[..2],
+        2 | 3 => &spoken[..room],
         _ => &spoken,
     });
     room >= 2
@@ -170,6 +173,11 @@ pub(crate) fn understands_extensions(meta: &[u8]) -> bool {
         [SPOKEN, formats @ ..] => formats.contains(&EXTENSIONS),
         _ => false,
     }
+}
+
+/// Returns true if metadata advertises the broadcast tree.
+pub(crate) fn understands_tree(meta: &[u8]) -> bool {
+    matches!(tags::trailer(meta), [SPOKEN, formats @ ..] if formats.contains(&TREE))
 }
 
 #[cfg(test)]

@@ -67,7 +67,6 @@ impl Detector {
         self.skip_nacks();
         self.watch_helping(cx);
         cx.push(Output::Ack {
-            digest: false,
             seq: helper.seq,
             to: helper.requester,
             told: None,

@@ -40,7 +40,7 @@ impl Dissemination {
     /// Fills a packet up. What applications say gets a quarter of the room at least, intents an eighth
     /// of the rest, and each all that the others leave. Where it does not count, as to somebody who
     /// is dead most likely, each is to be told as often afterwards. `exposed` is true if the packet
-    /// goes out in clear although there are keys, `states` if the receiver understands news of states.
+    /// goes out in clear although there are keys.
     #[inline(never)]
     pub(in crate::node) fn fill(
         &mut self,
@@ -48,13 +48,12 @@ impl Dissemination {
         members: &Members,
         counts: bool,
         exposed: bool,
-        states: bool,
+
         cx: &Cx,
     ) {
         let limit = counts.then(|| retransmit_limit(members, cx));
         if !self.queues.is_empty() {
             self.fill_with_messages(writer, limit, exposed);
-            self.fill_with_states(writer, limit, states, cx);
         }
         self.updates.fill(limit, |subject, by| {
             if writer.remaining() < SHORTEST {
@@ -99,38 +98,6 @@ impl Dissemination {
             false => 0,
         };
         fill_from(intents, writer, keep_free, limit, |news| news.message());
-    }
-
-    /// Changes of states get what is left by all that applications say, or at least one gets in. To those
-    /// who do not understand them they count as told, or there would be no end where nobody does.
-    fn fill_with_states(
-        &mut self,
-        writer: &mut impl Writer,
-        limit: Option<u32>,
-        understood: bool,
-        cx: &Cx,
-    ) {
-        let Some(queue) = &mut self.queues.states else {
-            return;
-        };
-        let keep_free = match self.updates.is_empty() {
-            true => 0,
-            false => writer.remaining() / 4 * 3,
-        };
-        let mut first = true;
-        queue.fill(limit, |news| {
-            if !understood {
-                return Offer::Packed;
-            }
-            if writer.remaining() < SHORTEST || (!first && writer.remaining() <= keep_free) {
-                return Offer::Full;
-            }
-            if !news.write(writer, cx.now) {
-                return Offer::TooLong;
-            }
-            first = false;
-            Offer::Packed
-        });
     }
 }
 

@@ -1,6 +1,5 @@
-//! What Serf's layer has to tell: intents, queries, user events, and changes of states.
+//! What Serf's layer has to tell: intents, queries and user events.
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -9,7 +8,6 @@ use super::Dissemination;
 use crate::member::Name;
 use crate::message::{JoinIntent, LeaveIntent, RawName, SerfMessage};
 use crate::node::cx::Cx;
-use crate::node::state::StateNews;
 use crate::serf::event::UserEvent;
 use crate::serf::intent::{Intent, IntentNews};
 use crate::serf::query_news::QueryNews;
@@ -24,8 +22,6 @@ pub(super) struct Queues {
     /// Queries that operate on keys. They never go out in clear where there are keys.
     pub(super) keys: Broadcasts<QueryNews>,
     pub(super) events: Broadcasts<UserEvent>,
-    /// None where there is seldom any.
-    pub(super) states: Option<Box<Broadcasts<StateNews>>>,
     /// Whose turn it is to be first in a packet: they take it in turns, so that many of one kind
     /// do not starve the other.
     pub(super) events_first: bool,
@@ -38,7 +34,6 @@ impl Default for Queues {
             queries: Broadcasts::new(MAX_QUEUED),
             keys: Broadcasts::new(MAX_QUEUED),
             events: Broadcasts::new(MAX_QUEUED),
-            states: None,
             events_first: false,
         }
     }
@@ -51,7 +46,6 @@ impl Queues {
         self.queries.shrink_if_idle();
         self.keys.shrink_if_idle();
         self.events.shrink_if_idle();
-        let _ = self.states.take_if(|states| states.is_empty());
     }
 
     pub(super) fn reindex(&mut self) {
@@ -66,7 +60,6 @@ impl Queues {
             && self.queries.is_empty()
             && self.keys.is_empty()
             && self.events.is_empty()
-            && self.states.as_ref().is_none_or(|it| it.is_empty())
     }
 
     pub(super) fn len(&self) -> [usize; 3] {
@@ -97,16 +90,6 @@ impl Dissemination {
     /// Has everybody told of an event.
     pub(in crate::node) fn tell_event(&mut self, event: UserEvent, cx: &mut Cx) {
         self.queues.events.push(event, cx.now);
-        self.arm(cx);
-    }
-
-    /// Has everybody told that the state of a member has changed.
-    pub(in crate::node) fn tell_state(&mut self, news: StateNews, cx: &mut Cx) {
-        let queue = self.queues.states.get_or_insert_with(|| {
-            let queue = Broadcasts::new(MAX_QUEUED);
-            Box::new(queue)
-        });
-        queue.push(news, cx.now);
         self.arm(cx);
     }
 

@@ -1,13 +1,12 @@
-//! Passing on news of members, which in a storm is fetched instead of told.
+//! Rebroadcasting membership updates, and pulling them instead during a burst.
 //!
-//! Gossip tells everybody everything a dozen times, in packets that do not grow with the news: after a
-//! partition of thousands that takes minutes. So who has more to tell than a packet holds says so in its
-//! gossip. Who gets such an offer dials it, says in a Bloom filter what it has heard of late, and is sent the
-//! rest as one [batch](crate::node::batch). Each node hears each piece of news about once.
+//! Gossip sends each update a dozen times in packets of fixed size, which takes minutes after a
+//! partition of thousands. A node with more updates than a packet holds therefore gossips an offer.
+//! The receiver answers with a [repair](crate::node::repair) request: a Bloom filter of the updates
+//! that it has seen recently. The delta is a batch of the others, so each node receives each update
+//! about once.
 //!
-//! While batches come, and all members can fetch them, packets only tell what is urgent: what a node has
-//! found out itself, and refutations. Where no streams work no batch comes, and packets tell everything. A
-//! single node without streams misses such news until they work again.
+//! While batches arrive, gossip carries only urgent updates: a node's own findings, and refutations.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -20,7 +19,6 @@ use super::{Dissemination, accusation, retransmit_limit};
 use crate::message::{Message, RawName, SerfMessage};
 use crate::node::cx::Cx;
 use crate::node::members::Members;
-use crate::node::transport::wires::Writer;
 use crate::serf::intent::{Intent, IntentNews};
 use crate::swim::accuser::Accuser;
 use crate::swim::bloom::Bloom;
@@ -28,6 +26,7 @@ use crate::swim::recent::Recent;
 use crate::swim::record::State;
 use crate::swim::table::Slot;
 use crate::time::Instant;
+use crate::wire::native::PacketWriter;
 
 /// About as many members as one packet has room for.
 const MUCH_NEWS: usize = 32;
@@ -44,6 +43,9 @@ const REMEMBERED: u32 = 18;
 /// A storm lasts for so many after a batch, if there was much news in as many before.
 const LASTS: u32 = 5;
 
+/// Gossip keeps carrying all updates if more than one in this many members is a legacy member.
+const MEMBERS_PER_LEGACY: usize = 16;
+
 /// What a piece of news is about.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 struct Topic {
@@ -59,7 +61,6 @@ pub(super) struct Storm {
     until: Instant,
     /// Packets of gossip that are still to say that there is much news here.
     pub(super) offers: u32,
-    next_fetch: Instant,
     /// Until then something urgent may wait to be told.
     urgent_until: Instant,
     /// How many members this node knew when it last announced itself in a storm.
@@ -128,7 +129,8 @@ impl Dissemination {
         }
     }
 
-    fn is_storm(&self, members: &Members, cx: &Cx) -> bool {
+    /// Returns true while updates are left to batches.
+    pub(in crate::node) fn is_storm(&self, members: &Members, cx: &Cx) -> bool {
         cx.now < self.storm.until && batches_suffice(members, cx)
     }
 
@@ -149,17 +151,6 @@ impl Dissemination {
             self.storm.announced_among = known;
             self.broadcast(cx.me, Accuser::member(cx.me), cx);
         }
-    }
-
-    /// Whether an offer may be taken: one is in a gossip interval, whoever makes them.
-    pub(in crate::node) fn may_fetch(&self, cx: &Cx) -> bool {
-        cx.now >= self.storm.next_fetch
-    }
-
-    /// An offer is taken.
-    pub(in crate::node) fn begin_fetch(&mut self, cx: &Cx) {
-        // The time in which it waited for an offer is not lost.
-        self.storm.next_fetch = cx.now.max(self.storm.next_fetch + intervals(1, cx));
     }
 
     /// What this node need not hear again, as a [`Bloom`] filter.
@@ -185,14 +176,18 @@ impl Dissemination {
         self.storm.passed_over.expire(age, cx.now);
     }
 
-    /// Fills a batch with the recent news that somebody has not `heard`, as far as it is still true.
-    pub(in crate::node) fn fill_batch(
+    /// Returns a packet of up to `budget` bytes with the recent updates that are still current and are
+    /// not in the Bloom filter `heard`. Returns `None` if the filter is malformed.
+    pub(in crate::node) fn batch(
         &self,
-        writer: &mut impl Writer,
-        heard: Bloom<'_>,
+        heard: &[u8],
+        budget: usize,
         members: &Members,
         cx: &Cx,
-    ) {
+    ) -> Option<Vec<u8>> {
+        let heard = Bloom::read(heard)?;
+        let mut packet = Vec::with_capacity(cx.packet_room);
+        let mut writer = PacketWriter::new(&mut packet, budget);
         let unheard = self
             .storm
             .recent
@@ -210,9 +205,11 @@ impl Dissemination {
                 && hash(&message) == Some(was)
                 && !writer.push(&message)
             {
-                return;
+                break;
             }
         }
+        writer.finish();
+        Some(packet)
     }
 
     /// A batch of so many messages has come, and is about to be read.
@@ -261,9 +258,13 @@ impl Dissemination {
     }
 }
 
-/// Whether news may be left to batches: all members fetch them, and digests show what one has missed.
-fn batches_suffice(members: &Members, cx: &Cx) -> bool {
-    members.table().all_extended() && !cx.params.push_pull_interval.is_zero()
+/// Returns true if updates may be left to batches: repair is on, and gateways can serve all legacy
+/// members.
+pub(in crate::node) fn batches_suffice(members: &Members, cx: &Cx) -> bool {
+    let table = members.table();
+    cx.tree
+        && table.legacy() * MEMBERS_PER_LEGACY <= table.live()
+        && !cx.params.push_pull_interval.is_zero()
 }
 
 fn intervals(count: u32, cx: &Cx) -> Duration {

@@ -8,6 +8,7 @@ use core::net::SocketAddr;
 use super::Serf;
 use super::user_event::PACKET_OVERHEAD;
 use crate::message::{Message, QueryResponse, RawName, Relay, SerfMessage};
+use crate::node::broadcast::Peer;
 use crate::node::cx::Cx;
 use crate::node::members::Members;
 use crate::node::transport::envelope::Envelope;
@@ -155,8 +156,11 @@ impl Serf {
         }
         let asker = reply_to.name.as_ref().map_or("".into(), RawName::from);
         let to = cx.dest_named(members, asker, to, reply_to.native);
+        // Links keep copies that are not wiped, so they carry no keys.
+        let link = members.named(asker).filter(|_| to.tree && !response.sealed);
+        let link = link.map(|asker| Box::new(Peer::member(&asker.profile, cx)));
         let response = Box::new(response);
-        cx.push(Output::Response { to, response });
+        cx.push(Output::Response { to, link, response });
     }
 
     /// Up to `wanted` random members that can pass something on to `dest`.

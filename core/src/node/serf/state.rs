@@ -2,12 +2,15 @@
 //! sections 7.4 and 8.3).
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::{NodeClocks, Serf};
 use crate::member::Status;
+use crate::message::{Checksums, SyncExtension};
 use crate::message::{Clocks, MemberTime};
 use crate::node::cx::Cx;
 use crate::node::members::Members;
+use crate::reconcile::{Delta, Request};
 use crate::serf::clock::{LamportClock, LamportTime};
 use crate::serf::snapshot::State as Snapshot;
 use crate::wire::{memberlist, native};
@@ -16,12 +19,34 @@ use crate::wire::{memberlist, native};
 const STATE_BUDGET: usize = 2 << 20;
 
 impl Serf {
-    /// The state, encoded for the native wire.
-    pub(in crate::node) fn write_state(&self) -> Vec<u8> {
-        let mut state = Vec::new();
-        let mut writer = native::StateWriter::new(&mut state, &self.clock_times(), STATE_BUDGET);
+    /// Encodes the state for the native wire format. `legacy_peer` is false if the peer is known to
+    /// support the tree.
+    pub(in crate::node) fn write_state(
+        &self,
+        checksums: Checksums,
+        legacy_peer: bool,
+        cx: &Cx,
+    ) -> Vec<u8> {
+        let (mut state, clocks) = (Vec::new(), self.clock_times());
+        let mut writer = if cx.tree {
+            let mut recent = Request::everything(Vec::new());
+            recent.since = self.events.floor().get();
+            let budget = STATE_BUDGET.min(cx.params.max_stream_message / 16);
+            let (mut events, mut gossiped) = (Delta::new(budget), Delta::new(budget));
+            self.log.delta(&recent, Duration::ZERO, cx.now, &mut events);
+            self.gossiped.delta(&recent, &mut gossiped);
+            let extension = SyncExtension {
+                from: (&cx.name).into(),
+                checksums,
+                events: &events.list,
+                gossiped: &gossiped.list,
+            };
+            native::StateWriter::extended(&mut state, &clocks, &extension, STATE_BUDGET)
+        } else {
+            native::StateWriter::new(&mut state, &clocks, STATE_BUDGET)
+        };
         for event in self.events.iter() {
-            if !writer.push_event(&event.message()) {
+            if !legacy_peer || !writer.push_event(&event.message()) {
                 break;
             }
         }
@@ -108,7 +133,6 @@ impl Serf {
         } else {
             self.events.follow(self.clocks.event.time());
         }
-        self.tell_missed(cx);
     }
 
     /// Continues the clocks of an earlier run.

@@ -1,23 +1,122 @@
-//! User events: what an application tells all members (wire-protocol reference, section 8.4).
+//! User events: sending, deduplication and delivery (wire-protocol reference, section 8.4).
+//!
+//! An event from the tree has an origin and passes through the [log](crate::serf::event_log). A
+//! gossiped event has none, and is deduplicated by the Lamport window of the event buffer. Tree events
+//! enter that buffer too, because legacy members gossip them back and fetch them by push/pull.
 
+use alloc::vec::Vec;
 use core::ops::Range;
+
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::Serf;
 use crate::error::CommandError;
 use crate::event::Event;
-use crate::message;
+use crate::message::{self, ChainedEvent};
 use crate::node::cx::Cx;
+use crate::node::repair::watch_gaps;
 use crate::serf::clock::LamportTime;
 use crate::serf::event::UserEvent;
+use crate::serf::event_log::{LogItem, Logged, Released};
 use crate::serf::limits::check_user_event;
 use crate::serf::window::Refused;
+use crate::wire::native::{self, Items};
 
-/// What a packet has besides the messages in it, at the most; an event must leave room for it.
+/// An upper bound on the bytes of a packet that are not messages.
 pub(in crate::node) const PACKET_OVERHEAD: usize = 64;
 
 impl Serf {
-    /// Delivers an event unless it was delivered before, is too old, or cannot be.
-    pub(in crate::node) fn take_user_event(
+    /// Checks a new event of this node and gives it the next time.
+    pub(in crate::node) fn new_event<'a>(
+        &mut self,
+        name: &'a str,
+        payload: &'a [u8],
+        coalesce: bool,
+        cx: &Cx,
+    ) -> Result<message::UserEvent<'a>, CommandError> {
+        let ltime = self.clocks.event.time();
+        let event = message::UserEvent {
+            ltime,
+            name,
+            payload,
+            coalesce,
+        };
+        check_user_event(&event, cx.params.user_event_size_limit)
+            .map_err(CommandError::TooLarge)?;
+        self.clocks.event.tick();
+        Ok(event)
+    }
+
+    /// Appends a new event to this node's chain.
+    pub(in crate::node) fn chain<'a>(
+        &mut self,
+        event: message::UserEvent<'a>,
+        cx: &Cx,
+    ) -> ChainedEvent<'a> {
+        let (origin, previous) = self.own_chain.unwrap_or_else(|| {
+            // The times tell two runs apart even if they have the same seed.
+            let run = (self.query_rng.next_u64(), &cx.name, cx.now, event.ltime);
+            (xxh3_64(&native::encode(&run)), LamportTime::ZERO)
+        });
+        self.own_chain = Some((origin, event.ltime));
+        ChainedEvent {
+            origin,
+            previous,
+            event,
+        }
+    }
+
+    /// Adds an event to the log. Call [`deliver_events`](Self::deliver_events) afterwards.
+    pub(in crate::node) fn on_chained_event(&mut self, chained: &ChainedEvent<'_>, cx: &mut Cx) {
+        let ChainedEvent {
+            origin,
+            previous,
+            event,
+        } = *chained;
+        if previous >= event.ltime || !self.clocks.event.witness(event.ltime) {
+            cx.counters.dropped_implausible += 1;
+        } else if self.log.lacks(origin, event.ltime) {
+            let buffered = self.events.insert(&event, self.clocks.event.time());
+            let event = buffered.unwrap_or_else(|_| UserEvent::from(&event));
+            self.log.insert(Logged {
+                origin,
+                previous,
+                event,
+                received: cx.now,
+            });
+        } else {
+            cx.counters.duplicate_events += 1;
+        }
+    }
+
+    /// Applies a delta of the log. Call [`deliver_events`](Self::deliver_events) afterwards.
+    pub(in crate::node) fn apply_log(&mut self, delta: &[u8], cx: &mut Cx) {
+        for item in Items::<LogItem<'_>>::new(delta) {
+            match item {
+                Ok(LogItem::Event(event)) => self.on_chained_event(&event, cx),
+                Ok(LogItem::Omitted(it)) if self.clocks.event.witness(it.last) => {
+                    self.log.on_omitted(it, cx.now);
+                }
+                Ok(LogItem::Omitted(_)) => cx.counters.dropped_implausible += 1,
+                Err(_) => cx.counters.dropped_malformed += 1,
+            }
+        }
+    }
+
+    /// Applies a delta of the gossiped events.
+    pub(in crate::node) fn apply_gossiped(&mut self, delta: &[u8], cx: &mut Cx) {
+        for event in Items::<message::UserEvent<'_>>::new(delta).flatten() {
+            // One that is not delivered is still kept, or the checksums would never agree.
+            if self.on_gossiped_event(&event, cx).is_none()
+                && self.clocks.event.believes(event.ltime)
+            {
+                self.gossiped.keep(UserEvent::from(&event));
+            }
+        }
+    }
+
+    /// Delivers and returns an event without an origin, unless it is a duplicate or too old.
+    pub(in crate::node) fn on_gossiped_event(
         &mut self,
         event: &message::UserEvent<'_>,
         cx: &mut Cx,
@@ -26,65 +125,66 @@ impl Serf {
             cx.counters.dropped_implausible += 1;
             return None;
         }
-        let taken = self.events.insert(event, self.clocks.event.time());
-        self.tell_missed(cx);
-        match taken {
+        match self.events.insert(event, self.clocks.event.time()) {
             Ok(event) => {
+                self.gossiped.on_delivered(&event);
+                self.report_unseen_times(cx);
                 deliver(event.clone(), cx);
-                Some(event)
+                return Some(event);
             }
-            Err(refused) => {
-                let counter = match refused {
-                    Refused::Duplicate => &mut cx.counters.duplicate_events,
-                    Refused::TooOld => &mut cx.counters.dropped_old_events,
-                    Refused::Full => &mut cx.counters.dropped_flooding_events,
-                };
-                *counter += 1;
-                None
-            }
+            Err(Refused::Duplicate) => cx.counters.duplicate_events += 1,
+            Err(Refused::TooOld) => cx.counters.dropped_old_events += 1,
+            Err(Refused::Full) => cx.counters.dropped_flooding_events += 1,
         }
+        None
     }
 
-    /// Tells the application of what this node will not hear of any more. To be called after all that
-    /// may make the event buffer forget.
-    pub(in crate::node) fn tell_missed(&mut self, cx: &mut Cx) {
-        for Range { start, end } in self.events.take_missed() {
-            cx.event(Event::EventsMissed {
-                from: start,
-                until: end,
+    /// Gives the application the events and loss reports that are ready. Returns the events.
+    pub(in crate::node) fn deliver_events(&mut self, cx: &mut Cx) -> Vec<UserEvent> {
+        self.report_unseen_times(cx);
+        if self.log.has_gaps() {
+            watch_gaps(cx);
+        }
+        let released = self
+            .log
+            .take()
+            .into_iter()
+            .filter_map(|released| match released {
+                Released::Event(event) => {
+                    if !self.gossiped.claim(&event) {
+                        deliver(event.clone(), cx);
+                    }
+                    Some(event)
+                }
+                Released::Missed(times) => {
+                    report_missed(times, cx);
+                    None
+                }
             });
-        }
+        released.collect()
     }
 
-    /// Delivers an event of this node. Returns its time and the event to broadcast.
-    pub(in crate::node) fn user_event(
-        &mut self,
-        name: &str,
-        payload: &[u8],
-        coalesce: bool,
-        cx: &mut Cx,
-    ) -> Result<(LamportTime, Option<UserEvent>), CommandError> {
-        cx.check_running()?;
-        let ltime = self.clocks.event.time();
-        let event = message::UserEvent {
-            ltime,
-            name,
-            payload,
-            coalesce,
-        };
-        let limit = cx.params.user_event_size_limit;
-        check_user_event(&event, limit).map_err(CommandError::TooLarge)?;
-        self.clocks.event.tick();
-        let taken = self.events.insert(&event, self.clocks.event.time());
-        self.tell_missed(cx);
-        if let Ok(event) = &taken {
-            deliver(event.clone(), cx);
+    /// Reports the times that have left the buffer without an event, if they may belong to gossiped
+    /// events. The log accounts for all others, and can still repair them.
+    fn report_unseen_times(&mut self, cx: &mut Cx) {
+        for times in self.events.take_missed() {
+            let near = |newest: LamportTime| newest.after(cx.params.event_buffer) >= times.start;
+            if self.log.is_empty() || self.gossiped.newest().is_some_and(near) {
+                report_missed(times, cx);
+            }
         }
-        Ok((ltime, taken.ok()))
     }
 }
 
 fn deliver(event: UserEvent, cx: &mut Cx) {
     cx.counters.user_events += 1;
     cx.event(Event::User(event));
+}
+
+fn report_missed(times: Range<LamportTime>, cx: &mut Cx) {
+    cx.counters.events_missed += 1;
+    cx.event(Event::EventsMissed {
+        from: times.start,
+        until: times.end,
+    });
 }

@@ -2,7 +2,7 @@
 
 use alloc::sync::Arc;
 
-use super::{StateNews, States, state_limit};
+use super::{StateUpdate, States, state_limit};
 use crate::error::CommandError;
 use crate::node::cx::Cx;
 use crate::node::members::Members;
@@ -18,7 +18,7 @@ impl States {
         saved: &NodeState,
         members: &Members,
         cx: &mut Cx,
-    ) -> Result<Option<StateNews>, CommandError> {
+    ) -> Result<StateUpdate, CommandError> {
         cx.check_running()?;
         saved.iter().try_for_each(|(key, _)| check_key(key))?;
         check_state_size(saved, cx)?;
@@ -31,7 +31,10 @@ impl States {
         // Pings are numbered from another number in each run.
         let state = saved.begin(before, cx.take_seq(), upto);
         self.put_state(me, state, members, cx);
-        Ok(self.fetch_news(me, members))
+        Ok(StateUpdate {
+            slot: me,
+            since: LamportTime::ZERO,
+        })
     }
 
     /// Sets or removes a key of this node. Returns the version and the message to broadcast.
@@ -40,10 +43,10 @@ impl States {
         key: &str,
         value: Option<&str>,
         expires: Option<Instant>,
-        packet_room: usize,
+
         members: &Members,
         cx: &mut Cx,
-    ) -> Result<(LamportTime, Option<StateNews>), CommandError> {
+    ) -> Result<(LamportTime, StateUpdate), CommandError> {
         cx.check_running()?;
         check_key(key)?;
         let me = cx.me;
@@ -59,8 +62,13 @@ impl States {
         }
         self.store.get_or_insert_default().clock.tick();
         self.put_state(me, next, members, cx);
-        let news = self.change_news(me, own.upto(), version, packet_room, members);
-        Ok((version, news))
+        Ok((
+            version,
+            StateUpdate {
+                slot: me,
+                since: own.upto(),
+            },
+        ))
     }
 
     /// Returns the state of a member, if any is known.

@@ -1,4 +1,4 @@
-//! Fetching by stream what is too much for packets.
+//! Pulling membership updates during a burst.
 
 use super::*;
 use crate::Wires;
@@ -7,6 +7,17 @@ use crate::wire::native;
 
 /// A node that has just heard new announcements of so many members, and knows 500 in all.
 fn told_of(news: usize) -> Node {
+    member_told_of(0, news)
+}
+
+/// The same, under the name that offers carry.
+fn holder_of(news: usize) -> Node {
+    member_told_of(HOLDER, news)
+}
+
+const HOLDER: usize = 700;
+
+fn member_told_of(own: usize, news: usize) -> Node {
     let config = Config {
         // Nothing else dials anybody.
         stream_ping: false,
@@ -14,7 +25,7 @@ fn told_of(news: usize) -> Node {
         reconnect_interval: Duration::ZERO,
         ..Config::lan()
     };
-    let mut node = node(0, config, 1, Instant::ZERO);
+    let mut node = node(own, config, 1, Instant::ZERO);
     let meta = announce(&Tags::new(), Versions::CURRENT, Wires::Auto).expect("it is short");
     for n in 1..500 {
         let addr = SocketAddr::from(([10, 1, (n / 256) as u8, (n % 256) as u8], 7946));
@@ -45,12 +56,6 @@ fn actions(node: &mut Node) -> Vec<(Action, Vec<u8>)> {
     core::iter::from_fn(next).collect()
 }
 
-fn written(node: &mut Node) -> Vec<u8> {
-    let mut all = actions(node).into_iter();
-    let write = all.find(|(action, _)| matches!(action, Action::WriteStream { .. }));
-    write.expect("it writes").1
-}
-
 /// Whether its next round of gossip says that there is much news.
 fn offers(node: &mut Node) -> bool {
     node.handle_tick(Instant::from_millis(1));
@@ -60,26 +65,36 @@ fn offers(node: &mut Node) -> bool {
     })
 }
 
-/// The stream that a node opens for an offer.
-fn offer(node: &mut Node, now: Instant) -> Option<StreamId> {
-    let offer = packet(&Message::BatchOffer("holder".into()));
-    node.handle_datagram(addr(9), &offer, now);
-    actions(node).iter().find_map(|(action, _)| match action {
-        Action::OpenStream { id, .. } => Some(*id),
-        _ => None,
-    })
+/// Returns the datagrams that a node wants to send.
+fn datagrams(node: &mut Node) -> Vec<Vec<u8>> {
+    let sent = actions(node)
+        .into_iter()
+        .filter(|(it, _)| matches!(it, Action::SendDatagram { .. }));
+    sent.map(|(_, bytes)| bytes).collect()
+}
+
+/// Returns true if a node answers an offer with a request.
+fn offer(node: &mut Node, now: Instant) -> bool {
+    let before = node.counters().repair_bytes_sent;
+    let offer = packet(&Message::BatchOffer((&name(HOLDER)).into()));
+    node.handle_datagram(addr(HOLDER), &offer, now);
+    node.counters().repair_bytes_sent > before
 }
 
 /// Has a node take an offer of another, if it does. Answers the length of the batch.
 fn fetch(node: &mut Node, holder: &mut Node, millis: u64) -> Option<usize> {
     let now = Instant::from_millis(millis);
-    let id = offer(node, now)?;
-    node.handle_stream(id, StreamInput::Opened, now);
-    let inbound = holder.accept_stream(addr(1), now).expect("there is room");
-    holder.handle_stream(inbound, StreamInput::Data(&written(node)), now);
-    let batch = written(holder);
-    node.handle_stream(id, StreamInput::Data(&batch), now);
-    Some(batch.len())
+    let before = holder.counters().repair_bytes_sent;
+    offer(node, now).then_some(())?;
+    while let requests @ [_, ..] = &datagrams(node)[..] {
+        for request in requests {
+            holder.handle_datagram(addr(0), request, now);
+        }
+        for reply in datagrams(holder) {
+            node.handle_datagram(addr(HOLDER), &reply, now);
+        }
+    }
+    Some((holder.counters().repair_bytes_sent - before) as usize)
 }
 
 fn renewed(node: &Node) -> usize {
@@ -87,7 +102,7 @@ fn renewed(node: &Node) -> usize {
 }
 
 /// The length of a batch without any news.
-const EMPTY: Option<usize> = Some(10);
+const EMPTY: Option<usize> = Some(0);
 
 #[test]
 fn only_what_is_too_much_for_packets_is_offered() {
@@ -97,7 +112,7 @@ fn only_what_is_too_much_for_packets_is_offered() {
 
 #[test]
 fn news_is_fetched_once_and_offered_in_turn_instead_of_told() {
-    let (mut holder, mut node) = (told_of(300), told_of(0));
+    let (mut holder, mut node) = (holder_of(300), told_of(0));
     assert!(fetch(&mut node, &mut holder, 0) > EMPTY);
     assert_eq!(renewed(&node), 300);
     assert_eq!(node.queued_broadcasts(), 1, "its own announcement");
@@ -107,7 +122,7 @@ fn news_is_fetched_once_and_offered_in_turn_instead_of_told() {
 
 #[test]
 fn what_is_no_news_is_not_fetched_again_either() {
-    let (mut holder, known) = (told_of(300), told_of(300));
+    let (mut holder, known) = (holder_of(300), told_of(300));
     let twin = known.twin(&name(400), [1; 32], Instant::ZERO);
     let mut node = twin.expect("it is a member");
     assert!(fetch(&mut node, &mut holder, 0) > EMPTY);
@@ -116,34 +131,35 @@ fn what_is_no_news_is_not_fetched_again_either() {
 
 #[test]
 fn old_news_is_not_to_be_had() {
-    assert_eq!(fetch(&mut told_of(0), &mut told_of(300), 5_000), EMPTY);
+    assert_eq!(fetch(&mut told_of(0), &mut holder_of(300), 5_000), EMPTY);
 }
 
 #[test]
-fn where_one_member_cannot_fetch_packets_tell_everything() {
-    let mut node = told_of(0);
-    let theirs = Identity::new(name(600), addr(7));
-    node.acquaint(&theirs, Wires::Memberlist)
-        .expect("it can be reached");
-    fetch(&mut node, &mut told_of(300), 0);
-    assert_eq!(node.queued_broadcasts(), 1 + 300);
+fn gossip_carries_all_updates_only_if_many_members_cannot_pull() {
+    for (legacy, queued) in [(1, 1), (50, 1 + 300)] {
+        let mut node = told_of(0);
+        for n in 0..legacy {
+            let theirs = Identity::new(name(600 + n), addr(7 + n));
+            node.acquaint(&theirs, Wires::Memberlist).unwrap();
+        }
+        fetch(&mut node, &mut holder_of(300), 0);
+        assert_eq!(node.queued_broadcasts(), queued);
+    }
 }
 
 #[test]
 fn a_flood_of_offers_causes_one_fetch_in_an_interval_and_one_at_a_time() {
-    let (mut holder, mut node) = (told_of(0), told_of(0));
+    let (mut holder, mut node) = (holder_of(0), told_of(0));
     let taken = (0..2_000).filter_map(|millis| fetch(&mut node, &mut holder, millis));
     assert_eq!(taken.count(), 10);
-    let taken = (2_000..2_400).filter_map(|at| offer(&mut node, Instant::from_millis(at)));
+    let taken = (2_000..2_400).filter(|&at| offer(&mut node, Instant::from_millis(at)));
     assert_eq!(taken.count(), 1);
 }
 
 #[test]
 fn a_holder_that_does_not_answer_is_given_up_while_others_still_offer() {
-    let (mut holder, mut node) = (told_of(300), told_of(0));
-    let id = offer(&mut node, Instant::ZERO).expect("it dials");
-    node.handle_stream(id, StreamInput::Opened, Instant::ZERO);
-    node.handle_tick(Instant::from_millis(500));
-    actions(&mut node);
+    let (mut holder, mut node) = (holder_of(300), told_of(0));
+    assert!(offer(&mut node, Instant::ZERO));
+    assert!(!offer(&mut node, Instant::from_millis(499)));
     assert!(fetch(&mut node, &mut holder, 500) > EMPTY);
 }

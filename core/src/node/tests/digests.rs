@@ -95,7 +95,7 @@ fn only_those_who_understand_digests_get_them() {
             .filter_map(|it| read_packet(&it.2).ok());
         let digests = packets.flatten().flatten();
         let digests = digests
-            .filter(|it| matches!(it, Message::Digest(_)))
+            .filter(|it| matches!(it, Message::Checksums(_)))
             .count();
         assert_eq!(digests > 0, expected, "{wires:?}");
     }

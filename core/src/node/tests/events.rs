@@ -33,7 +33,7 @@ fn packet(event: message::UserEvent<'_>) -> Vec<u8> {
 
 impl Cluster {
     /// The names of the user events that `at` had, in the order of delivery.
-    fn heard(&self, at: usize) -> Vec<&str> {
+    pub(super) fn heard(&self, at: usize) -> Vec<&str> {
         let heard = self.events.iter().filter(|(n, _)| *n == at);
         heard
             .filter_map(|(_, event)| match event {

@@ -5,6 +5,9 @@ use alloc::vec;
 use super::*;
 use crate::Wires;
 
+/// Bytes of the ack that each child returns for each fragment.
+const HOP_ACK: u64 = 12;
+
 fn config(wires: Wires) -> Config {
     Config {
         user_event_size_limit: 9_216,
@@ -32,23 +35,29 @@ impl Cluster {
 }
 
 #[test]
-fn a_large_event_is_at_all_nodes_at_once_and_each_fetches_it_once() {
+fn a_large_event_is_at_all_nodes_at_once_and_each_receives_it_once() {
     let mut cluster = Cluster::joined(30, config(Wires::Auto));
-    let streamed = |cluster: &Cluster, n: usize| {
+    let traffic = |cluster: &Cluster, n: usize| {
         let counters = cluster.nodes[n].counters();
-        [counters.stream_bytes_received, counters.stream_bytes_sent]
+        [
+            counters.datagram_bytes_received,
+            counters.datagram_bytes_sent,
+        ]
     };
-    let before: Vec<_> = (0..30).map(|n| streamed(&cluster, n)).collect();
+    let before: Vec<_> = (0..30).map(|n| traffic(&cluster, n)).collect();
     cluster.send_large(7, 1);
     cluster.run(SECOND / 10);
     assert!((0..30).all(|n| cluster.had(n) == 1));
     for (n, before) in before.into_iter().enumerate() {
-        let [received, sent] = streamed(&cluster, n);
+        let [received, sent] = traffic(&cluster, n);
         let fetched = received - before[0];
-        assert!(fetched < 10_000, "node-{n} got {fetched} bytes");
-        // As often as gossip tells a small one, and not all others.
+        assert!(
+            fetched < 10_000 + 4 * 9 * HOP_ACK,
+            "node-{n} got {fetched} bytes"
+        );
+        // To four children at most.
         let given = sent - before[1];
-        assert!(given < 9 * 9_100, "node-{n} gave {given} bytes");
+        assert!(given < 4 * 10_000, "node-{n} gave {given} bytes");
     }
     assert!(cluster.largest <= 1_400);
 }

@@ -114,7 +114,7 @@ fn a_seed_is_dialled_again_on_the_wire_on_which_it_answered() {
         (Wires::Auto, Wire::Native),
     ] {
         let cluster = Cluster::of(&[seed, Wires::Auto]);
-        assert_eq!(cluster.nodes[1].repair.seeds(), [(addr(0), wire)]);
+        assert_eq!(cluster.nodes[1].sync.seeds(), [(addr(0), wire)]);
     }
 }
 

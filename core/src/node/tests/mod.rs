@@ -3,6 +3,7 @@
 mod admission;
 mod answers;
 mod batches;
+mod broadcast;
 mod checkpoints;
 mod claims;
 mod departures;

@@ -162,7 +162,7 @@ pub(in crate::node) fn write_memberlist_sync(
     writer.finish(state, compressor);
 }
 
-const fn sync_state(state: State) -> SyncState {
+pub(in crate::node) const fn sync_state(state: State) -> SyncState {
     match state {
         State::Alive => SyncState::Alive,
         State::Suspect => SyncState::Suspect,

@@ -14,12 +14,11 @@ use super::wires::Dest;
 use crate::action::{CommandId, Outcome, StreamId};
 use crate::event::Event;
 use crate::member::Name;
-use crate::message::EventId;
+use crate::message::HopAck;
+use crate::node::broadcast::{Peer, PeerId};
 use crate::node::serf::Response;
 use crate::secret::Secret;
-use crate::serf::clock::LamportTime;
 use crate::serf::collector::{Answer, QuerySummary};
-use crate::serf::event::UserEvent;
 use crate::serf::query::QueryKey;
 use crate::serf::query_news::QueryNews;
 use crate::serf::responder::ReplyTo;
@@ -50,8 +49,6 @@ pub(in crate::node) enum Output {
         to: Dest,
         /// A member that is thought dead, or to be leaving, and should hear so.
         told: Option<Name>,
-        /// Whether to say what this node holds, as the asker has.
-        digest: bool,
         forwarded: bool,
     },
     /// Report that a member did not answer.
@@ -73,8 +70,10 @@ pub(in crate::node) enum Output {
     Direct { to: Dest, id: u64 },
     /// Say that one has arrived.
     DirectAck { to: Dest, id: u64 },
-    /// Tell somebody that an event is to be had here.
-    OfferEvent { to: Dest, event: EventId },
+    /// Send the next packet of a link.
+    Transmit(PeerId),
+    /// Acknowledge a hop.
+    HopAck { to: SocketAddr, ack: HopAck },
     /// Dial.
     OpenStream { id: StreamId, to: SocketAddr },
     /// Write a probe.
@@ -94,18 +93,6 @@ pub(in crate::node) enum Output {
     },
     /// Write a message to one member.
     WriteDirect { id: StreamId, message: u64, key: u8 },
-    /// Ask for an event.
-    WriteEventRequest {
-        id: StreamId,
-        event: EventId,
-        key: u8,
-    },
-    /// Write an event that was asked for.
-    WriteEvent {
-        id: StreamId,
-        event: Box<UserEvent>,
-        key: u8,
-    },
     /// Write everything known.
     WriteSync {
         id: StreamId,
@@ -119,18 +106,10 @@ pub(in crate::node) enum Output {
     },
     /// Write what is known of states, to be sent the rest.
     WriteStateVersions { id: StreamId, key: u8 },
-    /// Write what the peer misses of these states, after which versions.
+    /// Write the encoded state changes that the peer lacks.
     WriteStates {
         id: StreamId,
-        missing: Box<[(Slot, LamportTime)]>,
-        key: u8,
-    },
-    /// Write which news was heard of late, to be sent the rest.
-    WriteBatchRequest { id: StreamId, key: u8 },
-    /// Write a batch of news.
-    WriteBatch {
-        id: StreamId,
-        packet: Box<[u8]>,
+        list: Box<[u8]>,
         key: u8,
     },
     /// Say why a stream is refused.
@@ -142,8 +121,12 @@ pub(in crate::node) enum Output {
     },
     /// Ask a member by itself.
     Question { to: Dest, query: Arc<QueryNews> },
-    /// Send an answer to the asker.
-    Response { to: Dest, response: Box<Response> },
+    /// Send an answer to the asker: over a link if `link` names one.
+    Response {
+        to: Dest,
+        link: Option<Box<Peer>>,
+        response: Box<Response>,
+    },
     /// Have an answer passed on to the asker.
     Relay {
         via: Dest,
@@ -192,11 +175,8 @@ impl Output {
                 | Self::WritePing { .. }
                 | Self::WriteAck { .. }
                 | Self::WriteDirect { .. }
-                | Self::WriteEventRequest { .. }
-                | Self::WriteEvent { .. }
                 | Self::WriteSync { .. }
-                | Self::WriteBatchRequest { .. }
-                | Self::WriteBatch { .. }
+                | Self::Transmit(_)
                 | Self::WriteRefusal { .. }
                 | Self::WriteStateVersions { .. }
                 | Self::WriteStates { .. }

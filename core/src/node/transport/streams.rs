@@ -11,7 +11,6 @@ use super::outbox::Output;
 use super::wires::Dest;
 use crate::action::{CommandId, StreamId};
 use crate::member::{Name, Profile};
-use crate::message::EventId;
 use crate::node::cx::Cx;
 use crate::node::timers::Timer;
 use crate::time::Instant;
@@ -52,31 +51,15 @@ pub(in crate::node) enum Role {
     Inbound,
     /// This node dialled to exchange state.
     Sync { purpose: Purpose, wire: Wire },
-    /// This node dialled to get an event.
-    Fetch { event: EventId },
     /// This node dialled to ping a member that does not answer datagrams.
     Ping { seq: u32, target: Name, wire: Wire },
     /// This node dialled to bring the message with this id.
     Direct(u64),
     /// This node dialled to fetch what it misses of the states of members.
     State,
-    /// This node dialled to fetch a batch of news.
-    Batch,
+
     /// This node dialled to see for somebody else whether anybody listens there.
     Knock { seq: u32, requester: Dest },
-}
-
-impl Role {
-    /// How long each phase may take. Others have an event, too, and are asked as soon as a member does
-    /// not answer within the time in which it answers pings. So it is with a batch until the peer is
-    /// `answering`: it may be long.
-    fn patience(&self, answering: bool, cx: &Cx) -> Duration {
-        match self {
-            Self::Fetch { .. } => cx.params.probe_timeout,
-            Self::Batch if !answering => cx.params.probe_timeout,
-            _ => cx.params.stream_timeout,
-        }
-    }
 }
 
 /// Why state is exchanged.
@@ -104,7 +87,7 @@ impl Streams {
     }
 
     fn add(&mut self, role: Role, peer: SocketAddr, cx: &mut Cx) -> StreamId {
-        let deadline = cx.now + role.patience(false, cx);
+        let deadline = cx.now + cx.params.stream_timeout;
         let id = self.next;
         self.next += 1;
         self.inbound += usize::from(role == Role::Inbound);
@@ -186,12 +169,6 @@ impl Streams {
         cx.push(Output::OpenStream { id, to });
     }
 
-    /// Dials a member to get an event that it has.
-    pub(in crate::node) fn fetch(&mut self, event: EventId, from: SocketAddr, cx: &mut Cx) {
-        let id = self.add(Role::Fetch { event }, from, cx);
-        cx.push(Output::OpenStream { id, to: from });
-    }
-
     pub(super) fn remove(&mut self, id: StreamId, cx: &mut Cx) -> Option<Stream> {
         let stream = self.open.remove(&id.0)?;
         self.by_deadline.remove(&(stream.deadline, id.0));
@@ -203,9 +180,9 @@ impl Streams {
 
     /// Dialling, asking and the answer have their time each: a large state that went out slowly
     /// leaves no less of it for the answer, which begins when all of that has arrived.
-    pub(super) fn begin_phase(&mut self, id: StreamId, answering: bool, cx: &mut Cx) {
+    pub(super) fn begin_phase(&mut self, id: StreamId, cx: &mut Cx) {
         if let Some(stream) = self.open.get_mut(&id.0) {
-            let deadline = cx.now + stream.role.patience(answering, cx);
+            let deadline = cx.now + cx.params.stream_timeout;
             self.by_deadline.remove(&(stream.deadline, id.0));
             self.by_deadline.insert((deadline, id.0));
             stream.deadline = deadline;
@@ -258,17 +235,6 @@ impl Streams {
         self.open.values().any(
             |stream| matches!(stream.role, Role::Sync { purpose: other, .. } if other == purpose),
         )
-    }
-
-    /// Dials a member to fetch a batch of news.
-    pub(in crate::node) fn batch(&mut self, to: SocketAddr, cx: &mut Cx) {
-        let id = self.add(Role::Batch, to, cx);
-        cx.push(Output::OpenStream { id, to });
-    }
-
-    /// Whether it does so already.
-    pub(in crate::node) fn any_batch(&self) -> bool {
-        self.open.values().any(|stream| stream.role == Role::Batch)
     }
 
     /// How many members are dialled for others.

@@ -72,13 +72,13 @@ impl Transport {
         match input {
             StreamInput::Opened if dialled => {
                 let role = stream.role.clone();
-                self.streams.begin_phase(id, false, cx);
+                self.streams.begin_phase(id, cx);
                 self.request(id, role, cx).into()
             }
             StreamInput::Opened => Progress::Pending,
             StreamInput::Data(bytes) => {
                 if dialled && stream.received.is_empty() {
-                    self.streams.begin_phase(id, true, cx);
+                    self.streams.begin_phase(id, cx);
                 }
                 cx.counters.stream_bytes_received += bytes.len() as u64;
                 self.handle_stream_bytes(id, bytes, cx)
@@ -95,7 +95,6 @@ impl Transport {
         match role {
             Role::Inbound => {}
             Role::State => cx.push(Output::WriteStateVersions { id, key }),
-            Role::Batch => cx.push(Output::WriteBatchRequest { id, key }),
             // Somebody listens: that was all.
             Role::Knock { .. } => return self.close_stream(id, Ok(()), cx),
             Role::Sync { purpose, wire } => cx.push(Output::WriteSync {
@@ -106,7 +105,6 @@ impl Transport {
                 key,
                 strangers: Box::default(),
             }),
-            Role::Fetch { event } => cx.push(Output::WriteEventRequest { id, event, key }),
             Role::Ping { seq, target, wire } => cx.push(Output::WritePing {
                 id,
                 seq,

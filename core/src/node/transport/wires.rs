@@ -34,6 +34,8 @@ pub(in crate::node) struct Dest {
     pub(in crate::node) news: bool,
     /// Whether it understands what was added to the native wire since the first release.
     pub(in crate::node) extended: bool,
+    /// True if both ends support the broadcast tree.
+    pub(in crate::node) tree: bool,
 }
 
 impl Dest {
@@ -45,6 +47,7 @@ impl Dest {
             checksum: false,
             news: matches!(wire, Wire::Native),
             extended: false,
+            tree: false,
         }
     }
 }
@@ -109,6 +112,7 @@ impl Cx {
             checksum: profile.versions.protocol_max >= CHECKSUM_SINCE,
             news: true,
             extended: profile.extended && wire == Wire::Native,
+            tree: profile.tree && self.tree,
         }
     }
 
@@ -126,6 +130,7 @@ impl Cx {
                 Some(record) => Dest {
                     wire,
                     extended: false,
+                    tree: false,
                     ..self.dest(&record.profile)
                 },
                 None => Dest::stranger(addr, wire),

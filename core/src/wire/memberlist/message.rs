@@ -71,6 +71,9 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
         | Message::State(_)
         | Message::IndirectDial(_)
         | Message::BatchOffer(_)
+        | Message::Hop(_)
+        | Message::HopAck(_)
+        | Message::Checksums(_)
         | Message::Refused(_) => {}
     }
 }

@@ -53,6 +53,12 @@
 //! | 27 | batch | on streams only: a packet of any length |
 //! | 28 | batch offer | name of who has much news |
 //! | 29 | batch request | on streams only: a Bloom filter; the answer is a batch of what is not in it |
+//! | 30 | hop | seq (u32), target (u32), list of span, members, payload; see `message/broadcast.rs` |
+//! | 31 | hop ack | seq (u32), partial |
+//! | 32 | checksums | of members, events, state and gossiped events |
+//!
+//! Kinds from 30 on go only to members that advertise the broadcast tree. They supersede kinds 16, 20
+//! to 24, 27 and 29.
 //!
 //! Kinds from 16 on only go to members who say that they [understand](crate::member::Profile) them. A list
 //! has the length of each item in front of it; later versions may append fields to an item.
@@ -117,6 +123,8 @@ pub use items::{Items, append_item};
 pub use packet::{
     MessageError, Messages, PacketError, PacketWriter, append_message, read_message, read_packet,
 };
+pub(crate) use sized::encode;
+pub(crate) use state::sync_extension;
 pub use state::{StateEntries, StateWriter};
 pub use stream::{
     Frame, StreamError, SyncEntries, SyncWriter, frame, read_stream_message, write_stream_message,
@@ -174,6 +182,9 @@ mod kind {
     pub(super) const BATCH: u8 = 27;
     pub(super) const BATCH_OFFER: u8 = 28;
     pub(super) const BATCH_REQUEST: u8 = 29;
+    pub(super) const HOP: u8 = 30;
+    pub(super) const HOP_ACK: u8 = 31;
+    pub(super) const CHECKSUMS: u8 = 32;
 }
 
 #[inline]

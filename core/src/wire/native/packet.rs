@@ -120,6 +120,9 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
         Message::IndirectDial(m) => append_rare(out, &(kind::INDIRECT_DIAL, m)),
         Message::Refused(m) => append_rare(out, &(kind::REFUSED, m)),
         Message::BatchOffer(m) => append_rare(out, &(kind::BATCH_OFFER, m)),
+        Message::Hop(m) => append_rare(out, &(kind::HOP, m)),
+        Message::HopAck(m) => append_rare(out, &(kind::HOP_ACK, m)),
+        Message::Checksums(m) => append_rare(out, &(kind::CHECKSUMS, m)),
     }
 }
 
@@ -269,6 +272,9 @@ fn read_other(message: &[u8]) -> Result<Message<'_>, MessageError> {
         kind::INDIRECT_DIAL => take(fields).map(|(m, _)| Message::IndirectDial(m)),
         kind::REFUSED => take(fields).map(|(m, _)| Message::Refused(m)),
         kind::BATCH_OFFER => take(fields).map(|(m, _)| Message::BatchOffer(m)),
+        kind::HOP => take(fields).map(|(m, _)| Message::Hop(m)),
+        kind::HOP_ACK => take(fields).map(|(m, _)| Message::HopAck(m)),
+        kind::CHECKSUMS => take(fields).map(|(m, _)| Message::Checksums(m)),
         _ => return read_serf(kind, fields).map(Message::Serf),
     }
     .ok_or(MessageError::Malformed)

@@ -158,3 +158,10 @@ pub(super) fn split_sized(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = take_u32(bytes)?;
     rest.split_at_checked(usize::try_from(len).ok()?)
 }
+
+/// Encodes a value, without a length.
+pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
+    let mut out = Vec::with_capacity(256);
+    append(&mut out, value);
+    out
+}

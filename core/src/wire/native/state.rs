@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use super::packet::MessageError;
 use super::sized::{append, append_sized, split_sized, take};
+use crate::message::SyncExtension;
 use crate::message::{Clocks, MemberTime, StateEntry, UserEvent};
 
 /// The kinds of entries.
@@ -33,6 +34,20 @@ impl<'b> StateWriter<'b> {
     pub fn new(buf: &'b mut Vec<u8>, clocks: &Clocks, budget: usize) -> Self {
         let limit = buf.len().saturating_add(budget);
         append_sized(buf, usize::MAX, |out| append(out, &(kind::CLOCKS, clocks)));
+        Self { buf, limit }
+    }
+
+    /// Like [`new`](Self::new), with an extension after the clocks, where older versions ignore it.
+    pub(crate) fn extended(
+        buf: &'b mut Vec<u8>,
+        clocks: &Clocks,
+        extension: &SyncExtension<'_>,
+        budget: usize,
+    ) -> Self {
+        append_sized(buf, usize::MAX, |out| {
+            append(out, &(kind::CLOCKS, clocks, extension))
+        });
+        let limit = buf.len().saturating_add(budget);
         Self { buf, limit }
     }
 
@@ -100,4 +115,11 @@ fn read_entry(entry: &[u8]) -> Result<StateEntry<'_>, MessageError> {
         _ => return Err(MessageError::Unknown { kind }),
     }
     .ok_or(MessageError::Malformed)
+}
+
+/// Returns the extension that follows the clocks in a user state, if there is one.
+pub(crate) fn sync_extension(user_state: &[u8]) -> Option<SyncExtension<'_>> {
+    let (first, _) = split_sized(user_state)?;
+    let ((kind, _, extension), _) = take::<(u8, Clocks, _)>(first)?;
+    (kind == kind::CLOCKS).then_some(extension)
 }

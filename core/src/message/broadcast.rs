@@ -1,0 +1,163 @@
+//! Messages of the broadcast tree and of repair. They exist in the native wire format only.
+
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Alive, Query, QueryResponse, RawName, StateDelta, UserEvent};
+use crate::serf::clock::LamportTime;
+
+/// A batch of payloads for one peer, which acknowledges it with a [`HopAck`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Hop<'a> {
+    /// Identifies this transmission. A retransmission has a new number.
+    #[serde(with = "postcard::fixint::le")]
+    pub seq: u32,
+    /// The low 32 bits of the XXH3 hash of the receiver's name. Any other node ignores the hop.
+    #[serde(with = "postcard::fixint::le")]
+    pub target: u32,
+    /// The encoded list of payloads, each with the ring range to forward it to.
+    #[serde(serialize_with = "crate::wire::native::field::bytes")]
+    pub items: &'a [u8],
+}
+
+/// Acknowledges a [`Hop`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HopAck {
+    /// The number of the hop.
+    #[serde(with = "postcard::fixint::le")]
+    pub seq: u32,
+    /// True if the receiver knows fewer members in a range than the sender, which then covers the
+    /// range itself.
+    pub partial: bool,
+}
+
+/// Checksums of the sender's replicated data, piggybacked on pings and acks.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Checksums {
+    /// One each for members, events, key-value state and gossiped events. Zero declines repair.
+    pub topics: [u32; 4],
+}
+
+/// One entry of [`Hop::items`].
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct HopItem<'a> {
+    /// How many ring positions after its own the receiver has to cover.
+    pub(crate) span: u64,
+    /// How many members the sender knows there.
+    pub(crate) members: u32,
+    /// An encoded [`Payload`]. Relays forward it even if they cannot decode it.
+    #[serde(serialize_with = "crate::wire::native::field::bytes")]
+    pub(crate) payload: &'a [u8],
+}
+
+/// What links carry. The order of the variants is part of the wire format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Payload<'a> {
+    Fragment(#[serde(borrow)] Fragment<'a>),
+    Event(ChainedEvent<'a>),
+    Query(Query<'a>),
+    Response(QueryResponse<'a>),
+    State(StateDelta<'a>),
+    Tags(Alive<'a>),
+    Repair(RepairMessage<'a>),
+    /// A legacy member's event that is too large for gossip.
+    GossipedEvent(UserEvent<'a>),
+}
+
+impl<'a> Payload<'a> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        crate::wire::native::encode(self)
+    }
+
+    pub(crate) fn decode(bytes: &'a [u8]) -> Option<Self> {
+        postcard::from_bytes(bytes).ok()
+    }
+}
+
+/// A piece of an encoded [`Payload`] that is too large for one packet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Fragment<'a> {
+    /// The XXH3 hash of the whole payload.
+    #[serde(with = "postcard::fixint::le")]
+    pub(crate) hash: u64,
+    pub(crate) index: u32,
+    pub(crate) count: u32,
+    #[serde(serialize_with = "crate::wire::native::field::bytes")]
+    pub(crate) bytes: &'a [u8],
+}
+
+/// A user event with its position in its sender's sequence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ChainedEvent<'a> {
+    /// Identifies one run of the sender.
+    #[serde(with = "postcard::fixint::le")]
+    pub(crate) origin: u64,
+    /// The time of the origin's previous event; zero for its first.
+    pub(crate) previous: LamportTime,
+    #[serde(borrow)]
+    pub(crate) event: UserEvent<'a>,
+}
+
+/// A set of data that repair keeps equal on all nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Topic {
+    Members,
+    Events,
+    State,
+    /// Recent events that were gossiped, and so have no origin.
+    GossipedEvents,
+    /// The membership updates of the last seconds, during a burst of them.
+    Updates,
+}
+
+impl Topic {
+    /// The topics of [`Checksums`], in order.
+    pub(crate) const COMPARED: [Self; 4] = [
+        Self::Members,
+        Self::Events,
+        Self::State,
+        Self::GossipedEvents,
+    ];
+}
+
+/// One step of a repair.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RepairMessage<'a> {
+    #[serde(borrow)]
+    pub(crate) from: RawName<'a>,
+    pub(crate) topic: Topic,
+    pub(crate) step: RepairStep,
+    #[serde(serialize_with = "crate::wire::native::field::bytes")]
+    pub(crate) body: &'a [u8],
+}
+
+/// What the body of a [`RepairMessage`] holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum RepairStep {
+    /// Bucket hashes of the sender's data.
+    Summary,
+    /// The versions that the sender has. It asks for about `budget` bytes of newer data.
+    Request { budget: u32 },
+    /// The newer data; `truncated` if there is more.
+    Delta { truncated: bool },
+    /// Nothing. After a truncated delta, the sender asks for a new summary.
+    Continue,
+}
+
+/// What a node that supports the tree appends to the clocks of a push/pull. A receiver that reads it
+/// ignores the plain events that follow, which have no origin.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct SyncExtension<'a> {
+    #[serde(borrow)]
+    pub(crate) from: RawName<'a>,
+    pub(crate) checksums: Checksums,
+    /// The recent events, as deltas of [`Topic::Events`] and [`Topic::GossipedEvents`].
+    #[serde(serialize_with = "crate::wire::native::field::bytes")]
+    pub(crate) events: &'a [u8],
+    #[serde(serialize_with = "crate::wire::native::field::bytes")]
+    pub(crate) gossiped: &'a [u8],
+}

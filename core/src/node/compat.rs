@@ -1,0 +1,101 @@
+//! Everything that only legacy members need: HashiCorp's agents, and releases without the tree.
+//!
+//! Legacy members send by gossip, which all nodes still relay. They receive tree broadcasts from a
+//! gateway, and repair by full push/pull. This module aims to be correct, not fast.
+//!
+//! - `gateway`: passing broadcasts on to legacy members
+//! - `gossiped`: events that arrive without an origin
+//! - `state`: the stream protocol for key-value state of the second release
+//! - this file: that release's digests and event offers, which start a push/pull
+
+mod gateway;
+mod gossiped;
+mod state;
+
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+pub(super) use self::gateway::Gateway;
+pub(super) use self::gossiped::GossipedEvents;
+pub(super) use self::state::{answer_versions, write_versions};
+use super::cx::Cx;
+use super::members::Members;
+use super::transport::streams::{Purpose, Streams};
+use crate::message::{Digest, EventOffer, RawName};
+use crate::serf::event_buffer::EventBuffer;
+use crate::time::Instant;
+use crate::wire::Wire;
+
+/// Probe intervals between two push/pulls for differing members.
+const MEMBER_SYNC_PROBES: u32 = 4;
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Compat {
+    /// The digest that precedes the ping in the packet being read.
+    pub(super) digest: Option<Digest>,
+    pub(super) gateway: Gateway,
+    last_sync: Option<Instant>,
+    next_state_fetch: Instant,
+}
+
+impl Compat {
+    /// Starts a push/pull with a peer whose digest differs from this node's `members_digest` and
+    /// `events`.
+    pub(super) fn on_digest(
+        &mut self,
+        (peer, theirs): (RawName<'_>, Digest),
+        (members_digest, events): (u64, &EventBuffer),
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) {
+        let comparable = theirs.says_events() && events.floor() <= theirs.since;
+        let spacing = if theirs.members != 0 && theirs.members != (members_digest as u32).max(1) {
+            cx.params.probe_interval * MEMBER_SYNC_PROBES
+        } else if comparable && events.digest(theirs.since..events.end()) as u32 != theirs.events {
+            // Under load this is always true, so it must cost no more than periodic push/pull.
+            cx.params.push_pull_interval
+        } else {
+            return;
+        };
+        if !cx.params.push_pull_interval.is_zero() {
+            self.sync(peer, spacing, members, streams, cx);
+        }
+    }
+
+    /// Starts a push/pull with a peer that offers a large event, unless this node has it.
+    pub(super) fn on_event_offer(
+        &mut self,
+        offer: &EventOffer<'_>,
+        events: &EventBuffer,
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) {
+        if events.lacks(offer.event) {
+            self.sync(offer.from, Duration::ZERO, members, streams, cx);
+        } else {
+            cx.counters.duplicate_events += 1;
+        }
+    }
+
+    fn sync(
+        &mut self,
+        peer: RawName<'_>,
+        spacing: Duration,
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) {
+        if cx.is_running()
+            && self.last_sync.is_none_or(|last| last + spacing <= cx.now)
+            && !streams.any(Purpose::Periodic)
+            && let Some(peer) = members.named(peer).filter(|it| it.state().is_live())
+        {
+            self.last_sync = Some(cx.now);
+            cx.counters.differences += 1;
+            streams.exchange(Purpose::Periodic, peer.profile.addr, Wire::Native, cx);
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Schedules repair: the one protocol by which a node recovers what broadcast or gossip has missed.
+//!
+//! ```text
+//! A                                B
+//! |<----- checksums on a probe ----|   A sees that a topic differs
+//! |------------ summary ---------->|   bucket hashes of A's entries
+//! |<----------- request -----------|   B's versions in the buckets that differ
+//! |------------- delta ----------->|   what is newer at A
+//! ```
+//!
+//! B does the same in the other direction. A node that has seen a gap starts with the request. All
+//! messages travel over [links](super::broadcast), so repair needs no streams. This part owns the
+//! timing and the limits; [`replication`](super::replication) connects it to the data.
+
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::cx::Cx;
+use super::timers::Timer;
+use crate::message::{Checksums, Topic};
+use crate::time::Instant;
+
+/// Bytes asked for at first. The budget doubles after each truncated delta.
+const MIN_BUDGET: u32 = 32 << 10;
+pub(super) const MAX_BUDGET: u32 = 512 << 10;
+
+/// The backoff for each byte of a repair that changed nothing. It holds the cost of a difference
+/// that cannot be repaired, or that is only in flight, to 1 kB/s.
+const BACKOFF_PER_BYTE: Duration = Duration::from_millis(1);
+
+/// The rate limit on work for peers: each message and each byte takes this much from a token
+/// bucket that holds one second.
+const COST_PER_MESSAGE: Duration = Duration::from_millis(2);
+const COST_PER_BYTE: Duration = Duration::from_nanos(100);
+const SERVING_BURST: Duration = Duration::from_secs(1);
+
+/// Probe intervals for which matching member checksums make a full push/pull unnecessary.
+const AGREEMENT_PROBES: u32 = 8;
+
+/// Probe intervals without progress after which a gap is given up.
+pub(super) const GAP_TIMEOUT_PROBES: u32 = 10;
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+struct Schedule {
+    /// The end of the backoff.
+    paused_until: Instant,
+    /// When the request in flight times out.
+    awaited_until: Instant,
+    /// Bytes that the current repair has taken so far.
+    spent: u32,
+    budget: u32,
+    /// This node's checksum at the last fruitless repair, and how many there were with it.
+    fruitless: (u32, u8),
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Repair {
+    /// The checksums that precede the ping or ack in the packet being read.
+    pub(super) received: Option<Checksums>,
+    agreed_until: Instant,
+    topics: [Schedule; Topic::Updates as usize + 1],
+    serving_until: Instant,
+}
+
+impl Repair {
+    /// Returns the checksums to send with a probe: zero for topics that are backing off.
+    #[inline]
+    pub(super) fn advertise(&self, mut own: Checksums, cx: &Cx) -> Checksums {
+        for (checksum, schedule) in own.topics.iter_mut().zip(&self.topics) {
+            if cx.now < schedule.paused_until {
+                *checksum = 0;
+            }
+        }
+        own
+    }
+
+    /// Returns the topics of which a peer should get a summary.
+    #[inline]
+    pub(super) fn compare(
+        &mut self,
+        own: Checksums,
+        theirs: Checksums,
+        cx: &Cx,
+    ) -> impl Iterator<Item = Topic> + use<> {
+        let differs = Topic::COMPARED.map(|topic| {
+            let (own, theirs) = (own.topics[topic as usize], theirs.topics[topic as usize]);
+            if own == theirs && own != 0 {
+                self.topics[topic as usize].fruitless.1 = 0;
+                if topic == Topic::Members {
+                    self.agreed_until = cx.now + cx.params.probe_interval * AGREEMENT_PROBES;
+                }
+            }
+            (own != theirs && own != 0 && theirs != 0).then_some(topic)
+        });
+        differs.into_iter().flatten()
+    }
+
+    /// Returns true if a peer has recently had the same members.
+    pub(super) fn has_agreed(&self, cx: &Cx) -> bool {
+        cx.now < self.agreed_until
+    }
+
+    /// Returns true if a request of this topic is in flight.
+    pub(super) fn is_awaiting(&self, topic: Topic, cx: &Cx) -> bool {
+        cx.now < self.topics[topic as usize].awaited_until
+    }
+
+    /// Returns true if a peer's summary or offer may be answered with a request.
+    pub(super) fn may_request(&self, topic: Topic, cx: &Cx) -> bool {
+        !self.is_awaiting(topic, cx) && cx.now >= self.topics[topic as usize].paused_until
+    }
+
+    /// Records a request that has cost `bytes` so far, and returns its budget.
+    pub(super) fn begin(&mut self, topic: Topic, bytes: usize, cx: &Cx) -> u32 {
+        let schedule = &mut self.topics[topic as usize];
+        schedule.awaited_until = cx.now + cx.params.probe_timeout;
+        schedule.spent = bytes as u32;
+        if topic == Topic::Updates {
+            schedule.paused_until = cx
+                .now
+                .max(schedule.paused_until + cx.params.gossip_interval);
+        }
+        match topic {
+            // Mass failures are only recognised as a partition if they are merged at once.
+            Topic::Members | Topic::Updates => MAX_BUDGET,
+            // Taking it means that a timeout starts over with the smallest budget.
+            _ => core::mem::take(&mut schedule.budget).clamp(MIN_BUDGET, MAX_BUDGET),
+        }
+    }
+
+    /// Records a delta of `bytes` that brought something new.
+    pub(super) fn on_progress(&mut self, topic: Topic, bytes: usize) {
+        let schedule = &mut self.topics[topic as usize];
+        schedule.awaited_until = Instant::ZERO;
+        schedule.budget = (bytes as u32).saturating_mul(2);
+    }
+
+    /// Records a delta of `bytes` that left this node's `checksum` unchanged, and backs off:
+    /// exponentially while the node agrees with no peer.
+    pub(super) fn on_fruitless(&mut self, topic: Topic, bytes: usize, checksum: u32, cx: &Cx) {
+        let schedule = &mut self.topics[topic as usize];
+        let (before, repeats) = schedule.fruitless;
+        let repeats = if before == checksum {
+            repeats.min(16)
+        } else {
+            0
+        };
+        schedule.fruitless = (checksum, repeats + 1);
+        let backoff =
+            BACKOFF_PER_BYTE * schedule.spent.saturating_add(bytes as u32) * (1 << repeats);
+        schedule.awaited_until = Instant::ZERO;
+        schedule.paused_until = cx.now + backoff.min(cx.params.push_pull_interval);
+    }
+
+    /// Takes a token for a message that makes this node scan its data. False if there is none.
+    pub(super) fn may_serve(&mut self, cx: &mut Cx) -> bool {
+        if self.serving_until > cx.now + SERVING_BURST {
+            cx.counters.refused_repairs += 1;
+            return false;
+        }
+        self.serving_until = self.serving_until.max(cx.now) + COST_PER_MESSAGE;
+        true
+    }
+
+    /// Accounts for a repair message that this node sends.
+    pub(super) fn on_sent(&mut self, bytes: usize, cx: &mut Cx) {
+        cx.counters.repair_bytes_sent += bytes as u64;
+        self.serving_until = self.serving_until.max(cx.now) + COST_PER_BYTE * bytes as u32;
+    }
+}
+
+/// Returns how long a gap is left to retransmission before repair asks for it.
+pub(super) fn gap_delay(cx: &Cx) -> Duration {
+    cx.params.gossip_interval / 2
+}
+
+/// Makes sure that [`Timer::Gap`] runs.
+pub(super) fn watch_gaps(cx: &mut Cx) {
+    cx.timers.set_earlier(Timer::Gap, cx.now + gap_delay(cx));
+}

@@ -1,0 +1,360 @@
+//! Connects [`broadcast`](super::broadcast) and [`repair`](super::repair) to the parts whose data
+//! they carry.
+//!
+//! For repair, each topic provides a checksum, its entries, a delta and a way to apply one. The four
+//! functions that select them are the only code that knows the topics apart.
+
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use super::Node;
+use super::broadcast::Peer;
+use super::members::MemberItem;
+use super::repair::{GAP_TIMEOUT_PROBES, MAX_BUDGET, gap_delay, watch_gaps};
+use crate::message::{
+    Checksums, Hop, Message, Payload, RawName, RepairMessage, RepairStep, SerfMessage, StateDelta,
+    SyncExtension, Topic,
+};
+use crate::reconcile::{Delta, Entry, Request, summarize};
+use crate::serf::key_report::KeyOperation;
+use crate::swim::record::{Record, State};
+use crate::wire::native::Items;
+
+/// The bits of a checksum that are sent: a varint of four bytes.
+const CHECKSUM_MASK: u32 = (1 << 28) - 1;
+
+impl Node {
+    #[inline(never)]
+    pub(super) fn on_hop(&mut self, from: SocketAddr, hop: &Hop<'_>) {
+        for bytes in self
+            .broadcast
+            .on_hop(from, hop, &self.members, &mut self.cx)
+        {
+            match Payload::decode(bytes) {
+                Some(Payload::Fragment(fragment)) => {
+                    if let Some(whole) = self.broadcast.reassemble(&fragment, &self.cx) {
+                        self.on_payload(from, Payload::decode(&whole));
+                    }
+                }
+                payload => self.on_payload(from, payload),
+            }
+        }
+    }
+
+    fn on_payload(&mut self, from: SocketAddr, payload: Option<Payload<'_>>) {
+        let Self {
+            cx,
+            members,
+            serf,
+            transport,
+            ..
+        } = self;
+        match payload {
+            Some(Payload::Event(chained)) => {
+                // A node that has restarted without a snapshot or a join has no past to wait for.
+                if !serf.events.is_in_touch() && !self.sync.is_joining() {
+                    serf.log
+                        .follow_from(chained.origin, chained.event.ltime, cx.now);
+                }
+                serf.on_chained_event(&chained, cx);
+                self.deliver_events();
+            }
+            Some(Payload::GossipedEvent(event)) => {
+                if serf.on_gossiped_event(&event, cx).is_some() {
+                    self.forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event)));
+                }
+            }
+            Some(Payload::Query(query)) if KeyOperation::is_asked_by(query.name) => {
+                cx.counters.dropped_key_operations += 1;
+            }
+            Some(Payload::Query(query)) => {
+                if serf
+                    .on_query(&query, members, &mut transport.envelope, cx)
+                    .is_some()
+                {
+                    self.forward_to_legacy(&Message::Serf(SerfMessage::Query(query)));
+                }
+            }
+            Some(Payload::Response(response)) => {
+                serf.on_response(&response, &transport.envelope, cx)
+            }
+            Some(Payload::State(delta)) => self.on_state(&delta, false),
+            Some(Payload::Tags(alive)) => self.on_tags(&alive),
+            Some(Payload::Repair(message)) => self.on_repair(from, &message),
+            Some(Payload::Fragment(_)) | None => cx.counters.skipped_unknown += 1,
+        }
+    }
+
+    /// Returns the checksums for a ping or an ack; `None` if this node takes no part in repair.
+    #[inline]
+    pub(super) fn advertised_checksums(&mut self) -> Option<Checksums> {
+        let own = self.compared_checksums()?;
+        Some(self.repair.advertise(own, &self.cx))
+    }
+
+    #[inline]
+    fn compared_checksums(&mut self) -> Option<Checksums> {
+        let enabled = self.cx.tree && !self.cx.params.push_pull_interval.is_zero();
+        if !enabled || !self.serf.events.is_in_touch() {
+            return None;
+        }
+        let mut own = self.checksums();
+        // During a burst of updates all tables differ, and `Topic::Updates` is cheaper.
+        if !self.cx.is_running() || self.news.has_much(&self.members, &self.cx) {
+            own.topics[Topic::Members as usize] = 0;
+        }
+        Some(own)
+    }
+
+    /// Sends a summary of each topic that differs. `peer` looks the member up, which is seldom needed.
+    #[inline]
+    pub(super) fn on_checksums(
+        &mut self,
+        theirs: Checksums,
+        peer: impl Fn(&Self) -> Option<&Record>,
+    ) {
+        let Some(own) = self.compared_checksums() else {
+            return;
+        };
+        for topic in self.repair.compare(own, theirs, &self.cx) {
+            if let Some(peer) = self.repair_peer(peer(self)) {
+                self.send_summary(&peer, topic);
+            }
+        }
+    }
+
+    /// Repairs, in both directions, what still differs after a push/pull that this node started.
+    pub(super) fn repair_after_sync(&mut self, theirs: &SyncExtension<'_>) {
+        let mut own = self.checksums();
+        own.topics[Topic::Members as usize] = 0;
+        for topic in self.repair.compare(own, theirs.checksums, &self.cx) {
+            if let Some(peer) = self.repair_peer(self.members.named(theirs.from)) {
+                self.send_summary(&peer, topic);
+                self.send_repair(&peer, topic, RepairStep::Continue, &[]);
+            }
+        }
+    }
+
+    /// Handles a peer's notice that it has more membership updates than gossip can carry.
+    pub(super) fn on_batch_offer(&mut self, name: RawName<'_>, from: SocketAddr) {
+        if self.repair.may_request(Topic::Updates, &self.cx)
+            && let Some(peer) = self.updates_peer(name, from)
+        {
+            let heard = self.news.heard(&self.cx);
+            let budget = self.repair.begin(Topic::Updates, heard.len(), &self.cx);
+            self.send_repair(
+                &peer,
+                Topic::Updates,
+                RepairStep::Request { budget },
+                &heard,
+            );
+        }
+    }
+
+    /// Asks a random peer for the gaps that retransmission has not closed, and gives up old ones.
+    pub(super) fn repair_gaps(&mut self) {
+        let (age, now) = (gap_delay(&self.cx), self.cx.now);
+        let timeout = self.cx.params.probe_interval * GAP_TIMEOUT_PROBES;
+        self.serf.log.expire(timeout, now);
+        self.deliver_events();
+        let events = self.serf.log.gaps(age, now);
+        let states = self.states.gaps(age, timeout, &self.members, now);
+        for (topic, gaps) in [(Topic::Events, events), (Topic::State, states)] {
+            if gaps.is_empty() || self.repair.is_awaiting(topic, &self.cx) {
+                continue;
+            }
+            let able = |it: &Record| it.state() == State::Alive && it.profile.tree;
+            let peer = self.members.random(self.sync.draw(), &self.cx, able);
+            if let Some(peer) = self.repair_peer(peer) {
+                self.send_request(&peer, topic, Request::listing(gaps), 0);
+            }
+        }
+        if self.states.has_gaps() {
+            watch_gaps(&mut self.cx);
+        }
+    }
+
+    fn on_repair(&mut self, from: SocketAddr, message: &RepairMessage<'_>) {
+        let RepairMessage {
+            topic, step, body, ..
+        } = *message;
+        let peer = match topic {
+            Topic::Updates => self.updates_peer(message.from, from),
+            _ => self.repair_peer(self.members.named(message.from)),
+        };
+        let Some(peer) = peer else {
+            self.cx.counters.dropped_unknown_member += 1;
+            return;
+        };
+        match step {
+            RepairStep::Continue => self.send_summary(&peer, topic),
+            RepairStep::Summary => {
+                if self.repair.may_request(topic, &self.cx)
+                    && self.repair.may_serve(&mut self.cx)
+                    && let Some(request) = Request::comparing(self.entries(topic), body)
+                {
+                    self.send_request(&peer, topic, request, body.len());
+                }
+            }
+            RepairStep::Request { budget } => {
+                if self.repair.may_serve(&mut self.cx)
+                    && let Some(delta) = self.delta(topic, body, budget.min(MAX_BUDGET) as usize)
+                {
+                    let truncated = delta.truncated;
+                    self.send_repair(&peer, topic, RepairStep::Delta { truncated }, &delta.list);
+                }
+            }
+            RepairStep::Delta { truncated } => {
+                let checksum =
+                    |node: &mut Self| node.checksums().topics.get(topic as usize).copied();
+                let before = checksum(self);
+                self.apply(topic, body);
+                if let Some(unchanged) = checksum(self).filter(|after| before == Some(*after)) {
+                    return self
+                        .repair
+                        .on_fruitless(topic, body.len(), unchanged, &self.cx);
+                }
+                self.repair.on_progress(topic, body.len());
+                if truncated {
+                    self.send_repair(&peer, topic, RepairStep::Continue, &[]);
+                }
+            }
+        }
+    }
+
+    #[cold]
+    fn send_summary(&mut self, to: &Peer, topic: Topic) {
+        if self.repair.may_serve(&mut self.cx) {
+            let summary = summarize(&self.entries(topic), self.sync.draw() as u32);
+            self.send_repair(to, topic, RepairStep::Summary, &summary);
+        }
+    }
+
+    /// `spent` is the size of the summary that has led to the request.
+    fn send_request(&mut self, to: &Peer, topic: Topic, mut request: Request, spent: usize) {
+        let counters = &mut self.cx.counters;
+        counters.differences += 1;
+        counters.event_gaps += u64::from(matches!(topic, Topic::Events | Topic::GossipedEvents));
+        counters.state_fetches += u64::from(topic == Topic::State);
+        request.since = match topic {
+            Topic::Members => self.serf.clocks.member.time().get(),
+            Topic::Events => self.serf.log.floor().get(),
+            Topic::GossipedEvents => self.serf.gossiped.floor().get(),
+            Topic::State | Topic::Updates => 0,
+        };
+        let body = request.encode();
+        let budget = self.repair.begin(topic, spent + body.len(), &self.cx);
+        self.send_repair(to, topic, RepairStep::Request { budget }, &body);
+    }
+
+    fn send_repair(&mut self, to: &Peer, topic: Topic, step: RepairStep, body: &[u8]) {
+        let name = self.cx.name.clone();
+        let message = RepairMessage {
+            from: (&name).into(),
+            topic,
+            step,
+            body,
+        };
+        self.repair.on_sent(body.len(), &mut self.cx);
+        self.broadcast
+            .send(to, &Payload::Repair(message), &mut self.cx);
+    }
+
+    fn repair_peer(&self, member: Option<&Record>) -> Option<Peer> {
+        let profile = &member?.profile;
+        let able = self.cx.tree && profile.tree && profile.name != self.cx.name;
+        able.then(|| Peer::member(profile, &self.cx))
+    }
+
+    /// When many nodes join at once, they fetch updates from peers that they do not know yet.
+    fn updates_peer(&self, name: RawName<'_>, from: SocketAddr) -> Option<Peer> {
+        match self.members.named(name).filter(|it| it.incarnation > 0) {
+            None => self.cx.tree.then(|| Peer::unknown(name, from)),
+            known => self.repair_peer(known),
+        }
+    }
+
+    /// Returns a hash of the live members and the member clock.
+    #[inline]
+    pub(super) fn members_checksum(&self) -> u64 {
+        let refused = self.admission.as_ref().map_or(0, |it| it.live_digest());
+        let live = self.members.table().live_digest().wrapping_add(refused);
+        live.wrapping_add(self.serf.clocks.member.time().get())
+    }
+
+    #[inline]
+    pub(super) fn checksums(&mut self) -> Checksums {
+        let sums = [
+            self.members_checksum(),
+            self.serf.log.checksum(),
+            self.states.state_digest(&self.members).into(),
+            self.serf.gossiped.checksum(),
+        ];
+        let mut topics = sums.map(|sum| (sum as u32 & CHECKSUM_MASK).max(1));
+        if self.cx.params.state_size_limit == 0 {
+            topics[Topic::State as usize] = 0;
+        }
+        Checksums { topics }
+    }
+
+    fn entries(&self, topic: Topic) -> Vec<Entry> {
+        match topic {
+            Topic::Members => {
+                let refused = self.admission.iter().flat_map(|it| it.refused_records());
+                self.members
+                    .entries(refused, self.serf.clocks.member.time())
+            }
+            Topic::Events => self.serf.log.entries(),
+            Topic::State => self.states.entries(&self.members),
+            Topic::GossipedEvents => self.serf.gossiped.entries(),
+            Topic::Updates => Vec::new(),
+        }
+    }
+
+    /// Returns `None` if the request is malformed.
+    fn delta(&self, topic: Topic, body: &[u8], budget: usize) -> Option<Delta> {
+        let Self {
+            cx, members, serf, ..
+        } = self;
+        let request = || Request::decode(body);
+        let mut out = Delta::new(budget);
+        match topic {
+            Topic::Members => members.delta(&request()?, serf.clocks.member.time(), &mut out),
+            Topic::Events => {
+                serf.log
+                    .delta(&request()?, cx.params.gossip_interval, cx.now, &mut out)
+            }
+            Topic::State => self.states.delta(&request()?, members, cx.now, &mut out),
+            Topic::GossipedEvents => serf.gossiped.delta(&request()?, &mut out),
+            Topic::Updates => out.list = self.news.batch(body, budget, members, cx)?,
+        }
+        Some(out)
+    }
+
+    fn apply(&mut self, topic: Topic, delta: &[u8]) {
+        match topic {
+            Topic::Members => {
+                let entries = Items::new(delta).flatten().filter_map(|item| match item {
+                    MemberItem::Member(entry) => Some(entry),
+                    MemberItem::Clock(time) => {
+                        let _ = self.serf.clocks.member.witness(time.before(1));
+                        None
+                    }
+                });
+                let entries: Vec<Result<_, ()>> = entries.map(Ok).collect();
+                self.merge_entries(entries.into_iter(), |_, _| false, |_, ()| ());
+            }
+            Topic::Events => {
+                self.serf.apply_log(delta, &mut self.cx);
+                self.deliver_events();
+            }
+            Topic::State => {
+                for delta in Items::<StateDelta<'_>>::new(delta).flatten() {
+                    self.on_state(&delta, false);
+                }
+            }
+            Topic::GossipedEvents => self.serf.apply_gossiped(delta, &mut self.cx),
+            Topic::Updates => self.on_batch(delta),
+        }
+    }
+}

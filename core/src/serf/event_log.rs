@@ -1,0 +1,307 @@
+//! Delivers each sender's events in order and at most once, and keeps a history for repair.
+//!
+//! The Lamport times of one sender's events increase strictly, and each event names the time of
+//! its predecessor. This chain does the work of a sequence number: it reveals duplicates and gaps
+//! exactly. Unlike a counter, it also tells a node that has just joined, or has restarted from a
+//! snapshot, whether the predecessor is one that it should wait for.
+//!
+//! - `delta`: what repair reads from the log and applies to it
+
+mod delta;
+#[cfg(test)]
+mod tests;
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+use core::ops::Range;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::delta::LogItem;
+use super::clock::LamportTime;
+use super::event::UserEvent;
+use crate::message::ChainedEvent;
+use crate::reconcile::Entry;
+use crate::time::Instant;
+
+/// Origins that are remembered. Above this, those that have been idle longest are forgotten.
+const MAX_ORIGINS: usize = 16_384;
+
+/// Bytes of bookkeeping that a stored event counts for.
+const EVENT_OVERHEAD: usize = 96;
+
+/// An event with its position in its origin's chain.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Logged {
+    pub(crate) origin: u64,
+    pub(crate) previous: LamportTime,
+    pub(crate) event: UserEvent,
+    pub(crate) received: Instant,
+}
+
+impl Logged {
+    pub(crate) fn message(&self) -> ChainedEvent<'_> {
+        ChainedEvent {
+            origin: self.origin,
+            previous: self.previous,
+            event: self.event.message(),
+        }
+    }
+
+    fn size(&self) -> usize {
+        self.event.name.len() + self.event.payload.len() + EVENT_OVERHEAD
+    }
+}
+
+/// What the log has for the application.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Released {
+    Event(UserEvent),
+    /// At least one event with a time in this range is lost.
+    Missed(Range<LamportTime>),
+}
+
+/// How far one origin's chain has been followed.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+struct Cursor {
+    /// The last event that was delivered, ignored or reported as missed.
+    last: LamportTime,
+    /// Earlier events predate this node's membership and are ignored.
+    floor: LamportTime,
+    /// The last event that was evicted from the history.
+    evicted: LamportTime,
+}
+
+/// An origin of which events are known to be missing.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct Gap {
+    /// When the gap was found, or repair last made progress on it.
+    since: Instant,
+    /// Later events, by time.
+    held: BTreeMap<LamportTime, Logged>,
+    /// An event that a peer knows of but does not have.
+    expected: LamportTime,
+}
+
+impl Gap {
+    /// Returns the time of the last event in the first missing run.
+    fn end(&self) -> LamportTime {
+        let first = self.held.first_key_value();
+        first.map_or(self.expected, |(_, held)| held.previous)
+    }
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct EventLog {
+    checksum: u64,
+    cursors: BTreeMap<u64, Cursor>,
+    /// The floor of origins that have no cursor yet.
+    floor: LamportTime,
+    gaps: BTreeMap<u64, Gap>,
+    held_bytes: usize,
+    /// Delivered events, oldest first.
+    history: VecDeque<Logged>,
+    history_bytes: usize,
+    /// The limit on `history_bytes`, and separately on `held_bytes`.
+    capacity: usize,
+    #[serde(skip)]
+    released: Vec<Released>,
+}
+
+impl EventLog {
+    pub(crate) fn new(capacity: usize) -> Self {
+        Self {
+            capacity,
+            ..Self::default()
+        }
+    }
+
+    /// Returns true if the event has been neither received nor given up.
+    pub(crate) fn lacks(&self, origin: u64, time: LamportTime) -> bool {
+        let held = |gap: &Gap| gap.held.contains_key(&time);
+        time > self.last(origin) && !self.gaps.get(&origin).is_some_and(held)
+    }
+
+    /// Returns the time of the last event of an origin that is accounted for.
+    pub(crate) fn last(&self, origin: u64) -> LamportTime {
+        self.cursors
+            .get(&origin)
+            .map_or(LamportTime::ZERO, |it| it.last)
+    }
+
+    /// Adds an event that the log [`lacks`](Self::lacks). Call [`take`](Self::take) afterwards.
+    pub(crate) fn insert(&mut self, logged: Logged) {
+        let (origin, now) = (logged.origin, logged.received);
+        if self.has_passed(origin, logged.previous) {
+            self.release(logged);
+            self.release_held(origin, now);
+        } else {
+            self.held_bytes += logged.size();
+            self.gap(origin, now)
+                .held
+                .insert(logged.event.ltime, logged);
+        }
+        self.enforce_bounds(now);
+    }
+
+    /// Takes what has become ready for the application, in order.
+    pub(crate) fn take(&mut self) -> Vec<Released> {
+        core::mem::take(&mut self.released)
+    }
+
+    /// Follows an unknown origin from `floor` on, whatever the floor of the others.
+    pub(crate) fn follow_from(&mut self, origin: u64, floor: LamportTime, now: Instant) {
+        let cursor = Cursor {
+            floor,
+            ..Cursor::default()
+        };
+        self.cursors.entry(origin).or_insert(cursor);
+        self.enforce_bounds(now);
+    }
+
+    /// Ignores events before `floor`, except those of origins that are already being followed.
+    pub(crate) fn raise_floor(&mut self, floor: LamportTime, now: Instant) {
+        self.floor = self.floor.max(floor);
+        for origin in self.gaps.keys().copied().collect::<Vec<_>>() {
+            self.release_held(origin, now);
+        }
+    }
+
+    /// Gives up the gaps on which repair has made no progress for `timeout`.
+    pub(crate) fn expire(&mut self, timeout: Duration, now: Instant) {
+        for origin in self.gaps.keys().copied().collect::<Vec<_>>() {
+            while let Some(gap) = self.gaps.get(&origin)
+                && gap.since + timeout <= now
+            {
+                // Giving up is not progress: a later gap keeps its own age.
+                let since = gap.since;
+                self.skip(origin, gap.end(), since);
+            }
+        }
+    }
+
+    /// Returns true if no origin is known.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.cursors.is_empty() && self.gaps.is_empty()
+    }
+
+    pub(crate) fn has_gaps(&self) -> bool {
+        !self.gaps.is_empty()
+    }
+
+    fn cursor(&self, origin: u64) -> Cursor {
+        let new = Cursor {
+            floor: self.floor,
+            ..Cursor::default()
+        };
+        self.cursors.get(&origin).copied().unwrap_or(new)
+    }
+
+    /// Returns true if nothing has to wait for the origin's event of this time.
+    fn has_passed(&self, origin: u64, time: LamportTime) -> bool {
+        let cursor = self.cursor(origin);
+        time <= cursor.last || time < cursor.floor
+    }
+
+    fn gap(&mut self, origin: u64, since: Instant) -> &mut Gap {
+        let new = || Gap {
+            since,
+            ..Gap::default()
+        };
+        self.gaps.entry(origin).or_insert_with(new)
+    }
+
+    /// Moves a cursor forward. Returns the times passed, without those below the floor.
+    fn advance(&mut self, origin: u64, to: LamportTime) -> Range<LamportTime> {
+        let before = self.cursor(origin);
+        let last = to.max(before.last);
+        self.cursors.insert(origin, Cursor { last, ..before });
+        self.checksum ^= share(origin, before.last) ^ share(origin, last);
+        before.last.after(1).max(before.floor)..to.after(1)
+    }
+
+    fn release(&mut self, logged: Logged) {
+        if !self.advance(logged.origin, logged.event.ltime).is_empty() {
+            self.history_bytes += logged.size();
+            self.released.push(Released::Event(logged.event.clone()));
+            self.history.push_back(logged);
+        }
+    }
+
+    /// Releases the held events that have no missing predecessor any more.
+    fn release_held(&mut self, origin: u64, progress: Instant) {
+        let Some(mut gap) = self.gaps.remove(&origin) else {
+            return;
+        };
+        while self.has_passed(origin, gap.end()) {
+            let Some((_, next)) = gap.held.pop_first() else {
+                return;
+            };
+            self.held_bytes -= next.size();
+            self.release(next);
+        }
+        let found = gap.held.first_key_value().map(|(_, held)| held.received);
+        gap.since = progress.max(found.unwrap_or_default());
+        self.gaps.insert(origin, gap);
+    }
+
+    /// Gives up the origin's missing events up to `last`, and reports them.
+    fn skip(&mut self, origin: u64, last: LamportTime, progress: Instant) {
+        loop {
+            let end = self
+                .gaps
+                .get(&origin)
+                .map_or(last, |gap| gap.end().min(last));
+            let missed = self.advance(origin, end);
+            if !missed.is_empty() {
+                self.released.push(Released::Missed(missed));
+            }
+            self.release_held(origin, progress);
+            if end == last {
+                return;
+            }
+        }
+    }
+
+    fn enforce_bounds(&mut self, now: Instant) {
+        while (self.held_bytes > self.capacity || self.gaps.len() > MAX_ORIGINS)
+            && let Some((&origin, gap)) = self.gaps.iter().min_by_key(|(_, gap)| gap.since)
+        {
+            self.skip(origin, gap.end(), now);
+        }
+        while self.history_bytes > self.capacity
+            && let Some(oldest) = self.history.pop_front()
+        {
+            self.history_bytes -= oldest.size();
+            if let Some(cursor) = self.cursors.get_mut(&oldest.origin) {
+                cursor.evicted = oldest.event.ltime;
+            }
+        }
+        // All nodes forget the same origins, so their checksums still agree. The floor keeps a
+        // forgotten origin's events from being delivered again.
+        while self.cursors.len() > MAX_ORIGINS
+            && let Some((last, origin)) = self.cursors.iter().map(|(id, it)| (it.last, *id)).min()
+        {
+            self.cursors.remove(&origin);
+            self.checksum ^= share(origin, last);
+            self.floor = self.floor.max(last.after(1));
+        }
+    }
+}
+
+const fn entry(origin: u64, last: LamportTime) -> Entry {
+    Entry {
+        key: origin,
+        version: (last.get(), 0),
+    }
+}
+
+/// Returns a cursor's contribution to the checksum.
+fn share(origin: u64, last: LamportTime) -> u64 {
+    if last == LamportTime::ZERO {
+        0
+    } else {
+        entry(origin, last).hash()
+    }
+}
