@@ -50,9 +50,9 @@ pub struct Lifeguard {
     /// Local-health-aware probe: a node that sees signs of being slow itself probes less often,
     /// waits longer, and asks its helpers for nacks. Off: fixed interval and timeout.
     pub probe: bool,
-    /// Local-health-aware suspicion: the suspicion timeout starts long and shrinks as others
-    /// confirm, and time for which this whole process stood still does not count. Off: always the
-    /// shortest.
+    /// Local-health-aware suspicion: the timeout starts long and shrinks as others confirm, stalls
+    /// of this process do not count, and the node pings a suspect itself before marking it as
+    /// failed. Off: the timeout is always the shortest, and dead messages are accepted unverified.
     pub suspicion: bool,
     /// Buddy system: a probe of a suspected member tells it of the suspicion first of all.
     /// Off: it learns by ordinary gossip.
@@ -95,9 +95,10 @@ pub struct Config {
     /// The longest suspicion timeout, as a multiple of the shortest. Raising it protects healthy
     /// members better from accusers that are themselves slow.
     pub suspicion_max_mult: u32,
-    /// How long a member may take to start again whose machine refuses connections, as it does when the
-    /// process has died: if nothing is heard of it by then, it has failed. Raising it gives a supervisor
-    /// more time, and tells of a crash later; zero takes refusals for no evidence at all.
+    /// How long a suspect has to restart if its host refuses connections, or if another node has
+    /// declared it dead. It applies only to an isolated failure, and is at least twice
+    /// `probe_timeout` in effect. Raising it gives a supervisor more time and reports a crash later.
+    /// Zero gives every suspect the full suspicion timeout.
     pub refusal_timeout: Duration,
     /// Ceiling of the local health score, exclusive. Raising it lets a sick node slow its
     /// probing further; 1 disables it.

@@ -235,7 +235,7 @@ pub enum Cause {
         /// The first accuser, then those who confirmed independently.
         accusers: Vec<Name>,
     },
-    /// Another member had waited out its own suspicion and declared it failed.
+    /// Another member declared it failed, and it did not answer this node's pings either.
     Declared {
         /// Who declared it.
         by: Name,

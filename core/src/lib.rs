@@ -111,6 +111,7 @@
 //! - [`wire`]: their bytes, in two forms, and the envelopes around them
 //! - `swim`, `serf`, `state`: the parts of the protocol, each readable alone
 //! - `node`: [`Node`], which puts all of them together
+//! - `lossy`: [`LossTracker`], which identifies lossy members from the events of a node
 //! - [`journal`]: what went into a node, and hashes of what came out
 #![no_std]
 #![forbid(unsafe_code)]
@@ -122,6 +123,7 @@ mod config;
 mod error;
 mod event;
 pub mod journal;
+mod lossy;
 mod member;
 pub mod message;
 mod name;
@@ -141,6 +143,7 @@ pub use action::{Action, CommandId, Outcome, StreamFailure, StreamId, StreamInpu
 pub use config::{Config, ConfigError, Identity, Lifeguard, Params};
 pub use error::CommandError;
 pub use event::{Cause, Event, Exclusion, MemberEvent, MemberEventKind};
+pub use lossy::{LossTracker, LossyMember};
 pub use member::{InvalidName, Member, Name, Profile, Status, VersionRange, Versions};
 pub use node::Node;
 pub use serf::clock::LamportTime;

@@ -197,7 +197,7 @@ counters! {
     suspicions_expired,
     /// Accusations against this node that it refuted.
     refutations,
-    /// Deaths declared by others that were refuted already, and told to them so.
+    /// Refutations sent directly to a member that accused this node.
     corrections,
     /// Rounds of gossip that had something to say.
     gossip_rounds,
@@ -229,6 +229,10 @@ counters! {
     repair_bytes_sent,
     /// Repair messages that were not answered because of the rate limit.
     refused_repairs,
+    /// Pings sent to suspects, to verify a suspicion before it ends in a failure.
+    verification_pings,
+    /// Verification pings that the suspect answered.
+    verification_acks,
 }
 
 /// How a queue is doing.

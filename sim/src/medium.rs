@@ -96,6 +96,10 @@ impl Uplinks {
         self.limits.is_empty()
     }
 
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = usize> {
+        self.limits.keys().copied()
+    }
+
     pub(crate) const fn busy_until(&self) -> u64 {
         self.busy_until
     }

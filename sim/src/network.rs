@@ -115,6 +115,15 @@ pub(crate) enum Passage {
     Refused,
 }
 
+/// How well datagrams get from one node to another, from worst to best.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum PathQuality {
+    Poor,
+    /// See [`Link::is_fair`].
+    Fair,
+    Lossless,
+}
+
 impl Network {
     pub(crate) fn new(seed: u64, default: Link) -> Self {
         Self {
@@ -166,6 +175,33 @@ impl Network {
         self.cuts.is_empty()
             && self.uplinks.is_empty()
             && self.links.iter().all(|link| link.is_fair(far, params))
+    }
+
+    /// Returns a copy of the links, cuts and regions, without the state of packets in flight.
+    pub(crate) fn topology(&self) -> Self {
+        let mut copy = Self::new(self.seed, Link::lan());
+        copy.links = self.links.clone();
+        copy.cuts.clone_from(&self.cuts);
+        copy.set_regions(self.regions.clone());
+        copy
+    }
+
+    /// Rates the path from one node to another, apart from the sender's uplink.
+    pub(crate) fn quality(&self, from: usize, to: usize, params: &Params) -> PathQuality {
+        let link = self.links.of(from, to);
+        let far = || self.regions.as_ref().map_or(0, Regions::farthest);
+        if !self.passes(from, to, Traffic::Datagrams) || !link.is_fair(far(), params) {
+            PathQuality::Poor
+        } else if link.plain().is_some() {
+            PathQuality::Lossless
+        } else {
+            PathQuality::Fair
+        }
+    }
+
+    /// Returns the nodes whose uplink is limited.
+    pub(crate) fn narrow_nodes(&self) -> impl Iterator<Item = usize> {
+        self.uplinks.nodes()
     }
 
     /// The share of packets that links lose or damage, but for those that were set by themselves.

@@ -5,6 +5,7 @@ mod events;
 mod health;
 mod join;
 mod key_age;
+mod lossy;
 mod network;
 mod node;
 mod pings;
@@ -69,6 +70,7 @@ pub(crate) struct Agent {
     doubt_below: f64,
     signs: Signs,
     key_age: KeyAge,
+    losses: lossy::LossMonitor,
     /// Held while tags are read, changed and written.
     tags: Mutex<TagSource>,
     leaving: AtomicBool,
@@ -95,6 +97,7 @@ impl Agent {
     ) -> Self {
         let settings = &loaded.settings;
         Self {
+            losses: lossy::LossMonitor::new(handle.name().clone(), &settings.protocol),
             handle,
             log,
             events: broadcast::Sender::new(EVENTS_KEPT),
@@ -243,6 +246,7 @@ impl Agent {
             self.key_age.renew();
         }
         self.stories.note(self.handle.name(), event);
+        self.losses.note(event, &self.stories);
         self.signs.note(event);
     }
 
@@ -273,7 +277,9 @@ impl Agent {
 
     /// All numbers, those of its node being these.
     pub(crate) fn read(&self, node: &Stats) -> Vec<Reading> {
-        self.telemetry.read(node, self.key_age.used(node))
+        let mut readings = self.telemetry.read(node, self.key_age.used(node));
+        readings.extend(crate::telemetry::of_lossy(&self.losses.members()));
+        readings
     }
 
     /// Leaves the cluster, or waits for the end of a leave that is under way. Whoever asked for it

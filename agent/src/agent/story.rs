@@ -44,6 +44,11 @@ impl Stories {
             }
             _ => String::new(),
         };
+        self.add(of, what, cause, detail);
+    }
+
+    /// Adds an entry to the history of a member.
+    pub(super) fn add(&self, of: Name, what: &'static str, cause: String, detail: String) {
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
         let time = since.map_or(0, |since| {
             i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
@@ -158,20 +163,18 @@ pub(crate) fn tell(local: &Name, event: &Event) -> Option<(Name, &'static str, S
 fn because(cause: &Cause, subject: &Name) -> String {
     match cause {
         Cause::Announced => "it announced itself".to_owned(),
-        Cause::Departed => "it announced a leave, or was forced to leave".to_owned(),
-        Cause::LeaveWithdrawn => "it rejoined after the leave was announced".to_owned(),
+        Cause::Departed => "it announced a leave, or an operator forced one".to_owned(),
+        Cause::LeaveWithdrawn => "it had rejoined since its leave was announced".to_owned(),
         Cause::SuspicionExpired { accusers } => {
             let accusers: Vec<&str> = accusers.iter().map(Name::as_str).collect();
             let accusers = accusers.join(", ");
-            format!("suspicion timed out (suspected by {accusers})")
+            format!("the suspicion timed out; suspected by {accusers}")
         }
-        Cause::Declared { by } if by == subject => "it announced its own leave".to_owned(),
-        Cause::Declared { by } => format!("suspicion timed out at {by}"),
+        Cause::Declared { by } if by == subject => "it announced its departure".to_owned(),
+        Cause::Declared { by } => format!("{by} waited out its suspicion and declared it failed"),
         Cause::ForceLeft { by } => format!("an operator at {by} forced it to leave"),
-        Cause::Expired => "its retention period expired".to_owned(),
-        Cause::Evicted => {
-            "evicted from the full member table as the longest-departed member".to_owned()
-        }
+        Cause::Expired => "it was gone for longer than the retention time".to_owned(),
+        Cause::Evicted => "the member table was full, and it was gone the longest".to_owned(),
         other => format!("{other:?}"),
     }
 }

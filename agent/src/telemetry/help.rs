@@ -29,6 +29,8 @@ pub(super) fn help(name: &str) -> &'static str {
         "members_alive" => "Live members, including this node.",
         "members_failed" => "Members that failed.",
         "members_left" => "Members that left.",
+        "members_lossy" => "Members that keep missing probes without failing.",
+        "member_lossy" => "1 for each member that keeps missing probes without failing.",
         "queue_age_seconds" => "Age of the oldest queued broadcast, by queue.",
         "queue_depth" => "Queued broadcasts, by queue.",
         "queue_displaced" => "Broadcasts evicted from a full queue, by queue.",

@@ -219,6 +219,18 @@ pub(crate) fn of_members(members: &[Member]) -> impl Iterator<Item = Reading> {
     })
 }
 
+/// Returns the number of lossy members, and a gauge that names each.
+pub(crate) fn of_lossy(members: &[serf_core::Name]) -> impl Iterator<Item = Reading> {
+    let gauge = |name, label, value| Reading {
+        key: Key { name, label },
+        value: Value::Gauge(value),
+    };
+    let each = members
+        .iter()
+        .map(move |it| gauge("member_lossy", Some(("member", it.to_string())), 1.0));
+    each.chain([gauge("members_lossy", None, members.len() as f64)])
+}
+
 fn add_one(value: &mut Value) {
     if let Value::Counter(count) = value {
         *count += 1;

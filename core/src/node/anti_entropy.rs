@@ -6,9 +6,7 @@
 //! - `join`: joins under way, and their seeds
 //! - `reconnect`: whom to dial to find members again that are lost
 //! - `healing`: what is different after a partition
-//! - `correct`: telling peers that a member whom they hold for dead has refuted that
 
-mod correct;
 mod healing;
 mod join;
 mod reconnect;
@@ -19,7 +17,6 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use self::correct::Corrections;
 use self::healing::Healing;
 pub(super) use self::join::Join;
 use super::cx::Cx;
@@ -36,7 +33,6 @@ use crate::wire::Wire;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(super) struct AntiEntropy {
-    corrections: Corrections,
     /// The pause before the last early exchange after a join.
     early: Duration,
     healing: Healing,
@@ -51,7 +47,6 @@ impl AntiEntropy {
         Self {
             early: params.push_pull_interval,
             healing: Healing::default(),
-            corrections: Corrections::default(),
             joins: Vec::new(),
             seeds: Vec::new(),
             rng: Rng::new(seed, Purpose::Sync),

@@ -11,7 +11,6 @@ use super::state::StateUpdate;
 use super::transport::outbox::Output;
 use super::transport::streams::{Purpose, Role};
 use super::transport::talk::Closed;
-use super::transport::wires::Dest;
 use crate::action::StreamFailure;
 use crate::event::{Cause, Event, MemberEventKind};
 use crate::member::{Name, Status};
@@ -25,12 +24,12 @@ use crate::swim::table::Slot;
 impl Node {
     /// Has the others told of a change, the application, and whoever has to even it out.
     pub(super) fn changed(&mut self, change: Change) {
-        if matches!(change, Change::None | Change::Refuted) {
+        if matches!(change, Change::None) {
             return;
         }
         let me = Accuser::member(self.cx.me);
         match change {
-            Change::None | Change::Refuted => {}
+            Change::None => {}
             Change::Alive {
                 slot,
                 before,
@@ -167,15 +166,6 @@ impl Node {
         }
     }
 
-    /// This node was given up by others: see
-    /// [`come_back`](super::anti_entropy::AntiEntropy::come_back).
-    fn come_back(&mut self) {
-        let live = self.members.table().live();
-        if let Some(time) = self.sync.come_back(live, &mut self.cx) {
-            self.members.postpone_suspicions(time, &mut self.cx);
-        }
-    }
-
     /// Makes sure that one more member can be taken in.
     pub(super) fn make_room(&mut self) -> bool {
         let Some(longest_gone) = self.members.room(&self.cx) else {
@@ -256,23 +246,15 @@ impl Node {
         self.changed(change);
     }
 
-    /// `from` is who told it in a packet of gossip.
-    pub(super) fn on_dead(&mut self, dead: &Accusation<'_>, from: Option<Dest>) {
+    pub(super) fn on_dead(&mut self, dead: &Accusation<'_>) {
         if let Some(admission) = &mut self.admission {
             admission.on_dead(dead, self.cx.now);
         }
         let change = self.members.on_dead(dead, &mut self.cx);
-        match change {
-            Change::Refuted => {
-                let Self { cx, members, .. } = self;
-                self.sync.correct(dead, from, members, cx);
-            }
-            Change::RefutedHere { .. } => {
-                self.changed(change);
-                self.come_back();
-            }
-            _ => self.changed(change),
+        if matches!(change, Change::RefutedHere { .. }) {
+            self.sync.come_back(&mut self.cx);
         }
+        self.changed(change);
     }
 
     /// Delivers an event without an origin, and gossips it on.

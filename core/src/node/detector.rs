@@ -7,10 +7,10 @@
 //! [`members`](super::members).
 //!
 //! - `helper`: probes that are made for others
-//! - `last_call`: the last word to a member that refused connections
+//! - `refute`: direct replies to peers that accuse this node
 
 mod helper;
-mod last_call;
+mod refute;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -22,6 +22,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use self::helper::HelperProbe;
+use self::refute::Replies;
 use super::cx::Cx;
 use super::members::Members;
 use super::timers::Timer;
@@ -43,7 +44,7 @@ const NACK_SINCE: u8 = 4;
 /// Members answer pings over streams only from this gossip protocol version on.
 const STREAM_PING_SINCE: u8 = 3;
 
-/// A machine that refuses connections of this node and of so many others has no such process any more.
+/// Refused connections count only if at least this many helpers were asked, and all were refused.
 const WITNESSES: usize = 2;
 
 /// How many members in each probe interval, of all, probe one whose name is claimed elsewhere: enough to find out
@@ -67,9 +68,8 @@ pub(super) struct Detector {
     helping: BTreeMap<u32, HelperProbe>,
     /// When to nack which of them, in order of time; also those that are over already.
     nacks: VecDeque<(Instant, u32)>,
-    /// When to call which member a last time, in order of time.
-    last_calls: VecDeque<(Instant, Slot)>,
     rng: Rng,
+    replies: Replies,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -86,6 +86,8 @@ struct Probe {
     /// The ping over a stream that goes with the indirect ones.
     stream: Option<StreamId>,
     stream_acked: bool,
+    /// How many helpers were asked to dial the member.
+    witnesses: u8,
     /// Who else is refused connections by the member.
     refused: Vec<SocketAddr>,
 }
@@ -121,8 +123,8 @@ impl Detector {
             contested: None,
             helping: BTreeMap::new(),
             nacks: VecDeque::new(),
-            last_calls: VecDeque::new(),
             rng: Rng::new(seed, Purpose::Probe),
+            replies: Replies::default(),
         }
     }
 
@@ -153,6 +155,7 @@ impl Detector {
             nacks: 0,
             stream: None,
             stream_acked: false,
+            witnesses: 0,
             refused: Vec::new(),
         });
         cx.timers.set(Timer::ProbeTimeout, cx.now + timeout);
@@ -258,10 +261,10 @@ impl Detector {
     /// The probed member has refused this node a connection. That may be a firewall between the two, so
     /// others are asked to dial it, too.
     pub(super) fn ask_who_is_refused(&mut self, seq: u32, members: &Members, cx: &mut Cx) {
-        let probed = self.probe.as_ref().filter(|probe| probe.seq == seq);
-        let Some(slot) = probed.map(|probe| probe.slot) else {
+        let Some(probe) = self.probe.as_mut().filter(|probe| probe.seq == seq) else {
             return;
         };
+        let slot = probe.slot;
         let Some(member) = members.get(slot).map(|record| &record.profile) else {
             return;
         };
@@ -270,6 +273,7 @@ impl Detector {
         }
         let understands = |helper: &Profile| cx.dest(helper).extended;
         for helper in helpers(self.rng.next_u64(), slot, members, cx, understands) {
+            probe.witnesses += 1;
             cx.push(Output::IndirectPing {
                 seq,
                 target: Box::new((member.name.clone(), member.addr)),
@@ -283,7 +287,7 @@ impl Detector {
     /// The probed member has refused a connection of a helper.
     pub(super) fn on_refused(&mut self, seq: u32, helper: SocketAddr) {
         if let Some(probe) = self.probe.as_mut().filter(|probe| probe.seq == seq)
-            && probe.refused.len() < WITNESSES
+            && probe.refused.len() < usize::from(probe.witnesses)
             && !probe.refused.contains(&helper)
         {
             probe.refused.push(helper);
@@ -310,12 +314,9 @@ impl Detector {
             false => 1,
         };
         self.adjust_health(blame, cx);
-        let refused = probe.refused.len() >= WITNESSES;
+        let refused = probe.refused.len() >= WITNESSES.max(probe.witnesses.into());
         cx.counters.refused_probes += u64::from(refused);
         let slot = probe.slot;
-        if refused {
-            self.plan_last_call(slot, cx);
-        }
         Some(Silent { slot, refused })
     }
 

@@ -1,14 +1,14 @@
 //! What this node believes of the members, itself included. Nobody else changes that.
 //!
 //! News about a member is ordered by (incarnation, state), later states overriding earlier ones:
-//! alive, suspect, dead, left. Whatever the order in which announcements and deaths arrive, the
-//! same ones lead every node to the same belief. Two rules keep the gone from coming back by
-//! themselves: only an announcement revives, and only one of a higher incarnation.
+//! alive, suspect, dead, left. A dead message about a live member takes effect only once this node
+//! has verified it. Only an announcement with a higher incarnation revives a member.
 //!
 //! [`hear`] judges what others say, and [`Members::believe`] writes it down; what changed is told,
 //! reported and evened out by [`Node::changed`](super::Node::changed).
 //!
 //! - `hear`: announcements, suspicion, death, refutation (wire-protocol reference, sections 6.2 to 6.6)
+//! - `verify`: pinging a suspect before it is marked as failed
 //! - `stay`: whether a member stays or leaves (section 8.2)
 //! - `delta`: the table as a data set for repair
 //! - `excluded`: who cannot be a member here
@@ -23,6 +23,7 @@ mod hear;
 mod prefetch;
 mod restored;
 mod stay;
+mod verify;
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -36,6 +37,7 @@ pub(super) use self::delta::MemberItem;
 use self::excluded::Excluded;
 pub(super) use self::hear::{Heard, same_endpoint};
 pub(super) use self::stay::Stay;
+use self::verify::Pings;
 use super::cx::Cx;
 use super::timers::Timer;
 use crate::event::Cause;
@@ -49,7 +51,7 @@ use crate::swim::order::Order;
 use crate::swim::pool::{self, ProfilePool};
 use crate::swim::record::{Record, State};
 use crate::swim::scaling::Scale;
-use crate::swim::suspicion::Suspicion;
+use crate::swim::suspicion::{Stage, Suspicion};
 use crate::swim::suspicions::Suspicions;
 use crate::swim::table::{Slot, Table};
 use crate::time::Instant;
@@ -63,6 +65,7 @@ const MAX_INTENTS: usize = 4096;
 pub(super) struct Members {
     table: Table,
     suspicions: Suspicions,
+    pings: Pings,
     /// Accusers that are no members here.
     strangers: Strangers,
     /// Intents about members that are not known yet.
@@ -96,8 +99,6 @@ enum Belief {
 pub(super) enum Change {
     /// Nothing.
     None,
-    /// Nothing, as the member has refuted it before.
-    Refuted,
     /// It announced itself. `before` is its state until then, if it was known; `updated` is true if
     /// it says something else of itself now.
     Alive {
@@ -134,6 +135,7 @@ impl Members {
         Self {
             table,
             suspicions: Suspicions::default(),
+            pings: Pings::default(),
             strangers: Strangers::default(),
             intents: Intents::new(MAX_INTENTS),
             pool: None,
@@ -229,7 +231,7 @@ impl Members {
     }
 
     /// Writes down what is believed of a member from now on. Nothing else changes its state, its
-    /// incarnation, its suspicion or its intent.
+    /// incarnation or its intent.
     fn believe(&mut self, slot: Slot, belief: Belief, cx: &mut Cx) {
         match belief {
             Belief::Alive { incarnation } => {
@@ -268,7 +270,11 @@ impl Members {
         let others = members.saturating_sub(2);
         let enough = cx.params.lifeguard.suspicion && others >= wanted as usize;
         let wanted = if enough { wanted } else { 0 };
-        Suspicion::new(by, wanted, Scale::of(members), &cx.params, cx.now)
+        let mut suspicion = Suspicion::new(by, wanted, Scale::of(members), &cx.params, cx.now);
+        if !self.has_few_suspects() {
+            suspicion.enter(Stage::Waiting, suspicion.last_round(&cx.params).max(cx.now));
+        }
+        suspicion
     }
 
     /// Enters when the first suspicion ends.
@@ -341,8 +347,10 @@ mod tests {
         assert!(matches!(again, Change::None), "{again:?}");
         assert_eq!(state(&members), Some(State::Suspect));
         // It has not refuted in time.
-        cx.now = cx.timers.at(Timer::Suspicion);
-        let gone = members.expire_suspicion(&mut cx);
+        let gone = (0..10).find_map(|_| {
+            cx.now = cx.timers.at(Timer::Suspicion);
+            members.expire_suspicion(&mut cx)
+        });
         assert!(matches!(gone, Some(Change::Gone { slot: 1, .. })));
         assert_eq!(state(&members), Some(State::Dead));
         assert!(members.expire_suspicion(&mut cx).is_none());

@@ -187,7 +187,7 @@ impl Node {
                         false => self.on_accused_by_peer(&accused),
                     }
                 }
-                SyncState::Left => self.on_dead(&accusation(alive.name), None),
+                SyncState::Left => self.on_dead(&accusation(alive.name)),
             }
             if entry.intent != Intent::NONE
                 && let Some(slot) = self.members.table().find(alive.name)
@@ -244,7 +244,7 @@ impl Node {
             };
         }
         if self.members.table().find(accusation.name) == Some(self.cx.me) {
-            return self.on_dead(accusation, None);
+            return self.on_dead(accusation);
         }
         if let Some(admission) = &mut self.admission {
             admission.on_dead(accusation, self.cx.now);
@@ -333,7 +333,7 @@ impl Node {
         match message {
             Message::Alive(alive) => self.on_alive(alive),
             Message::Suspect(suspect) => self.on_suspect(suspect),
-            Message::Dead(dead) => self.on_dead(dead, None),
+            Message::Dead(dead) => self.on_dead(dead),
             Message::Serf(intent @ (SerfMessage::JoinIntent(_) | SerfMessage::LeaveIntent(_))) => {
                 self.on_serf_message(Wire::Native, intent);
             }

@@ -138,9 +138,10 @@ impl Node {
             Output::Refused { seq, to } => {
                 sent(self.pack(|it| it.packet(to, buf, Message::Refused(Nack { seq }))))
             }
-            Output::Correction { to, subjects } => {
-                sent(self.pack(|it| it.write_corrections(to, &subjects, buf)))
+            Output::Verify { seq, suspect } => {
+                sent(self.pack(|it| it.write_verification(seq, suspect, buf)))
             }
+            Output::Refutation { to } => sent(self.pack(|it| it.write_refutation(to, buf))),
             Output::Gossip {
                 to,
                 offer,

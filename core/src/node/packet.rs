@@ -5,7 +5,7 @@ use core::net::SocketAddr;
 
 use super::broadcast::{Content, Transmission};
 use super::cx::Cx;
-use super::dissemination::Dissemination;
+use super::dissemination::{Dissemination, accusation};
 use super::members::Members;
 use super::serf::Serf;
 use super::state::States;
@@ -115,31 +115,32 @@ impl Packer<'_> {
         sent
     }
 
-    /// A packet that says of these members, as far as that is so, that they are alive.
+    /// Writes a ping with the suspicion. Nothing is piggybacked: the receiver is probably dead.
     #[inline(never)]
-    pub(super) fn write_corrections(
+    pub(super) fn write_verification(
         &mut self,
-        to: Dest,
-        subjects: &[Slot],
+        seq: u32,
+        suspect: Slot,
         buf: &mut Vec<u8>,
     ) -> Option<SocketAddr> {
-        let records = subjects
-            .iter()
-            .filter_map(|&slot| self.members.table().get(slot));
-        let alive: Vec<_> = records
-            .filter(|record| record.state() == State::Alive)
-            .cloned()
-            .collect();
-        let alive = alive.iter().map(|it| Some(Message::Alive(it.alive())));
-        let alive: Vec<_> = alive.collect();
-        if alive.is_empty() {
-            return None;
-        }
-        let fill = match subjects == [self.cx.me] {
-            true => Fill::Ack,
-            false => Fill::Told,
-        };
-        self.filled_packet(to, buf, None, None, &alive, fill)
+        let (record, name) = (self.members.get(suspect)?, self.cx.name.clone());
+        let ping = Message::Ping(Ping {
+            seq,
+            target: (&record.profile.name).into(),
+            source: self.cx.addr,
+            source_name: (&name).into(),
+        });
+        let to = self.cx.dest(&record.profile);
+        let suspicion = accusation(record, || &name);
+        self.filled_packet(to, buf, None, Some(ping), &[suspicion], Fill::Not)
+    }
+
+    /// Writes this node's announcement, unless it has left.
+    #[inline(never)]
+    pub(super) fn write_refutation(&mut self, to: Dest, buf: &mut Vec<u8>) -> Option<SocketAddr> {
+        let own = self.members.get(self.cx.me);
+        let alive = Message::Alive(own.filter(|own| own.state() == State::Alive)?.alive());
+        self.filled_packet(to, buf, None, None, &[Some(alive)], Fill::Ack)
     }
 
     /// Writes a packet of a link.

@@ -39,7 +39,6 @@ impl Node {
         self.receive(from, bytes);
         // It belongs to a message of the same packet, or to none.
         (self.repair.received, self.compat.digest) = (None, None);
-        self.sync.send_corrections(&mut self.cx);
     }
 
     /// Takes a datagram out of its envelope, and the messages out of that.
@@ -123,17 +122,13 @@ impl Node {
             Message::Alive(alive) => self.on_alive(alive),
             Message::Suspect(accusation) => {
                 self.on_suspect(accusation);
-                if accusation.name == self.cx.name && self.members.table().all_extended() {
-                    let from = Some(Dest::stranger(from, wire));
-                    self.sync
-                        .correct(accusation, from, &self.members, &mut self.cx);
-                }
+                self.detector
+                    .reply_to_accuser(accusation, from, wire, &self.members, &mut self.cx);
             }
             Message::Dead(accusation) => {
-                let from = self
-                    .cx
-                    .answer_to(&self.members, accusation.from, from, wire);
-                self.on_dead(accusation, Some(from));
+                self.on_dead(accusation);
+                self.detector
+                    .reply_to_accuser(accusation, from, wire, &self.members, &mut self.cx);
             }
             Message::Serf(message) => self.on_serf_message(wire, message),
             Message::Hop(hop) => self.on_hop(from, hop),
@@ -286,6 +281,7 @@ impl Node {
                 }
             }
             Acked::Helped => return,
+            Acked::Unknown if self.members.on_verification_ack(ack.seq, &mut self.cx) => return,
             Acked::Unknown => {
                 // A legacy peer acknowledges a link's packet by answering the ping in it.
                 let hop = HopAck {

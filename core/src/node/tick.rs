@@ -70,7 +70,6 @@ impl Node {
             Timer::Direct => self.direct.retry_messages(members, streams, cx),
             Timer::State => self.states.expire_states(members, cx),
             Timer::LargeEvent => self.compat.gateway.sync(members, streams, cx),
-            Timer::LastCall => self.detector.make_last_calls(members, cx),
             Timer::Link => self.broadcast.on_timer(&self.members, &mut self.cx),
             Timer::Gap => self.repair_gaps(),
             Timer::Stop => self.stop(),

@@ -11,7 +11,7 @@ use crate::time::Instant;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Timer {
-    /// A suspect has not refuted in time.
+    /// Ping a suspect, or mark it as failed.
     Suspicion,
     /// The probed member has not answered directly: ask helpers.
     ProbeTimeout,
@@ -51,8 +51,6 @@ pub(super) enum Timer {
     Gap,
     /// Tell members of a large event that cannot fetch it.
     LargeEvent,
-    /// Tell a member that refused connections once more that it is suspected.
-    LastCall,
     /// Stop after a leave. Stays the last: [`COUNT`] relies on it.
     Stop,
 }
@@ -83,7 +81,6 @@ impl Timer {
         Self::Link,
         Self::Gap,
         Self::LargeEvent,
-        Self::LastCall,
         Self::Stop,
     ];
 }

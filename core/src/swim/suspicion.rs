@@ -21,18 +21,70 @@ const FEW: usize = 3;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Suspicion {
     deadline: Instant,
+    stage: Stage,
+    /// When the stage ends.
+    wake: Instant,
+    /// The member refuses connections, or another node has declared it dead.
+    reported_dead: bool,
     /// The size of the cluster when it began.
     scale: Scale,
     /// How many independent confirmations bring the timeout down to the shortest.
     wanted: u16,
     /// The first accuser, then those who confirmed. At most `wanted + 1`.
-    first: [Option<Accuser>; FEW],
-    #[expect(clippy::box_collection, reason = "seldom there, and then small")]
-    others: Option<Box<Vec<Accuser>>>,
+    accusers: Accusers,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+enum Accusers {
+    Few([Option<Accuser>; FEW]),
+    #[expect(clippy::box_collection, reason = "rare, and keeps the enum small")]
+    Many(Box<Vec<Option<Accuser>>>),
+}
+
+impl Accusers {
+    fn slots(&self) -> &[Option<Accuser>] {
+        match self {
+            Self::Few(few) => few,
+            Self::Many(many) => many,
+        }
+    }
+
+    fn slots_mut(&mut self) -> &mut [Option<Accuser>] {
+        match self {
+            Self::Few(few) => few,
+            Self::Many(many) => many,
+        }
+    }
+
+    fn push(&mut self, accuser: Accuser) {
+        match self.slots_mut().iter_mut().find(|slot| slot.is_none()) {
+            Some(slot) => *slot = Some(accuser),
+            None => *self = Self::Many(Box::new([self.slots(), &[Some(accuser)]].concat())),
+        }
+    }
+}
+
+/// How far this node is in verifying a suspicion with a round of pings.
+///
+/// `isolated` is true if no other member was in trouble during the round.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Stage {
+    /// Waits for the early round, which ends just after `refusal_timeout`.
+    New,
+    /// Waits for the last round, which ends at the deadline.
+    Waiting,
+    /// The first ping of a round is in flight.
+    Pinged { isolated: bool },
+    /// The second one is, too.
+    PingedAgain { isolated: bool },
+    /// A round has just ended without an answer.
+    Silent { isolated: bool },
+    /// The last round has no ping of its own, because too many are in flight.
+    Unsampled,
 }
 
 const _: () = assert!(
-    size_of::<Suspicion>() <= 32,
+    size_of::<Suspicion>() <= 40,
     "one for each pair of members after a partition"
 );
 
@@ -47,13 +99,17 @@ impl Suspicion {
         now: Instant,
     ) -> Self {
         let wanted = u16::try_from(wanted).unwrap_or(u16::MAX);
-        Self {
+        let mut suspicion = Self {
+            stage: Stage::New,
+            wake: now + early_round_delay(config),
+            reported_dead: false,
             deadline: now + timeout(0, wanted, suspicion_timeouts(config, scale)),
             scale,
             wanted,
-            first: [Some(accuser), None, None],
-            others: None,
-        }
+            accusers: Accusers::Few([Some(accuser), None, None]),
+        };
+        suspicion.wake_for_last_round(config, now);
+        suspicion
     }
 
     /// Takes note that `accuser` suspects, too. True if that is news that others should hear; it
@@ -65,13 +121,11 @@ impl Suspicion {
         }
         let bounds = suspicion_timeouts(config, self.scale);
         let before = timeout(self.confirmations(), self.wanted, bounds);
-        match self.first.iter_mut().find(|place| place.is_none()) {
-            Some(place) => *place = Some(accuser),
-            None => self.others.get_or_insert_default().push(accuser),
-        }
+        self.accusers.push(accuser);
         let after = timeout(self.confirmations(), self.wanted, bounds);
         let earlier = self.deadline - before.saturating_sub(after);
         self.deadline = earlier.max(now.min(self.deadline));
+        self.wake_for_last_round(config, now);
         true
     }
 
@@ -82,14 +136,53 @@ impl Suspicion {
         let total = timeout(self.confirmations(), self.wanted, bounds);
         let earlier = self.deadline - total.saturating_sub(bounds.0);
         self.deadline = earlier.max(now.min(self.deadline));
+        self.wake_for_last_round(config, now);
         self.wanted = self.confirmations();
     }
 
-    /// Ends it at `end`, unless it ends before that anyway.
-    pub(crate) fn end_by(&mut self, end: Instant) {
-        if end < self.deadline {
-            self.deadline = end;
-            self.wanted = self.confirmations();
+    /// Grants at least the shortest timeout from `now`, because the member has answered a ping.
+    pub(crate) fn restart(&mut self, config: &Config, now: Instant) {
+        let bounds = suspicion_timeouts(config, self.scale);
+        self.deadline = now + timeout(self.confirmations(), self.wanted, bounds);
+        self.reported_dead = false;
+        self.enter(Stage::New, now + early_round_delay(config));
+        self.wake_for_last_round(config, now);
+    }
+
+    /// Allows the suspicion to end before its deadline. Returns true if it can end now.
+    pub(crate) fn report_dead(&mut self, now: Instant) -> bool {
+        if !self.reported_dead && self.stage == Stage::Waiting {
+            self.wake = self.wake.min(now);
+        }
+        self.reported_dead = true;
+        self.stage == Stage::Silent { isolated: true } && now <= self.wake
+    }
+
+    pub(crate) const fn is_reported_dead(&self) -> bool {
+        self.reported_dead
+    }
+
+    pub(crate) const fn stage(&self) -> Stage {
+        self.stage
+    }
+
+    /// Returns when the stage ends.
+    pub(crate) const fn wake(&self) -> Instant {
+        self.wake
+    }
+
+    pub(crate) fn enter(&mut self, stage: Stage, until: Instant) {
+        (self.stage, self.wake) = (stage, until);
+    }
+
+    /// Returns when a round has to begin in order to end at the deadline.
+    pub(crate) fn last_round(&self, config: &Config) -> Instant {
+        self.deadline - round_time(config)
+    }
+
+    fn wake_for_last_round(&mut self, config: &Config, now: Instant) {
+        if matches!(self.stage, Stage::New | Stage::Waiting) {
+            self.wake = self.wake.min(self.last_round(config).max(now));
         }
     }
 
@@ -110,19 +203,32 @@ impl Suspicion {
     /// Adds time in which this node could not have heard a refutation.
     pub(crate) fn postpone(&mut self, by: Duration) {
         self.deadline = self.deadline + by;
+        self.wake = self.wake + by;
+        // Pings from before the stall prove nothing about the present.
+        self.stage = Stage::New;
     }
 
     /// Who raised it, and who confirmed.
     pub(crate) fn accusers(&self) -> impl Iterator<Item = Accuser> {
-        let others = self.others.iter().flat_map(|others| others.iter());
-        self.first.iter().flatten().chain(others).copied()
+        self.accusers.slots().iter().flatten().copied()
     }
 
     /// The same, to know them by other numbers.
     pub(crate) fn accusers_mut(&mut self) -> impl Iterator<Item = &mut Accuser> {
-        let others = self.others.iter_mut().flat_map(|others| others.iter_mut());
-        self.first.iter_mut().flatten().chain(others)
+        self.accusers.slots_mut().iter_mut().flatten()
     }
+}
+
+/// Returns how long a round takes: `probe_timeout` for the first ping, a fifth of it for the second.
+pub(crate) fn round_time(config: &Config) -> Duration {
+    config.probe_timeout + config.probe_timeout / 5
+}
+
+/// The second ping of the early round leaves at `refusal_timeout`. Gossip gets a head start in any
+/// case, or every node would ping every suspect.
+fn early_round_delay(config: &Config) -> Duration {
+    let delay = config.refusal_timeout.saturating_sub(config.probe_timeout);
+    delay.max(config.probe_timeout)
 }
 
 /// How long a suspicion runs in all with so many confirmations. `bounds` are the shortest and the

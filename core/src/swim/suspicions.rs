@@ -35,7 +35,7 @@ pub(crate) struct Suspicions {
 struct Pages(Vec<Vec<Entry>>);
 
 /// As long as a page of updates: the memory of the one serves the other afterwards.
-const PAGE: usize = 25;
+const PAGE: usize = 21;
 
 #[derive(Debug, Clone)]
 struct Entry {
@@ -43,17 +43,17 @@ struct Entry {
     member: Slot,
 }
 
-/// When a suspicion ends, and whose it is.
+/// When the stage of a suspicion ends, and whose it is.
 type End = (Instant, Slot);
 
 impl Entry {
     const fn end(&self) -> End {
-        (self.suspicion.deadline(), self.member)
+        (self.suspicion.wake(), self.member)
     }
 }
 
 const _: () = assert!(
-    size_of::<Entry>() <= 40,
+    size_of::<Entry>() <= 48,
     "one for each pair of members after a partition"
 );
 
@@ -132,36 +132,31 @@ impl Suspicions {
         config: &Config,
         now: Instant,
     ) -> Option<bool> {
+        self.update(member, |it| {
+            it.confirm(accuser, config, now).then(|| it.is_confirmed())
+        })?
+    }
+
+    /// Changes the suspicion of a member. Returns `None` if there is none.
+    pub(crate) fn update<T>(
+        &mut self,
+        member: Slot,
+        change: impl FnOnce(&mut Suspicion) -> T,
+    ) -> Option<T> {
         let place = self.find(member)?;
-        let suspicion = &mut self.all[place].suspicion;
-        if !suspicion.confirm(accuser, config, now) {
-            return None;
+        let before = self.all[place].end();
+        let result = change(&mut self.all[place].suspicion);
+        if self.all[place].end() > before {
+            self.strike(place, before);
+        } else {
+            self.enter(place);
         }
-        let last = suspicion.is_confirmed();
-        self.enter(place);
-        Some(last)
+        Some(result)
     }
 
-    /// Leaves the suspicion of a member no more than the shortest time since it began.
-    pub(crate) fn hasten(&mut self, member: Slot, config: &Config, now: Instant) {
-        self.shorten(member, |suspicion| suspicion.hasten(config, now));
-    }
-
-    /// Ends the suspicion of a member at `end`, unless it ends before that anyway. Answers whether further
-    /// confirmations leave it as it is.
-    pub(crate) fn end_by(&mut self, member: Slot, end: Instant) -> bool {
-        self.shorten(member, |suspicion| suspicion.end_by(end))
-    }
-
-    fn shorten(&mut self, member: Slot, shorten: impl FnOnce(&mut Suspicion)) -> bool {
-        let Some(place) = self.find(member) else {
-            return false;
-        };
-        let suspicion = &mut self.all[place].suspicion;
-        shorten(suspicion);
-        let confirmed = suspicion.is_confirmed();
-        self.enter(place);
-        confirmed
+    /// Returns the suspects, in no particular order.
+    pub(crate) fn members(&self) -> impl Iterator<Item = Slot> {
+        self.all.0.iter().flatten().map(|entry| entry.member)
     }
 
     /// Ends the suspicion of a member.
@@ -182,15 +177,15 @@ impl Suspicions {
         Some(removed.suspicion)
     }
 
-    /// When the first one ends.
+    /// When the first one is due.
     pub(crate) fn first_deadline(&self) -> Option<Instant> {
         self.firsts.least().map(|(deadline, _)| deadline)
     }
 
-    /// Ends one whose time is up.
-    pub(crate) fn take_due(&mut self, now: Instant) -> Option<(Slot, Suspicion)> {
+    /// Returns a copy of the first one whose stage has ended.
+    pub(crate) fn first_due(&self, now: Instant) -> Option<(Slot, Suspicion)> {
         let (_, member) = self.firsts.least().filter(|(at, _)| *at <= now)?;
-        Some((member, self.remove(member)?))
+        Some((member, self.get(member)?.clone()))
     }
 
     /// Gives all of them so much longer.
@@ -218,8 +213,7 @@ impl Suspicions {
         suspicions.flat_map(Suspicion::accusers_mut)
     }
 
-    /// Who accuses a member.
-    #[cfg(test)]
+    /// Returns the suspicion of a member.
     pub(crate) fn get(&self, member: Slot) -> Option<&Suspicion> {
         Some(&self.all[self.find(member)?].suspicion)
     }
@@ -275,6 +269,7 @@ mod tests {
 
     use super::*;
     use crate::swim::scaling::Scale;
+    use crate::swim::suspicion::Stage;
 
     proptest! {
         /// Against a map, of which the first to end is searched each time.
@@ -319,14 +314,18 @@ mod tests {
                         now = now + Duration::from_millis(time);
                         let saved: Vec<(Slot, Suspicion)> = suspicions.into();
                         suspicions = saved.into();
-                        let first = model.iter().map(|(member, it)| (it.deadline(), *member)).min();
+                        let first = model.iter().map(|(member, it)| (it.wake(), *member)).min();
                         let due = first.filter(|(at, _)| *at <= now);
-                        let ended = suspicions.take_due(now);
-                        prop_assert_eq!(ended.map(|(member, it)| (it.deadline(), member)), due);
-                        due.and_then(|(_, member)| model.remove(&member));
+                        let ended = suspicions.first_due(now);
+                        prop_assert_eq!(ended.map(|(member, it)| (it.wake(), member)), due);
+                        if let Some((_, member)) = due {
+                            let wait = |it: &mut Suspicion| it.enter(Stage::Waiting, it.deadline());
+                            let expected = model.get_mut(&member).map(wait);
+                            prop_assert_eq!(suspicions.update(member, wait), expected);
+                        }
                     }
                 }
-                let first = model.values().map(Suspicion::deadline).min();
+                let first = model.values().map(Suspicion::wake).min();
                 prop_assert_eq!(suspicions.first_deadline(), first);
                 prop_assert_eq!(suspicions.is_empty(), model.is_empty());
             }

@@ -1,4 +1,4 @@
-//! No healthy member that can be reached is taken for failed for long.
+//! Healthy, reachable members are not declared failed, and do not stay failed after a fault.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,19 +7,25 @@ use foldhash::fast::FixedState;
 use hashbrown::HashSet;
 use serf_core::{Event, Instant, MemberEventKind, Status};
 
+use super::reachability::Reachability;
 use super::{Check, Observation, Tally, Wants, What, settling_time};
 use crate::chronicle::{Excuse, Verdicts, cause};
 use crate::host::State;
 use crate::world::World;
 
-/// A healthy node that takes another healthy one for failed, although datagrams or streams pass
-/// between them, gets over that within the [settling time](super::settling_time) of the last fault
-/// that concerned either of them or the network. Of two that claim one name, one may be unknown.
+/// Checks for false positives of the failure detector.
 ///
-/// Counts all running nodes that anybody takes for failed, whatever the reason. Those that were
-/// well and could be reached are false failures: nobody stood still, was slow, was cut off, or said
-/// what was not true, though the network may have lost packets; or all that was over for a minute.
-/// With [`FalseFailures::none`], no false failure is accepted.
+/// - A healthy node never declares a member failed that was running, and reachable by datagrams from
+///   it and from most of the cluster, throughout. With the `lan` settings that means the last three
+///   seconds on lossless links, and the longest suspicion timeout on links that lose up to a tenth.
+///   Nodes with [`Lifeguard::suspicion`](serf_core::Lifeguard::suspicion) off are exempt.
+/// - Any other failure between two healthy, connected nodes is reversed within the
+///   [settling time](super::settling_time) of the last fault that affected them or the network.
+///   Nodes that share a name are exempt.
+///
+/// The tally counts every running node that is declared failed. It is a false failure if it breaks
+/// the first rule, or if no fault of the last minute explains it, other than packet loss.
+/// [`FalseFailures::none`] accepts no false failure of either kind.
 #[derive(Debug, Clone, Default)]
 pub struct FalseFailures {
     strict: bool,
@@ -28,6 +34,7 @@ pub struct FalseFailures {
     /// How many pairs that is.
     followed: usize,
     verdicts: Verdicts,
+    reachability: Reachability,
     /// Those that are taken for failed and count as false failures already.
     counted: HashSet<usize, FixedState>,
     total: u64,
@@ -92,6 +99,7 @@ impl Check for FalseFailures {
     }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
+        self.reachability.observe(seen);
         let excuse = self.verdicts.observe(seen);
         let What::Event(Event::Member(change)) = seen.what else {
             return Ok(());
@@ -115,6 +123,19 @@ impl Check for FalseFailures {
         if !matches!(world.state(member), State::Running | State::Paused) {
             return Ok(());
         }
+        if let Some(window) = self
+            .reachability
+            .throughout(world, seen.node, member, &change.member)
+        {
+            self.total += 1;
+            return Err(format!(
+                "node {} declared {} failed, which it and most of the cluster could reach for the \
+                 last {window:?}: {}",
+                seen.node,
+                change.member.name(),
+                cause(&change.cause)
+            ));
+        }
         // It may have an excuse, and has to be alive again some time after that is gone.
         if self.followed < FOLLOWED {
             self.followed += usize::from(held.insert(member as u32, seen.at).is_none());
@@ -136,6 +157,10 @@ impl Check for FalseFailures {
             }
         }
         Ok(())
+    }
+
+    fn glance(&mut self, world: &World) {
+        self.reachability.glance(world);
     }
 
     fn look(&mut self, world: &World) -> Result<(), String> {

@@ -16,6 +16,7 @@ mod incarnations;
 mod node_set;
 mod packets;
 mod queries;
+mod reachability;
 mod returns;
 mod rows;
 mod traffic;

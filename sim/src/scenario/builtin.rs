@@ -35,6 +35,8 @@ pub fn builtins() -> &'static [Builtin] {
         "at-rest",
         "calm",
         "dead-process",
+        "flapping-link",
+        "lossy-senders",
         "news",
         "s01-alone",
         "s01-split-halves",
@@ -82,8 +84,10 @@ pub fn builtins() -> &'static [Builtin] {
         "s43-translated",
         "s46-mixed-versions",
         "s47-sick-and-leaving",
+        "stale-verdicts",
         "two-regions",
         "two-regions-loss",
+        "zone-rejected",
     ];
     ALL
 }

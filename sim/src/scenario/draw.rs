@@ -177,6 +177,7 @@ impl Draw {
                 },
             },
         };
+        Self::apart(seed, 9).gray_failure(&mut scenario);
         Self::apart(seed, 1).last_question(&mut scenario, calm + settling);
         Self::apart(seed, 2).translators(&mut scenario);
         effect::leave_out_idle(&mut scenario);

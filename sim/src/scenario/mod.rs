@@ -63,8 +63,8 @@ pub use builtin::{Builtin, builtins};
 pub use cluster::Cluster;
 pub use expect::{Expect, Standard};
 pub use fault::{
-    Back, Crash, Drift, Fault, ForceLeave, GiveKeys, Join, Links, Namesake, Narrow, Partition,
-    Poison, Restart, ReuseAddress, RotateKey, Slander, Slow, Stutter, Traffic, Whom,
+    Back, Crash, Drift, Fault, Flap, ForceLeave, GiveKeys, Join, Links, Namesake, Narrow,
+    Partition, Poison, Restart, ReuseAddress, RotateKey, Slander, Slow, Stutter, Traffic, Whom,
 };
 pub use group::{Group, Speaks};
 pub use live::{Frame, Live};

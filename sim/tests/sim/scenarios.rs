@@ -34,6 +34,7 @@ fn built_in_scenarios_fail_without_what_they_rely_on() {
             ][..],
         ),
         ("dead-process", &[("config.refusal_timeout", "0s")]),
+        ("zone-rejected", &[("fault.0.partition.side", "1")]),
         ("s09-no-datagrams", &[("config.stream_ping", "false")]),
         ("s09-no-streams", &[("fault.0.partition.traffic", "all")]),
         ("s14-name-taken", &[("config.resolve_conflicts", "false")]),

@@ -1,20 +1,14 @@
-//! The end of a cut.
+//! Recovery after a partition.
 //!
-//! A node that was alone has given up some of the others by then, on no evidence but that it heard
-//! nothing: see [`come_back`](AntiEntropy::come_back).
+//! A node that was isolated has marked some members as failed: see
+//! [`come_back`](AntiEntropy::come_back).
 //!
-//! Of large parts of a cluster each has given up the other. SWIM would find together again: whoever is
-//! called dead refutes. But with thousands on either side there is more to tell at once than gossip is
-//! good for (see [`batch`](crate::node::batch)); and if each word of a death raised a
-//! suspicion, as it should, all would suspect all the others before they hear the refutations. So two
-//! things are different for a while, once a node notices (both of them are signs of a cut that has ended:
-//! that many of the dead return, and that a peer holds for alive whom this node holds for dead and the
-//! other way round):
+//! After a split into large parts, each side considers the other dead. A node recognises the end of
+//! such a split when many dead members return, or when it and a peer each consider many of the
+//! other's live members dead. Two rules then apply for `gossip_to_dead`:
 //!
-//! - All that are held for dead are gossiped to, and told so, not just the freshly dead. Without that, halves of
-//!   a thousand take 9 s until they agree instead of 3.5.
-//! - The word of a peer that many are dead suspects nobody. Once the refutations are known to most, what
-//!   remains of such words raises suspicions as always. Without that, a partition costs half as many bytes more.
+//! - Gossip goes to all dead members, not only the recent ones, so that they refute sooner.
+//! - A peer's claim that many members are dead raises no suspicions, which saves their traffic.
 
 use core::time::Duration;
 
@@ -22,7 +16,6 @@ use serde::{Deserialize, Serialize};
 
 use super::AntiEntropy;
 use crate::node::cx::Cx;
-use crate::swim::scaling::{Scale, suspicion_timeouts};
 use crate::time::Instant;
 
 /// In a cluster of any size, fewer members than this are not a part of it that was cut off.
@@ -65,22 +58,14 @@ impl AntiEntropy {
         }
     }
 
-    /// Others have given this node up: it was cut off, and what it did not hear meanwhile was no evidence
-    /// against anybody. Those whom it has accused would not learn of that before its next exchange of
-    /// state, which is minutes later in a large cluster whose members compare no digests, so that comes soon;
-    /// and whom it suspects gets the time to refute then, which is answered. (Else it would declare them dead,
-    /// and everybody would believe it.)
-    pub(in crate::node) fn come_back(&mut self, live: usize, cx: &mut Cx) -> Option<Duration> {
-        // Whoever keeps saying it does not have this node exchange state all the time.
-        let before = self.healing.came_back;
-        let lately = before.is_some_and(|at| cx.now.since(at) < healing_time(cx));
-        if lately || !cx.is_running() || !cx.params.lifeguard.suspicion {
-            return None;
+    /// Brings the next push/pull forward, because this node was declared dead and its own view is
+    /// probably wrong too. Among members that compare no digests, the regular one is minutes away.
+    pub(in crate::node) fn come_back(&mut self, cx: &mut Cx) {
+        let last = self.healing.came_back;
+        if last.is_none_or(|at| cx.now.since(at) >= healing_time(cx)) {
+            self.healing.came_back = Some(cx.now);
+            self.exchange_once_soon(cx);
         }
-        self.healing.came_back = Some(cx.now);
-        let wait = self.exchange_once_soon(cx).unwrap_or_default();
-        let (shortest, _) = suspicion_timeouts(&cx.params, Scale::of(live));
-        Some(wait + shortest)
     }
 
     /// A peer accuses so many whom this node holds for alive, and holds for alive so many whom this node

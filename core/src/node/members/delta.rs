@@ -46,7 +46,7 @@ impl Members {
 
     /// Writes the records that may be newer than a requester's.
     pub(in crate::node) fn delta(&self, request: &Request, clock: LamportTime, out: &mut Delta) {
-        for (_, record) in self.table.iter() {
+        for (slot, record) in self.table.iter() {
             let own = version(record);
             let newer = request.version(record.profile.id).is_some_and(|theirs| {
                 let equal = if record.state().is_live() {
@@ -58,7 +58,7 @@ impl Members {
             });
             if newer || record.intent.ltime().get() >= request.since {
                 out.push(&MemberItem::Member(SyncEntry {
-                    state: sync_state(record.state()),
+                    state: sync_state(self.state_for_peers(slot, record)),
                     intent: record.intent,
                     alive: record.alive(),
                 }));

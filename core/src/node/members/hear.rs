@@ -262,13 +262,11 @@ impl Members {
             State::Suspect => self.confirm(slot, by, cx),
             State::Dead | State::Left => return Change::None,
         };
-        if refused {
-            // Nobody is there to refute, unless a supervisor starts the process again. When the time for that
-            // is over the detector calls it a last time, and its answer needs a moment.
-            let end = cx.now + cx.params.refusal_timeout + cx.params.gossip_interval / 2;
-            let confirmed = self.suspicions.end_by(slot, end);
-            self.table.set_confirmed(slot, confirmed);
-            self.watch_suspicions(cx);
+        if refused
+            && self.report_dead(slot, cx)
+            && let Some(suspicion) = self.suspicions.get(slot).cloned()
+        {
+            return self.fail(slot, &suspicion, cx);
         }
         change
     }
@@ -311,32 +309,18 @@ impl Members {
     fn hasten_suspicion(&mut self, slot: Slot, cx: &mut Cx) {
         let record = self.table.get(slot);
         if record.is_some_and(|record| record.state() == State::Suspect) {
-            self.suspicions.hasten(slot, &cx.params, cx.now);
+            self.suspicions
+                .update(slot, |it| it.hasten(&cx.params, cx.now));
             self.table.set_confirmed(slot, true);
             self.watch_suspicions(cx);
         }
     }
 
-    /// Declares a suspect dead that did not refute in time; `None` if there is none any more.
-    pub(in crate::node) fn expire_suspicion(&mut self, cx: &mut Cx) -> Option<Change> {
-        let due = self.suspicions.take_due(cx.now);
-        self.watch_suspicions(cx);
-        let (slot, suspicion) = due?;
-        let Some(record) = self.table.get(slot) else {
-            return Some(Change::None);
-        };
-        cx.counters.suspicions_expired += 1;
-        let name = |accuser| self.name_of(accuser).cloned();
-        let accusers = suspicion.accusers().filter_map(name).collect();
-        let cause = Cause::SuspicionExpired { accusers };
-        let (incarnation, by) = (record.incarnation, Accuser::member(cx.me));
-        Some(self.declare_gone(slot, State::Dead, incarnation, by, cause, cx))
-    }
-
-    /// Somebody says that a member is dead, or, in its own name, that it has left.
+    /// Handles a dead message. In the member's own name it is a departure. Otherwise it makes a
+    /// live member a suspect, unless this node has already verified the failure.
     pub(in crate::node) fn on_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> Change {
         let Some((slot, state, known)) = self.accused(dead, cx) else {
-            return Change::Refuted;
+            return Change::None;
         };
         if slot == cx.me {
             return self.on_accused(dead, cx);
@@ -349,6 +333,12 @@ impl Members {
         };
         if !news {
             return Change::None;
+        }
+        if state.is_live() && !left && cx.params.lifeguard.suspicion {
+            let change = self.on_held_dead(dead, cx);
+            if !self.report_dead(slot, cx) {
+                return change;
+            }
         }
         let by = self.strangers.accuser(dead.from, &self.table);
         let name = by.and_then(|by| self.name_of(by));
@@ -363,7 +353,7 @@ impl Members {
         self.declare_gone(slot, state, dead.incarnation, by, cause, cx)
     }
 
-    fn declare_gone(
+    pub(super) fn declare_gone(
         &mut self,
         slot: Slot,
         state: State,

@@ -283,7 +283,7 @@ fn the_longest_gone_make_room_for_newcomers() {
     const MOST: usize = 256;
     let config = Config {
         max_members: MOST as u32,
-        ..Config::lan()
+        ..unverified()
     };
     let mut lone = node(0, config, 1, Instant::ZERO);
     let names: Vec<Name> = (0..2 * MOST).map(name).collect();
@@ -312,7 +312,7 @@ fn the_longest_gone_make_room_for_newcomers() {
 #[test]
 fn accusers_are_believed_however_many_members_were_forgotten() {
     const FORGOTTEN: usize = 100;
-    let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
+    let mut lone = node(0, unverified(), 1, Instant::ZERO);
     let names: Vec<Name> = (0..FORGOTTEN + 3).map(name).collect();
     let at = |n: usize| SocketAddr::from(([10, 1, 0, n as u8], 7946));
     let dead = |n: usize, from: usize| {

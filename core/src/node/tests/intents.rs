@@ -281,7 +281,7 @@ proptest! {
         failed in any::<bool>(),
     ) {
         let start = Instant::from_millis(1_000);
-        let mut it = node(0, Config::lan(), 1, start);
+        let mut it = node(0, unverified(), 1, start);
         let mut heard: Vec<Word> = order.iter().map(|index| *index.get(&words)).collect();
         heard.extend(&words);
         let at = shows_up.index(heard.len() + 1);

@@ -21,10 +21,6 @@ fn config(lifeguard: Lifeguard) -> Config {
 
 /// Accuses `accused` at incarnation 1 towards node 0, in the name of `accuser`.
 fn accuse(cluster: &mut Cluster, accused: usize, accuser: usize) {
-    say(cluster, false, accused, accuser);
-}
-
-fn say(cluster: &mut Cluster, dead: bool, accused: usize, accuser: usize) {
     let (accused, from) = (name(accused), name(accuser));
     let accusation = Accusation {
         incarnation: 1,
@@ -33,11 +29,7 @@ fn say(cluster: &mut Cluster, dead: bool, accused: usize, accuser: usize) {
     };
     let mut buf = Vec::new();
     let mut writer = PacketWriter::new(&mut buf, 1400);
-    let message = match dead {
-        true => Message::Dead(accusation),
-        false => Message::Suspect(accusation),
-    };
-    assert!(writer.push(&message));
+    assert!(writer.push(&Message::Suspect(accusation)));
     writer.finish();
     let now = cluster.now;
     cluster.nodes[0].handle_datagram(addr(accuser), &buf, now);
@@ -57,15 +49,11 @@ fn unheard(lifeguard: Lifeguard) -> Cluster {
     cluster
 }
 
-/// How long a suspicion that nobody confirms lasts, in a cluster of eight, if the one who has it hears so
-/// often that it was given up itself.
-fn suspicion_lasts(lifeguard: Lifeguard, given_up: usize) -> Duration {
+/// How long a suspicion that nobody confirms lasts, in a cluster of eight.
+fn suspicion_lasts(lifeguard: Lifeguard) -> Duration {
     let mut cluster = unheard(lifeguard);
     // Its own probes confirm nothing, as the accusation is in its own name.
     accuse(&mut cluster, 3, 0);
-    for _ in 0..given_up {
-        say(&mut cluster, true, 0, 1);
-    }
     let start = cluster.now;
     while cluster.status(0, 3) == Some(Status::Alive) {
         cluster.run(Duration::from_millis(100));
@@ -75,42 +63,10 @@ fn suspicion_lasts(lifeguard: Lifeguard, given_up: usize) -> Duration {
 
 #[test]
 fn an_unconfirmed_suspicion_lasts_longest_with_lifeguard_and_shortest_without() {
-    let on = suspicion_lasts(NO_PROBE, 0);
-    let off = suspicion_lasts(Lifeguard::OFF, 0);
+    let on = suspicion_lasts(NO_PROBE);
+    let off = suspicion_lasts(Lifeguard::OFF);
     assert!(on > 20 * SECOND && on <= 25 * SECOND, "{on:?}");
     assert!(off >= 4 * SECOND && off <= 5 * SECOND, "{off:?}");
-}
-
-#[test]
-fn whoever_was_given_up_suspects_for_the_shortest_time_more_and_only_once() {
-    let before = suspicion_lasts(NO_PROBE, 0);
-    for given_up in [1, 5] {
-        assert_eq!(suspicion_lasts(NO_PROBE, given_up), before + 4 * SECOND);
-    }
-    let off = suspicion_lasts(Lifeguard::OFF, 1);
-    assert!(off >= 4 * SECOND && off <= 5 * SECOND, "{off:?}");
-}
-
-/// Whether gossip or an exchange of state says so first is chance.
-#[test]
-fn whoever_hears_in_an_exchange_that_it_was_given_up_knows_it_as_well() {
-    let lasts = |given_up: bool| {
-        let mut cluster = unheard(NO_PROBE);
-        accuse(&mut cluster, 3, 0);
-        if given_up {
-            let (own, peer) = (name(0), name(1));
-            let accusation = Accusation {
-                incarnation: 1,
-                name: (&own).into(),
-                from: (&peer).into(),
-            };
-            cluster.nodes[0].on_dead(&accusation, None);
-        }
-        let slot = cluster.nodes[0].members.table().find((&name(3)).into());
-        let suspicion = cluster.nodes[0].members.suspicion_of(slot.expect("known"));
-        suspicion.expect("suspected").deadline()
-    };
-    assert_eq!(lasts(true), lasts(false) + 4 * SECOND);
 }
 
 #[test]
@@ -122,7 +78,8 @@ fn a_suspicion_that_ends_by_late_confirmations_does_not_look_like_standing_still
     for accuser in [1, 2] {
         accuse(&mut cluster, 3, accuser);
     }
-    cluster.run(Duration::from_millis(100));
+    // A round of verification may have to finish first.
+    cluster.run(SECOND);
     assert_eq!(cluster.status(0, 3), Some(Status::Failed));
     assert_eq!(cluster.nodes[0].counters().stalls, 0);
 }

@@ -148,7 +148,7 @@ fn whom_a_peer_holds_for_dead_has_the_shortest_time_to_refute_and_no_more() {
             .expect("it is known");
         let suspicion = lone.members.suspicion_of(member).expect("it is suspected");
         let end = suspicion.deadline();
-        assert_eq!(lone.cx.timers.at(Timer::Suspicion), end);
+        assert_eq!(lone.cx.timers.at(Timer::Suspicion), suspicion.wake());
         tell(&mut lone, News::Suspect(1));
         let suspicion = lone.members.suspicion_of(member).expect("it is suspected");
         (end, suspicion.deadline())
@@ -166,6 +166,15 @@ fn belief(news: &[News]) -> (Status, u32, bool) {
     tell(&mut node, News::Alive(1));
     for &news in news {
         tell(&mut node, news);
+    }
+    // A dead message takes effect when its verification has gone unanswered.
+    while node.cx.timers.is_set(Timer::Suspicion) {
+        node.handle_tick(
+            node.cx
+                .timers
+                .at(Timer::Suspicion)
+                .min(node.cx.now + SECOND / 2),
+        );
     }
     let member = node.member(&name(1)).expect("told of");
     (member.status(), member.incarnation(), member.suspected())

@@ -25,6 +25,7 @@ mod restarts;
 mod states;
 mod stories;
 mod strangers;
+mod verification;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -44,6 +45,17 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Longest time from silence to being declared failed in a handful of members: their turn in the
 /// probe round, the probe itself, the longest suspicion.
 const DETECTION: Duration = Duration::from_secs(2 * 3 + 1 + 24);
+
+/// Settings under which a dead message takes effect at once, for tests of what follows a failure.
+fn unverified() -> Config {
+    Config {
+        lifeguard: crate::Lifeguard {
+            suspicion: false,
+            ..crate::Lifeguard::ON
+        },
+        ..Config::lan()
+    }
+}
 
 fn packet(message: &Message<'_>) -> Vec<u8> {
     let mut buf = Vec::new();

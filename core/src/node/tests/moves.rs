@@ -65,7 +65,7 @@ fn s_15_the_replacement_of_a_machine_that_nobody_misses_yet_takes_part_once_some
 #[test]
 fn whoever_is_gone_comes_back_at_another_address_by_a_newer_word_only() {
     for from in [0, 2] {
-        let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
+        let mut lone = node(0, unverified(), 1, Instant::ZERO);
         let names: Vec<Name> = (0..3).map(name).collect();
         let mut hear = |bytes: &[u8]| {
             lone.handle_datagram(addr(9), bytes, Instant::ZERO);
@@ -94,7 +94,7 @@ fn whoever_is_gone_comes_back_at_another_address_by_a_newer_word_only() {
 fn a_name_may_be_kept_for_the_old_address_for_a_time() {
     let config = Config {
         dead_reclaim: 10 * SECOND,
-        ..Config::lan()
+        ..unverified()
     };
     let mut lone = node(0, config, 1, Instant::ZERO);
     let names: Vec<Name> = (0..3).map(name).collect();
@@ -140,7 +140,7 @@ fn members_that_are_known_from_a_snapshot_may_be_anywhere() {
 #[test]
 fn whoever_pings_hears_that_it_is_held_for_gone_however_it_went() {
     for from in [0, 2] {
-        let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
+        let mut lone = node(0, unverified(), 1, Instant::ZERO);
         let names: Vec<Name> = (0..3).map(name).collect();
         let gone = Accusation {
             incarnation: 1,

@@ -3,9 +3,8 @@
 use alloc::vec;
 
 use super::*;
-use crate::message::{Accusation, Alive, Message};
-use crate::wire::native::{PacketWriter, read_packet};
-use crate::{Cause, Versions};
+use crate::Cause;
+use crate::message::{Accusation, Message};
 
 #[test]
 fn a_join_makes_both_sides_know_each_other() {
@@ -300,7 +299,7 @@ fn an_accused_member_refutes_and_is_not_declared_failed() {
 fn a_member_thought_dead_that_pings_is_told_so_and_comes_back() {
     let config = Config {
         push_pull_interval: Duration::ZERO,
-        ..Config::lan()
+        ..unverified()
     };
     let config = Config {
         reconnect_interval: Duration::ZERO,
@@ -433,132 +432,4 @@ fn every_probe_has_its_full_time_although_the_one_before_was_late() {
         }
     }
     assert!(failed > 1, "only {failed} probes");
-}
-
-#[test]
-fn who_missed_a_refutation_is_told_of_it_when_it_declares_the_member_dead() {
-    let mut cluster = Cluster::joined(4, Config::lan());
-    // node-3 alone hears that node-2 is suspected, and never its answer.
-    let others = [0, 1, 2];
-    let now = cluster.now;
-    let accusation = Accusation {
-        incarnation: 1,
-        name: "node-2".into(),
-        from: "node-1".into(),
-    };
-    for n in [2, 3] {
-        let packet = packet(&Message::Suspect(accusation));
-        cluster.nodes[n].handle_datagram(addr(1), &packet, now);
-        if n == 2 {
-            cluster.deaf.extend(others.map(|from| (from, 3)));
-            cluster.run(3 * SECOND);
-        }
-    }
-    cluster.deaf.clear();
-    for n in others {
-        assert!(
-            cluster.nodes[n]
-                .member("node-2")
-                .expect("known")
-                .incarnation()
-                > 1
-        );
-    }
-    let corrected = |cluster: &Cluster| -> u64 {
-        cluster
-            .nodes
-            .iter()
-            .map(|it| it.counters().corrections)
-            .sum()
-    };
-    let dead = packet(&Message::Dead(Accusation {
-        from: "node-3".into(),
-        ..accusation
-    }));
-    let now = cluster.now;
-    cluster.nodes[0].handle_datagram(addr(3), &dead, now);
-    cluster.run(SECOND / 10);
-    assert_eq!(corrected(&cluster), 1);
-    let it = &cluster.nodes[3];
-    assert!(it.member("node-2").expect("known").incarnation() > 1);
-    assert_eq!(cluster.status(3, 2), Some(Status::Alive));
-}
-
-/// A packet that says of nodes 2 to 19 that they are alive at incarnation 2, or dead at 1.
-fn about_many(dead: bool) -> Vec<u8> {
-    let mut buf = Vec::new();
-    let mut writer = PacketWriter::new(&mut buf, 1400);
-    for n in 2..20 {
-        let name = name(n);
-        let accusation = Accusation {
-            incarnation: 1,
-            name: (&name).into(),
-            from: "node-1".into(),
-        };
-        let alive = Alive {
-            incarnation: 2,
-            name: (&name).into(),
-            addr: addr(n),
-            versions: Versions::CURRENT,
-            meta: &[],
-        };
-        assert!(match dead {
-            true => writer.push(&Message::Dead(accusation)),
-            false => writer.push(&Message::Alive(alive)),
-        });
-    }
-    writer.finish();
-    buf
-}
-
-/// A node to which twenty are known, and the refutations of [`about_many`].
-fn who_knows_better() -> Cluster {
-    let mut cluster = Cluster::joined(20, Config::lan());
-    let now = cluster.now;
-    cluster.nodes[0].handle_datagram(addr(1), &about_many(false), now);
-    cluster.run(SECOND);
-    cluster
-}
-
-/// The packets that node 0 answers to one of [`about_many`].
-fn answers(cluster: &mut Cluster) -> Vec<Vec<u8>> {
-    let (now, node) = (cluster.now, &mut cluster.nodes[0]);
-    node.handle_datagram(addr(1), &about_many(true), now);
-    let (mut buf, mut answers) = (Vec::new(), Vec::new());
-    loop {
-        buf.clear();
-        match node.poll_action(&mut buf) {
-            Action::Wait(_) => return answers,
-            Action::SendDatagram { .. } => answers.push(buf.clone()),
-            _ => {}
-        }
-    }
-}
-
-#[test]
-fn who_is_wrong_about_many_in_a_packet_is_told_of_all_in_one() {
-    let mut cluster = who_knows_better();
-    let answers = answers(&mut cluster);
-    assert_eq!(cluster.nodes[0].counters().corrections, 18);
-    assert_eq!(answers.len(), 1, "packets for one packet");
-    let said: Vec<_> = read_packet(&answers[0])
-        .expect("a packet")
-        .flatten()
-        .collect();
-    for n in 2..20 {
-        let corrected = said
-            .iter()
-            .any(|message| matches!(message, Message::Alive(it) if it.name == name(n)));
-        assert!(corrected, "node {n}");
-    }
-}
-
-#[test]
-fn who_is_wrong_again_and_again_is_told_no_more_than_gossip_tells() {
-    let mut cluster = who_knows_better();
-    let mut told = || (0..20).map(|_| answers(&mut cluster).len()).sum::<usize>();
-    assert_eq!(told(), 3, "packets for twenty");
-    cluster.now = cluster.now + Config::lan().gossip_interval;
-    let mut told = || (0..20).map(|_| answers(&mut cluster).len()).sum::<usize>();
-    assert_eq!(told(), 3, "packets for twenty more");
 }

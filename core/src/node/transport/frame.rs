@@ -123,14 +123,14 @@ pub(in crate::node) fn write_sync(
     // About what members take with short names and few tags; it saves growing step by step.
     buf.reserve((members.table().len() * 64).min(budget));
     let mut writer = native::SyncWriter::new(buf, join, versions, budget);
-    for (_, record) in members.table().iter() {
+    for (slot, record) in members.table().iter() {
         let Record {
             profile,
             intent,
             incarnation,
             ..
         } = record;
-        let state = sync_state(record.state());
+        let state = sync_state(members.state_for_peers(slot, record));
         if !writer.push_encoded(state, *intent, *incarnation, &profile.announced) {
             cx.counters.sync_entries_left_out += 1;
         }
@@ -151,8 +151,8 @@ pub(in crate::node) fn write_memberlist_sync(
         .max_stream_message
         .saturating_sub(state.len() + FRAME_ROOM);
     let mut writer = memberlist::SyncWriter::new(buf, join, budget);
-    for (_, record) in members.table().iter() {
-        let state = sync_state(record.state());
+    for (slot, record) in members.table().iter() {
+        let state = sync_state(members.state_for_peers(slot, record));
         if !writer.push_profile(state, record.incarnation, &record.profile) {
             cx.counters.sync_entries_left_out += 1;
         }

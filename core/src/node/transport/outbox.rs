@@ -35,6 +35,8 @@ pub(in crate::node) enum Output {
         to: Dest,
         suspected: Option<u32>,
     },
+    /// Ping a suspect, and notify it of the suspicion.
+    Verify { seq: u32, suspect: Slot },
     /// Ask a helper to probe a member, or to `dial` it.
     IndirectPing {
         seq: u32,
@@ -55,8 +57,8 @@ pub(in crate::node) enum Output {
     Nack { seq: u32, to: Dest },
     /// Report that a member refused a connection.
     Refused { seq: u32, to: Dest },
-    /// Tell somebody who thinks members dead that they are not.
-    Correction { to: Dest, subjects: Box<[Slot]> },
+    /// Send this node's announcement to a peer that accuses it.
+    Refutation { to: Dest },
     /// Send what there is to tell, if it counts as told then; first of all what is believed of
     /// `accused`, the receiver.
     Gossip {

@@ -4,7 +4,7 @@ use super::Draw;
 use crate::scenario::fault::{
     Back, Crash, Drift, Fault, ForceLeave, Narrow, Partition, Slow, Stutter, Traffic, Whom,
 };
-use crate::scenario::{Node, Nodes, Poison, ReuseAddress, Scenario, Slander};
+use crate::scenario::{Flap, Links, Node, Nodes, Poison, ReuseAddress, Scenario, Share, Slander};
 
 /// Kinds of faults that can be drawn.
 pub(super) const KINDS: u64 = 17;
@@ -118,6 +118,46 @@ impl Draw {
                 ..Fault::default()
             });
         }
+    }
+
+    /// Adds to some worlds a fault that makes nodes accuse healthy members: a firewall that rejects
+    /// briefly, a long partition, loss of outgoing packets, or a flapping link.
+    pub(super) fn gray_failure(mut self, scenario: &mut Scenario) {
+        self.nodes = scenario.cluster.nodes;
+        if !self.one_in(4) {
+            return;
+        }
+        let side = self.some();
+        let mut fault = Fault {
+            at: self.span(0, 60_000),
+            lasts: Some(self.span(40_000, 90_000)),
+            ..Fault::default()
+        };
+        if self.one_in(2) {
+            let refuse = self.one_in(2);
+            if refuse {
+                fault.lasts = Some(self.span(3_000, 8_000));
+            }
+            fault.partition = Some(Partition {
+                side,
+                other: None,
+                one_way: false,
+                traffic: Traffic::All,
+                refuse,
+            });
+        } else {
+            let flap = self.one_in(2).then(|| Flap {
+                down: self.span(1_000, 30_000),
+                up: self.span(1_000, 30_000),
+            });
+            fault.link = Some(Links {
+                one_way: flap.is_none(),
+                loss: Some(Share(self.pick(&[0.5, 0.8, 1.0]))),
+                flap,
+                ..Links::new(side)
+            });
+        }
+        scenario.faults.push(fault);
     }
 
     fn partition(&mut self, side: Nodes) -> Partition {

@@ -7,7 +7,10 @@ use super::{Case, Course, Kind};
 use crate::event::Op;
 use crate::links::Route;
 use crate::scenario::plan::Plan;
-use crate::scenario::{BurstLoss, Invalid, Network, Nodes, Share, Times};
+use crate::scenario::{BurstLoss, Invalid, Network, Nodes, Share, Span, Times};
+
+/// Cycles of one flapping link. All of them are scheduled in advance.
+const MAX_FLAPS: u32 = 10_000;
 
 /// The links between two sets of nodes differ from the others. What is not said is as in the
 /// `network` of the scenario.
@@ -32,6 +35,19 @@ pub struct Links {
     /// Bursts of loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub burst: Option<BurstLoss>,
+    /// Makes the fault intermittent. With a `loss` of 1, the links go down and up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub flap: Option<Flap>,
+}
+
+/// One cycle of an intermittent [`Links`] fault.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Flap {
+    /// How long the fault applies.
+    pub down: Span,
+    /// How long the links then work normally.
+    pub up: Span,
 }
 
 impl Links {
@@ -45,6 +61,7 @@ impl Links {
             latency: None,
             loss: None,
             burst: None,
+            flap: None,
         }
     }
 
@@ -81,6 +98,15 @@ impl Kind for Links {
         let base = &case.lives.scenario.network;
         let network = self.within(base);
         network.validate(&case.key)?;
+        if let Some(Flap { down, up }) = self.flap {
+            let longest = down.0.saturating_add(up.0).saturating_mul(MAX_FLAPS);
+            let bounded = case.fault.lasts.is_some_and(|lasts| lasts.0 <= longest);
+            if down.0.is_zero() || up.0.is_zero() || !bounded {
+                let expected =
+                    format!("times longer than zero, with a `for` of at most {MAX_FLAPS} cycles");
+                return case.refuse(".flap", format!("{down} and {up}"), &expected);
+            }
+        }
         match network == *base {
             true => case.refuse("", "as all links are", "another latency, loss or burst"),
             false => self.sides().accept(case),
@@ -94,6 +120,15 @@ impl Kind for Links {
             true => Route::one_way(side, other, link),
             false => Route::between(side, other, link),
         };
+        if let (Some(Flap { down, up }), Some(end)) = (self.flap, plan.end) {
+            let mut at = plan.at;
+            while at < end {
+                plan.world
+                    .schedule(at, Op::RouteFor(route.clone(), down.0.min(end - at)));
+                at = at.saturating_add(down.0).saturating_add(up.0);
+            }
+            return;
+        }
         plan.once(match plan.lasts() {
             Some(lasts) => Op::RouteFor(route, lasts),
             None => Op::AddRoute(route),

@@ -45,7 +45,7 @@ pub use drift::Drift;
 pub use force_leave::ForceLeave;
 pub use join::Join;
 pub use keys::GiveKeys;
-pub use link::Links;
+pub use link::{Flap, Links};
 pub use namesake::Namesake;
 pub use narrow::Narrow;
 pub use partition::{Partition, Traffic};

@@ -1,0 +1,129 @@
+//! A node pings a suspect itself before it marks it as failed.
+
+use super::*;
+use crate::message::{Accusation, Ack};
+use crate::wire::native::read_packet;
+
+fn dead(member: usize) -> Vec<u8> {
+    packet(&Message::Dead(Accusation {
+        incarnation: 1,
+        name: (&name(member)).into(),
+        from: "accuser".into(),
+    }))
+}
+
+/// Returns node 0 with `count` peers, which it has just been told are dead.
+fn with_dead_peers(count: usize) -> Node {
+    let config = Config {
+        wires: crate::Wires::Native,
+        ..Config::lan()
+    };
+    let mut node = node(0, config, 1, Instant::ZERO);
+    let names: Vec<Name> = (0..=count).map(name).collect();
+    for n in 1..=count {
+        node.handle_datagram(
+            addr(n),
+            &alive_message(n, addr(n), 1, &names),
+            Instant::ZERO,
+        );
+    }
+    for n in 1..=count {
+        node.handle_datagram(addr(n), &dead(n), Instant::ZERO);
+    }
+    node
+}
+
+/// Runs a node whose peers never refute, and answer pings if `acks` is set.
+fn run(node: &mut Node, seconds: u32, acks: bool) {
+    let end = node.cx.now + seconds * SECOND;
+    loop {
+        let mut buf = Vec::new();
+        match node.poll_action(&mut buf) {
+            Action::Wait(Some(at)) if at <= end => node.handle_tick(at),
+            Action::Wait(_) => return node.handle_tick(end),
+            Action::SendDatagram { to } if acks => {
+                for message in read_packet(&buf).expect("a native packet").flatten() {
+                    if let Message::Ping(ping) = message {
+                        let ack = Message::Ack(Ack {
+                            seq: ping.seq,
+                            payload: &[],
+                        });
+                        node.handle_datagram(to, &packet(&ack), node.cx.now);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn a_dead_message_does_not_fail_a_running_member() {
+    for size in [2, 5] {
+        let mut cluster = Cluster::joined(size, Config::lan());
+        cluster.nodes[0].handle_datagram(addr(9), &dead(1), cluster.now);
+        cluster.run(DETECTION);
+        assert!((0..size).all(|n| cluster.kinds(n, 1).is_empty()));
+        assert_eq!(cluster.nodes[1].incarnation(), 2);
+    }
+}
+
+#[test]
+fn suspects_that_answer_pings_do_not_fail_even_without_refuting() {
+    for count in [1, 200] {
+        let mut node = with_dead_peers(count);
+        run(&mut node, 60, true);
+        assert_eq!(node.alive_count(), count + 1);
+        run(&mut node, 11, false);
+        assert_eq!(node.alive_count(), 1);
+    }
+}
+
+#[test]
+fn only_an_isolated_failure_is_accepted_before_the_shortest_timeout() {
+    for (count, alive) in [(1, 1), (2, 3)] {
+        let mut node = with_dead_peers(count);
+        run(&mut node, 3, false);
+        assert_eq!(node.alive_count(), alive);
+        run(&mut node, 1, false);
+        assert_eq!(node.alive_count(), 1);
+    }
+}
+
+#[test]
+fn a_mass_failure_is_verified_by_a_sample_without_delay() {
+    let mut node = with_dead_peers(200);
+    run(&mut node, 10, false);
+    assert_eq!(node.alive_count(), 1);
+    assert_eq!(node.counters().verification_pings, 32);
+}
+
+#[test]
+fn an_accuser_gets_the_refutation_directly_after_gossip_has_ended() {
+    let config = Config {
+        push_pull_interval: Duration::ZERO,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(2, config);
+    cluster.deaf.insert((1, 0));
+    cluster.nodes[1].handle_datagram(addr(9), &dead(1), cluster.now);
+    cluster.run(3 * SECOND);
+    cluster.deaf.clear();
+    assert_eq!(cluster.nodes[1].queued_broadcasts(), 0);
+
+    cluster.nodes[0].handle_datagram(addr(9), &dead(1), cluster.now);
+    cluster.run(SECOND / 2);
+    let member = cluster.nodes[0].member(&name(1)).expect("known");
+    assert_eq!((member.incarnation(), member.suspected()), (2, false));
+}
+
+#[test]
+fn direct_refutations_are_rate_limited() {
+    let mut node = with_dead_peers(0);
+    for (millis, senders, total) in [(0, 1, 1), (1, 50, 12), (200, 50, 24)] {
+        for n in (1..=senders).cycle().take(50) {
+            node.handle_datagram(addr(n), &dead(0), Instant::from_millis(millis));
+        }
+        assert_eq!(node.counters().corrections, total);
+    }
+}

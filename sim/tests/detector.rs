@@ -1,0 +1,128 @@
+//! Sick nodes and firewalls take no healthy member down.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use serf_core::{Cause, Config, Event, LossTracker, MemberEvent, MemberEventKind, Status};
+use serf_sim::check::{Check, FalseFailures, NetworkDeed, Observation, What};
+use serf_sim::scenario::{Scenario, builtins};
+use serf_sim::{Cut, Failure, Link, Route, World};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn lossy_world(nodes: usize, lossy: Range<usize>) -> World {
+    let mut world = World::builder(1).nodes(nodes).joined().build();
+    let link = Link {
+        loss: 0.8.into(),
+        ..Link::lan()
+    };
+    world.add_route(Route::one_way(lossy, 0..nodes, link));
+    world
+}
+
+/// Runs a world and returns the members that its last node then considers lossy.
+fn named_lossy(world: &mut World, time: Duration) -> Result<Vec<usize>, Failure> {
+    let observer = world.len() - 1;
+    let mut tracker = LossTracker::new(world.name(observer).clone(), &Config::lan());
+    let end = world.now() + time;
+    while let Some(logged) = world.next_event(end)? {
+        if logged.node == observer {
+            tracker.observe(&logged.event, logged.at);
+        }
+    }
+    let lossy = tracker.lossy(end);
+    Ok(lossy
+        .iter()
+        .filter_map(|it| world.index_of(&it.name))
+        .collect())
+}
+
+#[test]
+fn exactly_the_lossy_members_are_named() -> Result<(), Failure> {
+    for (nodes, lossy) in [(3, 1), (10, 2), (100, 10)] {
+        let named = named_lossy(&mut lossy_world(nodes, 0..lossy), 60 * SECOND)?;
+        assert_eq!(named, Vec::from_iter(0..lossy), "of {nodes}");
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "takes several seconds"]
+fn ten_lossy_members_of_a_thousand_are_named() -> Result<(), Failure> {
+    let named = named_lossy(&mut lossy_world(1000, 0..10), 60 * SECOND)?;
+    assert_eq!(named, Vec::from_iter(0..10));
+    Ok(())
+}
+
+#[test]
+fn a_crash_or_a_partition_makes_no_member_lossy() -> Result<(), Failure> {
+    let mut world = World::builder(1).nodes(30).joined().build();
+    world.crash(20);
+    world.cut_for(Cut::between(0..10, 10..30), 40 * SECOND);
+    assert!(named_lossy(&mut world, 100 * SECOND)?.is_empty());
+    Ok(())
+}
+
+#[test]
+fn a_lossy_member_does_not_delay_the_detection_of_a_crash() -> Result<(), Failure> {
+    let mut world = lossy_world(100, 0..1);
+    world.run_for(10 * SECOND)?;
+    world.crash(50);
+    // The shortest suspicion alone takes eight seconds.
+    world.run_until(8 * SECOND, "all have marked it as failed", |world| {
+        world.holders(50, Status::Failed) == 99
+    })?;
+    Ok(())
+}
+
+#[test]
+fn a_flapping_link_fails_its_node_once_per_cycle() {
+    let builtin = builtins().iter().find(|it| it.name == "flapping-link");
+    let toml = builtin.expect("it is built in").toml;
+    let shorter = [("fault.0.for", "2m"), ("lasts", "130s")];
+    let report = Scenario::parse_with(toml, &shorter)
+        .expect("it is valid")
+        .run(0);
+    assert!(report.held(), "{report}");
+    assert_eq!(report.tally("running nodes taken for failed"), Some(3));
+    assert!(Scenario::parse_with(toml, &[("fault.0.link.flap.up", "0s")]).is_err());
+}
+
+/// The protocol does not break the invariant, so the check is shown a made-up verdict.
+#[test]
+fn the_check_rejects_a_verdict_only_on_a_member_that_was_reachable() -> Result<(), Failure> {
+    for (cut_off_from, seconds_since_heal, rejected) in [
+        (4..5, 0, true),
+        (0..1, 0, false),
+        (2..5, 0, false),
+        (0..1, 2, false),
+        (0..1, 4, true),
+    ] {
+        let mut world = World::builder(1).nodes(5).joined().build();
+        let mut check = FalseFailures::default();
+        let mut show = |world: &World, what: What<'_>| {
+            check.observe(&Observation {
+                at: world.now(),
+                node: 0,
+                what,
+                world,
+            })
+        };
+        world.cut(Cut::between([1], cut_off_from.clone()));
+        assert_eq!(show(&world, What::Network(NetworkDeed::Cut)), Ok(()));
+        world.run_for(5 * SECOND)?;
+        world.heal_all();
+        assert_eq!(show(&world, What::Network(NetworkDeed::Heal)), Ok(()));
+        world.run_for(seconds_since_heal * SECOND)?;
+        let verdict = Event::Member(MemberEvent {
+            kind: MemberEventKind::Failed,
+            member: world.node(1).expect("it runs").local(),
+            cause: Cause::Declared {
+                by: world.name(4).clone(),
+            },
+        });
+        let result = show(&world, What::Event(&verdict));
+        assert_eq!(result.is_err(), rejected, "{cut_off_from:?}: {result:?}");
+    }
+    Ok(())
+}
