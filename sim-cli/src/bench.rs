@@ -1,5 +1,9 @@
 //! `serf-sim bench`: how long clusters of several sizes take for what everybody wants to know.
 
+mod load;
+mod plot;
+mod repair;
+
 use std::collections::BTreeMap;
 
 use serde::Serialize;
@@ -25,6 +29,10 @@ enum What {
     Partition,
     /// The experiment of the Lifeguard paper: what its parts are good for
     Lifeguard,
+    /// Event latency and bytes against the event rate, beside plain gossip
+    Load,
+    /// Time and bytes to repair one missed event or member update
+    Repair,
 }
 
 /// Measures clusters of several sizes: percentiles over many seeds
@@ -56,10 +64,30 @@ pub(crate) struct Args {
     #[arg(long)]
     pub(crate) json: bool,
     /// Write a page with the distributions to this file
-    #[arg(long, value_name = "FILE.html")]
+    #[arg(long, value_name = "FILE")]
     pub(crate) plot: Option<String>,
     #[command(flatten)]
     pub(crate) grid: lifeguard::Grid,
+    #[command(flatten)]
+    load: load::Options,
+}
+
+impl Args {
+    fn nodes_or<'a>(&'a self, default: &'a [usize]) -> &'a [usize] {
+        if self.nodes.is_empty() {
+            default
+        } else {
+            &self.nodes
+        }
+    }
+
+    fn beside_label(&self) -> Option<String> {
+        let keys = self
+            .beside
+            .iter()
+            .map(|(key, value)| format!("{key}={value}"));
+        keys.reduce(|all, key| format!("{all}, {key}"))
+    }
 }
 
 /// Numbers of one size, in simulated seconds.
@@ -89,7 +117,7 @@ impl What {
     /// The scenario; none for what has a module of its own.
     fn toml(self) -> &'static str {
         match self {
-            Self::Lifeguard => "",
+            Self::Lifeguard | Self::Load | Self::Repair => "",
             Self::Convergence => {
                 "about = \"Events spread\"\nlasts = \"60s\"\ncluster.nodes = 2\n\
                  [[work]]\nfrom = \"16s\"\nuntil = \"25s\"\nevery = \"1s\"\nevent.payload = 64\n\
@@ -110,7 +138,7 @@ impl What {
 
     fn numbers(self, report: &Report) -> Vec<(&'static str, Vec<f64>)> {
         match self {
-            Self::Lifeguard => Vec::new(),
+            Self::Lifeguard | Self::Load | Self::Repair => Vec::new(),
             Self::Convergence => vec![("event at the last node", report.delivered_after.clone())],
             Self::Detection => vec![
                 ("noticed by the first node", report.noticed_first.clone()),
@@ -126,25 +154,19 @@ impl What {
 
 pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
     args.plot.as_deref().map_or(Ok(()), check_writable)?;
-    if let What::Lifeguard = args.what {
-        return lifeguard::bench(args);
+    match args.what {
+        What::Lifeguard => return lifeguard::bench(args),
+        What::Load => return load::bench(args),
+        What::Repair => return repair::bench(args),
+        What::Convergence | What::Detection | What::Partition => {}
     }
     let mut rows: Vec<Row> = Vec::new();
-    let nodes = match args.nodes[..] {
-        [] => &[100, 1_000],
-        ref given => given,
-    };
     // All, before any takes its time.
     let mut scenarios = Vec::new();
-    for &nodes in nodes {
+    for &nodes in args.nodes_or(&[100, 1_000]) {
         scenarios.push((None, scenario(args, nodes, &[])?));
-        if !args.beside.is_empty() {
-            let set = args
-                .beside
-                .iter()
-                .map(|(key, value)| format!("{key}={value}"));
-            let set = Some(set.collect::<Vec<_>>().join(", "));
-            scenarios.push((set, scenario(args, nodes, &args.beside)?));
+        if let Some(label) = args.beside_label() {
+            scenarios.push((Some(label), scenario(args, nodes, &args.beside)?));
         }
     }
     for (beside, scenario) in scenarios {
@@ -196,13 +218,18 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
     Ok(Verdict::of(rows.iter().all(|row| row.failed == 0)))
 }
 
-fn scenario(args: &Args, count: usize, beside: &[(String, String)]) -> Result<Scenario, BadInput> {
+fn check_nodes(count: usize) -> Result<(), BadInput> {
     let most = Cluster::MOST;
     if !(2..=most).contains(&count) {
         return Err(BadInput(format!(
             "--nodes is {count}, accepted is 2 to {most}"
         )));
     }
+    Ok(())
+}
+
+fn scenario(args: &Args, count: usize, beside: &[(String, String)]) -> Result<Scenario, BadInput> {
+    check_nodes(count)?;
     let nodes = count.to_string();
     let set = args.set.iter().chain(beside);
     let mut overrides: Vec<_> = set

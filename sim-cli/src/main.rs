@@ -66,7 +66,7 @@ enum Command {
     Replay(replay::Args),
     Postmortem(postmortem::Args),
     Compare(compare::Args),
-    Bench(bench::Args),
+    Bench(Box<bench::Args>),
 }
 
 /// How a command ended, if its input was good.

@@ -118,7 +118,7 @@ fn hint(cluster: &Cluster) {
     }
 }
 
-fn parse(text: &str, overrides: &[(String, String)]) -> Result<Trial, BadInput> {
+pub(crate) fn parse(text: &str, overrides: &[(String, String)]) -> Result<Trial, BadInput> {
     let overrides: Vec<(&str, &str)> = overrides
         .iter()
         .map(|(key, value)| (key.as_str(), value.as_str()))

@@ -55,6 +55,14 @@ pub struct Usage {
     pub stream_bytes_received: u64,
 }
 
+impl Usage {
+    /// Returns the bytes sent in datagrams and streams together.
+    #[must_use]
+    pub fn bytes_sent(&self) -> u64 {
+        self.datagram_bytes_sent + self.stream_bytes_sent
+    }
+}
+
 impl std::ops::AddAssign for Usage {
     fn add_assign(&mut self, other: Self) {
         self.datagrams_sent += other.datagrams_sent;

@@ -48,6 +48,11 @@ impl Regions {
         }
     }
 
+    /// Returns the region of a node.
+    pub(crate) fn of(&self, node: usize) -> usize {
+        usize::from(self.of.get(node).copied().unwrap_or(0))
+    }
+
     /// Nanoseconds of the longest way.
     pub(crate) fn farthest(&self) -> u64 {
         let most = self.distances.iter().flatten().max().copied().unwrap_or(0);
@@ -56,8 +61,7 @@ impl Regions {
 
     /// Nanoseconds on the way from one node to another.
     pub(crate) fn distance(&self, from: usize, to: usize, draws: &mut Draws) -> u64 {
-        let region = |node: usize| usize::from(self.of.get(node).copied().unwrap_or(0));
-        let base = self.distances[region(from)][region(to)];
+        let base = self.distances[self.of(from)][self.of(to)];
         let more = (base as f64 * self.jitter) as u64;
         base + if more > 0 {
             scale(draws.next(), more)

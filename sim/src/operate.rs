@@ -110,6 +110,17 @@ impl World {
     /// # Errors
     /// Those of [`Node::set_tags`], and [`CommandError::NotRunning`] if the node does not run.
     pub fn set_tags(&mut self, node: usize, tags: &Tags) -> Result<CommandId, CommandError> {
+        let bytes = tags
+            .iter()
+            .map(|(key, value)| key.len() + value.len())
+            .sum();
+        self.observe(
+            node,
+            What::Submitted {
+                bytes,
+                stored: true,
+            },
+        );
         self.command(node, Deed::SetTags, |it, now| it.set_tags(tags, now))
     }
 
@@ -127,6 +138,8 @@ impl World {
         let now = self.local(node);
         let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
         let version = running.set_state(key, value, ttl, now)?;
+        let value = Some(value);
+        self.observe(node, What::Wrote { key, value, ttl });
         self.note_op(node, Deed::SetState);
         self.drain(node, false);
         Ok(version)
@@ -140,6 +153,10 @@ impl World {
         let now = self.local(node);
         let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
         let removed = running.remove_state(key, now)?;
+        if removed {
+            let (value, ttl) = (None, None);
+            self.observe(node, What::Wrote { key, value, ttl });
+        }
         self.note_op(node, Deed::RemoveState);
         self.drain(node, false);
         Ok(removed)
@@ -157,7 +174,13 @@ impl World {
     ) -> Result<LamportTime, CommandError> {
         let now = self.local(node);
         let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
-        let ltime = running.user_event(name, payload, false, now)?;
+        let ltime = running
+            .user_event(name, payload, false, now)
+            .inspect_err(|error| {
+                if !matches!(error, CommandError::NotRunning | CommandError::TooLarge(_)) {
+                    self.observe(node, What::Refused);
+                }
+            })?;
         let sent = What::Sent {
             ltime,
             name,
@@ -181,6 +204,7 @@ impl World {
         member: &str,
         payload: &[u8],
     ) -> Result<CommandId, CommandError> {
+        self.note_message(node, payload.len());
         self.command(node, Deed::Send, |it, now| it.send(member, payload, now))
     }
 
@@ -234,6 +258,7 @@ impl World {
         let now = self.local(node);
         let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
         let query = running.query(name, payload, params, now)?;
+        self.note_message(node, name.len() + payload.len());
         self.note_op(node, Deed::Query);
         // The node's own answer comes at once.
         self.observe(node, What::Asked { query, name });
@@ -251,6 +276,7 @@ impl World {
         query: QueryKey,
         payload: &[u8],
     ) -> Result<(), RespondError> {
+        self.note_message(node, payload.len());
         let mut result = Err(RespondError::PastDeadline);
         let _ = self.command(node, Deed::Respond, |it, now| {
             result = it.respond(query, payload, now);
@@ -437,6 +463,11 @@ impl World {
         self.note_op(node, deed);
         self.drain(node, false);
         Ok(id)
+    }
+
+    fn note_message(&mut self, node: usize, bytes: usize) {
+        let stored = false;
+        self.observe(node, What::Submitted { bytes, stored });
     }
 
     pub(crate) fn note_op(&mut self, node: usize, deed: Deed) {

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use serf_core::{StreamFailure, StreamId, StreamInput};
 
 use crate::blocked::Held;
+use crate::check::What;
 use crate::errand::Input;
 use crate::event::Occurrence;
 use crate::network::Passage;
@@ -32,6 +33,10 @@ impl World {
             return self.pool.give(payload);
         };
         host.usage.stream_bytes_sent += payload.len() as u64;
+        if let Some(to) = self.streams.node(connection, side.other()) {
+            let bytes = &payload;
+            self.observe(node, What::Streamed { to, bytes });
+        }
         self.send_segment(connection, side.other(), Segment::Data(payload));
     }
 

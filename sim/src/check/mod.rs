@@ -13,6 +13,7 @@ mod delivery;
 mod differences;
 mod false_failures;
 mod incarnations;
+mod ledger;
 mod node_set;
 mod packets;
 mod queries;
@@ -28,7 +29,7 @@ use std::ops::BitOr;
 use std::time::Duration;
 
 use serf_core::snapshot::State;
-use serf_core::{Answer, Event, Instant, LamportTime, Params, QueryKey};
+use serf_core::{Answer, Event, Instant, LamportTime, Params, QueryKey, Status};
 
 use crate::world::World;
 
@@ -37,10 +38,10 @@ pub use bounds::Bounds;
 pub use clocks::Clocks;
 pub use deadlines::Deadlines;
 pub use delivery::Delivery;
-pub(crate) use delivery::identity;
 pub use differences::Differences;
 pub use false_failures::FalseFailures;
 pub use incarnations::Incarnations;
+pub(crate) use ledger::{Ledger, Receipt};
 pub(crate) use node_set::NodeSet;
 pub use packets::Packets;
 pub use queries::Queries;
@@ -116,6 +117,31 @@ pub enum What<'a> {
     Done(Deed),
     /// Something was done to the network; the index of the node is one that no node has.
     Network(NetworkDeed),
+    /// The node refused a user event because of backpressure.
+    Refused,
+    /// The node accepted a write to its key-value state.
+    Wrote {
+        /// The key.
+        key: &'a str,
+        /// The new value, or `None` if the key was deleted.
+        value: Option<&'a str>,
+        /// The time after which the value expires.
+        ttl: Option<Duration>,
+    },
+    /// The application submitted tags, a query, a response or a direct message.
+    Submitted {
+        /// The size of the application's data.
+        bytes: usize,
+        /// Whether other nodes keep the data, as they do with tags.
+        stored: bool,
+    },
+    /// The node wrote to a stream.
+    Streamed {
+        /// The index of the peer.
+        to: usize,
+        /// The bytes written.
+        bytes: &'a [u8],
+    },
 }
 
 /// What was done to a node from outside, by an operator or by fate.
@@ -172,7 +198,10 @@ impl What<'_> {
         match self {
             Self::Started { .. } => Wants::STARTED,
             Self::Event(_) => Wants::EVENTS,
-            Self::Sent { .. } => Wants::SENT,
+            Self::Sent { .. } | Self::Refused | Self::Wrote { .. } | Self::Submitted { .. } => {
+                Wants::SENT
+            }
+            Self::Streamed { .. } => Wants::STREAMS,
             Self::Asked { .. } | Self::Answered { .. } => Wants::QUERIES,
             Self::Datagram { .. } => Wants::DATAGRAMS,
             Self::Waits { .. } => Wants::WAITS,
@@ -196,14 +225,16 @@ impl Wants {
     pub const DATAGRAMS: Self = Self(4);
     /// [`What::Waits`].
     pub const WAITS: Self = Self(8);
-    /// [`What::Sent`].
+    /// [`What::Sent`], [`What::Refused`], [`What::Wrote`] and [`What::Submitted`].
     pub const SENT: Self = Self(16);
     /// [`What::Done`] and [`What::Network`].
     pub const DEEDS: Self = Self(32);
     /// [`What::Asked`] and [`What::Answered`].
     pub const QUERIES: Self = Self(64);
+    /// [`What::Streamed`].
+    pub const STREAMS: Self = Self(128);
     /// Everything.
-    pub const ALL: Self = Self(127);
+    pub const ALL: Self = Self(255);
 
     fn includes(self, kind: Self) -> bool {
         self.0 & kind.0 != 0
@@ -372,11 +403,33 @@ pub(crate) fn steady(world: &World, node: usize, cluster: u32, at: Instant) -> b
 /// settings have neither, so that there is no bound.
 #[must_use]
 pub fn settling_time(params: &Params, nodes: usize) -> Option<Duration> {
-    let (sync, reconnect) = (params.push_pull_interval, params.reconnect_interval);
-    if sync.is_zero() || reconnect.is_zero() {
-        return None;
-    }
-    // State exchanges become rarer with each doubling of the cluster beyond 32.
+    let (sync, reconnect) = (push_pull_period(params, nodes)?, params.reconnect_interval);
+    (!reconnect.is_zero()).then(|| 2 * (sync + reconnect) + 30 * params.probe_interval)
+}
+
+/// Returns the time between a node's push/pulls, which grows with each doubling beyond 32 nodes.
+fn push_pull_period(params: &Params, nodes: usize) -> Option<Duration> {
     let doublings = nodes.div_ceil(32).next_power_of_two().ilog2();
-    Some(2 * (sync * (doublings + 1) + reconnect) + 30 * params.probe_interval)
+    Some(params.push_pull_interval * (doublings + 1)).filter(|period| !period.is_zero())
+}
+
+/// Returns the nodes that have been healthy, on an unchanged fair network, for the settling time.
+fn settled(world: &World) -> NodeSet {
+    let network = world.network();
+    let bound =
+        settling_time(&world.params, world.len()).filter(|_| network.is_fair(&world.params));
+    let calm_since = world.network_disturbed.max(network.busy_until());
+    let settled = world.running().filter(|&node| {
+        let host = &world.hosts[node];
+        bound.is_some_and(|bound| calm_since.max(host.disturbed) + bound < world.now())
+            && host.is_healthy()
+            && !world.is_contested(node)
+    });
+    settled.collect()
+}
+
+/// Returns `true` if `node` lists `other` as alive.
+fn sees_alive(world: &World, node: usize, other: usize) -> bool {
+    let member = world.node(node).and_then(|it| it.member(world.name(other)));
+    member.is_some_and(|member| member.status() == Status::Alive)
 }

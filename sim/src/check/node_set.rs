@@ -24,7 +24,7 @@ impl NodeSet {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = usize> + '_ {
-        let words = self.0.iter().enumerate();
+        let words = self.0.iter().enumerate().filter(|(_, word)| **word != 0);
         words.flat_map(|(nth, word)| {
             let bits = (0..64).filter(move |bit| word >> bit & 1 == 1);
             bits.map(move |bit| nth * 64 + bit)

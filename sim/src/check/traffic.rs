@@ -1,34 +1,87 @@
-//! What a node sends stays within a budget.
+//! Nodes send no more than their settings, the workload and the faults explain.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
-use serf_core::{Instant, Params};
+use serf_core::{Event, Instant, MemberEventKind, Params};
 
-use super::{Check, Tally, Wants};
+use super::{Check, Observation, Tally, Wants, What, push_pull_period};
+use crate::host::Usage;
 use crate::world::World;
 
-/// No node sends more bytes in datagrams per second than its budget, on average over ten seconds.
-/// These are seconds of its own clock if that is fast: by that it gossips and probes.
+/// The period over which traffic is averaged.
+const WINDOW: Duration = Duration::from_secs(10);
+/// How long repair traffic may continue after a fault or a membership change.
+const RECOVERY_TIME: Duration = Duration::from_secs(60);
+/// Allowance for the headers and acknowledgement of one message.
+const MESSAGE_OVERHEAD: usize = 64;
+/// Allowance for one member in a push/pull, without its tags.
+const MEMBER_BYTES: f64 = 160.0;
+
+/// Checks the bytes that nodes send in datagrams and streams, averaged over ten seconds.
 ///
-/// By default the budget follows from the settings: every round of gossip with full packets, and
-/// twenty more full packets for each probe interval. That is what a node may need in a storm; for
-/// what it needs at rest set a limit.
+/// The default allowance is the sum of:
+///
+/// | | any one node | the mean of all nodes |
+/// |---|---|---|
+/// | gossip | every round, in full packets | the same |
+/// | probes | 20 packets per probe interval | 4 |
+/// | events, queries, tags, writes and messages | 16 copies of each | 4 |
+/// | push/pull | 8 full states, plus twice the scheduled rate | twice the scheduled rate |
+///
+/// During a fault or a membership change, and for a minute afterwards, the mean is not checked. A
+/// node may then resend all earlier work, and stream two full states to every other node.
+///
+/// A node with a fast clock is measured by that clock. Use [`Traffic::limit`] for a fixed bound.
 #[derive(Debug, Clone, Default)]
 pub struct Traffic {
     limit: Option<u64>,
-    /// Bytes sent, by node, at the last look.
-    sent: Vec<u64>,
-    /// What the clock of each node showed then.
-    local: Vec<Instant>,
-    looked: Instant,
+    /// Each node's counters and clock at the start of the window.
+    baseline: Vec<(Usage, Instant)>,
+    window_start: Instant,
+    work: Work,
+    membership_changed: Instant,
     windows: u64,
-    most: u64,
+    peak_rate: u64,
+    peak_percent: u64,
 }
 
-const WINDOW: Duration = Duration::from_secs(10);
+/// Bytes that applications have submitted, overhead included.
+#[derive(Debug, Clone, Default)]
+struct Work {
+    this_window: f64,
+    last_window: f64,
+    total: f64,
+    /// Tags and key-value writes: an upper bound on what a full state holds of them.
+    stored: f64,
+    /// Lamport time and size of the events that a full state can hold.
+    history: VecDeque<(u64, f64)>,
+}
+
+impl Work {
+    fn add(&mut self, bytes: usize) -> f64 {
+        let bytes = (bytes + MESSAGE_OVERHEAD) as f64;
+        self.this_window += bytes;
+        self.total += bytes;
+        bytes
+    }
+
+    fn full_state(&self, world: &World) -> f64 {
+        let tags = world.hosts.iter().flat_map(|host| &host.identity.tags);
+        let tags: usize = tags.map(|(key, value)| key.len() + value.len()).sum();
+        let events: f64 = self.history.iter().map(|event| event.1).sum();
+        world.len() as f64 * MEMBER_BYTES + tags as f64 + self.stored + events
+    }
+}
+
+/// Returns the bytes per second of full gossip rounds, plus `probes` packets per probe interval.
+fn protocol_rate(params: &Params, probes: f64) -> f64 {
+    let gossip = f64::from(params.gossip_nodes) / params.gossip_interval.as_secs_f64();
+    params.packet_budget as f64 * (gossip + probes / params.probe_interval.as_secs_f64())
+}
 
 impl Traffic {
-    /// A budget in bytes per node and second.
+    /// Creates a check with a fixed limit in bytes per node and second, streams included.
     #[must_use]
     pub fn limit(bytes_per_second: u64) -> Self {
         Self {
@@ -36,14 +89,16 @@ impl Traffic {
             ..Self::default()
         }
     }
-}
 
-/// Bytes per second.
-fn budget(params: &Params) -> u64 {
-    let packet = params.packet_budget as f64;
-    let gossip = f64::from(params.gossip_nodes) / params.gossip_interval.as_secs_f64();
-    let probes = 20.0 / params.probe_interval.as_secs_f64();
-    (packet * (gossip + probes)) as u64
+    fn judge(&mut self, rate: f64, allowed: f64, carrier: &str) -> Result<(), String> {
+        self.peak_percent = self.peak_percent.max((100.0 * rate / allowed) as u64);
+        if rate.floor() > allowed {
+            return Err(format!(
+                "sent {rate:.0} bytes per second in {carrier}; the limit is {allowed:.0}"
+            ));
+        }
+        Ok(())
+    }
 }
 
 impl Check for Traffic {
@@ -52,37 +107,97 @@ impl Check for Traffic {
     }
 
     fn wants(&self) -> Wants {
-        Wants::NOTHING
+        Wants::SENT | Wants::EVENTS
     }
 
     fn is_local(&self) -> bool {
         true
     }
 
+    fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
+        let work = &mut self.work;
+        match seen.what {
+            What::Sent {
+                ltime,
+                name,
+                payload,
+            } => {
+                let bytes = work.add(name.len() + payload.len());
+                work.history.push_back((ltime.get(), bytes));
+                let oldest = ltime.get().saturating_sub(seen.world.params.event_buffer);
+                while work.history.front().is_some_and(|event| event.0 < oldest) {
+                    work.history.pop_front();
+                }
+            }
+            What::Wrote { key, value, .. } => {
+                work.stored += work.add(key.len() + value.map_or(0, str::len))
+            }
+            What::Submitted { bytes, stored } => {
+                work.add(bytes);
+                work.stored += if stored { bytes as f64 } else { 0.0 };
+            }
+            What::Event(Event::Member(change)) if change.kind != MemberEventKind::Update => {
+                self.membership_changed = seen.at;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
     fn look(&mut self, world: &World) -> Result<(), String> {
-        let passed = world.now().since(self.looked);
+        const BOTH: &str = "datagrams and streams";
+        let (now, passed) = (world.now(), world.now().since(self.window_start));
         if passed < WINDOW {
             return Ok(());
         }
-        self.sent.resize(world.len(), 0);
-        self.local.resize(world.len(), self.looked);
-        self.looked = world.now();
-        for node in 0..world.len() {
-            let local = world.hosts[node].clock.local(world.now());
-            let own = local.since(std::mem::replace(&mut self.local[node], local));
-            let sent = world.usage(node).datagram_bytes_sent;
-            let before = std::mem::replace(&mut self.sent[node], sent);
-            let rate = ((sent - before) as f64 / own.max(passed).as_secs_f64()) as u64;
-            self.windows += u64::from(rate > 0);
-            self.most = self.most.max(rate);
-            let limit = self
-                .limit
-                .unwrap_or_else(|| budget(&world.hosts[node].params));
-            if rate > limit {
-                return Err(format!(
-                    "node {node} sent {rate} bytes per second, accepted are {limit}"
-                ));
-            }
+        self.baseline
+            .resize(world.len(), (Usage::default(), self.window_start));
+        let calm = world.quiet_since().is_some_and(|since| {
+            since.max(self.membership_changed) + RECOVERY_TIME <= self.window_start
+        });
+        self.window_start = now;
+
+        // From here on, all amounts are bytes per second.
+        let (seconds, nodes) = (passed.as_secs_f64(), world.len() as f64);
+        let recent = self.work.this_window.max(self.work.last_window);
+        self.work.last_window = std::mem::take(&mut self.work.this_window);
+        let work = if calm { recent } else { self.work.total } / seconds;
+        let state = self.work.full_state(world) / seconds;
+        // Both sides of a push/pull send their state.
+        let period = push_pull_period(&world.params, world.running().count());
+        let scheduled = period.map_or(0.0, |period| 2.0 * state * seconds / period.as_secs_f64());
+        let repair = if calm {
+            0.0
+        } else {
+            2.0 * nodes * (state + work)
+        };
+
+        let (mut sum, mut sum_allowed) = (0.0, 8.0 * state);
+        for (node, host) in world.hosts.iter().enumerate() {
+            let local = host.clock.local(now);
+            let (before, then) = std::mem::replace(&mut self.baseline[node], (host.usage, local));
+            let elapsed = local.since(then).max(passed).as_secs_f64();
+            let datagrams =
+                (host.usage.datagram_bytes_sent - before.datagram_bytes_sent) as f64 / elapsed;
+            let rate = (host.usage.bytes_sent() - before.bytes_sent()) as f64 / elapsed;
+            self.windows += u64::from(rate > 0.0);
+            self.peak_rate = self.peak_rate.max(rate as u64);
+            sum += rate;
+            sum_allowed += protocol_rate(&host.params, 4.0) + 4.0 * work + 2.0 * scheduled;
+
+            let in_datagrams = protocol_rate(&host.params, 20.0) + 16.0 * work;
+            let in_both = in_datagrams + 8.0 * state + 2.0 * scheduled + repair;
+            let verdict = match self.limit {
+                Some(limit) => self.judge(rate, limit as f64, BOTH),
+                None => self
+                    .judge(datagrams, in_datagrams, "datagrams")
+                    .and(self.judge(rate, in_both, BOTH)),
+            };
+            verdict.map_err(|excess| format!("node {node} {excess}"))?;
+        }
+        if calm && self.limit.is_none() && sum > 0.0 {
+            let verdict = self.judge(sum / nodes, sum_allowed / nodes, BOTH);
+            verdict.map_err(|excess| format!("without any fault, the average node {excess}"))?;
         }
         Ok(())
     }
@@ -90,7 +205,41 @@ impl Check for Traffic {
     fn tally(&self) -> Tally {
         vec![
             ("looks", self.windows),
-            ("most bytes per second", self.most),
+            ("most bytes per second", self.peak_rate),
+            ("most percent of the allowance", self.peak_percent),
         ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Failure;
+
+    /// Adds stream bytes to the first `nodes` of ten idle nodes, after `cause`.
+    fn stream(nodes: usize, bytes: u64, cause: fn(&mut World)) -> Result<(), Failure> {
+        let mut world = World::builder(1).nodes(10).joined().build();
+        world.run_for(RECOVERY_TIME + WINDOW)?;
+        cause(&mut world);
+        for host in &mut world.hosts[..nodes] {
+            host.usage.stream_bytes_sent += bytes;
+        }
+        world.run_for(WINDOW)
+    }
+
+    #[test]
+    fn unexplained_stream_bytes_fail_for_one_node_and_for_the_mean() {
+        let found = |nodes, bytes| stream(nodes, bytes, |_| {}).expect_err("too much").found;
+        assert!(found(1, 520_000).starts_with("node 0 sent"));
+        assert!(found(10, 300_000).contains("the average node"));
+    }
+
+    #[test]
+    fn work_and_faults_raise_the_allowance_but_do_not_lift_it() {
+        let write = |world: &mut World| drop(world.set_state(1, "key", &"x".repeat(9_000), None));
+        for cause in [write, |world: &mut World| world.crash(9)] {
+            assert_eq!(stream(1, 520_000, cause), Ok(()));
+            assert!(stream(1, 2_000_000, cause).is_err());
+        }
     }
 }

@@ -38,6 +38,7 @@ mod group;
 mod judge;
 mod keys;
 mod live;
+mod load;
 mod network;
 mod nodes;
 mod overrides;
@@ -68,6 +69,7 @@ pub use fault::{
 };
 pub use group::{Group, Speaks};
 pub use live::{Frame, Live};
+pub use load::{Load, LoadResult, Missed};
 pub use network::{BurstLoss, Distances, Network, Times};
 pub use nodes::{End, Node, Nodes, Part};
 pub use query::Query;

@@ -148,12 +148,13 @@ pub const TAIL: [(&str, f64); 5] = [
 ];
 
 /// What checks count that everybody wants to know.
-const COUNTED: [&str; 6] = [
+const COUNTED: [&str; 7] = [
     "seconds in which views were wrong again",
     "running nodes taken for failed",
     "false failures",
     "taken for failed for no known reason",
     "events that did not reach everybody",
+    "events refused",
     "wrong views at the end",
 ];
 

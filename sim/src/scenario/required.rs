@@ -75,7 +75,7 @@ impl Trial {
         if let Some(bound) = expect.delivered_to_all_within {
             add(
                 format!("user events reach all healthy connected nodes within {bound}"),
-                format!("{} judged", count("events judged")),
+                format!("{} judged", count("events held to the deadline")),
             );
         }
         if let Some(bound) = expect.caught_up_within {

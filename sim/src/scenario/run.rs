@@ -355,10 +355,9 @@ fn report_stop(report: &mut Report, went_on: bool) -> bool {
 
 /// What nodes have sent since all had joined.
 fn measure(report: &mut Report, after: Usage, before: Usage) {
-    let bytes = |it: &Usage| it.datagram_bytes_sent + it.stream_bytes_sent;
     let seconds = (report.simulated - report.began_at).max(1e-9);
     let per = |total: u64| total as f64 / seconds / report.nodes as f64;
-    report.bytes_per_node_per_second = per(bytes(&after) - bytes(&before));
+    report.bytes_per_node_per_second = per(after.bytes_sent() - before.bytes_sent());
     report.datagrams_per_node_per_second = per(after.datagrams_sent - before.datagrams_sent);
 }
 

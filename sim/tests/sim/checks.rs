@@ -220,7 +220,7 @@ fn events_have_to_reach_all_in_time_to_the_nanosecond() -> Result<(), Failure> {
     assert_eq!(run(took[0])?, took);
     let wrong = run(took[0] - Duration::from_nanos(1)).expect_err("it came too late");
     assert_eq!(wrong.expected, "user events are delivered to all, once");
-    let said = wrong.found.contains("; 9 nodes were");
+    let said = wrong.found.contains("; 9 nodes did");
     assert!(said, "all but one had it then: {}", wrong.found);
     Ok(())
 }

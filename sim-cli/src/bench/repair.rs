@@ -1,0 +1,92 @@
+//! `serf-sim bench repair`: the time and bytes that a node needs to recover one missed update.
+
+use serde::Serialize;
+use serf_sim::scenario::{Missed, quantile};
+
+use super::Args;
+use super::load::{measure, trial};
+use crate::run::json;
+use crate::table::{columns, number};
+use crate::{BadInput, Verdict};
+
+#[derive(Serialize)]
+struct Row<'a> {
+    what: &'a str,
+    nodes: usize,
+    unrepaired: usize,
+    seconds: Vec<f64>,
+    bytes: Vec<f64>,
+}
+
+pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
+    if args.plot.is_some() || !args.beside.is_empty() {
+        return Err(BadInput(
+            "bench repair supports neither --plot nor --beside".to_owned(),
+        ));
+    }
+    let tags = [(
+        "work.0".to_owned(),
+        r#"{ every = "250ms", tags.nodes = "1.." }"#.to_owned(),
+    )];
+    let mut cases = Vec::new();
+    for &nodes in args.nodes_or(&[1_000]) {
+        for (what, missed, keys) in [
+            ("event", Missed::Event, &[][..]),
+            ("member update", Missed::MemberUpdate, &[]),
+            ("event, 4 tag changes/s", Missed::Event, &tags),
+            (
+                "member update, 4 tag changes/s",
+                Missed::MemberUpdate,
+                &tags,
+            ),
+        ] {
+            cases.push((what, missed, trial(args, nodes, keys)?));
+        }
+    }
+    let results = measure(args, &cases, 5, |(_, missed, trial), seed, _| {
+        Some(trial.measure_repair(*missed, args.load.warm_up, seed))
+    })?;
+    let rows = cases
+        .iter()
+        .zip(results)
+        .map(|((what, _, trial), runs)| Row {
+            what,
+            nodes: trial.cluster.nodes,
+            unrepaired: runs.iter().filter(|run| run.is_none()).count(),
+            seconds: runs
+                .iter()
+                .flatten()
+                .map(|run| run.0.as_secs_f64())
+                .collect(),
+            bytes: runs.iter().flatten().map(|run| run.1 as f64).collect(),
+        });
+    if args.json {
+        sayln!("{}", json(&rows.collect::<Vec<_>>()));
+        return Ok(Verdict::Held);
+    }
+    let heads = [
+        "missed",
+        "nodes",
+        "unrepaired",
+        "median s",
+        "max s",
+        "median bytes",
+        "max bytes",
+    ];
+    let mut cells = vec![heads.map(str::to_owned).to_vec()];
+    for row in rows {
+        let mut line = vec![
+            row.what.to_owned(),
+            row.nodes.to_string(),
+            row.unrepaired.to_string(),
+        ];
+        for samples in [&row.seconds, &row.bytes] {
+            line.extend(
+                [0.5, 1.0].map(|share| quantile(samples, share).map_or("-".to_owned(), number)),
+            );
+        }
+        cells.push(line);
+    }
+    say!("{}", columns(&cells));
+    Ok(Verdict::Held)
+}
