@@ -7,7 +7,7 @@ mod repair;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use serf_sim::scenario::{Cluster, Report, Scenario, quantile};
+use serf_sim::scenario::{Cluster, Report, Trial, quantile};
 
 use crate::arguments::{count, pair};
 use crate::lifeguard;
@@ -172,7 +172,7 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
     for (beside, scenario) in scenarios {
         let nodes = scenario.cluster.nodes;
         let work: Vec<_> = (0..args.seeds.unwrap_or(20) as u64)
-            .map(|seed| (scenario.clone().into(), seed))
+            .map(|seed| (scenario.clone(), seed))
             .collect();
         let first = rows.len();
         let limits = Limits {
@@ -228,7 +228,7 @@ fn check_nodes(count: usize) -> Result<(), BadInput> {
     Ok(())
 }
 
-fn scenario(args: &Args, count: usize, beside: &[(String, String)]) -> Result<Scenario, BadInput> {
+fn scenario(args: &Args, count: usize, beside: &[(String, String)]) -> Result<Trial, BadInput> {
     check_nodes(count)?;
     let nodes = count.to_string();
     let set = args.set.iter().chain(beside);
@@ -237,7 +237,7 @@ fn scenario(args: &Args, count: usize, beside: &[(String, String)]) -> Result<Sc
         .collect();
     // The last, as the table says it.
     overrides.push(("cluster.nodes", nodes.as_str()));
-    let scenario = Scenario::parse_with(args.what.toml(), &overrides);
+    let scenario = Trial::parse_with(args.what.toml(), &overrides);
     scenario.map_err(|error| BadInput(error.to_string()))
 }
 

@@ -43,13 +43,12 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
     errln!("it fails with: {}", wrong.expected);
     let bar = ProgressBar::new_spinner();
     let mut found = wrong.found;
-    let mut fails = |smaller: &scenario::Scenario| {
+    let mut fails = |candidate: &scenario::Trial| {
         bar.tick();
-        if interrupt::came() {
+        // A workload may name nodes that a smaller cluster lacks.
+        if interrupt::came() || scenario::Trial::parse(&candidate.to_toml()).is_err() {
             return false;
         }
-        let mut candidate = trial.clone();
-        candidate.scenario.clone_from(smaller);
         let report = candidate.run_watched(args.seed, &mut |_| !interrupt::came());
         let same = |it: &scenario::Wrong| kind(&it.expected) == kind(&wrong.expected);
         match report.failure.filter(same) {
@@ -60,7 +59,18 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
             None => false,
         }
     };
-    let shrunk = scenario::shrink(&trial.scenario, args.tries, &mut fails);
+    for nth in (0..trial.workloads.len()).rev() {
+        let mut candidate = trial.clone();
+        candidate.workloads.remove(nth);
+        if fails(&candidate) {
+            trial = candidate;
+        }
+    }
+    let shrunk = scenario::shrink(&trial.scenario, args.tries, &mut |smaller| {
+        let mut candidate = trial.clone();
+        candidate.scenario.clone_from(smaller);
+        fails(&candidate)
+    });
     bar.finish_and_clear();
     let mut small = trial.clone();
     small.scenario = shrunk.scenario;

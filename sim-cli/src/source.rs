@@ -4,7 +4,7 @@ use std::fs::OpenOptions;
 use std::path::Path;
 use std::sync::Once;
 
-use serf_sim::scenario::{Cluster, Scenario, Trial, builtins};
+use serf_sim::scenario::{Cluster, Trial, builtins};
 
 use crate::BadInput;
 use crate::arguments::pair;
@@ -90,12 +90,9 @@ impl Scenarios {
         match self {
             Self::One(scenario) => Ok((**scenario).clone()),
             Self::Drawn { nodes, overrides } => {
-                let drawn = match nodes {
-                    Some(nodes) => Scenario::draw_for(seed, *nodes),
-                    None => Scenario::draw(seed),
-                };
+                let drawn = Trial::draw(seed, *nodes);
                 match overrides.is_empty() {
-                    true => Ok(drawn.into()),
+                    true => Ok(drawn),
                     false => parse(&drawn.to_toml(), overrides),
                 }
             }

@@ -220,6 +220,24 @@ pub enum Op {
         /// The tags.
         tags: Tags,
     },
+    /// See [`World::set_state`](crate::World::set_state).
+    SetState {
+        /// The node's index.
+        node: usize,
+        /// The key.
+        key: String,
+        /// The value.
+        value: String,
+        /// The time after which the value expires.
+        ttl: Option<Duration>,
+    },
+    /// See [`World::remove_state`](crate::World::remove_state).
+    RemoveState {
+        /// The node's index.
+        node: usize,
+        /// The key.
+        key: String,
+    },
 }
 
 const _: () = assert!(size_of::<Occurrence>() <= 32, "an event is four words");

@@ -262,6 +262,7 @@ impl World {
         self.note_op(node, Deed::Query);
         // The node's own answer comes at once.
         self.observe(node, What::Asked { query, name });
+        self.observe(node, What::Addressed { query, params });
         self.drain(node, false);
         Ok(query)
     }
@@ -448,6 +449,13 @@ impl World {
             }
             Op::RemoveRoute(id) => self.remove_route(id),
             Op::ConfigureTags { node, tags } => self.configure_tags(node, tags),
+            Op::SetState {
+                node,
+                key,
+                value,
+                ttl,
+            } => drop(self.set_state(node, &key, &value, ttl)),
+            Op::RemoveState { node, key } => drop(self.remove_state(node, &key)),
         }
     }
 

@@ -53,6 +53,9 @@ pub(super) struct Options {
     /// Additional one-way latency between regions
     #[arg(long, value_name = "TIME", default_value = "150ms", value_parser = time, requires = "regions")]
     distance: Duration,
+    /// Do not give the nodes a `region` tag
+    #[arg(long, requires = "regions")]
+    untagged: bool,
 }
 
 /// The results of one cluster size, variant and rate, over all seeds.
@@ -117,6 +120,7 @@ pub(super) fn trial(
             "network.regions.nodes",
             format!("{:?}", vec![nodes / count; count]),
         );
+        set("cluster.region_tags", (!options.untagged).to_string());
         set("network.regions.distances", format!("{rows:?}"));
     }
     parse(

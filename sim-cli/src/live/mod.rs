@@ -112,7 +112,7 @@ impl Stage {
             )));
         }
         let seed = seed.unwrap_or(trial.seed);
-        let live = Live::start(&trial.scenario, seed);
+        let live = Live::start_trial(&trial, seed);
         let live = live.map_err(|wrong| BadInput(wrong.to_string()))?;
         Ok(Self {
             source,

@@ -20,10 +20,12 @@ pub(super) fn faults(page: &Page<'_>) -> String {
         let to = to.map_or(high, |end| end.as_secs_f64());
         rows.push((from, to, fault.label(), "fault"));
     }
-    for work in &page.scenario.work {
+    let plain = page.scenario.work.iter().map(|work| (work, work.kind()));
+    let workloads = page.scenario.workloads.iter();
+    for (work, kind) in plain.chain(workloads.map(|it| (&it.work, it.kind()))) {
         let from = work.from.0.as_secs_f64();
         let to = work.end(page.scenario.lasts.0).as_secs_f64();
-        let what = format!("{} every {}", work.kind().replace('_', " "), work.every);
+        let what = format!("{} every {}", kind.replace('_', " "), work.every);
         rows.push((from, to, what, "work"));
     }
     if rows.is_empty() {

@@ -149,7 +149,8 @@ impl Ledger {
         let (mut covered, mut missed) = (false, false);
         let from = self.index.range((times.start, 0, 0)..);
         for &(_, _, id) in from.take_while(|entry| entry.0 < times.end) {
-            covered = true;
+            // With gossip, a node cannot always tell whether it lost an event.
+            covered |= self.events[id].tree_only;
             if !self.events[id].delivered.contains(node) {
                 self.events[id].missed.insert(node);
                 missed = true;

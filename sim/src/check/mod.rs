@@ -13,6 +13,7 @@ mod delivery;
 mod differences;
 mod false_failures;
 mod incarnations;
+mod key_values;
 mod ledger;
 mod node_set;
 mod packets;
@@ -29,7 +30,7 @@ use std::ops::BitOr;
 use std::time::Duration;
 
 use serf_core::snapshot::State;
-use serf_core::{Answer, Event, Instant, LamportTime, Params, QueryKey, Status};
+use serf_core::{Answer, Event, Instant, LamportTime, Params, QueryKey, QueryParams, Status};
 
 use crate::world::World;
 
@@ -41,6 +42,7 @@ pub use delivery::Delivery;
 pub use differences::Differences;
 pub use false_failures::FalseFailures;
 pub use incarnations::Incarnations;
+pub use key_values::KeyValues;
 pub(crate) use ledger::{Ledger, Receipt};
 pub(crate) use node_set::NodeSet;
 pub use packets::Packets;
@@ -135,6 +137,13 @@ pub enum What<'a> {
         /// Whether other nodes keep the data, as they do with tags.
         stored: bool,
     },
+    /// The parameters of the query that was just [asked](Self::Asked).
+    Addressed {
+        /// The query's key.
+        query: QueryKey,
+        /// Its filters and options.
+        params: &'a QueryParams,
+    },
     /// The node wrote to a stream.
     Streamed {
         /// The index of the peer.
@@ -202,7 +211,7 @@ impl What<'_> {
                 Wants::SENT
             }
             Self::Streamed { .. } => Wants::STREAMS,
-            Self::Asked { .. } | Self::Answered { .. } => Wants::QUERIES,
+            Self::Asked { .. } | Self::Addressed { .. } | Self::Answered { .. } => Wants::QUERIES,
             Self::Datagram { .. } => Wants::DATAGRAMS,
             Self::Waits { .. } => Wants::WAITS,
             Self::Done(_) | Self::Network(_) => Wants::DEEDS,
@@ -229,7 +238,7 @@ impl Wants {
     pub const SENT: Self = Self(16);
     /// [`What::Done`] and [`What::Network`].
     pub const DEEDS: Self = Self(32);
-    /// [`What::Asked`] and [`What::Answered`].
+    /// [`What::Asked`], [`What::Addressed`] and [`What::Answered`].
     pub const QUERIES: Self = Self(64);
     /// [`What::Streamed`].
     pub const STREAMS: Self = Self(128);

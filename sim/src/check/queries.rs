@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use serf_core::{Answer, Instant, Name, QueryKey};
+use serf_core::{Answer, Instant, Name, QueryKey, QueryParams};
 
 use super::node_set::NodeSet;
 use super::{Check, Observation, Tally, Wants, What, steady};
@@ -24,6 +24,7 @@ pub struct Queries {
     /// Those to be judged, oldest first.
     pending: VecDeque<(Id, Instant)>,
     answers: u64,
+    acks: u64,
     judged: u64,
     unjudged: u64,
     /// How long the last answer to each judged query took.
@@ -42,6 +43,14 @@ struct Asked {
     /// The nodes that did within the bound.
     in_time: NodeSet,
     last: Instant,
+    params: QueryParams,
+    acked: BTreeSet<Name>,
+}
+
+impl Asked {
+    fn addresses(&self, name: &Name) -> bool {
+        self.params.filter_nodes.is_empty() || self.params.filter_nodes.contains(name)
+    }
 }
 
 impl Queries {
@@ -68,13 +77,17 @@ impl Queries {
         let (asker, cluster) = (id.0, world.cluster_of(id.0));
         let steady = |node| steady(world, node, cluster, query.at);
         let disturbed = world.network().is_cut() || world.network_disturbed > query.at;
-        if disturbed || !world.answering || !steady(asker) {
+        if disturbed || !query.params.filter_tags.is_empty() || !world.answering || !steady(asker) {
             self.unjudged += 1;
             return Ok(());
         }
         self.judged += 1;
-        let mut running = world.running();
-        let silent = running.find(|&node| steady(node) && !query.in_time.contains(node));
+        let mut running = world
+            .running()
+            .filter(|&node| query.addresses(world.name(node)));
+        let acked = |node| !query.params.request_ack || query.acked.contains(world.name(node));
+        let silent =
+            running.find(|&node| steady(node) && !(query.in_time.contains(node) && acked(node)));
         let Some(node) = silent else {
             self.latencies.push(query.last.since(query.at));
             return Ok(());
@@ -83,6 +96,22 @@ impl Queries {
         Err(format!(
             "node {node} did not answer {name:?} of node {asker} of {at:?} within {bound:?}"
         ))
+    }
+
+    fn acked(&mut self, asker: usize, query: QueryKey, from: &Name) -> Verdict {
+        self.acks += 1;
+        let known = self.asked.get_mut(&(asker, query));
+        let Some(known) = known.filter(|it| it.params.request_ack && it.addresses(from)) else {
+            return Err(format!(
+                "node {asker} got an ack from {from} that it did not request"
+            ));
+        };
+        if !known.acked.insert(from.clone()) {
+            return Err(format!(
+                "node {asker} got two acks from {from} for one query"
+            ));
+        }
+        Ok(())
     }
 
     fn answered(&mut self, seen: &Observation<'_>, query: QueryKey, from: &str) -> Verdict {
@@ -100,6 +129,11 @@ impl Queries {
             };
         };
         self.answers += 1;
+        if !known.addresses(&name) {
+            return Err(format!(
+                "{from} answered a query of node {asker} that excludes it"
+            ));
+        }
         if !known.answered.insert(name) && !seen.world.has_moved(node) {
             let name = &known.name;
             return Err(format!("{from} answers {name:?} of node {asker} twice"));
@@ -142,6 +176,8 @@ impl Check for Queries {
                     answered: BTreeSet::new(),
                     in_time: NodeSet::default(),
                     last: seen.at,
+                    params: QueryParams::default(),
+                    acked: BTreeSet::new(),
                 };
                 self.asked.insert(id, asked);
                 self.pending.push_back((id, seen.at));
@@ -151,6 +187,16 @@ impl Check for Queries {
                 query,
                 answer: Answer::Response { from, .. },
             } => self.answered(seen, query, from),
+            What::Answered {
+                query,
+                answer: Answer::Ack { from },
+            } => self.acked(seen.node, query, from),
+            What::Addressed { query, params } => {
+                if let Some(asked) = self.asked.get_mut(&(seen.node, query)) {
+                    asked.params = params.clone();
+                }
+                Ok(())
+            }
             _ => Ok(()),
         }
     }
@@ -172,6 +218,7 @@ impl Check for Queries {
     fn tally(&self) -> Tally {
         vec![
             ("answers", self.answers),
+            ("acks", self.acks),
             ("queries judged", self.judged),
             ("queries not judged", self.unjudged),
         ]

@@ -1,6 +1,7 @@
 //! Swarm mode: scenarios that nobody described.
 
 mod faults;
+mod load;
 mod people;
 
 use std::time::Duration;

@@ -18,6 +18,16 @@ pub enum Speaks {
     Memberlist,
 }
 
+impl Speaks {
+    pub(super) fn wires(self) -> Wires {
+        match self {
+            Self::Auto => Wires::Auto,
+            Self::Native => Wires::Native,
+            Self::Memberlist => Wires::Memberlist,
+        }
+    }
+}
+
 /// Nodes that differ from the others. Of two groups with one node the later has its way.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -87,11 +97,7 @@ impl Group {
     pub(super) fn apply(&self, world: &mut World, settings: &Config, nodes: Vec<usize>) {
         for &node in &nodes {
             if let Some(wires) = self.wires {
-                let wires = match wires {
-                    Speaks::Auto => Wires::Auto,
-                    Speaks::Native => Wires::Native,
-                    Speaks::Memberlist => Wires::Memberlist,
-                };
+                let wires = wires.wires();
                 let config = Config {
                     wires,
                     ..settings.clone()

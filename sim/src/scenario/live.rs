@@ -8,7 +8,7 @@ use serf_core::Params;
 use super::run::{converge, draws, joining_time};
 use super::{
     Crash, Event, Fault, Join, Network, Nodes, Partition, Scenario, Share, Span, Standard, Times,
-    Traffic, Work,
+    Traffic, Trial, Work,
 };
 use crate::check::Truth;
 use crate::chronicle::{Hop, News, Ripples};
@@ -25,6 +25,8 @@ const SOON: Duration = Duration::from_millis(1);
 /// work, so that [`Live::scenario`] does the same again, to the last bit.
 pub struct Live {
     scenario: Scenario,
+    /// The number of `[[work]]` entries of the file that are not in `scenario`.
+    workloads: usize,
     seed: u64,
     world: World,
     /// How long it has run since all had joined.
@@ -60,22 +62,31 @@ impl Live {
     /// # Errors
     /// If they do not find each other within a minute.
     pub fn start(scenario: &Scenario, seed: u64) -> Result<Self, Failure> {
-        let mut scenario = scenario.clone();
+        Self::start_trial(&scenario.clone().into(), seed)
+    }
+
+    /// Like [`Live::start`], with the additional work and settings of a [`Trial`].
+    ///
+    /// # Errors
+    /// Fails if the nodes do not converge after joining.
+    pub fn start_trial(trial: &Trial, seed: u64) -> Result<Self, Failure> {
+        let mut trial = trial.clone();
         // Whoever watches judges for himself.
-        scenario.expect.unchecked = Standard::ALL.to_vec();
-        let mut world = scenario.world(seed, vec![Box::new(Ripples::default())])?;
-        scenario.join(&mut world);
-        if !scenario.cluster.cold && scenario.cluster.nodes > 1 {
+        trial.scenario.expect.unchecked = Standard::ALL.to_vec();
+        let mut world = trial.world(seed, vec![Box::new(Ripples::default())])?;
+        trial.join(&mut world);
+        if !trial.cluster.cold && trial.cluster.nodes > 1 {
             let limit = joining_time(&world);
             if converge(&mut world, limit, &mut |_| true)?.is_none() {
                 return Err(world.failure("all nodes join", world.views().to_string()));
             }
         }
-        scenario.plan(&mut world, seed);
+        trial.plan(&mut world, seed);
         world.run_for(Duration::ZERO)?;
         let hops = world.find_check::<Ripples>().map_or(0, Ripples::count);
         Ok(Self {
-            scenario,
+            workloads: trial.workloads.len(),
+            scenario: trial.scenario,
             seed,
             world,
             ran: Duration::ZERO,
@@ -281,6 +292,7 @@ impl Live {
             all.push((format!("fault.{nth}"), inline(toml::Value::try_from(fault))));
         }
         for (nth, work) in scenario.work.iter().enumerate().skip(work) {
+            let nth = nth + self.workloads;
             all.push((format!("work.{nth}"), inline(toml::Value::try_from(work))));
         }
         all

@@ -55,6 +55,7 @@ mod shrink;
 mod trial;
 mod value;
 mod work;
+mod workload;
 
 use std::fmt;
 
@@ -82,6 +83,7 @@ pub use shrink::{Shrunk, shrink};
 pub use trial::Trial;
 pub use value::{Share, Span};
 pub use work::{Churn, Event, Work};
+pub use workload::Workload;
 
 /// A cluster, its network, what happens to it, and what must hold.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -156,6 +158,10 @@ impl Scenario {
     /// As for [`Scenario::parse`].
     pub fn parse_with(text: &str, overrides: &[(&str, &str)]) -> Result<Self, Invalid> {
         let trial = Trial::parse_with(text, overrides)?;
+        if trial.region_tags || !trial.workloads.is_empty() || !is_default(&trial.settings) {
+            let problem = "some keys of this file do not fit in a `Scenario`";
+            return Err(Invalid(format!("{problem}: use `Trial::parse`")));
+        }
         match trial.taken_for_failed {
             None => Ok(trial.scenario),
             Some(most) => {
@@ -172,16 +178,19 @@ impl Scenario {
     }
 
     fn validate(&self) -> Result<(), Invalid> {
+        self.validate_with(&self.config.params()?)
+    }
+
+    fn validate_with(&self, params: &serf_core::Params) -> Result<(), Invalid> {
         self.cluster.validate()?;
         for (nth, group) in self.groups.iter().enumerate() {
             group.validate(&format!("group.{nth}"), self.cluster.nodes)?;
         }
-        self.config.params()?;
         self.network.validate("network")?;
         for (nth, work) in self.work.iter().enumerate() {
             work.validate(&format!("work.{nth}"), self.cluster.nodes)?;
         }
-        payload::validate(self)?;
+        payload::validate(self, params)?;
         effect::validate(self)
     }
 }

@@ -6,17 +6,16 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue, Error, ValueDeserializer};
 
-use super::{Invalid, Scenario, not_toml};
+use super::settings::MoreSettings;
+use super::workload::Options;
+use super::{Invalid, Scenario, Trial, Workload, not_toml};
 
 /// The requirement that [`Expect`](super::Expect) has no field for, in the table `expect`.
 const TAKEN_FOR_FAILED: &str = "taken_for_failed";
 
-/// Reads a scenario, and the most running nodes that may be taken for failed if it says that.
+/// Parses a scenario without validating it. All work is in `workloads`, in the order of the file.
 /// Numbers stay the digits that they are until they are read: none is too large.
-pub(super) fn parse(
-    text: &str,
-    overrides: &[(&str, &str)],
-) -> Result<(Scenario, Option<u64>), Invalid> {
+pub(super) fn parse(text: &str, overrides: &[(&str, &str)]) -> Result<Trial, Invalid> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     if text.trim().is_empty() {
         let accepted = "TOML with `lasts` and `cluster.nodes` at least";
@@ -41,7 +40,7 @@ pub(super) fn parse(
     })
 }
 
-fn read(mut root: Spanned<DeValue<'_>>) -> Result<(Scenario, Option<u64>), Error> {
+fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
     let mut most = None;
     if let DeValue::Table(table) = root.get_mut()
         && let Some(expect) = table.get_mut("expect")
@@ -52,8 +51,49 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<(Scenario, Option<u64>), Error
         let accepted = "expect.taken_for_failed: accepted is a whole number from 0 up";
         most = Some(number.map_err(|_| serde::de::Error::custom(accepted))?);
     }
-    let scenario = Scenario::deserialize(ValueDeserializer::from(root))?;
-    Ok((scenario, most))
+    let mut region_tags = false;
+    let (mut settings, mut options) = (MoreSettings::default(), Vec::new());
+    if let DeValue::Table(table) = root.get_mut() {
+        if let Some(DeValue::Table(cluster)) = table.get_mut("cluster").map(Spanned::get_mut)
+            && let Some(value) = cluster.remove("region_tags")
+        {
+            region_tags = bool::deserialize(ValueDeserializer::from(value))?;
+        }
+        if let Some(config) = table.get_mut("config") {
+            settings = extract(config, MoreSettings::KEYS)?;
+        }
+        if let Some(DeValue::Array(work)) = table.get_mut("work").map(Spanned::get_mut) {
+            for entry in work.iter_mut() {
+                options.push(extract(entry, Options::KEYS)?);
+            }
+        }
+    }
+    let mut scenario = Scenario::deserialize(ValueDeserializer::from(root))?;
+    let work = std::mem::take(&mut scenario.work).into_iter().zip(options);
+    Ok(Trial {
+        scenario,
+        taken_for_failed: most,
+        region_tags,
+        workloads: work
+            .map(|(work, options)| Workload { work, options })
+            .collect(),
+        settings,
+    })
+}
+
+/// Removes `keys` from a table and deserialises them.
+fn extract<'a, T: Deserialize<'a>>(
+    from: &mut Spanned<DeValue<'a>>,
+    keys: &[&str],
+) -> Result<T, Error> {
+    let mut taken = DeTable::new();
+    if let DeValue::Table(table) = from.get_mut() {
+        taken.extend(keys.iter().filter_map(|key| table.remove_entry(*key)));
+    }
+    T::deserialize(ValueDeserializer::from(Spanned::new(
+        from.span(),
+        DeValue::Table(taken),
+    )))
 }
 
 /// Names what editors and web pages put into text that was TOML.

@@ -1,6 +1,6 @@
 //! Whether nodes take what a scenario has them send.
 
-use serf_core::{CommandError, QueryParams};
+use serf_core::{CommandError, Params, QueryParams};
 
 use super::{Invalid, Scenario, keys};
 use crate::world::World;
@@ -10,7 +10,7 @@ const BEYOND: usize = 1 << 16;
 
 /// Refuses user events and queries that are too large for the nodes that are to send them, as
 /// nobody would ever hear of them.
-pub(super) fn validate(scenario: &Scenario) -> Result<(), Invalid> {
+pub(super) fn validate(scenario: &Scenario, params: &Params) -> Result<(), Invalid> {
     let (mut events, mut queries) = (Vec::new(), Vec::new());
     for (nth, work) in scenario.work.iter().enumerate() {
         let event = work.event.iter().map(|it| it.payload);
@@ -25,7 +25,7 @@ pub(super) fn validate(scenario: &Scenario) -> Result<(), Invalid> {
     if events.is_empty() && queries.is_empty() {
         return Ok(());
     }
-    let mut world = one_of_each_kind(scenario)?;
+    let mut world = one_of_each_kind(scenario, params);
     // The names are as long as they get, with what the Lamport time, and the name of another asker,
     // may take more.
     check(&events, &mut |payload| {
@@ -44,8 +44,7 @@ pub(super) fn validate(scenario: &Scenario) -> Result<(), Invalid> {
 }
 
 /// A node as most are, and one as those of each group, none of which knows another.
-fn one_of_each_kind(scenario: &Scenario) -> Result<World, Invalid> {
-    let params = scenario.config.params()?;
+fn one_of_each_kind(scenario: &Scenario, params: &Params) -> World {
     let builder = World::builder(0).params(params.clone()).unchecked();
     let mut world = builder.build();
     for node in 0..=scenario.groups.len() {
@@ -55,10 +54,10 @@ fn one_of_each_kind(scenario: &Scenario) -> Result<World, Invalid> {
         }
     }
     for (node, group) in (1..).zip(&scenario.groups) {
-        group.apply(&mut world, &params, vec![node]);
+        group.apply(&mut world, params, vec![node]);
     }
     (0..world.len()).for_each(|node| world.start(node));
-    Ok(world)
+    world
 }
 
 fn check(sent: &[(String, usize)], takes: &mut dyn FnMut(usize) -> bool) -> Result<(), Invalid> {

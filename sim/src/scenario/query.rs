@@ -33,18 +33,18 @@ pub struct Query {
 impl Query {
     /// Has a node ask it.
     pub(super) fn ask(&self, world: &mut World, at: Duration, node: usize, name: String) {
-        let params = QueryParams {
-            timeout: self.timeout.map(|time| time.0),
-            relay_factor: self.relays,
-            ..QueryParams::default()
-        };
-        let payload = vec![b'x'; self.payload];
-        let op = Op::Query {
+        world.schedule(at, self.op(node, name, QueryParams::default()));
+    }
+
+    /// Returns the operation that sends this query, with the filters and ack flag of `params`.
+    pub(super) fn op(&self, node: usize, name: String, mut params: QueryParams) -> Op {
+        params.timeout = self.timeout.map(|time| time.0);
+        params.relay_factor = self.relays;
+        Op::Query {
             node,
             name,
-            payload,
+            payload: vec![b'x'; self.payload],
             params,
-        };
-        world.schedule(at, op);
+        }
     }
 }

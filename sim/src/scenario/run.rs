@@ -9,8 +9,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::plan::Plan;
 use super::reach::Reach;
 use super::report::Report;
-use super::{Recorder, Scenario, keys};
-use crate::check::{Check, Delivery, FalseFailures, Queries, Truth, settling_time};
+use super::{Recorder, Scenario, Trial, keys};
+use crate::check::{Check, Delivery, FalseFailures, KeyValues, Queries, Truth, settling_time};
 use crate::event::Op;
 use crate::failure::Failure;
 use crate::host::Usage;
@@ -52,11 +52,13 @@ impl Scenario {
         checks: Vec<Box<dyn Check>>,
         watch: &mut dyn FnMut(Progress) -> bool,
     ) -> (Report, World) {
-        self.run_on(1, seed, checks, watch)
+        Trial::from(self.clone()).run_on(1, seed, checks, watch)
     }
+}
 
-    /// The same on so many cores.
-    pub(super) fn run_on(
+impl Trial {
+    /// Runs the scenario on up to `cores` threads.
+    pub(super) fn simulate(
         &self,
         cores: usize,
         seed: u64,
@@ -92,7 +94,6 @@ impl Scenario {
         let wrong = |world: &World, found: String| world.failure("the scenario is valid", found);
         let empty = World::builder(seed).build();
         let params = self
-            .config
             .params()
             .map_err(|error| wrong(&empty, error.to_string()))?;
         let mut builder = World::builder(seed)
@@ -124,6 +125,9 @@ impl Scenario {
         if let Some(bound) = self.expect.answered_by_all_within {
             builder = builder.check(Queries::within(bound.0));
         }
+        if self.workloads.iter().any(|it| it.options.state.is_some()) {
+            builder = builder.check(KeyValues::default());
+        }
         for check in checks {
             builder = builder.boxed_check(check);
         }
@@ -147,11 +151,22 @@ impl Scenario {
             }
         }
         let asks = self.faults.iter().any(|fault| fault.query.is_some());
-        if asks || self.work.iter().any(|work| work.query.is_some()) {
+        let mut work = self
+            .work
+            .iter()
+            .chain(self.workloads.iter().map(|it| &it.work));
+        if asks || work.any(|work| work.query.is_some()) {
             world.answer_queries();
         }
+        let regions = self.network.regions(self.cluster.nodes);
+        if let Some(regions) = regions.as_ref().filter(|_| self.region_tags) {
+            for node in 0..world.len() {
+                let tag = ("region".to_owned(), regions.of(node).to_string());
+                world.configure_tags(node, [tag].into());
+            }
+        }
         self.start(&mut world);
-        world.set_regions(self.network.regions(self.cluster.nodes));
+        world.set_regions(regions);
         Ok(world)
     }
 
@@ -282,8 +297,13 @@ impl Scenario {
         for work in &self.work {
             work.plan(world, self.lasts.0, &mut draws(seed, work));
         }
+        for workload in &self.workloads {
+            workload.plan(world, self.lasts.0, &mut draws(seed, workload));
+        }
     }
+}
 
+impl Scenario {
     /// When the last fault is over. To ask something disturbs nobody.
     pub(super) fn calm_from(&self) -> Duration {
         let faults = self.faults.iter().filter(|fault| fault.query.is_none());

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serf_core::{Config, Lifeguard, Params};
 
-use super::{Invalid, Span};
+use super::{Invalid, Span, Speaks};
 use crate::builder::MAX_COORDINATES;
 
 /// Settings that others start from.
@@ -101,6 +101,38 @@ impl Settings {
     /// # Errors
     /// Names the key that is out of bounds, its value and what is accepted.
     pub fn params(&self) -> Result<Params, Invalid> {
-        Params::new(self.config()).map_err(|error| Invalid(format!("config.{error}")))
+        MoreSettings::default().params(self)
     }
+}
+
+/// Defines [`MoreSettings`] from each key, its type, and its conversion to the field of [`Config`].
+macro_rules! more_settings {
+    ($($key:ident: $type:ty $(=> $convert:expr)?,)*) => {
+        /// The keys of `[config]` that [`Settings`] cannot gain without breaking struct literals.
+        #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+        pub(super) struct MoreSettings {
+            $($key: Option<$type>,)*
+        }
+
+        impl MoreSettings {
+            pub(super) const KEYS: &[&str] = &[$(stringify!($key)),*];
+
+            pub(super) fn params(&self, base: &Settings) -> Result<Params, Invalid> {
+                let mut config = base.config();
+                $(config.$key = self.$key$(.map($convert))?.unwrap_or(config.$key);)*
+                Params::new(config).map_err(|error| Invalid(format!("config.{error}")))
+            }
+        }
+    };
+}
+
+more_settings! {
+    query_size_limit: usize,
+    query_response_size_limit: usize,
+    flap_timeout: Span => |span| span.0,
+    wires: Speaks => Speaks::wires,
+    compress_packets: bool,
+    compress_streams: bool,
+    verify_incoming: bool,
+    verify_outgoing: bool,
 }

@@ -1,8 +1,12 @@
 //! A scenario, and all that is required of it.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 
-use super::{Invalid, Progress, Report, Scenario, overrides};
+use serf_core::Params;
+
+use super::settings::MoreSettings;
+use super::{Invalid, Progress, Report, Scenario, Workload, is_default, overrides};
 use crate::check::Check;
 use crate::world::World;
 
@@ -17,6 +21,11 @@ pub struct Trial {
     /// `expect.taken_for_failed`. One that was believed again, and then taken for failed once
     /// more, counts again.
     pub taken_for_failed: Option<u64>,
+    /// The `[[work]]` entries that [`Scenario::work`] cannot express.
+    pub workloads: Vec<Workload>,
+    /// `cluster.region_tags`: whether nodes start with a `region` tag that numbers their region.
+    pub region_tags: bool,
+    pub(super) settings: MoreSettings,
 }
 
 impl From<Scenario> for Trial {
@@ -24,6 +33,9 @@ impl From<Scenario> for Trial {
         Self {
             scenario,
             taken_for_failed: None,
+            region_tags: false,
+            workloads: Vec::new(),
+            settings: MoreSettings::default(),
         }
     }
 }
@@ -50,29 +62,62 @@ impl Trial {
     /// # Errors
     /// As for [`Trial::parse`].
     pub fn parse_with(text: &str, overrides: &[(&str, &str)]) -> Result<Self, Invalid> {
-        let (scenario, taken_for_failed) = overrides::parse(text, overrides)?;
-        scenario.validate()?;
-        Ok(Self {
-            scenario,
-            taken_for_failed,
-        })
+        let mut trial = overrides::parse(text, overrides)?;
+        trial.cluster.validate()?;
+        if trial.region_tags && trial.network.regions.is_none() {
+            return Err(Invalid(
+                "cluster.region_tags requires network.regions".to_owned(),
+            ));
+        }
+        let (params, nodes) = (trial.params()?, trial.cluster.nodes);
+        let all = std::mem::take(&mut trial.workloads);
+        let mut plain = trial.scenario.clone();
+        for (nth, entry) in all.iter().enumerate() {
+            entry.validate(&format!("work.{nth}"), nodes, &params)?;
+            plain.work.push(entry.plain());
+        }
+        plain.validate_with(&params)?;
+        for (nth, entry) in all.into_iter().enumerate() {
+            entry.try_query(&format!("work.{nth}"), nodes, &params)?;
+            if is_default(&entry.options) {
+                trial.scenario.work.push(entry.work);
+            } else {
+                trial.workloads.push(entry);
+            }
+        }
+        Ok(trial)
+    }
+
+    /// Returns the node settings that `[config]` describes.
+    ///
+    /// # Errors
+    /// Names the key that is out of range.
+    pub fn params(&self) -> Result<Params, Invalid> {
+        self.settings.params(&self.config)
     }
 
     /// All of it as TOML, which [`Trial::parse`] reads again.
     #[must_use]
     pub fn to_toml(&self) -> String {
         let mut text = self.scenario.to_toml();
-        let Some(most) = self.taken_for_failed else {
-            return text;
-        };
-        // What is expected stands last.
-        const TABLE: &str = "\n[expect]\n";
-        let place = text.rfind(TABLE).map(|place| place + TABLE.len());
-        let place = place.unwrap_or_else(|| {
-            text.push_str(TABLE);
-            text.len()
-        });
-        text.insert_str(place, &format!("taken_for_failed = {most}\n"));
+        let valid = "every value has a TOML form";
+        if !is_default(&self.settings) {
+            insert(
+                &mut text,
+                "config",
+                &toml::to_string(&self.settings).expect(valid),
+            );
+        }
+        if self.region_tags {
+            insert(&mut text, "cluster", "region_tags = true\n");
+        }
+        if !self.workloads.is_empty() {
+            text.push('\n');
+            text += &toml::to_string(&BTreeMap::from([("work", &self.workloads)])).expect(valid);
+        }
+        if let Some(most) = self.taken_for_failed {
+            insert(&mut text, "expect", &format!("taken_for_failed = {most}\n"));
+        }
         text
     }
 
@@ -105,7 +150,7 @@ impl Trial {
         checks: Vec<Box<dyn Check>>,
         watch: &mut dyn FnMut(Progress) -> bool,
     ) -> (Report, World) {
-        let (mut report, world) = self.scenario.run_on(cores, seed, checks, watch);
+        let (mut report, world) = self.simulate(cores, seed, checks, watch);
         let taken = report.tally("running nodes taken for failed").unwrap_or(0);
         if let Some(most) = self.taken_for_failed
             && report.held()
@@ -116,5 +161,14 @@ impl Trial {
             report.failure = Some(failure.into());
         }
         (report, world)
+    }
+}
+
+/// Inserts lines at the top of a TOML table, which is appended if it is missing.
+fn insert(text: &mut String, table: &str, lines: &str) {
+    let header = format!("\n[{table}]\n");
+    match text.rfind(&header) {
+        Some(at) => text.insert_str(at + header.len(), lines),
+        None => text.extend([&header, lines]),
     }
 }

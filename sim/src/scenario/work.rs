@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
-use serf_core::Tags;
 
 use super::plan::{return_empty, start_and_join};
 use super::value::only_one;
@@ -140,7 +139,19 @@ impl Work {
 
     /// Plans it in the world, counted from now.
     pub(super) fn plan(&self, world: &mut World, lasts: Duration, rng: &mut ChaCha8Rng) {
-        let count = world.len();
+        for (nth, (at, node)) in self.turns(world.len(), lasts, rng).into_iter().enumerate() {
+            self.plan_one(world, at, node, nth);
+        }
+    }
+
+    /// Returns when the work is done, and by which of `count` nodes.
+    pub(super) fn turns(
+        &self,
+        count: usize,
+        lasts: Duration,
+        rng: &mut ChaCha8Rng,
+    ) -> Vec<(Duration, usize)> {
+        let mut turns = Vec::new();
         let nodes = self
             .clone()
             .nodes_mut()
@@ -148,7 +159,7 @@ impl Work {
             .map(|it| it.pick(count, rng));
         let nodes = nodes.unwrap_or_default();
         if nodes.is_empty() {
-            return;
+            return turns;
         }
         let end = self.end(lasts);
         let in_turns = self.join.is_some() || self.leave.is_some();
@@ -159,13 +170,14 @@ impl Work {
                 true => nodes[nth],
                 false => nodes[below(rng, nodes.len() as u64) as usize],
             };
-            self.plan_one(world, at, node, nth);
+            turns.push((at, node));
             at += self.every.0;
             nth += 1;
         }
+        turns
     }
 
-    fn plan_one(&self, world: &mut World, at: Duration, node: usize, nth: usize) {
+    pub(super) fn plan_one(&self, world: &mut World, at: Duration, node: usize, nth: usize) {
         if let Some(event) = &self.event {
             let op = Op::UserEvent {
                 node,
@@ -175,7 +187,8 @@ impl Work {
             world.schedule(at, op);
         }
         if self.tags.is_some() {
-            let tags = Tags::from([("turn".to_owned(), nth.to_string())]);
+            let mut tags = world.hosts[node].identity.tags.clone();
+            tags.insert("turn".to_owned(), nth.to_string());
             world.schedule(at, Op::SetTags { node, tags });
         }
         if let Some(query) = &self.query {

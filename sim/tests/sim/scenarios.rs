@@ -103,7 +103,7 @@ fn built_in_scenarios_fail_without_what_they_rely_on() {
 #[test]
 fn drawn_worlds_hold() {
     for seed in 0..40 {
-        let report = Scenario::draw(seed).run(seed);
+        let report = Trial::draw(seed, None).run(seed);
         assert!(report.held(), "{report}");
     }
 }

@@ -38,7 +38,7 @@ fn what_is_built_in_goes_the_same_way_on_any_number_of_cores() {
 #[test]
 fn so_does_what_is_drawn() {
     for seed in 0..30 {
-        let trial = Trial::from(Scenario::draw(seed));
+        let trial = Trial::draw(seed, None);
         same_on_several(&trial, seed, &format!("seed {seed}"));
     }
 }

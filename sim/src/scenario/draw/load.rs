@@ -1,0 +1,175 @@
+//! Adds load to a random scenario: event streams and bursts, large events, writes, filtered queries.
+
+use std::time::Duration;
+
+use super::Draw;
+use crate::scenario::workload::{Options, Writes};
+use crate::scenario::{
+    Event, Fault, Nodes, Query, Scenario, Span, Trial, Whom, Work, Workload, effect,
+};
+
+/// Operations times nodes in one stream of work. This keeps large clusters quick to simulate.
+const DELIVERY_BUDGET: usize = 6_000;
+
+impl Trial {
+    /// Generates the random scenario that `serf-sim explore` runs for a seed.
+    ///
+    /// It extends [`Scenario::draw`] with sustained load, bursts, large events, key-value writes,
+    /// query acks and filters, power loss and a path MTU. `nodes` fixes the cluster size.
+    #[must_use]
+    pub fn draw(seed: u64, nodes: Option<usize>) -> Self {
+        let mut scenario = nodes.map_or_else(
+            || Scenario::draw(seed),
+            |nodes| Scenario::draw_for(seed, nodes),
+        );
+        let mut draw = Draw::apart(seed, 16);
+        draw.nodes = scenario.cluster.nodes - scenario.cluster.late;
+        draw.conditions(&mut scenario);
+        draw.events(&mut scenario);
+        effect::leave_out_idle(&mut scenario);
+        Self {
+            workloads: draw.workloads(&scenario),
+            region_tags: scenario.network.regions.is_some() && !draw.one_in(3),
+            ..scenario.into()
+        }
+    }
+}
+
+impl Draw {
+    fn conditions(&mut self, scenario: &mut Scenario) {
+        if self.nodes > 1 && self.one_in(6) {
+            scenario.faults.push(Fault {
+                at: self.span(0, 90_000),
+                lasts: Some(self.span(500, 60_000)),
+                power_off: Some(Whom { nodes: self.some() }),
+                ..Fault::default()
+            });
+        }
+        if self.one_in(8) {
+            // The UDP payload of a 1,280-byte IPv6 packet.
+            scenario.network.mtu = Some(*scenario.config.packet_budget.get_or_insert(1_232));
+        }
+        if scenario.network.regions.is_none() && self.one_in(12) {
+            scenario.network.regions = Some(self.regions());
+        }
+    }
+
+    /// Returns a schedule of at most `count` turns that usually straddles the start of a fault.
+    fn schedule(&mut self, scenario: &Scenario, every: Span, count: usize) -> Work {
+        let mut anchors: Vec<Duration> = scenario.faults.iter().map(|fault| fault.at.0).collect();
+        anchors.retain(|at| at.as_secs() < 90);
+        anchors.push(self.span(0, 90_000).0);
+        let length = (every.0 * count.max(1) as u32).min(Duration::from_secs(90));
+        let from = self.pick(&anchors).saturating_sub(length / 2);
+        Work {
+            from: Span(from),
+            until: Some(Span(from + length)),
+            every,
+            ..Work::default()
+        }
+    }
+
+    fn senders(&mut self) -> Nodes {
+        if self.one_in(3) {
+            Nodes::these(&[0])
+        } else {
+            Nodes::All
+        }
+    }
+
+    fn event_work(
+        &mut self,
+        scenario: &Scenario,
+        every: Span,
+        count: usize,
+        payloads: &[usize],
+    ) -> Work {
+        Work {
+            event: Some(Event {
+                nodes: self.senders(),
+                payload: self.pick(payloads),
+            }),
+            ..self.schedule(scenario, every, count)
+        }
+    }
+
+    fn events(&mut self, scenario: &mut Scenario) {
+        if self.one_in(4) {
+            let every = self.span(1, 100);
+            let work =
+                self.event_work(scenario, every, DELIVERY_BUDGET / self.nodes, &[1, 99, 300]);
+            scenario.work.push(work);
+        }
+        // Nodes on the memberlist wire format cannot send events larger than a packet.
+        if scenario.groups.is_empty() && self.one_in(6) {
+            scenario.config.user_event_size_limit = Some(9_216);
+            let every = self.span(10, 10_000);
+            let work = self.event_work(scenario, every, 8, &[1_300, 3_000, 9_000]);
+            scenario.work.push(work);
+        }
+    }
+
+    fn workloads(&mut self, scenario: &Scenario) -> Vec<Workload> {
+        let mut workloads = Vec::new();
+        let operations = DELIVERY_BUDGET / self.nodes;
+        if self.one_in(6) {
+            let every = self.span(100, 20_000);
+            let burst = Some(2 + self.below(operations as u64 / 2 + 1) as usize);
+            workloads.push(Workload {
+                work: self.event_work(scenario, every, 2, &[2, 101]),
+                options: Options {
+                    burst,
+                    ..Options::default()
+                },
+            });
+        }
+        if self.one_in(3) {
+            let (every, burst) = (self.span(10, 3_000), self.pick(&[1, 1, 5]));
+            let state = Some(Writes {
+                nodes: self.senders(),
+                keys: self.pick(&[1, 4, 16]),
+                size: self.pick(&[0, 16, 200, 2_000]),
+                delete: self.share(0.4),
+                ttl: self.one_in(3).then(|| self.span(100, 30_000)),
+            });
+            workloads.push(Workload {
+                work: self.schedule(scenario, every, operations / 3 / burst),
+                options: Options {
+                    state,
+                    burst: Some(burst),
+                    ..Options::default()
+                },
+            });
+        }
+        // That expectation would hold these queries to a deadline, in the middle of the faults.
+        if scenario.expect.answered_by_all_within.is_none() && self.one_in(4) {
+            let every = self.span(100, 10_000);
+            let query = Some(Query {
+                nodes: Nodes::All,
+                payload: 10,
+                timeout: None,
+                relays: self.pick(&[0, 2]),
+            });
+            let target = self.below(self.nodes as u64) as usize;
+            let odd_turns = self
+                .one_in(4)
+                .then(|| ("turn".to_owned(), "[13579]$".to_owned()));
+            workloads.push(Workload {
+                work: Work {
+                    query,
+                    ..self.schedule(scenario, every, 12)
+                },
+                options: Options {
+                    burst: Some(self.pick(&[1, 3])),
+                    ack: !self.one_in(3),
+                    filter_nodes: self
+                        .one_in(2)
+                        .then(|| Nodes::range(target.saturating_sub(3), target + 1)),
+                    filter_tags: odd_turns.into_iter().collect(),
+                    state: None,
+                },
+            });
+        }
+        workloads
+    }
+}

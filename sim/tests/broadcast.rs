@@ -1,0 +1,246 @@
+//! Broadcast holds under load, and the checks that judge it can fail.
+
+use std::time::Duration;
+
+use serf_core::{Answer, Config, Event, LamportTime, Params, QueryParams, UserEvent};
+use serf_sim::check::{Check, Delivery, Observation, Queries, What};
+use serf_sim::scenario::{Load, Missed, Scenario, Trial};
+use serf_sim::{Cut, World};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+macro_rules! scenarios_hold {
+    ($($test:ident: $file:literal,)*) => {$(
+        #[test]
+        fn $test() {
+            let trial = Trial::parse(include_str!(concat!("regressions/", $file, ".toml")));
+            let report = trial.expect("valid").run(0);
+            assert!(report.held(), "{report}");
+        }
+    )*};
+}
+
+scenarios_hold! {
+    a_partition_loses_no_event_silently: "both-sides-send",
+    distance_causes_no_repair: "events-across-regions",
+    steady_events_cause_no_repair: "steady-events",
+    lost_responses_are_retransmitted: "query-under-loss",
+    a_mass_failure_spreads_without_streams: "mass-failure-without-streams",
+    tag_changes_do_not_delay_repair: "missed-join-under-tag-changes",
+    bursts_pass_a_small_mtu_without_streams: "small-mtu-without-streams",
+    writes_stay_in_order_under_faults: "writes-under-faults",
+}
+
+/// Feeds a check with invented observations about an idle pair of nodes.
+struct Script<C> {
+    world: World,
+    check: C,
+}
+
+impl<C: Check + Default> Script<C> {
+    fn new(config: Config) -> Self {
+        let builder = World::builder(1).params(Params::new(config).expect("valid"));
+        Self {
+            world: builder.nodes(2).joined().build(),
+            check: C::default(),
+        }
+    }
+
+    fn accepts(&mut self, node: usize, what: What<'_>) -> bool {
+        let (at, world) = (self.world.now(), &self.world);
+        self.check
+            .observe(&Observation {
+                at,
+                node,
+                what,
+                world,
+            })
+            .is_ok()
+    }
+
+    fn send(&mut self, node: usize, time: u64) {
+        assert!(self.accepts(
+            node,
+            What::Sent {
+                ltime: LamportTime::new(time),
+                name: "deploy",
+                payload: b""
+            }
+        ));
+        assert!(self.deliver(node, time));
+    }
+
+    fn deliver(&mut self, node: usize, time: u64) -> bool {
+        let mut event = UserEvent::new("deploy", b"");
+        event.ltime = LamportTime::new(time);
+        self.accepts(node, What::Event(&Event::User(event)))
+    }
+
+    fn report(&mut self, node: usize, time: u64) -> bool {
+        let [from, until] = [time, time + 1].map(LamportTime::new);
+        self.accepts(node, What::Event(&Event::EventsMissed { from, until }))
+    }
+
+    fn holds_after(&mut self, time: Duration) -> bool {
+        self.world.run_for(time).expect("the real nodes behave");
+        self.check.look(&self.world).is_ok()
+    }
+}
+
+#[test]
+fn reordering_fails_on_the_tree_but_not_with_gossip() {
+    for (gossip_burst, allowed) in [(1, false), (0, true)] {
+        let mut script = Script::<Delivery>::new(Config {
+            gossip_burst,
+            ..Config::lan()
+        });
+        script.send(0, 1);
+        script.send(0, 2);
+        assert!(script.deliver(1, 2));
+        assert_eq!(script.deliver(1, 1), allowed);
+    }
+}
+
+#[test]
+fn an_event_lost_in_a_partition_must_be_reported_after_it_heals() {
+    for reported in [false, true] {
+        let mut script = Script::<Delivery>::new(Config::lan());
+        script.world.cut_for(Cut::between([0], [1]), 5 * MINUTE);
+        script.send(0, 1);
+        assert!(script.holds_after(6 * MINUTE));
+        assert!(!script.report(0, 1), "the sender has it");
+        assert!(!reported || script.report(1, 1));
+        assert_eq!(script.holds_after(2 * MINUTE), reported);
+    }
+}
+
+#[test]
+fn equal_events_of_two_senders_are_two_events() {
+    for both in [false, true] {
+        let mut script = Script::<Delivery>::new(Config::lan());
+        script.send(0, 1);
+        script.send(1, 1);
+        assert!(script.deliver(0, 1));
+        assert!(!script.deliver(0, 1), "a third copy");
+        assert!(!both || script.deliver(1, 1));
+        assert_eq!(script.holds_after(3 * MINUTE), both);
+    }
+}
+
+#[test]
+fn a_repeated_ack_and_answers_of_an_excluded_node_fail() {
+    let mut script = Script::<Queries>::new(Config::lan());
+    let [excluded, target] = [0, 1].map(|node| script.world.name(node).clone());
+    let params = &QueryParams {
+        filter_nodes: vec![target.clone()],
+        request_ack: true,
+        ..QueryParams::default()
+    };
+    let query = script.world.query(0, "load", b"", params).expect("running");
+    assert!(script.accepts(
+        0,
+        What::Asked {
+            query,
+            name: "load"
+        }
+    ));
+    assert!(script.accepts(0, What::Addressed { query, params }));
+    let mut accepts = |answer: &Answer| script.accepts(0, What::Answered { query, answer });
+    let ack = Answer::Ack { from: target };
+    assert!(accepts(&ack));
+    assert!(!accepts(&ack));
+    assert!(!accepts(&Answer::Ack {
+        from: excluded.clone()
+    }));
+    assert!(!accepts(&Answer::Response {
+        from: excluded,
+        payload: [].into()
+    }));
+}
+
+fn pair(rest: &str) -> String {
+    format!("lasts = '1m'\ncluster.nodes = 2\nnetwork.latency = '1234us'\n{rest}")
+}
+
+#[test]
+fn benchmarks_measure_exact_latency_loss_and_repair() {
+    let mut load = Load::default();
+    load.rate = 1;
+    let trial = |rest| Trial::parse(&pair(rest)).expect("valid");
+    let measure = |rest| {
+        trial(rest)
+            .measure_load(&load, 0, &|| false)
+            .expect("valid")
+            .expect("not stopped")
+    };
+    assert_eq!(measure("").seconds, [0.001_234; 10]);
+    assert_eq!(measure("fault = [{ partition.side = 1 }]").lost, 10);
+    for missed in [Missed::Event, Missed::MemberUpdate] {
+        let repair = |rest| {
+            trial(rest)
+                .measure_repair(missed, MINUTE, 0)
+                .expect("valid")
+        };
+        assert!(repair("").is_some_and(|(_, bytes)| bytes > 0));
+        assert_eq!(repair("fault = [{ partition.side = 1 }]"), None);
+    }
+}
+
+#[test]
+fn scenarios_accept_every_setting_of_a_node() {
+    for key in toml::Table::try_from(Config::lan())
+        .expect("plain data")
+        .keys()
+    {
+        let key = key.replace("lifeguard", "lifeguard_probe");
+        let error = Trial::parse(&pair(&format!("config.{key} = 0.5"))).expect_err("wrong type");
+        assert!(!error.to_string().contains("unknown field"), "{error}");
+    }
+    let text = pair("config = { flap_timeout = '7s', gossip_nodes = 2 }");
+    let trial = Trial::parse(&text).expect("valid");
+    assert_eq!(trial.params().expect("valid").flap_timeout.as_secs(), 7);
+    assert_eq!(Trial::parse(&trial.to_toml()), Ok(trial));
+    assert!(Scenario::parse(&text).is_err(), "it would drop a key");
+}
+
+#[test]
+fn invalid_workloads_are_refused_by_key() {
+    for (work, cause) in [
+        ("state.keys = 0", "work.0.state.keys"),
+        ("state.size = 9999999999", "state_size_limit"),
+        ("state.nodes = 5", "work.0.state"),
+        ("state = {}, event = {}", "of its own"),
+        ("event = {}, ack = true", "require `query`"),
+        ("leave.nodes = 1, burst = 2", "`burst` requires"),
+        ("query = {}, filter_tags.role = '('", "work.0.query"),
+    ] {
+        let error =
+            Trial::parse(&pair(&format!("work = [{{ every = '1s', {work} }}]"))).expect_err(work);
+        assert!(error.to_string().contains(cause), "{error}");
+    }
+}
+
+#[test]
+fn random_scenarios_cover_the_workloads_and_survive_a_round_trip() {
+    let mut all = String::new();
+    for seed in 0..200 {
+        let trial = Trial::draw(seed, None);
+        let text = trial.to_toml();
+        assert_eq!(Trial::parse(&text), Ok(trial), "seed {seed}");
+        all += &text;
+    }
+    for key in [
+        "burst = ",
+        "work.state",
+        "ttl",
+        "\nack",
+        "filter_nodes",
+        "filter_tags",
+        "power_off",
+        "regions",
+        "payload = 9000",
+        "mtu = 1232",
+    ] {
+        assert!(all.contains(key), "{key}");
+    }
+}
