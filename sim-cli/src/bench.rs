@@ -21,13 +21,13 @@ use crate::{BadInput, Verdict};
 /// What is measured.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum What {
-    /// How long an event takes to reach the last node
+    /// Time until an event reaches the last node
     Convergence,
-    /// How long it takes until a crash is noticed, by the first and by the last node
+    /// Time until the first and the last node detect a crash
     Detection,
-    /// How long halves that were cut off from each other for a minute take to agree again
+    /// Time to converge after a one-minute partition into halves
     Partition,
-    /// The experiment of the Lifeguard paper: what its parts are good for
+    /// The Lifeguard paper's experiment: the effect of each extension
     Lifeguard,
     /// Event latency and bytes against the event rate, beside plain gossip
     Load,
@@ -35,35 +35,34 @@ enum What {
     Repair,
 }
 
-/// Measures clusters of several sizes: percentiles over many seeds
+/// Benchmarks simulated clusters of several sizes
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// What to measure
     what: What,
-    /// Sizes of the cluster, by default 100 and 1000, or 128 for lifeguard; nodes of those above 1,000
-    /// know each other from the start, unless `--set cluster.joined=false`
+    /// Cluster sizes (default: 100 and 1000; lifeguard 128, load 100, repair 1000). Clusters above
+    /// 1,000 nodes start joined, unless `--set cluster.joined=false`
     #[arg(long, value_delimiter = ',')]
     pub(crate) nodes: Vec<usize>,
-    /// How many seeds each size is run with; by default 20, or 3 for lifeguard
+    /// Seeds per case (default: 20; lifeguard 3, load 1, repair 5)
     #[arg(long, value_parser = count)]
     pub(crate) seeds: Option<usize>,
-    /// Sets one key of the scenario, such as `network.loss=0.1`; lifeguard has none
+    /// Override a scenario key, such as `network.loss=0.1`; not for lifeguard
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) set: Vec<(String, String)>,
-    /// Measure all once more with this key set, to compare the two, such as `config.gossip_burst=0`; not
-    /// for lifeguard
+    /// Also measure with this key set, such as `config.gossip_burst=0`; not for lifeguard or repair
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     beside: Vec<(String, String)>,
-    /// Worlds that run at once; by default as many as there are cores
+    /// Simulations to run in parallel (default: one per core)
     #[arg(long, value_parser = count)]
     pub(crate) jobs: Option<usize>,
-    /// Cores that each world may use; by default those that the others leave
+    /// Threads per simulation of convergence, detection or partition (default: the spare cores)
     #[arg(long, value_parser = count)]
     threads: Option<usize>,
-    /// Print the percentiles and all numbers as JSON
+    /// Print the results as JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// Write a page with the distributions to this file
+    /// Write a plot to this file: SVG for load, HTML otherwise
     #[arg(long, value_name = "FILE")]
     pub(crate) plot: Option<String>,
     #[command(flatten)]
@@ -222,7 +221,7 @@ fn check_nodes(count: usize) -> Result<(), BadInput> {
     let most = Cluster::MOST;
     if !(2..=most).contains(&count) {
         return Err(BadInput(format!(
-            "--nodes is {count}, accepted is 2 to {most}"
+            "--nodes is {count}, expected 2 to {most}"
         )));
     }
     Ok(())

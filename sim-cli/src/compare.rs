@@ -15,27 +15,26 @@ use crate::stored::{Stored, any};
 use crate::table::{columns, number};
 use crate::{BadInput, Verdict};
 
-/// Shows two scenarios, or two results of `run --json` or `explore --json`, side by side with what
-/// changed
+/// Compares two scenarios, or two results of `run --json` or `explore --json`
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// A scenario, or a file `*.json` with the result of `run --json` or `explore --json`
     a: String,
-    /// Another one, or the same
+    /// The scenario or result to compare it with
     b: String,
-    /// Sets one key of the first scenario
+    /// Override a key of the first scenario
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     set_a: Vec<(String, String)>,
-    /// Sets one key of the second scenario
+    /// Override a key of the second scenario
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     set_b: Vec<(String, String)>,
     /// Number of nodes in both
     #[arg(long)]
     nodes: Option<usize>,
-    /// The seeds to run scenarios with; numbers are of all of them
+    /// Seeds to run; the results are aggregated
     #[arg(long, value_name = "A..B", value_parser = seeds, default_value = "0..10")]
     seeds: Range<u64>,
-    /// Worlds that run at once; by default as many as there are cores
+    /// Simulations to run in parallel (default: one per core)
     #[arg(long, value_parser = count)]
     jobs: Option<usize>,
 }
@@ -159,7 +158,7 @@ fn given(
         let changes = [(option, !set.is_empty()), ("--nodes", args.nodes.is_some())];
         if let Some((option, _)) = changes.into_iter().find(|(_, given)| *given) {
             return Err(BadInput(format!(
-                "{name} is a result, which {option} cannot change; accepted is a scenario"
+                "{option} applies to scenarios, but {name} is a result file"
             )));
         }
         return any(name).map(Given::Result);

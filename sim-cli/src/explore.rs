@@ -10,21 +10,21 @@ use crate::run::{json, repeat};
 use crate::source::{Scenarios, Source, check_writable, write};
 use crate::{BadInput, Verdict, interrupt, junit};
 
-/// Runs a scenario, or one drawn per seed, with many seeds
+/// Runs many seeds of a scenario, or a random scenario for each seed
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     source: Source,
-    /// The seeds, from the first up to but without the last
+    /// Seeds to run, from A up to but excluding B
     #[arg(long, value_name = "A..B", value_parser = seeds)]
     seeds: Range<u64>,
-    /// Worlds that run at once; by default as many as there are cores
+    /// Simulations to run in parallel (default: one per core)
     #[arg(long, value_parser = count)]
     jobs: Option<usize>,
     /// Stop after this time, such as `10m`
     #[arg(long, value_name = "TIME", value_parser = time)]
     budget: Option<Duration>,
-    /// Run only the I-th of N parts of the seeds, I from 0 to N-1
+    /// Run only shard I of N, counting from 0
     #[arg(long, value_name = "I/N", value_parser = shard)]
     shard: Option<(u64, u64)>,
     /// Write the result as JUnit XML to this file
@@ -33,7 +33,7 @@ pub(crate) struct Args {
     /// Print the result as JSON, which `merge` and `compare` can read
     #[arg(long)]
     json: bool,
-    /// Say, too, how often each check had something to judge
+    /// Also print each check's counters
     #[arg(long)]
     checks: bool,
 }
@@ -92,9 +92,9 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
 /// Says what a sweep that held has shown.
 fn say_required(scenarios: &Scenarios) {
     let Scenarios::One(trial) = scenarios else {
-        return sayln!("\nwhat was required differs: `serf-sim run --seed N` says it for one seed");
+        return sayln!("\nrequirements differ by seed; `serf-sim run --seed N` lists them");
     };
-    sayln!("\nwhat was required of each seed:");
+    sayln!("\nrequirements of each seed:");
     for what in trial.requirements() {
         sayln!("  {what}");
     }

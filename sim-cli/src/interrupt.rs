@@ -14,7 +14,7 @@ pub(crate) fn watch() {
         if STOP.swap(true, Ordering::Relaxed) {
             std::process::exit(EXIT.into());
         }
-        errln!("stopping; once more to stop at once");
+        errln!("stopping; press Ctrl-C again to exit immediately");
     });
 }
 

@@ -15,20 +15,20 @@ use crate::source::write;
 use crate::table::{columns, number};
 use crate::{BadInput, Verdict};
 
-/// What the anomalies of `bench lifeguard` are. For other benchmarks it has no meaning.
+/// Options of `bench lifeguard`.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Grid {
-    /// What is wrong with anomalous members
+    /// The kind of anomaly
     #[arg(long, value_enum, default_value_t = What::Blocked, help_heading = "For lifeguard")]
     anomaly: What,
     /// How many members are anomalous at a time
     #[arg(long, value_delimiter = ',', default_values_t = [1, 4, 8, 16, 32], help_heading = "For lifeguard")]
     concurrent: Vec<usize>,
-    /// For how long each time
+    /// Duration of each anomaly
     #[arg(long, value_delimiter = ',', value_parser = humantime::parse_duration,
         default_value = "2048ms,8192ms,16384ms,32768ms", help_heading = "For lifeguard")]
     stops: Vec<Duration>,
-    /// For how long they are well in between
+    /// Healthy time between anomalies
     #[arg(long, value_delimiter = ',', value_parser = humantime::parse_duration,
         default_value = "4ms,64ms,1024ms,16384ms", help_heading = "For lifeguard")]
     runs: Vec<Duration>,
@@ -36,9 +36,9 @@ pub(crate) struct Grid {
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum What {
-    /// Their messages wait in both directions while their timers run, as in the paper
+    /// Messages are delayed in both directions while timers run, as in the paper
     Blocked,
-    /// All of them stands still
+    /// The whole process is paused
     Paused,
 }
 
@@ -96,7 +96,7 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         }
     });
     if !all {
-        errln!("stopped early: what follows is of unequal parts");
+        errln!("stopped early: the variants have different sample sizes");
     }
     for row in &mut rows {
         // Worlds end in any order.
@@ -138,12 +138,12 @@ fn plan(args: &Args) -> Result<Vec<(Experiment, u64)>, BadInput> {
     let grid = &args.grid;
     if let Some(wrong) = grid.concurrent.iter().find(|&&it| it < 1 || it >= nodes) {
         let accepted = nodes.saturating_sub(1);
-        let text = format!("--concurrent is {wrong}, accepted is 1 to {accepted}");
+        let text = format!("--concurrent is {wrong}, expected 1 to {accepted}");
         return Err(BadInput(text));
     }
     if grid.stops.iter().chain(&grid.runs).any(Duration::is_zero) {
         return Err(BadInput(
-            "--stops and --runs are longer than zero".to_owned(),
+            "--stops and --runs must be greater than zero".to_owned(),
         ));
     }
     let anomaly = match grid.anomaly {
@@ -213,7 +213,7 @@ impl Row {
 
 fn print(rows: &[Row; 5]) {
     let percent = |value: f64| format!("{value:.2} %");
-    sayln!("Again and again: false failures (FP), those at healthy members (FP-), and load");
+    sayln!("Repeated anomalies: false positives (FP), those at healthy members (FP-), and load");
     let heads = [
         "", "FP", "FP-", "messages", "MB", "FP", "paper", "FP-", "paper", "messages", "paper",
         "bytes", "paper",
@@ -256,9 +256,7 @@ fn print(rows: &[Row; 5]) {
     }
     say!("{}", columns(&cells));
 
-    sayln!(
-        "\nOnce: when the first, and the last, healthy member took the anomalous one for failed"
-    );
+    sayln!("\nSingle anomaly: time until the first and the last healthy member detected it");
     let heads = [
         "", "noticed", "50 %", "99 %", "99.9 %", "by all", "50 %", "99 %", "99.9 %",
     ];

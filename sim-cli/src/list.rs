@@ -4,10 +4,10 @@ use serf_sim::scenario::builtins;
 
 use crate::{BadInput, Verdict};
 
-/// Says what the built-in scenarios are about
+/// Lists the built-in scenarios
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Print the text of this one, to start another from
+    /// Print this scenario's TOML, as a starting point for your own
     name: Option<String>,
 }
 
@@ -16,7 +16,7 @@ pub(crate) fn list(args: &Args) -> Result<Verdict, BadInput> {
         let Some(builtin) = builtins().iter().find(|it| it.name == *name) else {
             let names: Vec<&str> = builtins().iter().map(|it| it.name).collect();
             return Err(BadInput(format!(
-                "there is no built-in scenario {name:?}, accepted is one of {}",
+                "there is no built-in scenario {name:?}, expected one of {}",
                 names.join(", ")
             )));
         };

@@ -1,11 +1,9 @@
 //! `serf-sim`: runs, explores, shrinks and compares simulated Serf clusters.
 //!
-//! The simulation is the library `serf-sim`, which knows neither files nor threads nor clocks;
-//! they are here.
+//! The `serf-sim` library does the simulation. This crate adds files, the terminal and real time.
 //!
-//! Each command has a file of its own name. What they share has others: `source` finds scenarios,
-//! `pool` runs many worlds at once, `results` is what sweeps of several machines are merged from,
-//! `page` makes reports.
+//! Each command has its own module. `source` loads scenarios, `pool` runs simulations in parallel,
+//! `results` holds mergeable results, and `page` renders reports.
 
 #![forbid(unsafe_code)]
 // Those panic if the reader has gone; `output` has others.
@@ -43,10 +41,10 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-/// Simulates Serf clusters: thousands of real nodes in virtual time, every failure a seed away.
+/// Simulates Serf clusters in virtual time. Every run is reproducible from its seed.
 ///
-/// Exit code: 0 if everything held, 1 if an expectation or an invariant failed, 2 if the input
-/// was bad, 130 if Ctrl-C came before anything failed.
+/// Exit code: 0 on success, 1 if an expectation or invariant failed, 2 on invalid input, 130 if
+/// interrupted before any failure.
 #[derive(Parser)]
 #[command(name = "serf-sim", version)]
 struct Cli {

@@ -5,7 +5,7 @@ use crate::results::Results;
 use crate::stored::sweep;
 use crate::{BadInput, Verdict};
 
-/// Joins the results of several `explore --json` and judges them
+/// Merges the results of several `explore --json` runs
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Files with results
@@ -17,7 +17,7 @@ pub(crate) struct Args {
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
-    /// Say, too, how often each check had something to judge
+    /// Also print each check's counters
     #[arg(long)]
     checks: bool,
 }
@@ -31,7 +31,7 @@ pub(crate) fn merge(args: &Args) -> Result<Verdict, BadInput> {
             Some(merged) if merged.scenario == results.scenario => merged.merge(results),
             Some(merged) => {
                 return Err(BadInput(format!(
-                    "{path} is about {:?}, accepted is {:?} as in the files before",
+                    "{path} has results for {:?}, but the earlier files are for {:?}",
                     results.scenario, merged.scenario
                 )));
             }
@@ -41,7 +41,7 @@ pub(crate) fn merge(args: &Args) -> Result<Verdict, BadInput> {
     merged.sort();
     if let Some(pair) = merged.seeds.windows(2).find(|pair| pair[0] == pair[1]) {
         return Err(BadInput(format!(
-            "seed {} is in the files twice, accepted is once",
+            "seed {} appears twice in the files",
             pair[0]
         )));
     }
@@ -50,7 +50,7 @@ pub(crate) fn merge(args: &Args) -> Result<Verdict, BadInput> {
         errln!("{part} is in none of the files");
     }
     for part in &merged.unfinished {
-        errln!("{part} was stopped before its end, or has not begun");
+        errln!("{part} was interrupted or never started");
     }
     let complete = missing.is_empty() && merged.unfinished.is_empty();
     match report(&merged, (args.json, args.checks), args.junit.as_deref())? {

@@ -135,7 +135,7 @@ pub(crate) fn name_panics(repeat: impl Fn(u64) -> String + Send + Sync + 'static
         if let (Some(seed), true) = (SEED.get(), cfg!(panic = "abort")) {
             let again = repeat(seed);
             errln!("seed {seed}: nothing panics; repeat it: {again}");
-            errln!("this build ends with the first panic");
+            errln!("this build aborts on the first panic");
             std::process::exit(1);
         }
     }));
@@ -157,7 +157,7 @@ fn guarded(scenario: &Trial, threads: usize, seed: u64, stop: &Stop<'_>) -> Repo
             nodes: scenario.cluster.nodes,
             failure: Some(Wrong {
                 expected: "nothing panics".to_owned(),
-                found: text.unwrap_or_else(|| "a panic without words".to_owned()),
+                found: text.unwrap_or_else(|| "a panic without a message".to_owned()),
                 at: 0.0,
             }),
             ..Report::default()

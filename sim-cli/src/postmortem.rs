@@ -13,23 +13,23 @@ use crate::source::{check_writable, quoted, write};
 use crate::table::{columns, number};
 use crate::{BadInput, Verdict};
 
-/// Tells from the journals or logs of several nodes who was taken for failed, and on whose word
+/// Explains from journals or logs which members were marked as failed, and why
 ///
-/// A journal is what an agent writes with `-record FILE`, or a program with `Options::record`. It says most. A log
-/// is what any agent prints, ours or HashiCorp's, as text or in JSON. All that there are of a node may be given.
-/// The clocks of nodes need not agree: what one node sent and another one got says how they differ.
+/// Journals, written with `-record FILE` or `Options::record`, give the most detail. Logs may be
+/// text or JSON, from this agent or HashiCorp's. You can pass several files per node. Clock offsets
+/// between journals are estimated from the datagrams that the nodes exchanged.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The journals and logs
     #[arg(required = true)]
     files: Vec<PathBuf>,
-    /// The keys of nodes that encrypted: a JSON array of keys in base64, as in a keyring file
+    /// Keyring file (a JSON array of base64 keys), for encrypted clusters
     #[arg(long, value_name = "FILE")]
     keyring: Option<PathBuf>,
-    /// Write a page that shows it to this file
+    /// Write an HTML report to this file
     #[arg(long, value_name = "FILE.html")]
     report: Option<String>,
-    /// Write a scenario that begins as it did to this file
+    /// Write a scenario that models the start of the incident to this file
     #[arg(long, value_name = "FILE.toml")]
     scenario: Option<String>,
 }
@@ -49,7 +49,7 @@ pub(crate) fn postmortem(args: &Args) -> Result<Verdict, BadInput> {
     }
     if let Some(path) = &args.scenario {
         write(path, &found.scenario().to_toml())?;
-        sayln!("\nrun what began like this: serf-sim run {}", quoted(path));
+        sayln!("\nsimulate the incident: serf-sim run {}", quoted(path));
     }
     Ok(Verdict::Held)
 }
@@ -65,23 +65,20 @@ fn read(path: &Path, keys: &[Key]) -> Result<Witness, BadInput> {
             let name = path.file_stem().unwrap_or_default().to_string_lossy();
             return log::read(&String::from_utf8_lossy(&bytes), &name).ok_or_else(|| {
                 BadInput(format!(
-                    "cannot replay '{shown}': {stop}; it is no log either: no line there is about a member"
+                    "cannot replay '{shown}': {stop}; nor is it a log with membership \
+                     messages"
                 ))
             });
         }
     };
     if let Some(stop) = stop {
-        errln!("'{shown}' is read up to where it goes: {stop}");
+        errln!("'{shown}' could only be read in part: {stop}");
     }
     Ok(witness)
 }
 
 fn print(found: &Postmortem) {
-    let mut rows = vec![
-        ["told by", "from [s]", "to [s]"]
-            .map(str::to_owned)
-            .to_vec(),
-    ];
+    let mut rows = vec![["source", "from [s]", "to [s]"].map(str::to_owned).to_vec()];
     for (nth, witness) in found.witnesses().iter().enumerate() {
         let (from, to) = found.span(nth);
         let lone = if found.is_aligned(nth) {
@@ -98,7 +95,7 @@ fn print(found: &Postmortem) {
     say!("{}", columns(&rows));
     sayln!("{}", network(found));
     if found.cases().is_empty() {
-        sayln!("\nnobody was taken for failed");
+        sayln!("\nno member was marked as failed");
     }
     for case in found.cases() {
         sayln!("\n{}", title(case));
@@ -113,11 +110,11 @@ fn print(found: &Postmortem) {
 pub(crate) fn network(found: &Postmortem) -> String {
     match (found.latency(), found.loss()) {
         (Some(latency), Some(loss)) => format!(
-            "datagrams between them took {} ms in the median; {} % got lost while both were well",
+            "median latency between them: {} ms; loss between healthy nodes: {} %",
             number(latency.as_secs_f64() * 1_000.0),
             number((loss * 1_000.0).round() / 10.0)
         ),
-        _ => "what they sent each other is not known".to_owned(),
+        _ => "latency and loss between them are unknown".to_owned(),
     }
 }
 
@@ -127,7 +124,7 @@ pub(crate) fn title(case: &Case) -> String {
         None => "to the end".to_owned(),
     };
     format!(
-        "{} was taken for failed from {:.2} s {until}",
+        "{} was marked as failed from {:.2} s {until}",
         case.member, case.failed_at
     )
 }
@@ -136,28 +133,29 @@ pub(crate) fn title(case: &Case) -> String {
 pub(crate) fn condition(case: &Case) -> String {
     match case.condition {
         Condition::Unknown => {
-            "there is no journal or log of it, so that nobody knows how it was".to_owned()
+            "its condition is unknown, because there is no journal or log of it".to_owned()
         }
         Condition::Silent(from, None) => {
-            format!("its own log says nothing more after {from:.2} s: it had ended, most likely")
+            format!("its log ends at {from:.2} s: it had probably stopped")
         }
         Condition::Silent(from, Some(until)) => format!(
-            "its own log says nothing from {from:.2} s to {until:.2} s, and then goes on: it stood still, or heard \
-             nobody"
+            "its log is silent from {from:.2} s to {until:.2} s: it was stalled or received \
+             nothing"
         ),
-        Condition::Ended(at) => format!("its own journal ends at {at:.2} s: it had ended"),
+        Condition::Ended(at) => format!("its journal ends at {at:.2} s: it had stopped"),
         Condition::StoodStill(from, to) => {
-            format!("it stood still from {from:.2} s to {to:.2} s, as its own journal says")
+            format!("its journal shows a stall from {from:.2} s to {to:.2} s")
         }
         Condition::HeardNobody(from, to) => {
             format!(
-                "it ran, and heard nobody from {from:.2} s to {to:.2} s, as its own journal says"
+                "its journal shows that it was running but received nothing from {from:.2} s \
+                 to {to:.2} s"
             )
         }
         Condition::CutOff(from, to) => format!(
-            "it ran, and nothing passed between it and those who took it for failed from {from:.2} s to \
-             {to:.2} s"
+            "it was running, but partitioned from the nodes that marked it as failed from \
+             {from:.2} s to {to:.2} s"
         ),
-        Condition::Well => "it ran, as it says itself".to_owned(),
+        Condition::Well => "its own record shows that it was running".to_owned(),
     }
 }

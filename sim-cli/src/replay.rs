@@ -14,20 +14,19 @@ use crate::source::decoded;
 use crate::table::columns;
 use crate::{BadInput, Verdict, interrupt};
 
-/// Runs the journal of a node again and checks that it does the same, action by action
+/// Replays a node's journal and verifies every action
 ///
-/// A journal is what an agent writes with `-record FILE`, or a program with `Options::record`. Exit
-/// code: 0 if the node does the same as it did then, 1 if not, 2 if the journal is damaged or keys
-/// are missing. One that breaks off, as after a crash, is run up to there.
+/// Journals are written with `-record FILE` or `Options::record`. A truncated journal is replayed
+/// as far as it goes. Exit code: 0 if all actions match, 1 if one differs, 2 if the journal is
+/// corrupt or a key is missing.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The journal
     journal: PathBuf,
-    /// The keys of a node that encrypted: a JSON array of keys in base64, as in a keyring file;
-    /// those that were installed later, too
+    /// Keyring file (a JSON array of base64 keys) with every key that the node used
     #[arg(long, value_name = "FILE")]
     keyring: Option<PathBuf>,
-    /// Stop after what happened until this long after the node's start, such as 90s
+    /// Stop at this time after the node's start, such as 90s
     #[arg(long, value_name = "TIME", value_parser = time)]
     until: Option<std::time::Duration>,
     /// Print every input and action
@@ -159,7 +158,7 @@ fn summarize(replay: &Replay<'_>, args: &Args, stop: Option<&Stop>, torn: bool) 
     );
     if torn {
         sayln!(
-            "the journal breaks off after byte {}: replayed up to there",
+            "the journal is truncated after byte {}; replayed up to that point",
             summary.bytes
         );
     }
@@ -187,7 +186,7 @@ pub(crate) fn load_keys(path: &Path) -> Result<Vec<Key>, BadInput> {
     // What stands in a wrong place may be a key: nothing of it is shown.
     let text = decoded(&text).map_err(|error| wrong(&error))?;
     let keys: Vec<String> = serde_json::from_str(&text)
-        .map_err(|_| wrong(&"accepted is a JSON array of keys in base64"))?;
+        .map_err(|_| wrong(&"expected a JSON array of keys in base64"))?;
     let keys = keys.iter().map(|key| Key::from_base64(key));
     keys.collect::<Result<_, _>>()
         .map_err(|error| wrong(&error))

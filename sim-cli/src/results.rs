@@ -200,7 +200,8 @@ impl Results {
         let without = self.seeds.len() as u64 - numbers.seeds.min(self.seeds.len() as u64);
         if without > 0 {
             sayln!(
-                "\n{without} seeds were run by an earlier version; of them all that is known is:"
+                "\n{without} seeds were run by an earlier version, which only recorded these \
+                 totals:"
             );
             for (fault, count) in &self.faults {
                 sayln!("  {count:>12} {fault}, in all seeds");
@@ -216,10 +217,7 @@ impl Results {
             let start = [name.to_owned(), share(of.seeds, numbers.seeds)];
             rows.push(start.into_iter().chain(tail).collect());
         }
-        sayln!(
-            "\nin how many of {} seeds it happened, and how much:",
-            numbers.seeds
-        );
+        sayln!("\nfrequency and distribution over {} seeds:", numbers.seeds);
         say!("{}", columns(&rows));
     }
 }

@@ -19,27 +19,27 @@ use crate::table::{columns, number};
 use crate::trace::TraceFile;
 use crate::{BadInput, Verdict, interrupt};
 
-/// Runs a scenario and says in numbers what happened
+/// Runs a scenario and prints its statistics
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     source: Source,
-    /// The seed, instead of the one that the scenario names
+    /// Override the scenario's seed
     #[arg(long, value_parser = seed, allow_negative_numbers = true)]
     seed: Option<u64>,
-    /// Cores that it may use, by default all; the result is the same with any number
+    /// Threads to use (default: one per core); does not affect the result
     #[arg(long, value_parser = count)]
     threads: Option<usize>,
-    /// Print everything as JSON
+    /// Print the results as JSON
     #[arg(long)]
     json: bool,
-    /// Say, too, how often each check had something to judge
+    /// Also print each check's counters
     #[arg(long)]
     checks: bool,
     /// Write one line for each change of state to this file
     #[arg(long, value_name = "FILE")]
     trace: Option<String>,
-    /// Write a page that shows what happened to this file
+    /// Write an HTML report to this file
     #[arg(long, value_name = "FILE.html")]
     report: Option<String>,
 }
@@ -135,7 +135,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
         errln!("{speed:.0} node-seconds per second of real time\n");
     }
     if report.held() {
-        sayln!("what was required, and found:");
+        sayln!("requirements and results:");
         let required = scenario.required(report).into_iter();
         let required = required.map(|it| format!("  {}: {}\n", it.what, it.found));
         sayln!("{}", required.collect::<String>());
@@ -166,7 +166,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
 
 /// What checks counted: for those who write checks, or wonder whether one looked at all.
 pub(crate) fn say_checks(checks: &BTreeMap<String, BTreeMap<String, u64>>) {
-    sayln!("\nwhat checks had to judge:");
+    sayln!("\ncheck counters:");
     for (check, tally) in checks {
         let tally = tally.iter().map(|(what, n)| format!("{n} {what}"));
         sayln!("  {check}: {}", tally.collect::<Vec<_>>().join(", "));

@@ -15,7 +15,7 @@ pub(crate) struct Args {
     /// The seed that fails
     #[arg(long, value_parser = seed, allow_negative_numbers = true)]
     seed: u64,
-    /// Scenarios that are tried at most
+    /// Maximum number of smaller scenarios to try
     #[arg(long, default_value_t = 1_000, value_parser = count)]
     tries: usize,
     /// The file to write; by default `shrunk-SEED.toml`
@@ -36,7 +36,7 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
     }
     let Some(wrong) = first.failure else {
         return Err(BadInput(format!(
-            "seed {} holds, accepted is one that fails",
+            "seed {} does not fail, so there is nothing to shrink",
             args.seed
         )));
     };

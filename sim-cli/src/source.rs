@@ -12,15 +12,15 @@ use crate::arguments::pair;
 /// From so many nodes on joining takes seconds.
 const MANY: usize = 300;
 
-/// Which scenario, and what is different about it.
+/// A scenario and its overrides.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct Source {
-    /// A built-in scenario (see `list`), or a TOML file; without it, what the seed draws
+    /// A built-in scenario (see `list`) or a TOML file (default: random, from the seed)
     pub(crate) scenario: Option<String>,
-    /// Number of nodes, instead of what the scenario says
+    /// Override the number of nodes
     #[arg(long)]
     pub(crate) nodes: Option<usize>,
-    /// Sets one key of the scenario, such as `config.probe_interval=2s` or `fault.0.for=10s`
+    /// Override a scenario key, such as `config.probe_interval=2s` or `fault.0.for=10s`
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) set: Vec<(String, String)>,
 }
@@ -56,7 +56,7 @@ impl Source {
         let most = Cluster::MOST;
         match self.nodes {
             Some(nodes) if !(2..=most).contains(&nodes) => Err(BadInput(format!(
-                "--nodes is {nodes}, accepted is 2 to {most} where the seed draws the scenario"
+                "--nodes is {nodes}, expected 2 to {most} for a random scenario"
             ))),
             nodes => Ok(Scenarios::Drawn { nodes, overrides }),
         }
@@ -107,8 +107,8 @@ fn hint(cluster: &Cluster) {
     if joins && cluster.nodes >= MANY {
         SAID.call_once(|| {
             errln!(
-                "hint: {} nodes join one by one, which takes longer than most of what happens then; \
-                 --set cluster.joined=true begins when they have, and =false is not told this",
+                "hint: {} nodes join one by one, which is slow; --set cluster.joined=true \
+                 skips the joins, and =false hides this hint",
                 cluster.nodes
             );
         });
@@ -129,7 +129,7 @@ fn text(name: &str) -> Result<String, BadInput> {
     }
     if !Path::new(name).exists() {
         return Err(BadInput(format!(
-            "there is no scenario {name:?}, accepted is one that `serf-sim list` names, or a file"
+            "there is no scenario {name:?}, expected a file or a name from `serf-sim list`"
         )));
     }
     read(name)
@@ -148,7 +148,7 @@ pub(crate) fn decoded(bytes: &[u8]) -> Result<String, String> {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..]
     );
     if wide {
-        return Err("is UTF-16, accepted is UTF-8: save it as UTF-8".to_owned());
+        return Err("is UTF-16: save it as UTF-8".to_owned());
     }
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
     let text = std::str::from_utf8(bytes).map_err(|error| {
@@ -156,7 +156,7 @@ pub(crate) fn decoded(bytes: &[u8]) -> Result<String, String> {
         let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
         let byte = after.first().copied().unwrap_or_default();
         format!(
-            "has the byte {byte:#04x} at line {line}, as in a legacy code page, accepted is UTF-8: \
+            "has the byte {byte:#04x} at line {line}, which suggests a legacy code page: \
              save it as UTF-8"
         )
     })?;

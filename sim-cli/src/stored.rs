@@ -83,14 +83,14 @@ fn open<T: DeserializeOwned>(path: &str, by: &str) -> Result<(u64, T), BadInput>
     }
     let text = read(path)?;
     if text.trim().is_empty() {
-        let what = format!("{path} is empty, accepted is what `{by}` prints");
+        let what = format!("{path} is empty, expected the output of `{by}`");
         return Err(BadInput(what));
     }
-    let wrong = |error| BadInput(format!("{path}: {error}; accepted is what `{by}` prints"));
+    let wrong = |error| BadInput(format!("{path}: {error}; expected the output of `{by}`"));
     let Version { format } = serde_json::from_str(&text).map_err(wrong)?;
     if format > FORMAT {
         return Err(BadInput(format!(
-            "{path} has format {format}, accepted is {FORMAT} at most: a newer serf-sim wrote it"
+            "{path} has format {format}, expected {FORMAT} at most: a newer serf-sim wrote it"
         )));
     }
     Ok((format, serde_json::from_str(&text).map_err(wrong)?))

@@ -15,28 +15,28 @@ use crate::source::{Source, check_writable, write};
 use crate::table::{columns, number};
 use crate::{BadInput, Verdict};
 
-/// Runs a scenario with several values of a setting, or of a fault, and many seeds for each
+/// Runs a scenario with several values of a key, over many seeds
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     source: Source,
-    /// A key of the scenario and its values, such as `config.probe_interval=500ms,1s,2s` or
-    /// `network.loss=0,0.02`; of several keys each value with each
+    /// A scenario key and its values, such as `network.loss=0,0.02`; repeat it to run all
+    /// combinations
     #[arg(long, value_name = "KEY=A,B,...", value_parser = values, required = true)]
     vary: Vec<(String, Vec<String>)>,
     /// The seeds that each value is run with
     #[arg(long, value_name = "A..B", value_parser = seeds, default_value = "0..20")]
     seeds: Range<u64>,
-    /// Show only numbers whose names have these words in them, such as `taken for failed`
+    /// Show only statistics whose name contains this text, such as `taken for failed`
     #[arg(long, value_name = "WORDS")]
     show: Vec<String>,
-    /// Worlds that run at once; by default as many as there are cores
+    /// Simulations to run in parallel (default: one per core)
     #[arg(long, value_parser = count)]
     jobs: Option<usize>,
     /// Print all percentiles as JSON
     #[arg(long)]
     json: bool,
-    /// Write a page with a picture of each number to this file
+    /// Write an HTML page with a chart of each statistic to this file
     #[arg(long, value_name = "FILE.html")]
     plot: Option<String>,
 }
@@ -72,7 +72,7 @@ pub(crate) fn sweep(args: &Args) -> Result<Verdict, BadInput> {
         point.numbers.add(&report);
     });
     if !all {
-        errln!("stopped early: what follows is of fewer seeds");
+        errln!("stopped early: the results cover fewer seeds");
     }
     name(&mut points);
     let names = names(args, &points)?;
@@ -92,7 +92,7 @@ fn prepare(args: &Args) -> Result<(Vec<Point>, Work), BadInput> {
     let combinations = counts.fold(1, usize::saturating_mul);
     if combinations > MOST {
         return Err(BadInput(format!(
-            "--vary has {combinations} combinations of values, accepted are up to {MOST}"
+            "--vary has {combinations} combinations of values, expected up to {MOST}"
         )));
     }
     let mut chosen: Vec<Vec<String>> = vec![Vec::new()];
@@ -147,7 +147,7 @@ fn names(args: &Args, points: &[Point]) -> Result<Vec<String>, BadInput> {
     if let Some(words) = args.show.iter().find(|words| !has(words)) {
         let all: Vec<&str> = all.iter().map(|it| it.as_str()).collect();
         return Err(BadInput(format!(
-            "--show is {words:?}, accepted are words of: {}",
+            "--show is {words:?}, which matches none of: {}",
             all.join(", ")
         )));
     }

@@ -13,12 +13,11 @@ use crate::world::{Logged, World};
 const STEP: Duration = Duration::from_millis(1);
 
 impl World {
-    /// Lets time pass until a node tells its application something, and hands that over: for code of your
-    /// own that runs on each node. `None` once it is `until`, for what your code does at that time.
+    /// Runs until any node emits an event, and returns it. Returns `None` once `until` is reached.
     ///
-    /// The world stands still a millisecond after the event at the most, as real applications also hear a
-    /// little later. The first call begins to keep events, unless [`log_events`](Self::log_events) has done
-    /// so before. What was handed over is not among [`events`](Self::events) any more.
+    /// Use this to run your own service on the nodes. Time stops at most a millisecond after the
+    /// event. The first call enables [`log_events`](Self::log_events). Returned events are removed
+    /// from [`events`](Self::events).
     ///
     /// ```
     /// use std::time::Duration;
@@ -40,7 +39,7 @@ impl World {
     /// ```
     ///
     /// # Errors
-    /// When a check fails.
+    /// Fails if a check fails.
     pub fn next_event(&mut self, until: Instant) -> Result<Option<Logged>, Failure> {
         self.log_events();
         loop {
@@ -56,9 +55,11 @@ impl World {
         }
     }
 
-    /// Whether what a program on the machine of one node sends arrives at that of another now: both run,
-    /// and no cut is in the way. So the traffic of your own code meets the same faults as that of the
-    /// nodes. A request needs the way back, too.
+    /// Returns `true` if both nodes are running and no partition blocks streams from `from` to
+    /// `to`.
+    ///
+    /// Use this to subject your service's traffic to the same faults. A request needs both
+    /// directions.
     #[must_use]
     pub fn reaches(&self, from: usize, to: usize) -> bool {
         let runs = |node| self.state(node) == State::Running;

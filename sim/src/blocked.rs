@@ -23,10 +23,10 @@ pub(crate) enum Held {
 }
 
 impl World {
-    /// Holds up all messages of a running or paused node, those that it sends just before they
-    /// leave and those that it receives just after they have arrived, as far as a socket buffer
-    /// holds. Unlike one that is paused it goes on: its timers fire, and it takes the silence for
-    /// that of others.
+    /// Delays all messages to and from a node until [`World::unblock`].
+    ///
+    /// Incoming datagrams queue up to the size of a socket buffer. Unlike a paused node, a blocked
+    /// node keeps running its timers, so it suspects its peers.
     pub fn block(&mut self, node: usize) {
         let up = matches!(self.state(node), State::Running | State::Paused);
         if up && !self.hosts[node].blocked {
@@ -36,7 +36,7 @@ impl World {
         }
     }
 
-    /// Lets the messages of a blocked node through, first those that it has sent.
+    /// Releases a blocked node's messages, outgoing ones first.
     pub fn unblock(&mut self, node: usize) {
         if !self.hosts[node].blocked {
             return;

@@ -11,12 +11,13 @@ use crate::network::Network;
 use crate::rng::{Domain, derive};
 use crate::world::World;
 
-/// The coordinates that a node of a world keeps unless its settings say otherwise: those of the others
-/// that it met last. What it keeps beyond is 60 bytes for each pair of nodes, if a world runs for long
-/// enough, more than twice of all else; an agent has memory for more of them.
+/// The default number of peer coordinates that a simulated node caches.
+///
+/// It is lower than an agent's, because at 60 bytes per pair of nodes a full cache would dominate
+/// the simulator's memory.
 pub const MAX_COORDINATES: u32 = 128;
 
-/// The description of a [`World`], from [`World::builder`].
+/// Configures a [`World`]. Created by [`World::builder`].
 #[must_use]
 pub struct Builder {
     seed: u64,
@@ -47,67 +48,67 @@ impl Builder {
         }
     }
 
-    /// How many nodes the world has to begin with, all running, none knowing another. Default: 0.
+    /// Sets the number of initial nodes. They are running, but have not joined. Default: 0.
     pub fn nodes(mut self, count: usize) -> Self {
         self.nodes = count;
         self
     }
 
-    /// The nodes know each other from the start, as if they had joined long ago and come to rest;
-    /// their applications have heard of nobody. Setting up takes a fraction of the time that
-    /// joining does, and the nodes share their tables' pages until they change.
+    /// Starts the nodes as a converged, idle cluster, without emitting join events.
+    ///
+    /// This is much faster than joining, and member tables are shared until they change.
     pub fn joined(mut self) -> Self {
         self.joined = true;
         self
     }
 
-    /// The settings of the nodes. Default: [`Config::lan`] with [`MAX_COORDINATES`].
+    /// Sets the node settings. Default: [`Config::lan`] with [`MAX_COORDINATES`].
     pub fn params(mut self, params: Params) -> Self {
         self.params = params;
         self
     }
 
-    /// All links between nodes. Default: [`Link::lan`].
+    /// Sets the properties of all links. Default: [`Link::lan`].
     pub fn link(mut self, link: Link) -> Self {
         self.link = link;
         self
     }
 
-    /// How long packets are under way.
+    /// Sets the one-way latency of all links.
     pub fn latency(mut self, latency: Latency) -> Self {
         self.link.latency = latency;
         self
     }
 
-    /// The share of packets that get lost, such as `0.01`.
+    /// Sets the probability of packet loss, such as `0.01`.
     pub fn loss(mut self, loss: impl Into<Ratio>) -> Self {
         self.link.loss = loss.into();
         self
     }
 
-    /// The share of datagrams that arrive twice.
+    /// Sets the probability that a datagram is duplicated.
     pub fn duplicate(mut self, duplicate: impl Into<Ratio>) -> Self {
         self.link.duplicate = duplicate.into();
         self
     }
 
-    /// Bytes of a stream that are handed to a node at once, at least 1. Small values show whether
-    /// nodes put messages together again. Default: 16,384.
+    /// Sets the maximum bytes per stream read, at least 1. Small values exercise message
+    /// reassembly. Default: 16,384.
     pub fn stream_chunk(mut self, bytes: usize) -> Self {
         self.stream_chunk = bytes.max(1);
         self
     }
 
-    /// How many threads the world may use, the calling one included; as many as there are cores at most.
-    /// Whatever happens is the same with any number. More than one help when much happens at once in a large
-    /// cluster, and the latency of its links has a minimum. Default: 1.
+    /// Sets the number of threads, including the caller's. Use at most one per core. Default: 1.
+    ///
+    /// Results do not depend on it. More threads help in large, busy clusters whose links have a
+    /// minimum latency.
     pub fn threads(mut self, count: usize) -> Self {
         self.threads = count;
         self
     }
 
-    /// One more thing that has to hold all the time, in the place of a check of the same name if
-    /// there is one. All in [`check`](crate::check) do by default.
+    /// Adds a [check](crate::check), replacing any check of the same name.
     pub fn check(self, check: impl Check + 'static) -> Self {
         self.boxed_check(Box::new(check))
     }
@@ -117,19 +118,19 @@ impl Builder {
         self
     }
 
-    /// One thing less that has to hold: the check of this name, if there is one.
+    /// Removes the check with this name, if there is one.
     pub fn without(mut self, check: &str) -> Self {
         self.checks.remove(check);
         self
     }
 
-    /// Nothing has to hold but what is asked for from here on.
+    /// Removes all checks added so far, including the standard ones.
     pub fn unchecked(mut self) -> Self {
         self.checks = Checks::default();
         self
     }
 
-    /// Makes the world and starts its nodes, at time zero.
+    /// Creates the world and starts its nodes at time zero.
     #[must_use]
     pub fn build(self) -> World {
         let network = Network::new(self.seed, self.link);
@@ -191,9 +192,9 @@ impl World {
         known
     }
 
-    /// Lets every running node but `seed` join through it, one each millisecond, as machines of a
-    /// real cluster do not start in the same instant either; a node that reaches nobody tries
-    /// again. Time has to pass for that to happen.
+    /// Schedules all other running nodes to join through `seed`, one per millisecond, with retries.
+    ///
+    /// The joins happen when the world runs.
     pub fn join_all_through(&mut self, seed: usize) {
         let nodes: Vec<usize> = self.running().filter(|node| *node != seed).collect();
         for (nth, node) in (1..).zip(nodes) {

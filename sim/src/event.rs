@@ -44,119 +44,119 @@ pub(crate) enum Planned {
     End { id: LastingId, op: Op },
 }
 
-/// Something that is done to a world from outside: a command of an operator, or a fault. Nodes
-/// are named by their index.
+/// A command or fault, for [`World::apply`](crate::World::apply) or
+/// [`World::schedule`](crate::World::schedule).
 ///
-/// An operation that makes no sense in the present state of a node (crashing one that is down,
-/// a command to one that has left) does nothing.
+/// Nodes are identified by index. An operation that does not apply to a node's state, such as
+/// crashing a node that is down, does nothing.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Op {
-    /// Starts a node that is down or has left: same name and address, empty memory, a new seed.
+    /// See [`World::start`](crate::World::start).
     Start(usize),
-    /// The node's process ends without a word. Its peers' open streams to it break.
+    /// See [`World::crash`](crate::World::crash).
     Crash(usize),
     /// See [`World::power_off`](crate::World::power_off).
     PowerOff(usize),
-    /// The node stops running but stays in memory; what arrives waits.
+    /// See [`World::pause`](crate::World::pause).
     Pause(usize),
-    /// A paused node goes on.
+    /// See [`World::resume`](crate::World::resume).
     Resume(usize),
     /// See [`World::block`](crate::World::block).
     Block(usize),
     /// See [`World::unblock`](crate::World::unblock).
     Unblock(usize),
-    /// The node joins the cluster of the others.
+    /// See [`World::join`](crate::World::join).
     Join {
-        /// Which node.
+        /// The node's index.
         node: usize,
-        /// Whom it asks.
+        /// The nodes to contact.
         seeds: Vec<usize>,
-        /// Whether it asks again, once a second, until somebody answers.
+        /// Whether to retry once per second until a seed answers.
         retry: bool,
-        /// Whether it wants to hear of the user events that there were before.
+        /// Whether to replay earlier user events.
         replay: bool,
     },
     /// See [`World::come_back`](crate::World::come_back).
     ComeBack {
-        /// Which node.
+        /// The node's index.
         node: usize,
-        /// Whether it wants to hear of the user events that there were before.
+        /// Whether to replay earlier user events.
         replay: bool,
     },
-    /// The node leaves the cluster, then ends.
+    /// See [`World::leave`](crate::World::leave).
     Leave(usize),
-    /// The node is told to treat a failed member as gone.
+    /// See [`World::force_leave`](crate::World::force_leave).
     ForceLeave {
-        /// The node that is told.
+        /// The target node.
         node: usize,
         /// The member.
         member: String,
-        /// Whether to forget the member altogether.
+        /// Whether to remove the member from the member list entirely.
         prune: bool,
     },
     /// The node's tags are replaced.
     SetTags {
-        /// Which node.
+        /// The node's index.
         node: usize,
         /// The new tags.
         tags: Tags,
     },
     /// The node sends a user event.
     UserEvent {
-        /// Which node.
+        /// The node's index.
         node: usize,
         /// The event's name.
         name: String,
         /// Its payload.
         payload: Vec<u8>,
     },
-    /// The node asks all, or some.
+    /// See [`World::query`](crate::World::query).
     Query {
-        /// Which node.
+        /// The node's index.
         node: usize,
         /// The query's name.
         name: String,
         /// Its payload.
         payload: Vec<u8>,
-        /// Whom, and how.
+        /// Its filters and options.
         params: QueryParams,
     },
-    /// The node is given other keys: see [`World::set_keyring`](crate::World::set_keyring).
+    /// See [`World::set_keyring`](crate::World::set_keyring).
     SetKeyring {
-        /// Which node.
+        /// The node's index.
         node: usize,
         /// The keys.
         keys: Keyring,
     },
-    /// The node sees to it that all do something with a key.
+    /// See [`World::key_operation`](crate::World::key_operation).
     Keys {
-        /// Which node.
+        /// The node's index.
         node: usize,
-        /// What.
+        /// The request.
         operation: KeyOperation,
     },
     /// See [`World::share_name`](crate::World::share_name).
     ShareName {
-        /// Which node.
+        /// The node's index.
         node: usize,
         /// Whose name it takes.
         with: usize,
     },
     /// See [`World::take_address`](crate::World::take_address).
     TakeAddress {
-        /// Which node.
+        /// The node's index.
         node: usize,
         /// Whose address it takes.
         from: usize,
     },
     /// See [`World::forge`](crate::World::forge).
     Forge {
-        /// The node that says it.
+        /// The apparent sender.
         by: usize,
-        /// The node that is told.
+        /// The target node.
         to: usize,
-        /// What.
+        /// The request.
         forgery: Forgery,
     },
     /// See [`World::restore`](crate::World::restore).
@@ -167,28 +167,28 @@ pub enum Op {
     Rename(usize),
     /// See [`World::set_cpu`](crate::World::set_cpu).
     SetCpu {
-        /// Which node.
+        /// The node's index.
         node: usize,
-        /// What each input takes; none for a fast one.
+        /// The processing time per input, or `None` for no delay.
         per_input: Option<Duration>,
     },
     /// See [`World::set_clock_rate`](crate::World::set_clock_rate).
     SetClockRate {
-        /// Which node.
+        /// The node's index.
         node: usize,
         /// Deviation in parts per million.
         ppm: i32,
     },
     /// See [`World::set_translated`](crate::World::set_translated).
     SetTranslated {
-        /// Which node.
+        /// The node's index.
         node: usize,
-        /// Whether it is behind a translator.
+        /// Whether it is behind a NAT.
         translated: bool,
     },
     /// See [`World::set_uplink`](crate::World::set_uplink).
     SetUplink {
-        /// Which node.
+        /// The node's index.
         node: usize,
         /// The limit, if there is one.
         uplink: Option<Uplink>,
@@ -199,23 +199,23 @@ pub enum Op {
     SetRegions(Option<Regions>),
     /// See [`World::set_stream_chunk`](crate::World::set_stream_chunk).
     SetStreamChunk(usize),
-    /// The network breaks.
+    /// See [`World::cut`](crate::World::cut).
     Cut(Cut),
-    /// The network breaks for some time.
+    /// See [`World::cut_for`](crate::World::cut_for).
     CutFor(Cut, Duration),
-    /// One break is mended.
+    /// See [`World::heal`](crate::World::heal).
     Heal(CutId),
-    /// Every break is mended.
+    /// See [`World::heal_all`](crate::World::heal_all).
     HealAll,
     /// See [`World::add_route`](crate::World::add_route).
     AddRoute(Route),
-    /// The same for some time.
+    /// Adds a route and removes it after the given time.
     RouteFor(Route, Duration),
     /// See [`World::remove_route`](crate::World::remove_route).
     RemoveRoute(RouteId),
     /// See [`World::configure_tags`](crate::World::configure_tags).
     ConfigureTags {
-        /// Which node.
+        /// The node's index.
         node: usize,
         /// The tags.
         tags: Tags,

@@ -6,21 +6,21 @@ use serf_core::Instant;
 
 use crate::trace::TraceHash;
 
-/// Something that had to hold in a world and did not.
+/// A violated invariant or expectation.
 ///
-/// The text names the seed, the simulated time and what differs; the trace hash tells whether a
-/// second run with that seed took the same way there.
+/// Its message includes the seed and the simulated time. The trace hash shows whether a rerun took
+/// the same path.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Failure {
     /// The seed of the world.
     pub seed: u64,
-    /// When, in simulated time.
+    /// The simulated time.
     pub at: Instant,
-    /// What had to hold: the name of a check, or what was waited for.
+    /// The check or condition that failed.
     pub expected: String,
     /// What was found instead.
     pub found: String,
-    /// Everything up to there.
+    /// The trace hash at the time of the failure.
     pub trace: TraceHash,
 }
 

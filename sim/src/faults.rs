@@ -2,7 +2,7 @@
 
 macro_rules! faults {
     ($($(#[$doc:meta])* $name:ident),* $(,)?) => {
-        /// Counts of what went wrong in a world, on purpose, since its start. Each only grows.
+        /// Counters of the faults injected since the world started.
         #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
         #[non_exhaustive]
         pub struct Faults {
@@ -10,7 +10,7 @@ macro_rules! faults {
         }
 
         impl Faults {
-            /// Every count with its name, in the order of declaration.
+            /// Returns each counter with its name, in declaration order.
             pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> {
                 [$((stringify!($name), self.$name)),*].into_iter()
             }
@@ -29,13 +29,13 @@ faults! {
     reordered_datagrams,
     /// Datagrams in which bits were flipped.
     flipped_datagrams,
-    /// Datagrams that lost their end.
+    /// Truncated datagrams.
     truncated_datagrams,
     /// Old datagrams that were delivered again.
     replayed_datagrams,
-    /// Datagrams lost because they were longer than the link carries.
+    /// Datagrams dropped for exceeding the MTU.
     oversized_datagrams,
-    /// Datagrams stopped by a cut.
+    /// Datagrams dropped by a partition.
     cut_datagrams,
     /// Datagrams lost because the uplink of their sender had no room to queue them.
     uplink_overflows,
@@ -45,27 +45,27 @@ faults! {
     socket_overflows,
     /// Segments of streams that were lost and sent again later.
     retransmitted_segments,
-    /// Segments of streams that a cut held up.
+    /// Stream segments delayed by a partition.
     stalled_segments,
-    /// Streams that a cut or a down node refused.
+    /// Connections refused by a partition or a crashed node's host.
     refused_streams,
     /// Streams that broke in the middle of a message.
     severed_streams,
-    /// Nodes that ended without a word.
+    /// Crashes, including power losses.
     crashes,
-    /// Nodes that were not there from the beginning.
+    /// Nodes first started after time zero.
     late_starts,
-    /// Nodes started again with an empty memory.
+    /// Restarts of any kind.
     restarts,
-    /// Nodes started again that remembered whom they knew.
+    /// Restarts that rejoined through previously known peers.
     restores,
-    /// Nodes started again with what was in their snapshot.
+    /// Restarts from a snapshot.
     snapshots,
-    /// Nodes that stopped in mid-air.
+    /// Process pauses.
     pauses,
     /// Nodes whose messages were held up.
     blocks,
-    /// Messages that such nodes had sent, and that left late.
+    /// Outgoing messages that were delayed at blocked nodes.
     held_sends,
     /// Inputs that a node got late, as it was paused or blocked.
     late_inputs,
@@ -83,8 +83,8 @@ faults! {
     shared_names,
     /// Nodes that came back at the address of another one.
     taken_addresses,
-    /// Ports that translators of addresses gave to nodes.
+    /// Source ports assigned by NATs.
     translations,
-    /// Datagrams with messages that are not true.
+    /// Forged datagrams.
     forged_datagrams,
 }

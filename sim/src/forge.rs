@@ -11,23 +11,24 @@ use serf_core::{LamportTime, QueryFlags};
 use crate::check::NetworkDeed;
 use crate::world::World;
 
-/// What a forger says.
+/// The content of a forged datagram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Forgery {
     /// A user event, a query, and intents to join and to leave of the forger itself, all at this
     /// Lamport time.
     Time(u64),
-    /// That the node of this index is dead, at its present incarnation.
+    /// A dead message about this node, at its current incarnation.
     Dead(usize),
-    /// That it is suspected.
+    /// A suspect message about this node.
     Suspect(usize),
 }
 
 impl World {
-    /// Has a datagram sent from the address of one node to another that says what is not true. It
-    /// is on the native wire and in clear, so that an encrypted cluster does not hear it. The node
-    /// did not send it, so it does not count as traffic of that.
+    /// Injects a forged datagram that appears to come from `by`.
+    ///
+    /// It uses the native wire format in plaintext, so an encrypted cluster drops it. It does not
+    /// count as traffic of `by`.
     pub fn forge(&mut self, by: usize, to: usize, forgery: Forgery) {
         let mut packet = self.pool.take();
         self.hosts[by].identity.label.append_header(&mut packet);

@@ -15,7 +15,7 @@ use crate::disk::Disk;
 use crate::event::Occurrence;
 use crate::stream::{ConnectionId, Side};
 
-/// What a node of a world is doing.
+/// The state of a node's process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
     /// Not started yet, or crashed.
@@ -28,7 +28,7 @@ pub enum State {
     Left,
 }
 
-/// What a node sent and received since the start of the world, over all its lives.
+/// A node's traffic counters, accumulated across restarts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 #[repr(C)]

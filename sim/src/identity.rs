@@ -9,8 +9,7 @@ use crate::host::State;
 use crate::world::{World, new_home};
 
 impl World {
-    /// Gives a node that is down the name of another one, which may run: then there are two of one
-    /// name, at two addresses.
+    /// Gives a stopped node the name of another node, which causes a name conflict if both run.
     pub fn share_name(&mut self, node: usize, with: usize) {
         if node == with || !matches!(self.state(node), State::Down | State::Left) {
             return;
@@ -26,8 +25,7 @@ impl World {
         self.network.faults.shared_names += 1;
     }
 
-    /// Gives a node that is down the address of another that is down, as happens where addresses
-    /// are handed out again. That one gets a new address, in case that it comes back.
+    /// Gives a stopped node the address of another stopped node, which gets a new one.
     pub fn take_address(&mut self, node: usize, from: usize) {
         let down = |node| matches!(self.state(node), State::Down | State::Left);
         if node == from || !down(node) || !down(from) {
@@ -44,9 +42,10 @@ impl World {
         self.network.faults.taken_addresses += 1;
     }
 
-    /// Puts a node behind a translator of addresses, or in front of it again. Its datagrams come
-    /// from a port that is not the one it advertises, and from another one after each call and each
-    /// start. What is sent to such a port reaches nobody; the advertised address works.
+    /// Puts a node behind a NAT, or removes the NAT.
+    ///
+    /// Its datagrams get a different source port after each call and each start. Datagrams sent to
+    /// that port are dropped; the advertised address keeps working.
     pub fn set_translated(&mut self, node: usize, translated: bool) {
         self.hosts[node].translated = None;
         if translated {
@@ -60,27 +59,27 @@ impl World {
         }
     }
 
-    /// Gives a node a label, from its next start on: those with another one do not hear it.
+    /// Sets a node's cluster label for its next start. Nodes with another label ignore it.
     pub fn set_label(&mut self, node: usize, label: Label) {
         self.hosts[node].identity.label = label;
     }
 
-    /// Has a node announce other protocol versions, from its next start on.
+    /// Sets the protocol versions that a node advertises from its next start.
     pub fn set_versions(&mut self, node: usize, versions: Versions) {
         self.hosts[node].identity.versions = versions;
     }
 
-    /// Has a node announce these tags, from its next start on.
+    /// Sets the tags that a node starts with.
     ///
     /// # Panics
-    /// At that start, if they are longer than [`META_LIMIT`](serf_core::tags::META_LIMIT) allows.
+    /// The next start panics if the tags exceed [`META_LIMIT`](serf_core::tags::META_LIMIT).
     pub fn configure_tags(&mut self, node: usize, tags: Tags) {
         self.hosts[node].identity.tags = tags;
     }
 
-    /// Says that these nodes are a cluster of their own, which nobody else is to know. Nothing
-    /// keeps them apart but their keys and labels; this is what [`World::views`] and checks
-    /// compare with.
+    /// Declares these nodes a separate cluster, for [`World::views`] and the checks.
+    ///
+    /// This does not isolate them. Use keys or labels for that.
     pub fn set_apart(&mut self, nodes: impl IntoIterator<Item = usize>) {
         let highest = self.hosts.iter().map(|host| host.apart).max();
         let apart = highest.unwrap_or(0) + 1;

@@ -1,10 +1,8 @@
-//! Deterministic simulation of Serf clusters: thousands of the real
-//! [`Node`](serf_core::Node), under virtual time, from one seed.
+//! Deterministic simulation of Serf clusters in virtual time.
 //!
-//! A [`World`] drives its nodes through the same calls as an adapter would, and stands in for the
-//! machines and the network between them. It jumps from one event to the next; nothing is read
-//! from the system it runs on. So a run of minutes in a cluster of a thousand takes seconds, and
-//! every failure can be repeated from the seed in its message.
+//! A [`World`] drives real [`Node`](serf_core::Node)s through the same calls as a runtime adapter,
+//! and simulates their hosts and network. Minutes in a cluster of a thousand nodes take seconds,
+//! and every failure can be reproduced from its seed.
 //!
 //! ```
 //! use std::time::Duration;
@@ -26,8 +24,8 @@
 //!
 //! # In your own tests
 //!
-//! Whatever a cluster must do for you, ask it of many seeds. A failure names its seed, and
-//! `SEEDS=13..14 cargo test` repeats seed 13 to the last bit:
+//! Run each test with many seeds. A failure reports its seed, and here `SEEDS=13..14 cargo test`
+//! reproduces seed 13 exactly:
 //!
 //! ```
 //! use std::ops::Range;
@@ -57,37 +55,26 @@
 //! # fn main() -> Result<(), Failure> { a_crash_is_noticed_whatever_the_seed() }
 //! ```
 //!
-//! A service of your own runs on the nodes, too: [`World::next_event`] hands over what each tells its
-//! application, and [`World::reaches`] has its traffic meet the same cuts.
+//! To run your own service on the nodes, take their events from [`World::next_event`], and ask
+//! [`World::reaches`] whether its requests get through.
 //!
-//! What holds in every world is watched by [checks](check); what a test wants to know beyond
-//! that, it asks the world, or finds in the log of [events](World::events).
+//! The standard [checks](check) verify the protocol's invariants in every world. For other
+//! assertions, inspect the world or its [event log](World::events).
 //!
-//! # The source
+//! # Implementation
 //!
-//! A world drives nodes by the same calls as an adapter. Time jumps from one entry of its queue to
-//! the next; entries of the same instant come in the order in which they were queued. A node has
-//! one wake-up in the queue, which moves with its deadline. Every input and action goes into a
-//! rolling hash ([`TraceHash`]): equal hashes mean equal runs.
+//! Time jumps from one queue entry to the next, and simultaneous entries run in insertion order.
+//! Each node has one wake-up in the queue. Every input and action feeds a rolling [`TraceHash`], so
+//! equal hashes mean equal runs.
 //!
-//! - `world`, `builder`, `agenda`, `queue`, `event`, `rng`, `trace`, `pool`: a world, how it is
-//!   described, what happens next, its randomness, its hash, buffers that go round
-//! - `ahead`, `errand`, `crew`: how nodes go ahead on other cores, what they do there, and the threads
-//! - `deliver`, `segment`, `processor`, `blocked`: how inputs reach nodes: datagrams and deadlines,
-//!   streams; those of paused and slow nodes, and of nodes whose messages wait
-//! - `host`, `clock`, `disk`, `identity`, `lives`, `returning`: one machine: its clock, its
-//!   snapshot, who it is to others; how nodes start, crash, return and end; through whom they find
-//!   back
-//! - `network`, `links`, `link`, `medium`, `stream`: what is cut, which links there are, what one does to
-//!   packets, what links share or remember, connections
-//! - `operate`, `forge`, `lasting`, `faults`: what can be done to a world: commands and faults,
-//!   forged messages, faults that overlap, how often each happened
-//! - `application`: what code of yours needs that runs on the nodes
-//! - `look`, [`check`], [`chronicle`], `clusters`, `failure`: what can be asked of a world, what
-//!   must hold, what happened, what joins have connected, how a run fails
-//! - [`scenario`]: all of this as TOML: built in (`sim/scenarios`), drawn from a seed, shrunk
-//! - [`lifeguard`], [`replay`], [`postmortem`]: the experiment of the Lifeguard paper; running a node's
-//!   journal again; what the journals and logs of several nodes say together
+//! - Engine: `world`, `builder`, `agenda`, `queue`, `event`, `rng`, `trace`, `pool`
+//! - Multithreading: `ahead` (lookahead), `errand` (jobs), `crew` (the thread pool)
+//! - Input delivery: `deliver`, `segment`, `processor`, `blocked`
+//! - Hosts and restarts: `host`, `clock`, `disk`, `identity`, `lives`, `returning`
+//! - Network: `network`, `links`, `link`, `medium`, `stream`
+//! - Commands and faults: `operate`, `forge`, `lasting`, `faults`, `application`
+//! - Inspection: `look`, [`check`], [`chronicle`], `clusters`, `failure`
+//! - Tools: [`scenario`], [`lifeguard`], [`replay`], [`postmortem`]
 
 #![forbid(unsafe_code)]
 

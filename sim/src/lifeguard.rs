@@ -1,10 +1,9 @@
-//! The experiment of the Lifeguard paper (Dadgar, Phillips, Currey: "Lifeguard: Local Health
-//! Awareness for More Accurate Failure Detection", section V): what its parts are good for in a
-//! cluster in which some members handle their messages late.
+//! The experiment from section V of "Lifeguard: Local Health Awareness for More Accurate Failure
+//! Detection" (Dadgar, Phillips and Currey).
 //!
-//! All members are there and at rest for 15 seconds. Then some of them, the same for all variants of
-//! one seed, become anomalous at the same time, again and again for two minutes (false failures and
-//! load), or once (how soon that is noticed).
+//! After 15 idle seconds, some members start to process messages late. A seed picks the same
+//! members for every variant. The anomaly either repeats for two minutes, to measure false
+//! positives and load, or happens once, to measure detection time.
 
 use std::time::Duration;
 
@@ -25,20 +24,20 @@ const LASTS: Duration = Duration::from_secs(120);
 /// Which parts of Lifeguard are on: the rows of the paper's tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Variant {
-    /// None.
+    /// Plain SWIM.
     Swim,
     /// Local health slows down probing.
     Probe,
     /// Suspicions begin long, and end sooner when others confirm them.
     Suspicion,
-    /// A suspect is told of it by who probes it.
+    /// A probe notifies its target of a suspicion.
     Buddy,
-    /// All.
+    /// All three extensions.
     Lifeguard,
 }
 
 impl Variant {
-    /// All of them, in the order of the paper.
+    /// All variants, in the paper's order.
     pub const ALL: [Self; 5] = [
         Self::Swim,
         Self::Probe,
@@ -47,7 +46,7 @@ impl Variant {
         Self::Lifeguard,
     ];
 
-    /// What the paper calls it.
+    /// Returns the variant's name in the paper.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -77,12 +76,12 @@ impl Variant {
     }
 }
 
-/// What is wrong with an anomalous member.
+/// The kind of anomaly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Anomaly {
     /// Its messages wait while its timers run ([`World::block`]), as in the paper.
     Blocked,
-    /// All of it stands still ([`World::pause`]).
+    /// The whole process is paused ([`World::pause`]).
     Paused,
 }
 
@@ -91,44 +90,44 @@ pub enum Anomaly {
 pub struct Experiment {
     /// How many members there are; the paper had 128.
     pub nodes: usize,
-    /// What is on.
+    /// The enabled extensions.
     pub variant: Variant,
-    /// What befalls some of them.
+    /// The kind of anomaly.
     pub anomaly: Anomaly,
-    /// How many (the paper's C); at least one, and fewer than there are.
+    /// The number of anomalous members (the paper's C), from 1 to `nodes - 1`.
     pub concurrent: usize,
-    /// For how long each time (D).
+    /// The duration of each anomaly (D).
     pub stops: Duration,
-    /// For how long they are well in between (I); `None` if there is only one time.
+    /// The time between anomalies (I), or `None` for a single anomaly.
     pub runs: Option<Duration>,
 }
 
-/// What came of it.
+/// The result of an [`Experiment`].
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Outcome {
-    /// Times that any member took one that was well for failed (the paper's FP).
+    /// How often a healthy member was marked as failed (the paper's FP).
     pub false_failures: u64,
-    /// Those of them at members that were well themselves (FP-).
+    /// The false positives that occurred at healthy members (FP-).
     pub at_healthy: u64,
     /// Datagrams sent and streams dialled since the anomalies began.
     pub messages: u64,
     /// Bytes in them.
     pub bytes: u64,
-    /// How long the first anomaly had lasted when a healthy member took the anomalous one for failed,
-    /// for each of those where that happened before it was over.
+    /// The time until the first healthy member detected each anomalous one, if it did so during the
+    /// first anomaly.
     pub first: Vec<Duration>,
-    /// The same, all healthy members.
+    /// Like `first`, but until all healthy members did.
     pub full: Vec<Duration>,
 }
 
 impl Experiment {
-    /// Runs it with one seed.
+    /// Runs the experiment with one seed.
     ///
     /// # Errors
-    /// None as things are, as nothing is checked.
+    /// Currently never fails, because no checks are enabled.
     ///
     /// # Panics
-    /// If it leaves nobody healthy, or concerns nobody.
+    /// Panics unless there are both healthy and anomalous members.
     pub fn run(&self, seed: u64) -> Result<Outcome, Failure> {
         assert!(
             0 < self.concurrent && self.concurrent < self.nodes,

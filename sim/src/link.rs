@@ -7,7 +7,7 @@ use serf_core::Params;
 use crate::faults::Faults;
 use crate::rng::{Draws, scale};
 
-/// A probability as a whole number of 2^-32, so that every platform decides alike.
+/// A fixed-point probability in units of 2^-32, which behaves the same on every platform.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ratio(u64);
 
@@ -17,10 +17,10 @@ impl Ratio {
     /// Always.
     pub const ALWAYS: Self = Self(1 << 32);
 
-    /// `part` out of `whole`.
+    /// Returns the probability `part / whole`.
     ///
     /// # Panics
-    /// If `whole` is zero or `part` exceeds it.
+    /// Panics if `whole` is zero or less than `part`.
     #[must_use]
     pub fn new(part: u32, whole: u32) -> Self {
         assert!(
@@ -34,7 +34,7 @@ impl Ratio {
         self.0 > 0 && draws.next() >> 32 < self.0
     }
 
-    /// As a floating-point number from 0 to 1.
+    /// Returns the probability as a number from 0 to 1.
     #[must_use]
     pub fn as_f64(self) -> f64 {
         self.0 as f64 / (1u64 << 32) as f64
@@ -55,17 +55,17 @@ impl From<f64> for Ratio {
     }
 }
 
-/// How long a packet is under way. Unless constant, later packets overtake earlier ones.
+/// A distribution of one-way latency. Unless it is constant, packets can be reordered.
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[non_exhaustive]
 pub enum Latency {
-    /// Always the same.
+    /// A fixed latency.
     Constant(Duration),
-    /// Anything from the first to the second, equally likely.
+    /// Uniformly distributed between two bounds.
     Uniform(Duration, Duration),
     /// Log-normal, as measured in real networks: mostly near the median, with a long tail.
     LogNormal {
-        /// Half of the packets are faster.
+        /// The median latency.
         median: Duration,
         /// Standard deviation of the logarithm: 0.2 is a quiet network, 1.0 a bad one, where one
         /// packet in a hundred takes ten times the median.
@@ -74,7 +74,7 @@ pub enum Latency {
 }
 
 impl Latency {
-    /// The longest that a packet takes, whatever the distribution says.
+    /// The upper limit of any sampled latency.
     pub const MAX: Duration = Duration::from_secs(60);
 
     /// How long half of the packets are under way at most.
@@ -130,7 +130,7 @@ pub struct Burst {
     pub every: Duration,
     /// Mean time in the bad state.
     pub lasts: Duration,
-    /// Datagrams lost in the bad state.
+    /// The probability of datagram loss during a burst.
     pub loss: Ratio,
 }
 
@@ -160,32 +160,32 @@ impl Plain {
 /// The properties of a link in one direction.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Link {
-    /// How long packets are under way.
+    /// The one-way latency.
     pub latency: Latency,
-    /// Datagrams that get lost. For streams a lost packet means a pause until it is sent again.
+    /// The probability of packet loss. On a stream, loss causes a retransmission delay.
     pub loss: Ratio,
     /// Bursts of loss on top of that.
     pub burst: Option<Burst>,
-    /// Datagrams that arrive twice, each after a delay of its own.
+    /// The probability that a datagram is duplicated. Each copy has its own latency.
     pub duplicate: Ratio,
-    /// Datagrams that are held back, so that later ones overtake them...
+    /// The probability that a datagram is delayed, so that later ones overtake it.
     pub reorder: Ratio,
-    /// ... by anything up to this.
+    /// The maximum extra delay of a reordered datagram.
     pub reorder_by: Duration,
-    /// Datagrams in which one to eight bits are flipped.
+    /// The probability that one to eight bits of a datagram are flipped.
     pub flip: Ratio,
-    /// Datagrams that lose some or all of their bytes from the end.
+    /// The probability that a datagram is truncated.
     pub truncate: Ratio,
-    /// Datagrams on whose occasion an old one, of any link, is delivered once more.
+    /// The probability that sending a datagram also replays an old one from any link.
     pub replay: Ratio,
-    /// Pieces of streams with which the connection breaks, after part of them has arrived.
+    /// The probability that a connection breaks in the middle of a segment.
     pub sever: Ratio,
-    /// Bytes that fit in a datagram; longer ones are lost.
+    /// The largest datagram payload in bytes. Larger datagrams are dropped.
     pub mtu: usize,
 }
 
 impl Link {
-    /// A healthy network within one data centre: 0.2 to 1 millisecond, nothing lost.
+    /// Returns a data centre link: 0.2 to 1 ms of latency and no loss.
     #[must_use]
     pub const fn lan() -> Self {
         Self {

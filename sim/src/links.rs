@@ -20,8 +20,7 @@ impl Way {
     }
 }
 
-/// Links between two sets of nodes that are not as the others, from
-/// [`World::add_route`](crate::World::add_route) on.
+/// Link properties between two sets of nodes, for [`World::add_route`](crate::World::add_route).
 #[derive(Debug, Clone, PartialEq)]
 pub struct Route {
     way: Way,
@@ -29,7 +28,7 @@ pub struct Route {
 }
 
 impl Route {
-    /// All links between `one` and `other`, either way.
+    /// Creates a route for both directions.
     pub fn between(
         one: impl IntoIterator<Item = usize>,
         other: impl IntoIterator<Item = usize>,
@@ -43,7 +42,7 @@ impl Route {
         Self { way, link }
     }
 
-    /// All links from `from` to `to`; the way back is as it was.
+    /// Creates a route for one direction only.
     pub fn one_way(
         from: impl IntoIterator<Item = usize>,
         to: impl IntoIterator<Item = usize>,

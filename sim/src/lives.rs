@@ -28,13 +28,14 @@ impl World {
         self.push_host(self.params.clone())
     }
 
-    /// Gives a node other settings, from its next start on.
+    /// Sets a node's settings for its next start.
     pub fn set_params(&mut self, node: usize, params: Params) {
         self.hosts[node].params = params;
     }
 
-    /// Starts a node that is down or has left: same name and address, empty memory, a new seed.
-    /// It knows nobody until it joins. A node that runs is not touched.
+    /// Starts a stopped node with the same name and address, no state and a new seed.
+    ///
+    /// The node has no peers until it joins. Does nothing if it is already running.
     pub fn start(&mut self, node: usize) {
         self.start_with(node, Memory::Empty);
     }
@@ -105,34 +106,45 @@ impl World {
         finds_back
     }
 
-    /// Has a node keep a snapshot from its next start on, from which [`World::restore`] lets it go
-    /// on. As with real disks, the last half second before a crash may be missing in it.
+    /// Makes a node write a snapshot from its next start, for [`World::restore`]. A crash can lose
+    /// the last half second of it.
     pub fn keep_snapshot(&mut self, node: usize) {
         let disk = &mut self.hosts[node].disk;
         disk.get_or_insert_with(|| Box::new(Disk::empty()));
     }
 
-    /// Has a node keep a [journal](World::journal) from its next start on.
+    /// Makes a node record a [journal](World::journal) from its next start.
     pub fn record(&mut self, node: usize) {
         self.hosts[node].journal.get_or_insert_default();
     }
 
-    /// What a node has journalled since it was started last, for a
-    /// [replay](crate::replay::Replay). `None` if it was not told to.
+    /// Returns a node's journal since its last start, for a [replay](crate::replay::Replay), or
+    /// `None` if it is not recording.
     #[must_use]
     pub fn journal(&self, node: usize) -> Option<&[u8]> {
         self.hosts[node].journal.as_deref()
     }
 
-    /// Ends a node together with its machine: nobody refuses connections any more, or says that those
-    /// there were are broken. Until it is started again.
+    /// Crashes a node together with its host. Until it starts again, connections to it time out
+    /// instead of being refused or reset.
     pub fn power_off(&mut self, node: usize) {
         self.hosts[node].off = true;
         self.crash(node);
     }
 
-    /// Ends a node without a word: its memory is lost, peers find their streams to it broken.
-    /// Datagrams that it sent before still arrive.
+    /// Kills a node's process. Its state is lost and its streams are reset. Datagrams in flight
+    /// still arrive.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// world.crash(2);
+    /// world.run_until_converged(Duration::from_secs(60))?;
+    /// assert_eq!(world.holders(2, serf_core::Status::Failed), 2);
+    /// world.restore(2);
+    /// world.run_until_converged(Duration::from_secs(60))?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn crash(&mut self, node: usize) {
         if matches!(self.state(node), State::Running | State::Paused) {
             self.note_op(node, Deed::Crash);
@@ -175,11 +187,11 @@ impl World {
         host.last_word = host.last_word.max(last_word);
     }
 
-    /// Starts a node that remembers. One that [keeps a snapshot](World::keep_snapshot) goes on from
-    /// that: its clocks, and those whom it knew, through whom it finds back. Any other does what
-    /// [`World::start`] does, and joins through some of those that it knew when it crashed and
-    /// somebody who stayed, as one with their addresses in its configuration. Whoever reaches
-    /// nobody asks again until somebody answers.
+    /// Restarts a stopped node and rejoins its cluster, retrying until a peer answers.
+    ///
+    /// A node that [keeps a snapshot](World::keep_snapshot) restores its clocks and peers from it.
+    /// Any other node [starts](World::start) empty, and joins through some of its former peers and
+    /// a node that stayed up.
     pub fn restore(&mut self, node: usize) {
         if !matches!(self.state(node), State::Down | State::Left) {
             return;
@@ -210,7 +222,7 @@ impl World {
         }
     }
 
-    /// Gives a node that is down another address; nobody is at the old one any more.
+    /// Moves a stopped node to a new address. The old one becomes unreachable.
     pub fn relocate(&mut self, node: usize) {
         if matches!(self.state(node), State::Down | State::Left) {
             let home = new_home(self.homes.len());
@@ -221,8 +233,7 @@ impl World {
         }
     }
 
-    /// Gives a node that is down another name, such as `node-3-b1`. Nobody has the old one any
-    /// more.
+    /// Gives a stopped node a new name, such as `node-3-b1`.
     pub fn rename(&mut self, node: usize) {
         if matches!(self.state(node), State::Down | State::Left) {
             let name = format!("node-{node}-b{}", self.hosts[node].starts);
@@ -239,8 +250,7 @@ impl World {
         }
     }
 
-    /// Lets a node's clock run at another rate from now on: `ppm` parts per million faster, or
-    /// slower if negative; from -900,000 to 1,000,000.
+    /// Sets a node's clock drift in parts per million, from -900,000 (slow) to 1,000,000 (fast).
     pub fn set_clock_rate(&mut self, node: usize, ppm: i32) {
         self.note_op(node, Deed::SetClockRate);
         self.network.faults.clock_drifts += u64::from(ppm != 0);
@@ -250,14 +260,14 @@ impl World {
         self.drain(node, false);
     }
 
-    /// [`World::crash`], then [`World::start`] in the same instant.
+    /// Calls [`World::crash`] and [`World::start`] in the same instant.
     pub fn restart(&mut self, node: usize) {
         self.crash(node);
         self.start(node);
     }
 
-    /// Stops a running node in mid-air, as a debugger or a hypervisor does. What arrives waits
-    /// for it, as far as a socket buffer holds.
+    /// Suspends a node, as a debugger or hypervisor would. Datagrams queue up to the size of a
+    /// socket buffer.
     pub fn pause(&mut self, node: usize) {
         if self.state(node) == State::Running {
             self.note_op(node, Deed::Pause);
@@ -266,8 +276,8 @@ impl World {
         }
     }
 
-    /// Lets a paused node go on. As a good adapter does, it first reads what has arrived (a
-    /// bounded number of inputs at a time), and only then looks at the clock.
+    /// Resumes a paused node. Like an adapter, it reads a batch of queued inputs before it runs its
+    /// timers.
     pub fn resume(&mut self, node: usize) {
         if self.state(node) != State::Paused {
             return;

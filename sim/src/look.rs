@@ -10,19 +10,19 @@ use crate::trace::TraceHash;
 use crate::world::{Logged, NOBODY, World};
 
 impl World {
-    /// The seed.
+    /// Returns the seed.
     #[must_use]
     pub fn seed(&self) -> u64 {
         self.seed
     }
 
-    /// The time in the world; it starts at zero.
+    /// Returns the simulated time, which starts at zero.
     #[must_use]
     pub fn now(&self) -> Instant {
         self.now
     }
 
-    /// How many nodes there are, running or not.
+    /// Returns the number of nodes, running or not.
     #[must_use]
     #[expect(
         clippy::len_without_is_empty,
@@ -32,35 +32,35 @@ impl World {
         self.hosts.len()
     }
 
-    /// What a node is doing.
+    /// Returns the state of a node's process.
     ///
     /// # Panics
-    /// Like all methods that take an index, if there is no such node.
+    /// Panics if the index is out of range, as do all methods that take one.
     #[must_use]
     pub fn state(&self, node: usize) -> State {
         self.hosts[node].state
     }
 
-    /// The node itself, for its members and counters; none while it is down.
+    /// Returns a node's protocol state, or `None` while it is down.
     #[must_use]
     pub fn node(&self, node: usize) -> Option<&Node> {
         self.hosts[node].node.as_deref()
     }
 
-    /// A node's name.
+    /// Returns a node's name.
     #[must_use]
     pub fn name(&self, node: usize) -> &Name {
         &self.hosts[node].identity.name
     }
 
-    /// The index of the node of that name; of two, the one that had it first and still runs.
+    /// Returns the index of the node with this name. In a conflict, it is the earliest owner that
+    /// is still running.
     #[must_use]
     pub fn index_of(&self, name: &Name) -> Option<usize> {
         self.index_of.get(name).copied()
     }
 
-    /// How many running nodes hold the member in this status. A node that does not know it holds
-    /// it in none.
+    /// Returns how many running nodes list `member` with this status.
     #[must_use]
     pub fn holders(&self, member: usize, status: serf_core::Status) -> usize {
         let name = self.name(member);
@@ -72,18 +72,18 @@ impl World {
             .count()
     }
 
-    /// The indices of the running nodes.
+    /// Returns the indices of the running nodes.
     pub fn running(&self) -> impl Iterator<Item = usize> + '_ {
         (0..self.len()).filter(|node| self.state(*node) == State::Running)
     }
 
-    /// What has come back to a node's query so far.
+    /// Returns the answers to a node's query so far.
     pub fn answers(&self, node: usize, query: QueryKey) -> impl Iterator<Item = &Answer> {
         let answers = self.hosts[node].answers.iter();
         answers.filter_map(move |(key, answer)| (*key == query).then_some(answer))
     }
 
-    /// What came back to a node's query in all, once it is over.
+    /// Returns the summary of a query, or `None` until it ends.
     #[must_use]
     pub fn query_summary(&self, node: usize, query: QueryKey) -> Option<QuerySummary> {
         let mut ended = self.hosts[node].ended_queries.iter().rev();
@@ -92,7 +92,7 @@ impl World {
             .map(|(_, summary)| *summary)
     }
 
-    /// How a command of a node ended, if it has.
+    /// Returns the outcome of a command, or `None` until it completes.
     #[must_use]
     pub fn outcome(&self, node: usize, command: CommandId) -> Option<&Outcome> {
         let mut outcomes = self.hosts[node].outcomes.iter().rev();
@@ -101,13 +101,13 @@ impl World {
             .map(|(_, outcome)| outcome)
     }
 
-    /// What one node sent and received.
+    /// Returns a node's traffic counters.
     #[must_use]
     pub fn usage(&self, node: usize) -> Usage {
         self.hosts[node].usage
     }
 
-    /// What all nodes sent and received.
+    /// Returns the sum of all nodes' traffic counters.
     #[must_use]
     pub fn total_usage(&self) -> Usage {
         self.hosts.iter().fold(Usage::default(), |mut sum, host| {
@@ -116,31 +116,31 @@ impl World {
         })
     }
 
-    /// How often each fault really happened so far.
+    /// Returns how often each fault has occurred.
     #[must_use]
     pub fn faults(&self) -> &Faults {
         &self.network.faults
     }
 
-    /// Every event of every node since [`World::log_events`] was called, in order.
+    /// Returns all nodes' events since [`World::log_events`] was called, in order.
     #[must_use]
     pub fn events(&self) -> &[Logged] {
         self.log.as_deref().unwrap_or_default()
     }
 
-    /// The hash over every input and action so far.
+    /// Returns the hash of every input and action so far.
     #[must_use]
     pub fn trace_hash(&self) -> TraceHash {
         self.trace.hash()
     }
 
-    /// How many entries of the event queue have been worked off.
+    /// Returns the number of queue entries processed.
     #[must_use]
     pub fn occurrences(&self) -> u64 {
         self.occurrences
     }
 
-    /// Entries waiting in the event queue, and connections that are open.
+    /// Returns the numbers of pending queue entries and of open connections.
     #[must_use]
     pub fn pending(&self) -> (usize, usize) {
         (self.agenda.len(), self.streams.len())
@@ -200,9 +200,10 @@ impl World {
         all.chain(given_up).max().unwrap_or_default()
     }
 
-    /// Since when nothing has been done to any node or the network, provided that now nothing is
-    /// cut, no node is paused, slow or leaving, and the network is a fair one, in which nothing
-    /// waits any more that could not be sent before.
+    /// Returns the time of the last fault or disruptive command, or `None` while a fault lasts.
+    ///
+    /// Lasting faults include partitions, paused, slow or leaving nodes, uplink backlogs, and links
+    /// that are too lossy or slow for the nodes' settings.
     #[must_use]
     pub fn quiet_since(&self) -> Option<Instant> {
         if !self.network.is_fair(&self.params) {

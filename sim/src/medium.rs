@@ -9,8 +9,7 @@ use hashbrown::HashMap;
 use crate::link::{Burst, nanos};
 use crate::rng::{Draws, scale};
 
-/// Where nodes are, and how far it is from one place to another. The distance comes on top of the
-/// latency of the link.
+/// An assignment of nodes to regions. The latency between regions is added to that of each link.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Regions {
     of: Vec<u16>,
@@ -71,12 +70,12 @@ impl Regions {
     }
 }
 
-/// What a node can send, and how much may wait for that.
+/// A limit on a node's outgoing bandwidth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Uplink {
     /// Bytes per second, at least 1.
     pub bytes_per_second: u64,
-    /// Bytes that may wait; datagrams beyond that are lost, streams wait.
+    /// The queue size in bytes. When it is full, datagrams are dropped and streams wait.
     pub queue: u64,
 }
 

@@ -10,7 +10,7 @@ use crate::links::{Links, Route, RouteId, Way};
 use crate::medium::{Bursts, Old, Regions, Replays, Uplink, Uplinks};
 use crate::rng::Draws;
 
-/// What a [`Cut`] stops.
+/// The kind of traffic that is blocked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Traffic {
     /// Datagrams and streams.
@@ -21,11 +21,9 @@ pub enum Traffic {
     Streams,
 }
 
-/// A fault of the network between two sets of nodes, from [`World::cut`](crate::World::cut) until
-/// it is healed.
+/// A network partition between two sets of nodes, for [`World::cut`](crate::World::cut).
 ///
-/// Packets that are already under way still arrive. Streams that are open stall and go on when
-/// the cut is healed, unless a node gave up first.
+/// Packets in flight still arrive. Open streams stall until the partition heals or they time out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cut {
     way: Way,
@@ -34,8 +32,7 @@ pub struct Cut {
 }
 
 impl Cut {
-    /// Nothing passes between `one` and `other`, either way. Nodes in both sets are cut off from
-    /// both.
+    /// Blocks both directions. A node in both sets is isolated from both.
     pub fn between(
         one: impl IntoIterator<Item = usize>,
         other: impl IntoIterator<Item = usize>,
@@ -51,7 +48,7 @@ impl Cut {
         }
     }
 
-    /// Nothing passes from `from` to `to`; the way back is open.
+    /// Blocks only the direction from `from` to `to`.
     pub fn one_way(
         from: impl IntoIterator<Item = usize>,
         to: impl IntoIterator<Item = usize>,
@@ -61,14 +58,14 @@ impl Cut {
         cut
     }
 
-    /// Only this kind of traffic is stopped.
+    /// Restricts the partition to one kind of traffic.
     #[must_use]
     pub fn only(mut self, traffic: Traffic) -> Self {
         self.traffic = traffic;
         self
     }
 
-    /// New streams are refused at once, as by a firewall that rejects, rather than swallowed.
+    /// Refuses new connections immediately, like a firewall's REJECT rule.
     #[must_use]
     pub fn refusing(mut self) -> Self {
         self.refuse = true;

@@ -52,19 +52,30 @@ fn number(deed: Deed) -> u64 {
 impl World {
     // Commands.
 
-    /// Tells a node to join the cluster of the others.
+    /// Makes a node join through `seeds`. [`World::outcome`] reports the result.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// let new = world.add();
+    /// world.start(new);
+    /// world.join(new, &[0])?;
+    /// world.run_until_converged(Duration::from_secs(60))?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
-    /// Those of [`Node::join`], and [`CommandError::NotRunning`] if the node does not run.
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::join`].
     pub fn join(&mut self, node: usize, seeds: &[usize]) -> Result<CommandId, CommandError> {
         let addresses: Vec<SocketAddr> = seeds.iter().map(|seed| self.address_of(*seed)).collect();
         self.command(node, Deed::Join, |it, now| it.join(&addresses, now))
     }
 
-    /// The same, and to hear of the user events that the others still remember.
+    /// Like [`World::join`], but also replays the user events that the cluster still has.
     ///
     /// # Errors
-    /// As for [`World::join`].
+    /// See [`World::join`].
     pub fn join_replaying(
         &mut self,
         node: usize,
@@ -76,10 +87,11 @@ impl World {
         })
     }
 
-    /// Tells a node to leave; once it has, it ends.
+    /// Makes a node leave gracefully and then stop.
     ///
     /// # Errors
-    /// Those of [`Node::leave`], and [`CommandError::NotRunning`] if the node does not run.
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::leave`].
     pub fn leave(&mut self, node: usize) -> Result<CommandId, CommandError> {
         // Set before the command is drained: a node that knows nobody ends at once.
         let before = std::mem::replace(&mut self.hosts[node].leaving, true);
@@ -90,10 +102,11 @@ impl World {
         accepted
     }
 
-    /// Tells a node to treat a failed member as gone and, with `prune`, to forget it.
+    /// Makes a node mark a failed member as left or, with `prune`, remove it.
     ///
     /// # Errors
-    /// Those of [`Node::force_leave`], and [`CommandError::NotRunning`] if the node does not run.
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::force_leave`].
     pub fn force_leave(
         &mut self,
         node: usize,
@@ -105,10 +118,11 @@ impl World {
         })
     }
 
-    /// Replaces the tags of a node, until it is restarted.
+    /// Replaces a node's tags until it restarts.
     ///
     /// # Errors
-    /// Those of [`Node::set_tags`], and [`CommandError::NotRunning`] if the node does not run.
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::set_tags`].
     pub fn set_tags(&mut self, node: usize, tags: &Tags) -> Result<CommandId, CommandError> {
         let bytes = tags
             .iter()
@@ -124,10 +138,21 @@ impl World {
         self.command(node, Deed::SetTags, |it, now| it.set_tags(tags, now))
     }
 
-    /// Sets a key in the state of a node, for good or for some time. Answers the version.
+    /// Sets a key in a node's state, optionally with a TTL, and returns its version.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// world.set_state(0, "shard", "7", None)?;
+    /// world.run_for(Duration::from_secs(1))?;
+    /// let copy = world.node(2).and_then(|node| node.state("node-0"));
+    /// assert_eq!(copy.unwrap().get("shard"), Some("7"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
-    /// Those of [`Node::set_state`], and [`CommandError::NotRunning`] if the node does not run.
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::set_state`].
     pub fn set_state(
         &mut self,
         node: usize,
@@ -145,10 +170,11 @@ impl World {
         Ok(version)
     }
 
-    /// Removes a key from the state of a node. False if it is not there.
+    /// Removes a key from a node's state. Returns `false` if it was not set.
     ///
     /// # Errors
-    /// Those of [`Node::remove_state`], and [`CommandError::NotRunning`] if the node does not run.
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::remove_state`].
     pub fn remove_state(&mut self, node: usize, key: &str) -> Result<bool, CommandError> {
         let now = self.local(node);
         let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
@@ -162,10 +188,21 @@ impl World {
         Ok(removed)
     }
 
-    /// Has a node send a user event. Answers its time.
+    /// Broadcasts a user event from a node, and returns its Lamport time.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// world.log_events();
+    /// world.user_event(0, "deploy", b"v2")?;
+    /// world.run_for(Duration::from_secs(1))?;
+    /// assert_eq!(world.events().len(), 3);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
-    /// Those of [`Node::user_event`], and [`CommandError::NotRunning`] if the node does not run.
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::user_event`].
     pub fn user_event(
         &mut self,
         node: usize,
@@ -193,11 +230,12 @@ impl World {
         Ok(ltime)
     }
 
-    /// Has a node send a message to one member. The other one has it as an event, see
-    /// [`World::events`], and [`World::outcome`] tells whether it arrived.
+    /// Sends a direct message. It appears in [`World::events`] at the receiver, and
+    /// [`World::outcome`] reports whether it arrived.
     ///
     /// # Errors
-    /// Those of [`Node::send`], and [`CommandError::NotRunning`] if the node does not run.
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::send`].
     pub fn send(
         &mut self,
         node: usize,
@@ -208,8 +246,7 @@ impl World {
         self.command(node, Deed::Send, |it, now| it.send(member, payload, now))
     }
 
-    /// Gives a node other keys: one that runs at once, any other from its next start on. A node
-    /// keeps the keys that it has when it crashes.
+    /// Replaces a node's keyring, immediately if it is running. Keyrings survive crashes.
     pub fn set_keyring(&mut self, node: usize, keys: Keyring) {
         let now = self.local(node);
         self.hosts[node].keyring = Some(keys.clone());
@@ -220,11 +257,11 @@ impl World {
         }
     }
 
-    /// Has a node see to it that all do something with a key.
+    /// Starts a cluster-wide key operation at a node.
     ///
     /// # Errors
-    /// Those of [`Node::key_operation`], and [`CommandError::NotRunning`] if the node does not
-    /// run.
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::key_operation`].
     pub fn key_operation(
         &mut self,
         node: usize,
@@ -239,15 +276,26 @@ impl World {
         self.command(node, deed, |it, now| it.key_operation(operation, now))
     }
 
-    /// Lets every node answer each query with its own name from now on.
+    /// Makes every node respond to each query with its own name.
     pub fn answer_queries(&mut self) {
         self.answering = true;
     }
 
-    /// Has a node ask all, or some; see [`World::answers`].
+    /// Sends a query from a node, and returns the key for [`World::answers`].
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// world.answer_queries();
+    /// let query = world.query(0, "load", b"", &Default::default())?;
+    /// world.run_for(Duration::from_secs(1))?;
+    /// assert_eq!(world.answers(0, query).count(), 3);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
-    /// Those of [`Node::query`], and [`CommandError::NotRunning`] if the node does not run.
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::query`].
     pub fn query(
         &mut self,
         node: usize,
@@ -267,10 +315,11 @@ impl World {
         Ok(query)
     }
 
-    /// Has a node answer a query.
+    /// Sends a node's response to a query.
     ///
     /// # Errors
-    /// Those of [`Node::respond`], and [`RespondError::PastDeadline`] if the node does not run.
+    /// Returns [`RespondError::PastDeadline`] if the node is not running, or any error of
+    /// [`Node::respond`].
     pub fn respond(
         &mut self,
         node: usize,
@@ -288,19 +337,19 @@ impl World {
 
     // The network.
 
-    /// Limits what a node can send; `None` removes the limit.
+    /// Limits a node's outgoing bandwidth. `None` removes the limit.
     pub fn set_uplink(&mut self, node: usize, uplink: Option<Uplink>) {
         self.network.set_uplink(node, uplink);
         self.note_network(NetworkDeed::SetUplink);
     }
 
-    /// Spreads the nodes over regions; `None` puts them in one place again.
+    /// Assigns nodes to regions. `None` removes the regions.
     pub fn set_regions(&mut self, regions: Option<Regions>) {
         self.network.set_regions(regions);
         self.note_network(NetworkDeed::SetRegions);
     }
 
-    /// Has streams arrive in other pieces: see
+    /// Changes the size of stream reads; see
     /// [`Builder::stream_chunk`](crate::Builder::stream_chunk).
     pub fn set_stream_chunk(&mut self, bytes: usize) {
         self.stream_chunk = bytes.max(1);
@@ -318,21 +367,32 @@ impl World {
         self.note_network(NetworkDeed::SetLink);
     }
 
-    /// Replaces the links between two sets of nodes until the route is removed, whatever
-    /// [`World::set_links`] says. Of several routes from one node to another the last one counts.
+    /// Overrides the links between two sets of nodes. Routes take precedence over
+    /// [`World::set_links`], and later routes over earlier ones.
     pub fn add_route(&mut self, route: Route) -> RouteId {
         let id = self.network.add_route(route);
         self.note_network(NetworkDeed::SetLinks);
         id
     }
 
-    /// Has the links of a route be as the others again.
+    /// Removes a route.
     pub fn remove_route(&mut self, route: RouteId) {
         self.network.remove_route(route);
         self.note_network(NetworkDeed::SetLinks);
     }
 
-    /// Breaks the network until the cut is healed. Cuts add up.
+    /// Partitions the network until [`World::heal`]. Partitions can overlap.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// let cut = world.cut(serf_sim::Cut::between([0], [1, 2]));
+    /// world.run_for(Duration::from_secs(60))?;
+    /// assert_eq!(world.holders(0, serf_core::Status::Failed), 2);
+    /// world.heal(cut);
+    /// world.run_until_converged(Duration::from_secs(150))?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn cut(&mut self, cut: Cut) -> CutId {
         self.views_changed = true;
         let id = self.network.cut(cut);
@@ -340,21 +400,21 @@ impl World {
         id
     }
 
-    /// Breaks the network for some time.
+    /// Partitions the network, and heals it after `time`.
     pub fn cut_for(&mut self, cut: Cut, time: Duration) -> CutId {
         let id = self.cut(cut);
         self.schedule(time, Op::Heal(id));
         id
     }
 
-    /// Mends what one cut broke. A cut that was healed before stays healed.
+    /// Heals a partition. Does nothing if it is already healed.
     pub fn heal(&mut self, cut: CutId) {
         self.views_changed = true;
         self.network.heal(cut);
         self.note_network(NetworkDeed::Heal);
     }
 
-    /// Mends everything.
+    /// Heals all partitions.
     pub fn heal_all(&mut self) {
         self.views_changed = true;
         self.network.heal_all();
@@ -363,7 +423,16 @@ impl World {
 
     // Later.
 
-    /// Has something happen after this much time.
+    /// Schedules an operation after a delay.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// world.schedule(Duration::from_secs(5), serf_sim::Op::Crash(1));
+    /// world.run_for(Duration::from_secs(6))?;
+    /// assert_eq!(world.running().count(), 2);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn schedule(&mut self, after: Duration, op: Op) {
         self.schedule_planned(after, Planned::Once(op));
     }
@@ -374,7 +443,7 @@ impl World {
         self.agenda.push(at.as_nanos(), NOBODY, planned);
     }
 
-    /// Has something happen now. Unlike the methods it does not tell whether a node refused.
+    /// Applies an operation now, ignoring any error from the node.
     pub fn apply(&mut self, op: Op) {
         match op {
             Op::Start(node) => self.start(node),

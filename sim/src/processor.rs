@@ -21,9 +21,10 @@ impl Host {
 }
 
 impl World {
-    /// Makes a node's processor slow: each input takes this long, one after the other, and the
-    /// others wait, as far as a socket buffer holds. Deadlines are looked at when no input waits,
-    /// or after 128 of them. `None` makes it fast again.
+    /// Sets a node's processing time per input. `None` removes the delay.
+    ///
+    /// Datagrams queue up to the size of a socket buffer. Timers run when the queue is empty, or
+    /// after 128 inputs.
     pub fn set_cpu(&mut self, node: usize, per_input: Option<Duration>) {
         self.note_op(node, Deed::SetCpu);
         self.network.faults.slow_downs += u64::from(per_input.is_some());

@@ -20,7 +20,7 @@ const PLACES: usize = SLOTS * (u64::BITS / BITS) as usize;
 const WORDS: usize = PLACES / u64::BITS as usize;
 const NONE: u32 = u32::MAX;
 
-/// Entries ordered by (time, order of insertion). Times are nanoseconds.
+/// A priority queue ordered by time in nanoseconds, then by insertion.
 #[derive(Debug, Clone)]
 pub struct Queue<T> {
     /// No pending entry is earlier than this.
@@ -38,7 +38,7 @@ pub struct Queue<T> {
     len: usize,
 }
 
-/// Names an entry that is pending: from when it is added until it is taken.
+/// Identifies an entry while it is pending.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ticket(u32);
 
@@ -65,7 +65,7 @@ impl<T> Default for Queue<T> {
 }
 
 impl<T> Queue<T> {
-    /// An empty queue, its clock at zero.
+    /// Creates an empty queue at time zero.
     #[must_use]
     pub fn new() -> Self {
         let empty = List { head: 0, tail: 0 };
@@ -81,23 +81,23 @@ impl<T> Queue<T> {
         }
     }
 
-    /// How many entries are pending.
+    /// Returns the number of pending entries.
     #[must_use]
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// True if nothing is pending.
+    /// Returns `true` if no entry is pending.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Adds an entry for `at` nanoseconds. A time before the last one taken, or before the last limit
-    /// if nothing was due then, may count as that one: what is overdue happens next.
+    /// Adds an entry for `at` nanoseconds. A time that the queue has already passed may be treated
+    /// as the current time.
     ///
     /// # Panics
-    /// At four billion pending entries.
+    /// Panics at four billion pending entries.
     #[inline(always)]
     pub fn push(&mut self, at: u64, item: T) -> Ticket {
         let at = at.max(self.cursor);
@@ -129,13 +129,13 @@ impl<T> Queue<T> {
         Ticket(index)
     }
 
-    /// Moves a pending entry to another time: it is as if it were taken out and added anew.
+    /// Reschedules an entry, as if it were removed and added again.
     ///
-    /// The caller owes that the entry is pending, here and in [`remove`](Self::remove): of one that has
-    /// been taken, the ticket may name another one by now.
+    /// Tickets are reused, so the entry must still be pending, here and in
+    /// [`remove`](Self::remove).
     ///
     /// # Panics
-    /// If nothing is pending under that ticket.
+    /// Panics if the ticket has no pending entry.
     #[inline]
     pub fn move_to(&mut self, ticket: Ticket, at: u64) {
         let at = at.max(self.cursor);
@@ -144,10 +144,10 @@ impl<T> Queue<T> {
         self.link(ticket.0, at);
     }
 
-    /// Takes out a pending entry, whenever it is due.
+    /// Removes a pending entry.
     ///
     /// # Panics
-    /// If nothing is pending under that ticket.
+    /// Panics if the ticket has no pending entry.
     pub fn remove(&mut self, ticket: Ticket) -> T {
         self.unlink(ticket.0);
         self.take(ticket.0).1
@@ -183,7 +183,7 @@ impl<T> Queue<T> {
         }
     }
 
-    /// An entry that is due soon; the earliest one unless others are due at about the same time.
+    /// Returns the earliest entry, or one that is due at about the same time.
     #[inline]
     #[must_use]
     pub fn likely_next(&self) -> Option<&T> {

@@ -1,4 +1,4 @@
-//! Running a node's journal again: the same inputs, and the same actions, or the first that differs.
+//! Replays a node's journal and finds the first action that differs.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,11 +9,10 @@ use serf_core::journal::{
 use serf_core::keyring::Key;
 use serf_core::{Action, Event, Instant, Node};
 
-/// A journal being run again, input by input.
+/// A step-by-step replay of a journal from a real node or a [`World`](crate::World).
 ///
-/// The journal may come from a node of a [`World`](crate::World), or from one that ran anywhere
-/// else. Every action is compared with its hash in the journal. If all are the same, the node here
-/// went through the same states as that one did.
+/// Each action is compared with its recorded hash. If all match, the replayed node went through the
+/// same states as the original.
 #[derive(Debug)]
 pub struct Replay<'a> {
     reader: Reader<'a>,
@@ -33,15 +32,15 @@ pub(crate) fn mark(bytes: &[u8]) -> u64 {
     xxhash_rust::xxh3::xxh3_64(bytes)
 }
 
-/// What a replay has seen so far.
+/// The counters of a replay.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Summary {
-    /// How many inputs there were of each kind.
+    /// The number of inputs, by kind.
     pub inputs: BTreeMap<&'static str, u64>,
-    /// How many actions of each kind, all as in the journal.
+    /// The number of verified actions, by kind.
     pub actions: BTreeMap<&'static str, u64>,
-    /// How many events of each kind the node has told its application.
+    /// The number of emitted events, by kind.
     pub events: BTreeMap<String, u64>,
     /// Bytes of the journal.
     pub bytes: usize,
@@ -50,56 +49,55 @@ pub struct Summary {
 /// One step of a replay.
 #[derive(Debug)]
 pub enum Step<'a> {
-    /// Something went in.
+    /// The node received an input.
     Input(Input<'a>),
-    /// The node did this, as in the journal; with each action how many bytes go with it.
+    /// The node's verified actions, each with its payload size.
     Actions(Vec<(Action, usize)>),
 }
 
-/// Why a replay goes no further.
+/// The reason why a replay cannot continue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stop {
-    /// The node does something else than what is in the journal.
+    /// An action differs from the journal.
     Differs(Box<Difference>),
     /// The rest of the journal cannot be read.
     Damage(Damage),
-    /// The node had a key that is not here.
+    /// The node used a key that was not provided.
     MissingKey(MissingKey),
-    /// The journal does not begin as one should.
+    /// The journal has no start record.
     NoStart,
-    /// No node can be made as the journal says.
+    /// The start record is invalid.
     Start(StartError),
-    /// The node that the journal begins with cannot be read.
+    /// The initial checkpoint cannot be read.
     Checkpoint(CheckpointError),
-    /// The journal says twice how the node was made.
+    /// The journal has a second start record.
     SecondStart,
 }
 
-/// The first action that is not as in the journal.
+/// The first action that differs from the journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
-    /// After how many inputs.
+    /// The number of preceding inputs.
     pub inputs: u64,
-    /// When, by the node's own time.
+    /// The time on the node's clock.
     pub at: Instant,
-    /// The last input before it, in words.
+    /// A description of the last input.
     pub input: String,
-    /// Which of the actions after it, from 0.
+    /// The index of the action after that input.
     pub action: usize,
-    /// The hash that the journal has.
+    /// The recorded hash.
     pub expected: [u8; HASH_LEN],
-    /// What the node does here, in words.
+    /// A description of the replayed action.
     pub found: String,
-    /// The hash of that.
+    /// The hash of the replayed action.
     pub hash: [u8; HASH_LEN],
 }
 
 impl<'a> Replay<'a> {
-    /// Makes the node of a journal. `keys` are those that it had, in any order; none if it did not
-    /// encrypt.
+    /// Creates the node that a journal describes. `keys` are its encryption keys, in any order.
     ///
     /// # Errors
-    /// [`Stop::Damage`], [`Stop::NoStart`], [`Stop::Start`], [`Stop::Checkpoint`] or
+    /// Returns [`Stop::Damage`], [`Stop::NoStart`], [`Stop::Start`], [`Stop::Checkpoint`] or
     /// [`Stop::MissingKey`].
     pub fn new(journal: &'a [u8], keys: Vec<Key>) -> Result<Self, Stop> {
         let mut reader = Reader::new(journal);
@@ -128,25 +126,25 @@ impl<'a> Replay<'a> {
         })
     }
 
-    /// When the journal begins.
+    /// Returns the journal's start time.
     #[must_use]
     pub const fn began(&self) -> Instant {
         self.began
     }
 
-    /// The node as it is now.
+    /// Returns the node in its current state.
     #[must_use]
     pub const fn node(&self) -> &Node {
         &self.node
     }
 
-    /// The time of the last input.
+    /// Returns the time of the last input.
     #[must_use]
     pub const fn now(&self) -> Instant {
         self.now
     }
 
-    /// What has been seen so far.
+    /// Returns the counters so far.
     #[must_use]
     pub const fn summary(&self) -> &Summary {
         &self.summary
@@ -157,16 +155,16 @@ impl<'a> Replay<'a> {
         &self.marks
     }
 
-    /// How many inputs there have been.
+    /// Returns the number of inputs so far.
     #[must_use]
     pub fn inputs(&self) -> u64 {
         self.summary.inputs.values().sum()
     }
 
-    /// Does the next thing; `None` at the end of the journal.
+    /// Replays one step, or returns `None` at the end of the journal.
     ///
     /// # Errors
-    /// See [`Stop`]; it goes no further then.
+    /// Returns a [`Stop`] if the replay cannot continue.
     pub fn step(&mut self) -> Result<Option<Step<'a>>, Stop> {
         let entry = self.reader.next().map_err(Stop::Damage)?;
         self.summary.bytes = self.reader.offset();
@@ -222,7 +220,7 @@ impl<'a> Replay<'a> {
     }
 }
 
-/// Appends an input in words: payloads by their length.
+/// Appends a description of an input. Payloads are shown by length.
 pub fn describe(input: &Input<'_>, out: &mut String) {
     use fmt::Write as _;
     // Writing into a text does not fail.
@@ -287,10 +285,10 @@ impl fmt::Display for Stop {
             Self::Differs(difference) => difference.fmt(f),
             Self::Damage(damage) => damage.fmt(f),
             Self::MissingKey(missing) => missing.fmt(f),
-            Self::NoStart => f.write_str("it does not begin with how the node was made"),
-            Self::Start(error) => write!(f, "no node can be made as it says: {error}"),
+            Self::NoStart => f.write_str("the start record is missing"),
+            Self::Start(error) => write!(f, "the start record is invalid: {error}"),
             Self::Checkpoint(error) => error.fmt(f),
-            Self::SecondStart => f.write_str("it says twice how the node was made"),
+            Self::SecondStart => f.write_str("there is a second start record"),
         }
     }
 }

@@ -8,9 +8,10 @@ use crate::rng::{Domain, below, generator};
 use crate::world::World;
 
 impl World {
-    /// Starts a node that is down or has left, with an empty memory, and has it join through
-    /// somebody who stayed; `replay` says whether it wants to hear of the user events that there
-    /// were. One that is about to leave does so as soon as it has left. One that runs only joins.
+    /// Starts a stopped node without state, and joins through a node that stayed up.
+    ///
+    /// `replay` requests earlier user events. A leaving node restarts once it has left, and a
+    /// running node only joins.
     pub fn come_back(&mut self, node: usize, replay: bool) {
         if self.hosts[node].leaving {
             self.hosts[node].returns = Some(replay);

@@ -5,7 +5,7 @@ use std::fmt;
 use serf_core::Event;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// What went on so far, in 16 bytes. Two runs that did the same have equal hashes.
+/// A 16-byte fingerprint of a run. Identical runs have equal hashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TraceHash {
     /// How many inputs and actions there were.

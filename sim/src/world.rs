@@ -31,14 +31,12 @@ const CHECKS_GLANCE: Duration = Duration::from_secs(1);
 /// At how many glances they look at it.
 const CHECKS_LOOK: u64 = 5;
 
-/// Thousands of nodes under virtual time.
+/// A simulated cluster in virtual time.
 ///
-/// Everything that happens follows from the seed and from what is called: the same calls on a
-/// world of the same seed have the same results, to the last bit, on every platform. Nodes are
-/// named by their index, in the order in which they were added. Node 0 has the name `node-0`
-/// and the address `10.0.0.1:7946`, and so on.
+/// The same seed and the same calls give identical results on every platform. Nodes are identified
+/// by index: node 0 is `node-0` at `10.0.0.1:7946`, and so on.
 ///
-/// Time stands still except in the `run_` methods.
+/// Time only advances in methods that run the world, such as [`World::run_for`].
 pub struct World {
     pub(crate) seed: u64,
     pub(crate) now: Instant,
@@ -93,16 +91,16 @@ pub(crate) const NOBODY: u32 = u32::MAX;
 /// An event that a node gave to its application.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Logged {
-    /// When.
+    /// The simulated time.
     pub at: Instant,
-    /// At which node.
+    /// The node's index.
     pub node: usize,
-    /// What.
+    /// The event.
     pub event: Event,
 }
 
 impl World {
-    /// Starts to describe a world.
+    /// Returns a builder for a world with this seed.
     pub fn builder(seed: u64) -> Builder {
         Builder::new(seed)
     }
@@ -145,27 +143,27 @@ impl World {
 
     // Watching.
 
-    /// Adds a check, which sees everything from now on, in the place of one of the same name. It
-    /// should be added before nodes start; [`Builder::check`] is the usual way.
+    /// Adds a check, replacing any of the same name. It misses everything before this call, so
+    /// prefer [`Builder::check`].
     pub fn check(&mut self, check: impl Check + 'static) {
         self.checks.get_or_insert_default().add(Box::new(check));
     }
 
-    /// How often each check had something to judge so far, and what else it counted.
+    /// Returns each check's counters.
     #[must_use]
     pub fn tallies(&self) -> Vec<(&'static str, Tally)> {
         let checks = self.checks.iter();
         checks.flat_map(|checks| checks.tallies()).collect()
     }
 
-    /// The check of this type, if it watches this world, for what it has found out.
+    /// Returns the check of type `T`, if it is enabled.
     #[must_use]
     pub fn find_check<T: Check>(&self) -> Option<&T> {
         self.checks.as_ref()?.find()
     }
 
-    /// Keeps every event from now on for [`World::events`], or until [`World::next_event`] hands it over; n
-    /// nodes that join produce n² of them.
+    /// Starts recording events for [`World::events`] and [`World::next_event`]. Joining n nodes
+    /// produces n² events.
     pub fn log_events(&mut self) {
         self.log.get_or_insert_default();
     }
@@ -228,19 +226,28 @@ impl World {
 
     // Running.
 
-    /// Lets this much time pass.
+    /// Advances the simulation by `time`.
     ///
     /// # Errors
-    /// When a check fails. The world stands still then, a millisecond later at the most.
+    /// Fails if a check fails. The world then stops within a millisecond and cannot continue.
     pub fn run_for(&mut self, time: Duration) -> Result<(), Failure> {
         self.run_to(self.now + time)
     }
 
-    /// Lets time pass until `done` is true, and answers how much. It is asked every 20 milliseconds.
+    /// Runs until `done` returns `true`, polling every 20 ms, and returns the elapsed time.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// world.leave(1)?;
+    /// world.run_until(Duration::from_secs(30), "node 1 has left", |world| {
+    ///     world.holders(1, serf_core::Status::Left) == 2
+    /// })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
-    /// When a check fails, or if `limit` passes first; `what` is waited for and goes in the
-    /// message.
+    /// Fails if a check fails or `limit` elapses. `what` describes the condition in the message.
     pub fn run_until(
         &mut self,
         limit: Duration,
@@ -258,12 +265,11 @@ impl World {
         Ok(self.now.since(start))
     }
 
-    /// Lets time pass until every running node holds the true view of the cluster (see
-    /// [`Views`](crate::check::Views)), and answers how long that took.
+    /// Runs until every running node has a [correct view](crate::check::Views), and returns the
+    /// elapsed time.
     ///
     /// # Errors
-    /// When a check fails, or if `limit` passes first: then with the nodes that are wrong and the
-    /// members that they are wrong about.
+    /// Fails if a check fails or `limit` elapses. The message lists the incorrect views.
     pub fn run_until_converged(&mut self, limit: Duration) -> Result<Duration, Failure> {
         if let Some(took) = self.try_to_converge(limit)? {
             return Ok(took);
@@ -272,10 +278,10 @@ impl World {
         Err(self.failure(&format!("views agree within {limit:?}"), views.to_string()))
     }
 
-    /// The same, but that it is no failure if `limit` passes first: then `None`.
+    /// Like [`World::run_until_converged`], but returns `None` if `limit` elapses.
     ///
     /// # Errors
-    /// When a check fails.
+    /// Fails if a check fails.
     pub fn try_to_converge(&mut self, limit: Duration) -> Result<Option<Duration>, Failure> {
         // Most changes of a view are told as events. A member that was said to leave and stays is
         // not, so there is a look every second anyway.
@@ -299,7 +305,7 @@ impl World {
         }
     }
 
-    /// A failure of this world, here and now, for what a test finds by itself.
+    /// Creates a failure with the current seed, time and trace hash, for your own assertions.
     #[must_use]
     pub fn failure(&self, expected: &str, found: String) -> Failure {
         Failure {

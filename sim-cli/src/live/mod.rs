@@ -14,18 +14,18 @@ use crate::arguments::seed;
 use crate::source::{Source, quoted};
 use crate::{BadInput, Verdict};
 
-/// Shows a cluster on a page of this machine, where you can crash, cut and change what you like
+/// Shows a running cluster in the browser and lets you inject faults
 ///
-/// The page is at a loopback address, which nobody else can reach. It runs the same nodes as `run`
-/// does, and says the command that repeats what is seen. Ctrl-C ends it.
+/// The page is served on a loopback address. It runs the same simulation as `run`, and shows the
+/// command that reproduces it. Press Ctrl-C to stop.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     source: Source,
-    /// The seed, instead of the one that the scenario names
+    /// Override the scenario's seed
     #[arg(long, value_parser = seed, allow_negative_numbers = true)]
     seed: Option<u64>,
-    /// The port of the page; 0 for any that is free
+    /// Port to listen on; 0 picks a free one
     #[arg(long, default_value_t = 7947)]
     port: u16,
 }
@@ -107,7 +107,7 @@ impl Stage {
         let trial = source.load()?.of(seed.unwrap_or_default())?;
         if trial.cluster.nodes > MOST {
             return Err(BadInput(format!(
-                "cluster.nodes is {}, accepted is up to {MOST} on a page",
+                "cluster.nodes is {}, but the live page supports at most {MOST}",
                 trial.cluster.nodes
             )));
         }

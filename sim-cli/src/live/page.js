@@ -212,15 +212,15 @@ function ripples() {
 function drawSpread() {
   const wave = waves.findLast(it => it.from <= shown);
   if (!wave) {
-    $('news').textContent = 'News';
+    $('news').textContent = 'Propagation';
     $('spread').replaceChildren();
-    $('spread-is').textContent = 'Send an event, or crash a node, and see how many know of it.';
+    $('spread-is').textContent = 'Send an event or crash a node to see the update spread.';
     return;
   }
   const seen = times => times.filter(at => at <= shown).map(at => at - wave.from);
   const told = seen(wave.told), doubt = seen(wave.doubt);
   const name = `node-${wave.about}`, event = wave.news === 'event';
-  $('news').textContent = event ? `An event from ${name}` : `The death of ${name}`;
+  $('news').textContent = event ? `An event from ${name}` : `Failure of ${name}`;
   const last = told.length ? told[told.length - 1] : 0;
   const wide = Math.max(event ? 0.01 : 5, last * 1.15, Math.min(shown - wave.from, event ? 0.02 : 30));
   const x = at => at / wide * 300, y = count => 70 - Math.min(1, count / Math.max(1, wave.all)) * 64;
@@ -230,8 +230,8 @@ function drawSpread() {
   $('spread').innerHTML = `<line class="grid" x2="300" y1="6" y2="6"/><line class="axis" x2="300" y1="70" y2="70"/>
     <path class="doubt" d="M0 70${curve(doubt)}H${end}"/><path style="stroke:var(${colour})" d="M0 70${curve(told)}H${end}"/>
     <text x="0" y="84">0</text><text x="300" y="84" text-anchor="end">${wide.toFixed(event ? 3 : 1)} s</text>`;
-  const know = `${told.length} of ${wave.all} ${event ? 'have heard it' : 'take it for failed'}`;
-  const nobody = doubt.length ? `${Math.min(doubt.length, wave.all)} of ${wave.all} suspect it, the first since ${doubt[0].toFixed(2)} s` : 'Nobody knows of it yet.';
+  const know = `${told.length} of ${wave.all} ${event ? 'received it' : 'marked it as failed'}`;
+  const nobody = doubt.length ? `${Math.min(doubt.length, wave.all)} of ${wave.all} suspect it, the first since ${doubt[0].toFixed(2)} s` : 'Not detected yet.';
   $('spread-is').textContent = told.length ? `${know}, the last after ${last.toFixed(event ? 3 : 2)} s` : nobody;
 }
 
@@ -251,7 +251,7 @@ async function tellStory() {
     line.append(time, text);
     return line;
   });
-  if (!lines.length) lines.push(Object.assign(document.createElement('li'), { textContent: 'Nothing has happened to it.' }));
+  if (!lines.length) lines.push(Object.assign(document.createElement('li'), { textContent: 'No activity yet.' }));
   $('lines').replaceChildren(...lines);
 }
 

@@ -35,7 +35,7 @@ pub(super) fn serve(port: u16, stage: Stage) -> Result<(), BadInput> {
 
 fn wrong(port: u16, error: &std::io::Error) -> BadInput {
     BadInput(format!(
-        "cannot listen on port {port} of 127.0.0.1: {error}; --port 0 takes any that is free"
+        "cannot listen on port {port} of 127.0.0.1: {error}; --port 0 picks a free port"
     ))
 }
 
@@ -45,7 +45,7 @@ async fn listen(port: u16, stage: Stage) -> Result<(), BadInput> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
     let listener = listener.map_err(wrong)?;
     let addr = listener.local_addr().map_err(wrong)?;
-    sayln!("http://{addr}/ shows it; Ctrl-C ends it");
+    sayln!("http://{addr}/ is ready; press Ctrl-C to stop");
     loop {
         let (stream, _) = listener.accept().await.map_err(wrong)?;
         let stage = Rc::clone(&stage);
@@ -97,7 +97,7 @@ async fn answer(
             }
         }
         _ => {
-            let paths = "accepted are GET / and POST /wish with application/json\n".to_owned();
+            let paths = "expected GET / and POST /wish with application/json\n".to_owned();
             respond(StatusCode::NOT_FOUND, "text/plain; charset=utf-8", paths)
         }
     }

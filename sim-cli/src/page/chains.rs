@@ -20,8 +20,7 @@ pub(super) fn all(page: &Page<'_>) -> String {
     if total == 0 {
         return String::new();
     }
-    let mut out =
-        String::from("<figure class=\"wide\"><h2>Running nodes that were taken for failed</h2>\n");
+    let mut out = String::from("<figure class=\"wide\"><h2>Running nodes marked as failed</h2>\n");
     let kinds: Vec<String> = counts
         .iter()
         .map(|(excuse, n)| format!("{} {}", grouped(*n), excuse.as_str()))
@@ -29,7 +28,7 @@ pub(super) fn all(page: &Page<'_>) -> String {
     let healthy = page.report.tally("false failures").unwrap_or_default();
     let _ = writeln!(
         out,
-        "<p class=\"note\">{} times: {}. False failures, of healthy nodes that could be reached: {}.</p>",
+        "<p class=\"note\">{} times: {}. False positives (healthy, reachable nodes): {}.</p>",
         grouped(total),
         kinds.join(", "),
         grouped(healthy)
@@ -52,7 +51,7 @@ pub(super) fn all(page: &Page<'_>) -> String {
     if total > told {
         let _ = writeln!(
             out,
-            "<p class=\"note\">{} more are not told here; <code>--trace</code> writes all of \
+            "<p class=\"note\">{} more are omitted; <code>--trace</code> writes all of \
              them.</p>",
             grouped(total - told)
         );
@@ -91,13 +90,12 @@ fn chain(out: &mut String, page: &Page<'_>, alike: &[&Incident]) {
     for (nth, accusation) in it.accusations.iter().enumerate() {
         let by = name(accusation.by);
         let how = match (accusation.probe, nth) {
-            (None, _) => format!("{by} is told so in a state exchange"),
+            (None, _) => format!("{by} learns of the suspicion through push/pull"),
             (Some(probe), 0) => format!(
-                "{by} probed it at about {:.2} s, got no answer, directly or through others, and \
-                 suspects it",
+                "{by} suspects it after direct and indirect probes at about {:.2} s timed out",
                 page.time(accusation.at - probe)
             ),
-            (Some(_), _) => format!("{by} finds the same by a probe of its own"),
+            (Some(_), _) => format!("{by} confirms the suspicion with its own probe"),
         };
         let fault = escaped(&accusation.fault);
         step(accusation.at, format!("{how}: <em>{fault}</em>"));
@@ -109,22 +107,22 @@ fn chain(out: &mut String, page: &Page<'_>, alike: &[&Incident]) {
         heard => {
             let heard: Vec<String> = heard.iter().map(|name| escaped(name.as_str())).collect();
             let heard = heard.join(", ");
-            format!("{by}, which heard no answer to what {heard} said, declares it failed")
+            format!("{by} declares it failed after the suspicion by {heard} timed out")
         }
     };
     if more > 0 {
-        declared.push_str(&format!(", {more} more having accused it"));
+        declared.push_str(&format!(", with {more} more confirmations"));
     }
     step(it.declared_at, declared);
     if it.believers > 0 {
-        let text = format!("{} others take it for failed, too", it.believers);
+        let text = format!("{} more nodes mark it as failed", it.believers);
         step(it.believed_at, text);
     }
     if let Some(at) = it.refuted_at {
-        step(at, format!("{member} hears of it and says otherwise"));
+        step(at, format!("{member} refutes the suspicion"));
     }
     if let Some(at) = it.over_at {
-        step(at, "nobody takes it for failed any more".to_owned());
+        step(at, "no node lists it as failed any more".to_owned());
     }
     steps.sort_by(|one, other| one.0.total_cmp(&other.0));
     for (at, text) in steps {
@@ -141,7 +139,10 @@ fn chain(out: &mut String, page: &Page<'_>, alike: &[&Incident]) {
             0 => String::new(),
             more => format!(", and {} more times", grouped(more as u64)),
         };
-        let _ = writeln!(out, "<p class=\"note\">The same befell {some}{more}.</p>");
+        let _ = writeln!(
+            out,
+            "<p class=\"note\">The same happened to {some}{more}.</p>"
+        );
     }
     out.push_str("</li>\n");
 }

@@ -23,10 +23,10 @@ pub(super) fn maps(page: &Page<'_>) -> String {
     let samples = page.chronicle.samples();
     let members = map(
         page,
-        "Who is taken for failed",
-        "Each row is a node, or neighbours together. The stronger the colour, the more of the running nodes \
-         take it for failed.",
-        "of running nodes take it for failed",
+        "Nodes marked as failed",
+        "Each row is a node or a group of neighbours. A stronger colour means that more \
+         running nodes list it as failed.",
+        "of running nodes list it as failed",
         true,
         &|sample, row| {
             sample
@@ -37,9 +37,10 @@ pub(super) fn maps(page: &Page<'_>) -> String {
     );
     let observers = map(
         page,
-        "Who takes others for failed",
-        "The same rows. The darker, the more of all members it takes for failed, rightly or not.",
-        "of all members it takes for failed",
+        "Failures seen by each node",
+        "The rows are the same. A darker colour means that the node lists more members as \
+         failed.",
+        "of all members listed as failed",
         false,
         &|sample, row| (sample.observers.get(row).copied().unwrap_or(0.0), 0.0),
     );
@@ -187,9 +188,9 @@ fn widened(from: f64, to: f64) -> (f64, f64) {
 
 fn legend(title: &str) -> &'static str {
     match title {
-        "Who is taken for failed" => {
-            " <span class=\"key rightly\"></span> it is down or stands still \
-             <span class=\"key wrongly\"></span> it runs, though perhaps cut off"
+        "Nodes marked as failed" => {
+            " <span class=\"key rightly\"></span> down or paused <span class=\"key \
+             wrongly\"></span> running, possibly partitioned"
         }
         _ => "",
     }

@@ -104,8 +104,8 @@ impl Page<'_> {
         let rows = required.map(|it| row(&it.what, &escaped(&it.found)));
         let rows: String = rows.collect();
         format!(
-            "<figure class=\"wide\"><h2>What was required, and found</h2>\n<table class=\"required\">\n\
-             {rows}</table></figure>\n"
+            "<figure class=\"wide\"><h2>Requirements and results</h2>\n<table \
+             class=\"required\">\n{rows}</table></figure>\n"
         )
     }
 
@@ -150,8 +150,8 @@ impl Page<'_> {
             .map(|(name, _)| format!("<th>{name}</th>"))
             .collect();
         format!(
-            "<figure class=\"wide\"><h2>How long it took</h2>\n<table class=\"times\">\n\
-             <tr><th></th><th>times</th>{heads}</tr>\n{rows}</table></figure>\n"
+            "<figure class=\"wide\"><h2>Latencies</h2>\n<table \
+             class=\"times\">\n<tr><th></th><th>times</th>{heads}</tr>\n{rows}</table></figure>\n"
         )
     }
 
@@ -163,8 +163,8 @@ impl Page<'_> {
         let faults = faults.map(|(name, n)| row(&name.replace('_', " "), &grouped(*n)));
         let faults: String = faults.collect();
         format!(
-            "<figure class=\"wide\"><h2>Faults that really happened</h2>\n<table>\n{faults}</table>\
-             </figure>\n"
+            "<figure class=\"wide\"><h2>Injected \
+             faults</h2>\n<table>\n{faults}</table></figure>\n"
         )
     }
 
@@ -178,9 +178,7 @@ impl Page<'_> {
                 row(check, &tally.collect::<Vec<_>>().join("<br>"))
             })
             .collect();
-        format!(
-            "<details><summary>What checks had to judge</summary>\n<table>\n{rows}</table></details>\n"
-        )
+        format!("<details><summary>Check counters</summary>\n<table>\n{rows}</table></details>\n")
     }
 
     fn source(&self) -> String {

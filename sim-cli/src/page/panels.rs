@@ -189,8 +189,8 @@ fn infection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
     let events = counted(spreads.len(), "event");
     let note = match quantile(&page.report.delivered_after, 0.5) {
         Some(median) => format!(
-            "{events}, each a thin line. The last node was told after {} s in the median, after {} s \
-             of 99 in 100 events, and after {} s at most.",
+            "{events}, one thin line each. Time to the last node: median {} s, p99 {} s, \
+             maximum {} s.",
             number(median),
             number(quantile(&page.report.delivered_after, 0.99).unwrap_or(median)),
             number(quantile(&page.report.delivered_after, 1.0).unwrap_or(median)),
@@ -201,7 +201,7 @@ fn infection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
         title: "How events spread",
         note,
         x: seconds("seconds since the event was sent", longest),
-        y: share("share of nodes told, in per cent"),
+        y: share("nodes reached, in per cent"),
         lines,
         shades: Vec::new(),
         wide: false,
@@ -233,7 +233,7 @@ pub(super) fn distributions(title: &str, lines: &[(String, &[f64])]) -> String {
         .zip(["a", "b", "c", "faint solid", "d"].into_iter().cycle());
     Chart {
         title,
-        note: "Share of samples that took no longer.".to_owned(),
+        note: "Cumulative distribution of the samples.".to_owned(),
         x: seconds("simulated seconds", most),
         y: share("share of samples, in per cent"),
         lines: drawn
@@ -262,13 +262,13 @@ fn detection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
         distribution("last node", "a", last),
     ];
     let note = format!(
-        "{}. Noticed by the first node after {} s and by the last after {} s in the median.",
+        "{}. Median detection time: {} s at the first node, {} s at the last.",
         counted(first.len(), "crash"),
         number(quantile(first, 0.5)?),
         number(quantile(last, 0.5)?),
     );
     Some(Chart {
-        title: "How crashes were noticed",
+        title: "Crash detection",
         note,
         x: seconds("seconds since the crash", shown(last)),
         y: share("share of crashes, in per cent"),
@@ -307,7 +307,7 @@ fn traffic<'a>(
     Some(Chart {
         title,
         note: format!(
-            "By a node, in {what}: {} {unit} on average once all had joined.",
+            "Per node, in {what}: a mean of {} {unit} after joining.",
             number(average)
         ),
         x: time_axis(page),

@@ -27,8 +27,8 @@ pub(crate) fn postmortem(found: &Postmortem) -> String {
         .collect();
     let failed: BTreeSet<&str> = found.cases().iter().map(|it| it.member.as_str()).collect();
     let head = format!(
-        "<header><h1>Postmortem</h1>\n<p class=\"about\">{} of {} members tell of it. {} taken for \
-         failed.</p>\n<p class=\"fine\">{}</p></header>\n",
+        "<header><h1>Postmortem</h1>\n<p class=\"about\">{} of {} members provided records. \
+         {} marked as failed.</p>\n<p class=\"fine\">{}</p></header>\n",
         names.len(),
         found
             .witnesses()
@@ -37,7 +37,7 @@ pub(crate) fn postmortem(found: &Postmortem) -> String {
             .collect::<BTreeSet<_>>()
             .len(),
         match failed.len() {
-            0 => "Nobody was".to_owned(),
+            0 => "None was".to_owned(),
             1 => "One was".to_owned(),
             some => format!("{some} were"),
         },
@@ -68,11 +68,12 @@ fn timeline(found: &Postmortem, rows: &[&str]) -> String {
     };
     let height = rows.len() as f64 * ROW + 40.0;
     let mut out = format!(
-        "<figure class=\"wide\"><h2>Who was taken for failed</h2>\n<p class=\"note\">A line is a journal or log. \
-         <span class=\"key fault\"></span> it stood still, or was cut off \
-         <span class=\"key rightly\"></span> taken for failed, and it had ended or stood still \
-         <span class=\"key wrongly\"></span> taken for failed, and it ran, or nobody knows</p>\n\
-         <svg viewBox=\"0 0 {WIDE} {height}\" role=\"img\" aria-label=\"Who was taken for failed\">\n"
+        "<figure class=\"wide\"><h2>Members marked as failed</h2>\n<p class=\"note\">A line \
+         is a journal or log. <span class=\"key fault\"></span> stalled or partitioned <span \
+         class=\"key rightly\"></span> marked as failed while down or stalled <span \
+         class=\"key wrongly\"></span> marked as failed while running, or state \
+         unknown</p>\n<svg viewBox=\"0 0 {WIDE} {height}\" role=\"img\" aria-label=\"Members \
+         marked as failed\">\n"
     );
     let mut bar = |class: &str, row: usize, (from, to): (f64, f64), (top, high): (f64, f64)| {
         let (left, right) = (x.place(from), x.place(to));
@@ -135,8 +136,8 @@ fn timeline(found: &Postmortem, rows: &[&str]) -> String {
     }
     let _ = writeln!(
         out,
-        "<text class=\"name\" x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">seconds since the first \
-         of them begins</text>\n</svg></figure>",
+        "<text class=\"name\" x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">seconds since \
+         the earliest record</text>\n</svg></figure>",
         (x.from + x.to) / 2.0,
         height - 4.0
     );
@@ -157,7 +158,8 @@ fn stories(found: &Postmortem) -> String {
     }
     let stories: String = found.cases().iter().map(story).collect();
     format!(
-        "<figure class=\"wide\"><h2>How it came to that</h2>\n<ol class=\"chains\">\n{stories}</ol></figure>\n"
+        "<figure class=\"wide\"><h2>Timelines</h2>\n<ol \
+         class=\"chains\">\n{stories}</ol></figure>\n"
     )
 }
 

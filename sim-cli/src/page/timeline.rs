@@ -40,8 +40,8 @@ pub(super) fn faults(page: &Page<'_>) -> String {
         to: WIDE - RIGHT,
     };
     let mut out = format!(
-        "<figure class=\"wide\"><h2>What was done to it</h2>\n\
-         <svg viewBox=\"0 0 {WIDE} {height}\" role=\"img\" aria-label=\"What was done to it\">\n"
+        "<figure class=\"wide\"><h2>Faults and workload</h2>\n<svg viewBox=\"0 0 {WIDE} \
+         {height}\" role=\"img\" aria-label=\"Faults and workload\">\n"
     );
     for (nth, (from, to, what, class)) in rows.iter().enumerate() {
         let top = nth as f64 * ROW;

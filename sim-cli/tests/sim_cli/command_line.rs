@@ -46,10 +46,7 @@ fn exit_codes_tell_held_failed_and_bad_input() {
     let wrong = serf_sim(at, &["run", "good.toml", "--set", "cluster.nodes=0"]);
     assert_eq!(wrong.status.code(), Some(2));
     let said = text(&wrong.stderr);
-    assert!(
-        said.contains("cluster.nodes is 0, accepted is 1 to"),
-        "{said}"
-    );
+    assert!(said.contains("cluster.nodes is 0, expected 1 to"), "{said}");
 }
 
 #[test]
@@ -74,9 +71,9 @@ fn bad_values_are_named_with_what_is_accepted() {
         ),
         (
             "bench detection --seeds 0",
-            "accepted is a whole number from 1 up",
+            "expected a whole number from 1 up",
         ),
-        ("bench detection --nodes 5,1", "accepted is 2 to 100000"),
+        ("bench detection --nodes 5,1", "expected 2 to 100000"),
         ("replay good.toml --until soon", "such as 90s or 10m"),
     ] {
         let args: Vec<&str> = args.split(' ').collect();
@@ -377,7 +374,7 @@ fn a_sweep_shows_what_changes_with_a_value_and_what_does_not() {
     let unknown = sweep("--show nonsense");
     assert_eq!(unknown.status.code(), Some(2));
     let said = text(&unknown.stderr);
-    assert!(said.contains("accepted are words of: "), "{said}");
+    assert!(said.contains("expected words of: "), "{said}");
 }
 
 #[test]

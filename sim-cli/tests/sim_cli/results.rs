@@ -181,7 +181,7 @@ fn files_are_read_as_people_save_them_or_refused_with_the_cause() {
         (
             "wide.toml",
             wide,
-            "is UTF-16, accepted is UTF-8: save it as UTF-8",
+            "is UTF-16, expected UTF-8: save it as UTF-8",
         ),
         ("latin.toml", latin, "at line 1, as in a legacy code page"),
         (
@@ -193,7 +193,7 @@ fn files_are_read_as_people_save_them_or_refused_with_the_cause() {
         (
             "empty.json",
             Vec::new(),
-            "is empty, accepted is what `run --json`",
+            "is empty, expected what `run --json`",
         ),
         (
             "newer.json",

@@ -10,14 +10,13 @@ use super::{Check, Observation, Tally, Wants, What, settling_time};
 use crate::host::State;
 use crate::world::World;
 
-/// While nothing is done to any node, nothing is cut, and the network is a fair one, no running
-/// node holds a wrong view for longer than the [settling time](super::settling_time): each soon
-/// holds as alive all running nodes of its cluster and nobody who is down. A network that loses
-/// packets may make a node err at times, but not for long.
+/// Checks that member lists converge within the [settling time](super::settling_time).
 ///
-/// A cluster is what joins have connected since its nodes started. Of each node the number of
-/// live members is looked at, of 64 of them the names, too. Nodes that forget a member which runs,
-/// as their settings may demand, are not held to it.
+/// While the world is [quiet](World::quiet_since), each node must list as alive all running nodes
+/// of its cluster, and no node that is down. A cluster is a set of nodes connected by joins.
+///
+/// Member counts are checked at every node, and names at 64 of them. The check stops once a node
+/// reaps a running member.
 #[derive(Debug, Clone, Default)]
 pub struct Agreement {
     bound: Option<Duration>,
@@ -35,7 +34,7 @@ pub struct Agreement {
 const SAMPLE: usize = 64;
 
 impl Agreement {
-    /// With a bound other than the settling time.
+    /// Creates a check with a bound other than the settling time.
     #[must_use]
     pub fn within(bound: Duration) -> Self {
         Self {
@@ -95,7 +94,10 @@ fn wrong_number(world: &World, node: usize, right: RangeInclusive<usize>) -> Opt
     let count = world.node(node)?.alive_count();
     let (least, most) = (right.start(), right.end());
     (!right.contains(&count)).then(|| {
-        format!("holds {count} members as alive, its cluster has {least} nodes, and {most} run")
+        format!(
+            "lists {count} members as alive, but its cluster has {least} nodes and {most} are \
+         running"
+        )
     })
 }
 
@@ -107,12 +109,15 @@ fn wrong_name(world: &World, node: usize) -> Option<String> {
         match index.filter(|index| world.state(*index) == State::Running) {
             Some(index) if !world.is_together(node, index) => {
                 let name = member.name();
-                return Some(format!(
-                    "holds {name} as alive, which is of another cluster"
-                ));
+                return Some(format!("lists {name} of another cluster as alive"));
             }
             Some(index) => held[index] = true,
-            None => return Some(format!("holds {} as alive, which is down", member.name())),
+            None => {
+                return Some(format!(
+                    "lists {} as alive although it is down",
+                    member.name()
+                ));
+            }
         }
     }
     let cluster = world.cluster_of(node);
@@ -120,7 +125,9 @@ fn wrong_name(world: &World, node: usize) -> Option<String> {
         .running()
         .find(|other| world.cluster_of(*other) == cluster && !held[*other])?;
     let name = world.name(missing);
-    Some(format!("does not hold {name} as alive, which runs"))
+    Some(format!(
+        "does not list {name} as alive although it is running"
+    ))
 }
 
 impl Check for Agreement {

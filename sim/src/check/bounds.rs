@@ -4,9 +4,10 @@ use serf_core::{Node, Params};
 
 use super::{Check, Observation, Tally, Wants, What};
 
-/// At each node: no more members than `max_members`, one update per member at most, 4,096 intents,
-/// queries and user events each waiting at most, a health score below `awareness_max`, and no action dropped, as the
-/// world drains its nodes as it should.
+/// Checks each node's resource bounds.
+///
+/// A node has at most `max_members` members, one queued update per member, and 4,096 queued
+/// messages of each kind. Its health score stays below `awareness_max`, and it drops no action.
 #[derive(Debug, Clone, Default)]
 pub struct Bounds {
     looks: u64,
@@ -52,17 +53,17 @@ impl Load {
         } = *self;
         if members > params.max_members as usize {
             let limit = params.max_members;
-            Some(format!("{members} members, accepted are {limit}"))
+            Some(format!("{members} members; the limit is {limit}"))
         } else if updates > members {
             Some(format!("{updates} updates about {members} members"))
         } else if queued > QUEUED {
             Some(format!(
-                "{queued} messages of one kind to be spread, accepted are {QUEUED}"
+                "{queued} queued messages of one kind; the limit is {QUEUED}"
             ))
         } else if health >= params.awareness_max {
             let limit = params.awareness_max;
             Some(format!(
-                "a health score of {health}, accepted is less than {limit}"
+                "a health score of {health}, expected less than {limit}"
             ))
         } else if dropped > 0 {
             Some(format!("dropped {dropped} actions, though it is drained"))

@@ -4,7 +4,7 @@ use serf_core::Node;
 
 use super::{Check, Observation, Tally, Wants, What};
 
-/// None of a node's three clocks, for members, user events and queries, goes back while it runs.
+/// Checks that a running node's member, event and query clocks never decrease.
 #[derive(Debug, Clone, Default)]
 pub struct Clocks {
     /// By node.

@@ -4,9 +4,9 @@ use super::{Check, Observation, Tally, Wants, What};
 use crate::faults::Faults;
 use crate::world::World;
 
-/// A node that has handled its deadline asks for one in the future: otherwise its adapter would
-/// spin without end. And where each is woken in time, as no node is paused or slow, none takes itself to
-/// have stood still.
+/// Checks that a node's next deadline is in the future after a tick, so that adapters do not spin.
+///
+/// It also checks that no node detects a stall unless a node was paused or slowed down.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Deadlines {
     looks: u64,
@@ -42,7 +42,7 @@ impl Check for Deadlines {
         self.looks += 1;
         if until <= seen.at {
             return Err(format!(
-                "node {} was told that it is {:?} and waits for {until:?}",
+                "node {} handled a tick at {:?} and then set its deadline to {until:?}",
                 seen.node, seen.at
             ));
         }
@@ -60,7 +60,7 @@ impl Check for Deadlines {
             .max_by_key(|(_, times)| *times)
             .unwrap_or_default();
         Err(format!(
-            "node {node} takes itself to have stood still {times} times, and was always woken in time"
+            "node {node} detected {times} stalls although it was always woken on time"
         ))
     }
 

@@ -16,13 +16,13 @@ const MOST: u32 = 10;
 /// through all members.
 const COMPARED: usize = 8;
 
-/// While the world is [quiet](World::quiet_since), no two nodes that hold each other for alive know
-/// different things of a member for longer than ten probe intervals, unless one of them hears something new.
-/// What gossip missed shows with a probe, and an exchange of state brings it.
+/// Checks that anti-entropy repairs what gossip missed.
 ///
-/// Nodes that speak the native wire compare what they hold; worlds with others are not judged, nor those with a
-/// `retransmit_mult` of 1, whose gossip misses so much that nodes are busy with events. Nor is what a node must
-/// find out by itself before it believes others: whether somebody is gone.
+/// While the world is [quiet](World::quiet_since), two nodes that list each other as alive must not
+/// disagree about a member for more than ten probe intervals without receiving an update.
+///
+/// It skips worlds that use the memberlist wire format or a `retransmit_mult` of 1. It also ignores
+/// whether a member has failed, which each node verifies itself.
 #[derive(Debug, Clone, Default)]
 pub struct Differences {
     /// What each node holds, and since when.

@@ -5,8 +5,10 @@ use serf_core::{Event, MemberEventKind};
 use super::rows::Rows;
 use super::{Check, Observation, Tally, Wants, What};
 
-/// In the events of one node, the incarnation of a member never goes back, unless the node was
-/// restarted or had forgotten the member, or the member moved to another address. Incarnations past 65,534 are not told apart.
+/// Checks that a member's incarnation never decreases in a node's events.
+///
+/// A restart of the node, or a reap or move of the member, resets it. Incarnations above 65,534
+/// compare as equal.
 #[derive(Debug, Clone, Default)]
 pub struct Incarnations {
     /// Those past 1, where all members begin.

@@ -1,9 +1,9 @@
-//! What must hold in a world: observers that see everything and change nothing.
+//! Invariants that are checked while a world runs.
 //!
-//! All of them watch every world, unless [`Builder::unchecked`](crate::Builder::unchecked) says
-//! otherwise. They follow what happens rather than compare everything with everything, so that
-//! ten thousand nodes can be watched, too; and they tell how often they really had something to
-//! judge ([`World::tallies`](crate::World::tallies)), as a check that never did has shown nothing.
+//! All checks except [`KeyValues`] are on by default; see
+//! [`Builder::unchecked`](crate::Builder::unchecked). They never affect the simulation, and they
+//! work incrementally, so they scale to 10,000 nodes. [`World::tallies`](crate::World::tallies)
+//! shows how much each one judged.
 
 mod agreement;
 mod bounds;
@@ -52,16 +52,16 @@ pub use traffic::Traffic;
 pub(crate) use views::Truth;
 pub use views::{Views, Wrong};
 
-/// One thing that a check may look at, at one node, at one instant.
+/// Something that happened at one node, as passed to a [`Check`].
 #[derive(Clone, Copy)]
 pub struct Observation<'a> {
-    /// When.
+    /// The simulated time.
     pub at: Instant,
     /// The index of the node.
     pub node: usize,
-    /// What.
+    /// What happened.
     pub what: What<'a>,
-    /// The world in which it happened, just after it did.
+    /// The world immediately afterwards.
     pub world: &'a World,
 }
 
@@ -69,55 +69,55 @@ pub struct Observation<'a> {
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub enum What<'a> {
-    /// The node was started, with an empty memory but for what was in its snapshot.
+    /// The node started.
     Started {
         /// Its settings.
         params: &'a Params,
-        /// What it went on from, if it kept a snapshot.
+        /// The snapshot that it restored, if any.
         snapshot: Option<&'a State>,
     },
-    /// The node told its application something.
+    /// The node emitted an event to its application.
     Event(&'a Event),
-    /// The node was told to send a user event, and took it.
+    /// The node accepted a user event for sending.
     Sent {
-        /// The time of the event.
+        /// The event's Lamport time.
         ltime: LamportTime,
         /// Its name.
         name: &'a str,
         /// Its payload.
         payload: &'a [u8],
     },
-    /// The node was told to ask a query, and took it.
+    /// The node accepted a query for sending.
     Asked {
-        /// What tells it apart.
+        /// The query's key.
         query: QueryKey,
         /// Its name.
         name: &'a str,
     },
-    /// An answer to a query of the node came.
+    /// The node received an answer to its query.
     Answered {
-        /// Which query.
+        /// The query's key.
         query: QueryKey,
-        /// Who answers, and what.
+        /// The answer and its sender.
         answer: &'a Answer,
     },
     /// The node sent a datagram.
     Datagram {
-        /// Where to.
+        /// The destination.
         to: SocketAddr,
         /// Its content.
         bytes: &'a [u8],
     },
     /// The node has no more actions and waits.
     Waits {
-        /// For what time; `None` if it has stopped.
+        /// Its next deadline, or `None` if it has stopped.
         until: Option<Instant>,
-        /// Whether it was told the time just before; otherwise a deadline may be due already.
+        /// Whether it has just handled a tick. If not, the deadline may already be due.
         ticked: bool,
     },
-    /// Something was done to the node from outside.
+    /// A command or fault was applied to the node.
     Done(Deed),
-    /// Something was done to the network; the index of the node is one that no node has.
+    /// The network changed. The observation's node index is out of range.
     Network(NetworkDeed),
     /// The node refused a user event because of backpressure.
     Refused,
@@ -153,7 +153,7 @@ pub enum What<'a> {
     },
 }
 
-/// What was done to a node from outside, by an operator or by fate.
+/// A command or fault applied to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 #[allow(
@@ -187,7 +187,7 @@ pub enum Deed {
     Send,
 }
 
-/// What was done to the network.
+/// A change to the network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 #[allow(missing_docs, reason = "each is the method of `World` of that name")]
@@ -219,7 +219,7 @@ impl What<'_> {
     }
 }
 
-/// The kinds of things that a check wants to see.
+/// The kinds of observations that a check subscribes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Wants(u8);
 
@@ -258,46 +258,48 @@ impl BitOr for Wants {
     }
 }
 
-/// Numbers of a check, each with a few words for what it counts.
+/// A check's named counters.
 pub type Tally = Vec<(&'static str, u64)>;
 
-/// An invariant that can be judged by watching.
+/// An invariant that is checked by observing a world.
 pub trait Check: Any + Send {
-    /// A few words for what must hold, for the message of a failure.
+    /// Returns a short statement of the invariant, used in failure messages.
     fn name(&self) -> &'static str;
 
-    /// What it wants to see; the fewer, the faster the world.
+    /// Returns the observations that the check needs. Fewer make the simulation faster.
     fn wants(&self) -> Wants {
         Wants::ALL
     }
 
-    /// Looks at one thing.
+    /// Handles one observation.
     ///
     /// # Errors
-    /// What is wrong about it; the run ends there.
+    /// Returns a description of the violation, which ends the run.
     fn observe(&mut self, _seen: &Observation<'_>) -> Result<(), String> {
         Ok(())
     }
 
-    /// True if [`observe`](Self::observe) looks at no other [`Node`](serf_core::Node), and at the one observed only when
-    /// it [waits](What::Waits) or something is [done](What::Done) to it. A world uses several cores only
-    /// while all its checks say so; what else there is to see of a world is as it should be on any number.
+    /// Returns `true` if the check supports multithreaded simulation.
+    ///
+    /// [`observe`](Self::observe) may then inspect only the observed [`Node`](serf_core::Node), and
+    /// only on [`What::Waits`] and [`What::Done`]. The rest of the world is always safe to inspect.
+    /// A world uses one thread unless all its checks are local.
     fn is_local(&self) -> bool {
         false
     }
 
-    /// Takes note of the whole world, every simulated second.
+    /// Samples the whole world, once per simulated second.
     fn glance(&mut self, _world: &World) {}
 
-    /// Looks at the whole world, every five simulated seconds.
+    /// Checks the whole world, every five simulated seconds.
     ///
     /// # Errors
-    /// What is wrong about it; the run ends there.
+    /// Returns a description of the violation, which ends the run.
     fn look(&mut self, _world: &World) -> Result<(), String> {
         Ok(())
     }
 
-    /// How often it had something to judge, and what else it counted.
+    /// Returns the check's counters.
     fn tally(&self) -> Tally {
         Vec::new()
     }
@@ -407,9 +409,10 @@ pub(crate) fn steady(world: &World, node: usize, cluster: u32, at: Instant) -> b
         && !world.is_contested(node)
 }
 
-/// How long nodes may take to agree once nothing disturbs them any more: time for each to reach
-/// the failed members again and to exchange all state, twice, and for 30 probes. `None` if their
-/// settings have neither, so that there is no bound.
+/// Returns how long a cluster may take to converge after the last fault.
+///
+/// This is two reconnect intervals, two push/pull periods and 30 probe intervals. Returns `None` if
+/// reconnects or push/pull are disabled.
 #[must_use]
 pub fn settling_time(params: &Params, nodes: usize) -> Option<Duration> {
     let (sync, reconnect) = (push_pull_period(params, nodes)?, params.reconnect_interval);

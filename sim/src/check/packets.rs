@@ -2,7 +2,7 @@
 
 use super::{Check, Observation, Tally, Wants, What};
 
-/// Every datagram fits in the `packet_budget` of its sender, and has a content.
+/// Checks that every datagram is non-empty and fits its sender's `packet_budget`.
 #[derive(Debug, Clone, Default)]
 pub struct Packets {
     /// By node.
@@ -42,7 +42,7 @@ impl Check for Packets {
                 if bytes.is_empty() || bytes.len() > limit {
                     let len = bytes.len();
                     return Err(format!(
-                        "node {} sent {len} bytes to {to}, accepted is 1 to {limit}",
+                        "node {} sent {len} bytes to {to}, expected 1 to {limit}",
                         seen.node
                     ));
                 }

@@ -9,12 +9,12 @@ use super::node_set::NodeSet;
 use super::{Check, Observation, Tally, Wants, What, steady};
 use crate::world::World;
 
-/// Nobody answers a query twice, or one that nobody asked.
+/// Checks that acks and responses arrive at most once, and only from nodes that the name filter
+/// includes.
 ///
-/// With [`Queries::within`], every healthy node of the asker's cluster that was there a quarter of
-/// a minute before answers in time, unless the network was cut or changed in between: that holds
-/// for queries to all in a world whose nodes [answer](World::answer_queries). A query is spread by
-/// gossip alone, which now and then misses somebody, so there is no bound by default.
+/// With [`Queries::within`] and [`World::answer_queries`], every addressed node that has been
+/// healthy for 15 seconds must also answer in time. That does not apply to queries with tag
+/// filters, or if the network is partitioned or changes. There is no deadline by default.
 #[derive(Debug, Clone, Default)]
 pub struct Queries {
     within: Option<Duration>,
@@ -54,7 +54,7 @@ impl Asked {
 }
 
 impl Queries {
-    /// All have to answer within this time.
+    /// Creates a check that requires all responses within `bound`.
     #[must_use]
     pub fn within(bound: Duration) -> Self {
         Self {
@@ -63,8 +63,7 @@ impl Queries {
         }
     }
 
-    /// How long the last answer to each query that was judged took, in the order in which they
-    /// were asked.
+    /// Returns the time to the last response of each judged query, in sending order.
     #[must_use]
     pub fn latencies(&self) -> &[Duration] {
         &self.latencies
@@ -117,7 +116,9 @@ impl Queries {
     fn answered(&mut self, seen: &Observation<'_>, query: QueryKey, from: &str) -> Verdict {
         let asker = seen.node;
         let Some(known) = self.asked.get_mut(&(asker, query)) else {
-            return Err(format!("{from} answers node {asker}, which did not ask"));
+            return Err(format!(
+                "{from} answered a query that node {asker} never sent"
+            ));
         };
         let name = Name::new(from).ok();
         let node = name.as_ref().and_then(|name| seen.world.index_of(name));
@@ -125,7 +126,9 @@ impl Queries {
             // Unless it has taken another name since.
             return match name.is_some_and(|name| self.names.contains(&name)) {
                 true => Ok(()),
-                false => Err(format!("{from} answers node {asker}, and nobody is that")),
+                false => Err(format!(
+                    "node {asker} got a response from the unknown member {from}"
+                )),
             };
         };
         self.answers += 1;

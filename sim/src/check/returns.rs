@@ -9,10 +9,12 @@ use super::{Check, Observation, Tally, Wants, What, settling_time};
 use crate::host::State;
 use crate::world::World;
 
-/// A member that a node took for failed or gone is alive to it again only under a higher
-/// incarnation, one that the member really had; or at a new address. After it was forgotten, any will do, unless the
-/// member has been down for the [settling time](super::settling_time) and no old datagram has come back for as long:
-/// its announcement in one looks like that of a new member. And nobody is ever alive who was never started.
+/// Checks that stale messages do not revive members.
+///
+/// A failed or departed member may only return at a new address, or with a higher incarnation that
+/// it really had. A reaped member may return with any incarnation, unless it has been down, and no
+/// datagram has been replayed, for the [settling time](super::settling_time). A node that never
+/// started is never alive.
 #[derive(Debug, Clone, Default)]
 pub struct Returns {
     /// One more than the incarnation under which a member went.
@@ -96,7 +98,7 @@ impl Check for Returns {
             MemberEventKind::Join => {
                 if !all_born && seen.world.hosts[member].starts == 0 {
                     return Err(format!(
-                        "node {observer} takes {name} for alive, which was never started"
+                        "node {observer} lists {name} as alive although it never started"
                     ));
                 }
                 let gone = self.gone.get(observer, member);
@@ -107,14 +109,14 @@ impl Check for Returns {
                 if gone > 0 && number <= gone && !seen.world.has_moved(member) {
                     let went = gone - 1;
                     return Err(format!(
-                        "node {observer} takes {name} for alive at {incarnation}, and had it gone \
-                         at {went}"
+                        "node {observer} revived {name} at incarnation {incarnation}, after \
+                         it was gone at {went}"
                     ));
                 }
                 if forgotten > 0 && number <= forgotten && is_long_down(seen, member) {
                     return Err(format!(
-                        "node {observer} had forgotten {name}, which has been down for long, and \
-                         takes it for alive at {incarnation}"
+                        "node {observer} revived the reaped, long-dead member {name} at \
+                         incarnation {incarnation}"
                     ));
                 }
                 let said = self.said.get(member).is_some_and(|it| incarnation <= *it);
@@ -124,8 +126,8 @@ impl Check for Returns {
                 let own = seen.world.highest_claimed(member);
                 if incarnation > own {
                     return Err(format!(
-                        "node {observer} takes {name} for alive at {incarnation}, and it never \
-                         said more than {own}"
+                        "node {observer} lists {name} as alive at incarnation {incarnation}, \
+                         but its highest was {own}"
                     ));
                 }
                 if let Some(said) = self.said.get_mut(member) {

@@ -12,16 +12,17 @@ use crate::world::World;
 /// How many nodes, and how many members of each, a message names.
 const NAMED: usize = 5;
 
-/// The nodes whose view of the cluster is not the true one.
+/// A comparison of each node's member list with the ground truth.
 ///
-/// The true view of a running node holds, as alive, exactly the running nodes that it is connected
-/// with, itself included; connected means over a chain of nodes between which datagrams or streams
-/// pass both ways, in one [cluster](World::set_apart). A node that moved has to be known at its new address. About nodes that are paused or about to leave, any view is accepted.
+/// A correct view lists as alive exactly the running nodes that the node is connected to, itself
+/// included, at their current addresses. Nodes of one [cluster](World::set_apart) are connected if
+/// a chain of links passes datagrams or streams both ways. Paused and leaving nodes may have any
+/// status.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Views {
-    /// Running nodes that were looked at.
+    /// The number of running nodes compared.
     pub looked_at: usize,
-    /// Those that are wrong, in order.
+    /// The incorrect views, by node index.
     pub wrong: Vec<Wrong>,
 }
 
@@ -30,20 +31,20 @@ pub struct Views {
 pub struct Wrong {
     /// The node.
     pub node: usize,
-    /// Running nodes that it does not hold as alive.
+    /// Running nodes that it does not list as alive.
     pub missing: BTreeSet<usize>,
-    /// What it holds as alive and is not running, or not connected with it.
+    /// Members that it lists as alive although they are down or unreachable.
     pub surplus: Vec<Member>,
 }
 
 impl Views {
-    /// Compares all views with the truth. Takes a look at every member of each view that no other node has.
+    /// Compares all views with the ground truth. It visits every member of each distinct view.
     #[must_use]
     pub fn of(world: &World) -> Self {
         Truth::of(world).judge(world)
     }
 
-    /// True if every view is the true one.
+    /// Returns `true` if every view is correct.
     #[must_use]
     pub fn agree(&self) -> bool {
         self.wrong.is_empty()

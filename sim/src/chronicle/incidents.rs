@@ -13,77 +13,76 @@ use crate::link::Ratio;
 use crate::network::Traffic;
 use crate::world::World;
 
-/// A running node that was taken for failed: from the first accusation to the last belief.
+/// A period during which a running node was marked as failed.
 #[derive(Debug, Clone)]
 pub struct Incident {
     /// The name of the node.
     pub member: Name,
     /// Its index.
     pub node: usize,
-    /// Why it was not heard, as far as can be said.
+    /// The likely cause.
     pub excuse: Excuse,
-    /// The accusations at the incarnation at which it was declared failed, in order, the first
-    /// eight.
+    /// The first eight suspicions at the incarnation that was declared failed.
     pub accusations: Vec<Accusation>,
-    /// How many there were in all.
+    /// The total number of suspicions.
     pub accusers: u64,
-    /// Those whom the one who declared it failed had heard accuse it.
+    /// The suspecting nodes that the declaring node knew of.
     pub heard: Vec<Name>,
     /// When it was first declared failed, in seconds.
     pub declared_at: f64,
-    /// By which node.
+    /// The node that declared it failed.
     pub declared_by: usize,
-    /// How many other nodes took it for failed at once after that, at the most.
+    /// The peak number of other nodes that had it marked as failed.
     pub believers: u64,
-    /// When so many did first.
+    /// When that peak was reached.
     pub believed_at: f64,
-    /// When it heard of it and said otherwise, if it did.
+    /// When it refuted, if it did.
     pub refuted_at: Option<f64>,
-    /// When nobody took it for failed any more.
+    /// When the last node stopped listing it as failed.
     pub over_at: Option<f64>,
 }
 
-/// A node's own accusation of another.
+/// A suspicion that a node raised itself.
 #[derive(Debug, Clone)]
 pub struct Accusation {
-    /// The node that accuses.
+    /// The suspecting node.
     pub by: usize,
-    /// When, in seconds.
+    /// The time, in seconds.
     pub at: f64,
-    /// Its probe, sent about so many seconds before, was not answered. `None` if another node's
-    /// state, in an exchange, had the member as suspected or dead.
+    /// The approximate age of the unanswered probe in seconds, or `None` if the suspicion came from
+    /// a push/pull.
     pub probe: Option<f64>,
-    /// What was wrong then with either of the two or the way between them, in words.
+    /// A description of the faults that affected the two nodes or their link.
     pub fault: String,
 }
 
-/// Why a running node was not heard.
+/// The likely cause of an [`Incident`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Excuse {
-    /// None that is known.
+    /// No fault explains it.
     None,
     /// The network loses, delays or damages packets.
     Network,
-    /// The one who accused it was not well.
+    /// The suspecting node was unhealthy.
     Accuser,
-    /// It was not well itself: stood still, was slow, or had just been started.
+    /// The node itself was paused, slow or had just started.
     Itself,
-    /// Somebody said what was not true.
+    /// Messages were forged.
     Forged,
-    /// It was cut off from the one who accused it.
+    /// A partition separated it from the suspecting node.
     Cut,
 }
 
 impl Excuse {
-    /// In a few words.
+    /// Returns a short description.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::None => "for no known reason",
             Self::Network => "the network was poor",
-            Self::Accuser => "the accuser was not well",
-            Self::Itself => "it was not well itself",
-            Self::Forged => "somebody said what was not true",
+            Self::Accuser => "the suspecting node was unhealthy",
+            Self::Itself => "it was unhealthy",
+            Self::Forged => "messages were forged",
             Self::Cut => "it was cut off",
         }
     }
@@ -303,7 +302,7 @@ impl Incidents {
         let network = world.network();
         let open = |from, to| network.passes(from, to, Traffic::All);
         if network.is_cut() && !(open(accuser, member) && open(member, accuser)) {
-            let text = "nothing passed between them, or only one way or one kind of traffic";
+            let text = "they were fully or partly partitioned";
             return (Excuse::Cut, text.to_owned());
         }
         if let Some(what) = self.unwell(world, now, member) {
@@ -318,7 +317,7 @@ impl Incidents {
         }
         if !network.is_fair(&world.params) {
             let text = match network.is_cut() {
-                true => "other ways in the network were cut".to_owned(),
+                true => "other links were partitioned".to_owned(),
                 false => format!("the network was poor{}", lossy(world)),
             };
             return (Excuse::Network, text);
@@ -332,17 +331,17 @@ impl Incidents {
     fn unwell(&self, world: &World, now: Instant, node: usize) -> Option<String> {
         let host = &world.hosts[node];
         if host.state == State::Paused {
-            return Some("stood still".to_owned());
+            return Some("was paused".to_owned());
         }
         if host.blocked {
-            return Some("neither heard nor was heard".to_owned());
+            return Some("was blocked".to_owned());
         }
         if let Some(nanos) = host.cpu {
             let each = std::time::Duration::from_nanos(nanos);
             return Some(format!("was slow, {each:?} for each input"));
         }
         if host.clock.error() > Host::TOLERATED_PPM {
-            return Some("had a clock that runs at another rate".to_owned());
+            return Some("had a drifting clock".to_owned());
         }
         let (at, deed) = self.deeds.get(node).copied().flatten()?;
         let ago = super::seconds(now) - at;
@@ -354,14 +353,14 @@ impl Incidents {
 /// What is said of a node to which this was done a short time ago, if it may still be felt.
 fn aftermath(deed: Deed) -> Option<&'static str> {
     match deed {
-        Deed::Resume => Some("went on after it had stood still"),
-        Deed::Unblock => Some("had neither heard nor been heard"),
+        Deed::Resume => Some("resumed after a pause"),
+        Deed::Unblock => Some("had been blocked"),
         Deed::Start => Some("was started"),
         Deed::SetCpu => Some("had been slow"),
         Deed::SetClockRate => Some("had its clock changed"),
         Deed::Leave => Some("was told to leave"),
         Deed::SetKeyring => Some("was given other keys"),
-        Deed::InstallKey | Deed::UseKey | Deed::RemoveKey => Some("had all change their keys"),
+        Deed::InstallKey | Deed::UseKey | Deed::RemoveKey => Some("started a key operation"),
         _ => None,
     }
 }

@@ -1,8 +1,7 @@
-//! What happened in a world, in a form that can be drawn: the data behind a report.
+//! Records the data behind reports.
 //!
-//! A [`Chronicle`] is a [`Check`] that finds nothing wrong. It holds a bounded number of samples,
-//! events and incidents, and two bits for each pair of nodes of which one took the other for
-//! failed, so that ten thousand nodes can be followed, too.
+//! A [`Chronicle`] is a [`Check`] that never fails. It keeps a bounded number of samples, events
+//! and incidents, plus two bits per affected pair of nodes, so it scales to 10,000 nodes.
 
 mod beliefs;
 mod incidents;
@@ -29,7 +28,7 @@ use samples::Samples;
 use spread::Spreads;
 pub(crate) use verdicts::Verdicts;
 
-/// Follows a world for a report.
+/// Records a run for a report.
 #[derive(Debug, Default)]
 pub struct Chronicle {
     samples: Samples,
@@ -47,39 +46,38 @@ const CUTS: usize = 256;
 const TENTHS: usize = 6_000;
 
 impl Chronicle {
-    /// The state of the whole cluster, once a second or, in a long run, at equal longer steps.
+    /// Returns cluster-wide samples, one per second, or fewer in a long run.
     #[must_use]
     pub fn samples(&self) -> &[Sample] {
         self.samples.all()
     }
 
-    /// From when to when, in seconds, anything was cut; the last may not have ended. The first 256.
+    /// Returns the start and end, in seconds, of the first 256 partitions. The last may be ongoing.
     #[must_use]
     pub fn cuts(&self) -> &[(f64, Option<f64>)] {
         &self.cuts
     }
 
-    /// How the first 64 user events spread.
+    /// Returns how the first 64 user events spread.
     #[must_use]
     pub fn spreads(&self) -> &[Spread] {
         self.spreads.all()
     }
 
-    /// The running nodes that were taken for failed, those without an excuse first; at most 200 of
-    /// each kind of [`Excuse`], see [`Chronicle::incident_counts`].
+    /// Returns up to 200 incidents per [`Excuse`], unexplained ones first.
+    /// [`Chronicle::incident_counts`] has the totals.
     #[must_use]
     pub fn incidents(&self) -> Vec<&Incident> {
         self.verdicts.incidents.all()
     }
 
-    /// How many incidents there were of each kind.
+    /// Returns the number of incidents by cause.
     #[must_use]
     pub fn incident_counts(&self) -> &std::collections::BTreeMap<Excuse, u64> {
         self.verdicts.incidents.counts()
     }
 
-    /// How long it took until each node noticed each crash, as points of a distribution: seconds,
-    /// and the share that had noticed by then.
+    /// Returns the cumulative distribution of crash detection times, as seconds and fractions.
     #[must_use]
     pub fn detection(&self) -> Vec<(f64, f64)> {
         let total: u64 = self.noticed.iter().sum();

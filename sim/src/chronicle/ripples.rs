@@ -8,47 +8,47 @@ use serf_core::{Event, MemberEventKind};
 use super::beliefs::Beliefs;
 use crate::check::{Check, Deed, Observation, Tally, Wants, What};
 
-/// A node heard something that it had not known.
+/// A node's first receipt of an update.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Hop {
-    /// When, in seconds.
+    /// The time, in seconds.
     pub at: f64,
-    /// Who told it; `None` if it found out by itself.
+    /// The sender, or `None` if the update originated locally.
     pub from: Option<usize>,
     /// The node.
     pub node: usize,
-    /// What.
+    /// The kind of update.
     pub news: News,
     /// The member that it is about.
     pub about: usize,
 }
 
-/// What a node heard.
+/// The kind of update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum News {
     /// A user event.
     Event,
-    /// Somebody is suspected of having failed.
+    /// A member is suspected.
     Suspected,
-    /// Somebody has failed.
+    /// A member failed.
     Failed,
-    /// Somebody has left.
+    /// A member left.
     Left,
-    /// Somebody has joined, or is believed again.
+    /// A member joined or recovered.
     Joined,
-    /// It was accused itself, and says otherwise.
+    /// The node refuted a suspicion.
     Refuted,
-    /// It was stopped from outside.
+    /// The node crashed.
     Stopped,
-    /// It was started from outside.
+    /// The node started.
     Started,
 }
 
 /// Hops that are kept.
 const KEPT: usize = 200_000;
 
-/// Follows news. It finds nothing wrong.
+/// Records how updates travel from node to node. It never fails.
 #[derive(Debug, Default)]
 pub struct Ripples {
     hops: VecDeque<Hop>,
@@ -57,19 +57,19 @@ pub struct Ripples {
 }
 
 impl Ripples {
-    /// How many hops there have been.
+    /// Returns the number of hops so far.
     #[must_use]
     pub const fn count(&self) -> u64 {
         self.all
     }
 
-    /// Those after the first so many, of the latest 200,000.
+    /// Returns the hops after the given count. Only the latest 200,000 are kept.
     pub fn since(&self, count: u64) -> impl Iterator<Item = &Hop> {
         let new = usize::try_from(self.all.saturating_sub(count)).unwrap_or(usize::MAX);
         self.hops.iter().skip(self.hops.len().saturating_sub(new))
     }
 
-    /// How many nodes take a member for failed.
+    /// Returns how many nodes list the member as failed.
     #[must_use]
     pub fn doubters(&self, member: usize) -> usize {
         self.beliefs.about(member) as usize

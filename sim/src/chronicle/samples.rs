@@ -12,33 +12,32 @@ use crate::world::World;
 /// The state of the whole cluster at one moment, and its traffic since the one before.
 #[derive(Debug, Clone, Default)]
 pub struct Sample {
-    /// When, in seconds.
+    /// The time, in seconds.
     pub at: f64,
-    /// Nodes that run.
+    /// The number of running nodes.
     pub running: usize,
-    /// Of those, the ones that hold the right number of members as alive.
+    /// The number of running nodes with the correct count of live members.
     pub agreeing: usize,
     /// Bytes per second that a node sent in datagrams and streams, on average over all nodes.
     pub bytes: f64,
-    /// The same of the node that sent most.
+    /// Bytes per second sent by the busiest node.
     pub most_bytes: f64,
     /// Datagrams per second that a node sent, on average over all nodes.
     pub datagrams: f64,
-    /// The same of the node that sent most.
+    /// Bytes per second sent by the busiest node.
     pub most_datagrams: f64,
-    /// How far members are taken for failed: neighbours share a cell if there are more than 128.
+    /// How widely each member is marked as failed. Above 128 nodes, neighbours share a cell.
     pub members: Vec<Cell>,
-    /// The share of members that nodes take for failed, in cells of the same nodes.
+    /// The fraction of members that each node lists as failed, in the same cells.
     pub observers: Vec<f32>,
 }
 
-/// How far the members of one cell are taken for failed: the share of all running nodes that do,
-/// on average over the members.
+/// The mean fraction of running nodes that list a cell's members as failed.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Cell {
-    /// Members that are down, stand still, or have left.
+    /// The part for members that are down, paused or have left.
     pub rightly: f32,
-    /// Members that run.
+    /// The part for running members.
     pub wrongly: f32,
 }
 

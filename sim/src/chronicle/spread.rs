@@ -9,13 +9,13 @@ use crate::world::World;
 pub struct Spread {
     /// When it was sent, in seconds.
     pub at: f64,
-    /// By which node.
+    /// The sender.
     pub by: usize,
     /// Its name.
     pub name: String,
-    /// How many nodes ran then.
+    /// The number of nodes running at that time.
     pub running: usize,
-    /// After how many seconds each node was told, in order.
+    /// The delivery latencies in seconds, in ascending order.
     pub told: Vec<f32>,
     ltime: LamportTime,
     sent: Instant,

@@ -6,18 +6,17 @@ use serf_core::{Cause, Event, Name};
 
 use crate::check::{Check, Observation, Tally, Wants, What};
 
-/// Hands over a line for each change of state, as it happens: the time in seconds, the node, what
-/// happened, to whom, and why, each in a column of its own. It keeps nothing.
+/// Emits one line per state change, with columns for time, node, change, subject and cause.
 pub struct Tracer<W> {
     write: W,
     lines: u64,
 }
 
 impl<W> Tracer<W> {
-    /// The columns, as a first line.
+    /// The header line.
     pub const HEAD: &str = "    time [s]  node              what          whom              why";
 
-    /// Lines go to `write`, without an end of line.
+    /// Creates a tracer that passes each line to `write`, without a newline.
     pub fn new(write: W) -> Self {
         Self { write, lines: 0 }
     }

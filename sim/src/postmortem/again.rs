@@ -30,9 +30,10 @@ struct Trouble {
 }
 
 impl Postmortem {
-    /// The scenario. Nodes are numbered in the order of the names of all members; who of them is in
-    /// a fault is said in what it is about. Members that were well when they were taken for failed
-    /// have no fault: the network is to blame.
+    /// Returns a scenario that models the start of the incident.
+    ///
+    /// Nodes are numbered in name order, and `about` names those with faults. Members that were
+    /// healthy when marked as failed get no fault; the network is assumed to be the cause.
     #[must_use]
     pub fn scenario(&self) -> Scenario {
         let names = self.witnesses.iter().flat_map(|it| &it.members);
@@ -123,7 +124,7 @@ impl Postmortem {
         let named: Vec<String> = named
             .map(|(name, node)| format!("node {node} is {name}"))
             .collect();
-        let from = format!("It begins as {} tell", journals.join(", "));
+        let from = format!("Reconstructed from the records of {}", journals.join(", "));
         match named.is_empty() {
             true => from,
             false => format!("{from}: {}", named.join(", ")),

@@ -17,44 +17,44 @@ const LEAVING: Nanos = 2_000_000_000;
 /// What was wrong with a member so long before it was accused may be the reason.
 const BEFORE: Nanos = 30_000_000_000;
 
-/// A member that somebody who kept a journal took for failed.
+/// A period during which a witness listed a member as failed.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Case {
     /// The member.
     pub member: Name,
-    /// What its own journal says about the time before.
+    /// The member's condition, according to its own journal or log.
     pub condition: Condition,
-    /// When it was accused first.
+    /// When it was first suspected.
     pub accused_at: f64,
-    /// When it was first taken for failed.
+    /// When it was first marked as failed.
     pub failed_at: f64,
-    /// When nobody who kept a journal took it for failed any more, if that is in the journals.
+    /// When the last witness stopped listing it as failed, if that was recorded.
     pub over_at: Option<f64>,
-    /// How many of those who kept one did at once, at the most.
+    /// The peak number of witnesses that listed it as failed.
     pub believers: usize,
-    /// All of them who ever did.
+    /// All witnesses that did so at any time.
     pub by: BTreeSet<Name>,
-    /// What happened, in words.
+    /// A readable timeline.
     pub steps: Vec<(f64, String)>,
 }
 
-/// How a member was when others did not hear it. Times are seconds.
+/// A member's condition while it was unresponsive. Times are in seconds.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Condition {
     /// It kept no journal, and no log.
     Unknown,
-    /// Its log says nothing from then on until it starts again; or until then, when it goes on.
+    /// Its log is silent from the first time until the second, or until it restarts.
     Silent(f64, Option<f64>),
-    /// Its journal ends there, so that it ended, or its machine did.
+    /// Its journal ends at this time, so the process or its host stopped.
     Ended(f64),
-    /// It stood still from then to then.
+    /// It was stalled during this interval.
     StoodStill(f64, f64),
-    /// It ran, and no datagram came in from then to then.
+    /// It was running but received no datagrams during this interval.
     HeardNobody(f64, f64),
-    /// It ran, and nothing passed between it and those who took it for failed from then to then.
+    /// It was partitioned from the nodes that marked it as failed during this interval.
     CutOff(f64, f64),
-    /// It ran, and heard others.
+    /// It was running and receiving traffic.
     Well,
 }
 
@@ -137,7 +137,7 @@ impl Inquiry<'_> {
             Event::Suspected { by: accuser, .. } => self.accused(said, by, accuser),
             Event::Refuted { .. } => {
                 if let Some(open) = &mut self.open {
-                    let text = format!("{by} hears that it is accused, and says otherwise");
+                    let text = format!("{by} refutes the suspicion");
                     open.steps.push((said.at, text));
                 }
             }
@@ -170,11 +170,11 @@ impl Inquiry<'_> {
         // Whoever kept a journal says it there.
         if (own || !kept) && open.accusers.insert(accuser.clone()) {
             let text = match (own, said.ticked) {
-                (true, true) => format!(
-                    "{by} got no answer to its probe, directly or through others, and suspects it"
-                ),
-                (true, false) => format!("{by} is told so in a state exchange, and suspects it"),
-                (false, _) => format!("{by} hears that {accuser} suspects it"),
+                (true, true) => {
+                    format!("{by} suspects it after direct and indirect probes timed out")
+                }
+                (true, false) => format!("{by} suspects it after a push/pull"),
+                (false, _) => format!("{by} learns that {accuser} suspects it"),
             };
             open.steps.push((said.at, text));
         }
@@ -186,16 +186,16 @@ impl Inquiry<'_> {
             Cause::SuspicionExpired { accusers } => {
                 let accusers: Vec<&str> = accusers.iter().map(Name::as_str).collect();
                 match accusers.join(", ").as_str() {
-                    "" => format!("{by} has waited for an answer in vain, and declares it failed"),
+                    "" => format!("{by} declares it failed after the suspicion timed out"),
                     said => {
-                        format!("{by} heard no answer to what {said} said, and declares it failed")
+                        format!("{by} declares it failed after the suspicion by {said} timed out")
                     }
                 }
             }
             Cause::Declared { by: other } => {
-                format!("{by} hears from {other} that it has failed")
+                format!("{by} learns from {other} that it has failed")
             }
-            _ => format!("{by} takes it for failed"),
+            _ => format!("{by} marks it as failed"),
         };
         let declared = matches!(change.cause, Cause::SuspicionExpired { .. });
         if open.failed_at.is_none() || declared {
@@ -218,7 +218,7 @@ impl Inquiry<'_> {
         }
         if !open.returned {
             open.returned = true;
-            let text = format!("{by} is the first to take it for failed no longer");
+            let text = format!("{by} is the first to stop listing it as failed");
             open.steps.push((said.at, text));
         }
         if open.believers.is_empty() {
@@ -238,11 +238,11 @@ impl Inquiry<'_> {
             return;
         }
         if open.most > 1 {
-            let text = format!("{} of those who tell of it take it for failed", open.most);
+            let text = format!("{} of the recorded nodes list it as failed", open.most);
             open.steps.push((open.most_at, text));
         }
         if let Some(at) = over {
-            let text = "none of them takes it for failed any more".to_owned();
+            let text = "no recorded node lists it as failed any more".to_owned();
             open.steps.push((at, text));
         }
         open.steps.sort_by_key(|step| step.0);

@@ -28,8 +28,8 @@ impl Log {
 }
 
 impl Witness {
-    /// Reads what the agent `name` wrote to its log: the messages, without time, level and component, and
-    /// when they were written, by the clock on the wall, in order. `None` if nothing there is about a member.
+    /// Reads the log of the agent `name`: its messages in order, with wall-clock times, and without
+    /// level or component prefixes. Returns `None` if no message is about a member.
     #[must_use]
     pub fn read_log<'a>(
         name: Name,

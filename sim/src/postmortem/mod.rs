@@ -1,12 +1,12 @@
-//! What happened to a cluster of real nodes, from the [journals](serf_core::journal) or logs of several of
-//! them: who was taken for failed, on whose word, and what was wrong; and a scenario that begins the
-//! same way.
+//! Reconstructs an incident from the [journals](serf_core::journal) or logs of several real nodes.
 //!
-//! - `witness`: what one journal says; `log`: what one log does
-//! - `clocks`: whose clock says what, and what the network was like, from the datagrams that one node
-//!   sent and another one got; `failures`: the same from what logs tell
-//! - `case`: one story for each time that a member was taken for failed
-//! - `again`: the scenario
+//! The result shows which members were marked as failed, by which nodes and why, and can be turned
+//! into a scenario.
+//!
+//! - `witness`, `log`: read one journal or log
+//! - `clocks`, `failures`: estimate clock offsets and network conditions
+//! - `case`: build a timeline for each failure
+//! - `again`: build the scenario
 
 mod again;
 mod case;
@@ -22,7 +22,8 @@ pub use witness::Witness;
 
 use clocks::Clocks;
 
-/// What several journals and logs say together. All times are seconds since the first of them begins.
+/// The combined analysis of several journals and logs. Times are seconds since the earliest one
+/// began.
 #[derive(Debug)]
 pub struct Postmortem {
     witnesses: Vec<Witness>,
@@ -31,7 +32,7 @@ pub struct Postmortem {
 }
 
 impl Postmortem {
-    /// Compares them.
+    /// Analyses the records of the witnesses.
     #[must_use]
     pub fn of(witnesses: Vec<Witness>) -> Self {
         let clocks = Clocks::of(&witnesses);
@@ -43,13 +44,13 @@ impl Postmortem {
         }
     }
 
-    /// Whose journals they are, in the order in which they were given.
+    /// Returns the witnesses in their original order.
     #[must_use]
     pub fn witnesses(&self) -> &[Witness] {
         &self.witnesses
     }
 
-    /// From when to when a witness has written.
+    /// Returns the start and end of a witness's record.
     #[must_use]
     pub fn span(&self, witness: usize) -> (f64, f64) {
         let it = &self.witnesses[witness];
@@ -57,27 +58,27 @@ impl Postmortem {
         (at(it.began), at(it.ended))
     }
 
-    /// Whether the clock of a witness could be compared with that of the first one: they, or others
-    /// between them, got datagrams of each other, or one has a log. Its times are a guess otherwise.
+    /// Returns `true` if a witness's clock could be aligned with the first one's, through exchanged
+    /// datagrams or log timestamps. Otherwise its times are a guess.
     #[must_use]
     pub fn is_aligned(&self, witness: usize) -> bool {
         self.clocks.is_aligned(witness)
     }
 
-    /// How long datagrams were under way between witnesses, in the median; `None` if there were none.
+    /// Returns the median latency between witnesses, or `None` if they exchanged no datagrams.
     #[must_use]
     pub fn latency(&self) -> Option<Duration> {
         self.clocks.latency
     }
 
-    /// The share of datagrams between witnesses that got lost while both were well; `None` if there
-    /// were none.
+    /// Returns the datagram loss between healthy witnesses, or `None` if they exchanged no
+    /// datagrams.
     #[must_use]
     pub fn loss(&self) -> Option<f64> {
         self.clocks.loss
     }
 
-    /// Each time that a member was taken for failed, in order.
+    /// Returns the failures in chronological order.
     #[must_use]
     pub fn cases(&self) -> &[Case] {
         &self.cases

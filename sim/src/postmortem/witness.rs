@@ -22,7 +22,7 @@ const LATE: Nanos = SECOND;
 /// interval on average.
 const DEAF: Nanos = 5 * SECOND;
 
-/// A node, and what its journal or its log says.
+/// A node whose journal or log is available.
 #[derive(Debug)]
 pub struct Witness {
     /// Its name.
@@ -51,10 +51,10 @@ pub struct Witness {
 }
 
 impl Witness {
-    /// Runs a journal again, to its end or as far as that goes: then it answers with the reason, too.
+    /// Replays a journal as far as possible. If it stops early, the reason is returned too.
     ///
     /// # Errors
-    /// If it goes nowhere: see [`Replay::new`].
+    /// Fails if the replay cannot start; see [`Replay::new`].
     pub fn read(journal: &[u8], keys: Vec<Key>) -> Result<(Self, Option<Stop>), Stop> {
         let mut replay = Replay::new(journal, keys)?;
         let local = replay.node().local();

@@ -12,7 +12,7 @@ pub struct Builtin {
 }
 
 impl Builtin {
-    /// The scenario.
+    /// Parses the scenario.
     #[must_use]
     pub fn scenario(&self) -> Scenario {
         Scenario::parse(self.toml).expect("a test reads all of them")
@@ -28,7 +28,7 @@ macro_rules! builtins {
     };
 }
 
-/// All of them, in the order of their names.
+/// Returns all built-in scenarios.
 #[must_use]
 pub fn builtins() -> &'static [Builtin] {
     static ALL: &[Builtin] = &builtins![

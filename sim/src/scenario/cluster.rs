@@ -8,33 +8,32 @@ use super::{Invalid, keys};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cluster {
-    /// How many there are. They join through node 0, one each millisecond.
+    /// The number of nodes. They join through node 0, one per millisecond.
     pub nodes: usize,
-    /// How many of them, the last ones, are not there from the start: something starts them.
+    /// How many of the last nodes stay down until a fault or work starts them.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub late: usize,
     /// Whether times count from the start of the nodes rather than from when all have joined.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub cold: bool,
-    /// Whether the nodes know each other from the start, as if they had joined long ago, so that
-    /// nobody has to join. That is what makes 10,000 nodes ready in a second. Without it, more than
-    /// [`MOST_JOINING`](Self::MOST_JOINING) do, unless times count from the start.
+    /// Whether the nodes start as a converged cluster, which takes about a second for 10,000 nodes.
+    /// By default they do above [`MOST_JOINING`](Self::MOST_JOINING) nodes, unless `cold` is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joined: Option<bool>,
-    /// The keys of all nodes, any words; the first one encrypts. Without any, nobody encrypts.
+    /// The keyring, as arbitrary words. The first is the primary key. An empty list disables
+    /// encryption.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<String>,
 }
 
 impl Cluster {
-    /// The most nodes that a scenario may have.
+    /// The maximum number of nodes.
     pub const MOST: usize = 100_000;
 
-    /// The most nodes that join if nothing says whether they do: what everybody tells everybody of
-    /// every join takes minutes to simulate with a few thousand.
+    /// The largest cluster whose joins are simulated by default. A few thousand joins take minutes.
     pub const MOST_JOINING: usize = 1_000;
 
-    /// Whether the nodes know each other from the start.
+    /// Returns `true` if the nodes start as a converged cluster.
     #[must_use]
     pub fn knows_itself(&self) -> bool {
         let many = self.nodes > Self::MOST_JOINING && !self.cold;

@@ -17,17 +17,18 @@ use crate::check::settling_time;
 use crate::rng::{Domain, below, generator};
 
 impl Scenario {
-    /// The scenario of a seed: draws which faults exist at all, how violent they are, how many
-    /// nodes there are and how they are set. Uniform mild noise finds little; what finds bugs are
-    /// extremes, and faults that are missing altogether.
+    /// Generates a random scenario: the cluster size, settings, kinds of faults and their
+    /// intensity.
     ///
-    /// All faults end, and the nodes have their settling time then to agree.
+    /// It favours extremes and omits most kinds of faults, which finds more bugs than uniform
+    /// noise. All faults end, followed by the settling time. [`Trial::draw`](super::Trial::draw)
+    /// adds load.
     #[must_use]
     pub fn draw(seed: u64) -> Self {
         Draw::new(seed).scenario(seed, None)
     }
 
-    /// The same for a cluster of so many nodes, two or more.
+    /// Like [`Scenario::draw`], for a cluster of `nodes` nodes, at least two.
     #[must_use]
     pub fn draw_for(seed: u64, nodes: usize) -> Self {
         Draw::new(seed).scenario(seed, Some(nodes.max(2)))

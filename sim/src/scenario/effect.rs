@@ -10,10 +10,10 @@ use super::{Fault, Invalid, Nodes, Scenario, Span, Work};
 pub(super) fn validate(scenario: &Scenario) -> Result<(), Invalid> {
     for (nth, group) in scenario.groups.iter().enumerate() {
         if group.says_nothing() {
-            let accepted = "one of wires, protocol, gossip_protocol, label, keys, apart, too";
+            let accepted = "at least one of wires, protocol, gossip_protocol, label, keys, apart";
             return Err(Invalid::new(
                 &format!("group.{nth}"),
-                "nodes alone",
+                "only a list of nodes",
                 accepted,
             ));
         }
@@ -51,10 +51,7 @@ fn work(lives: &Lives<'_>, key: &str, it: &Work) -> Result<(), Invalid> {
         let value = format!("from {} until {}", it.from, Span(end.min(over)));
         let accepted = match it.until {
             Some(_) => "an end after the beginning, and a beginning before the run ends",
-            None => {
-                "a beginning before the end, which is half a minute before the run ends unless \
-                 `until` says otherwise"
-            }
+            None => "a start before the end; `until` defaults to 30 seconds before the run ends",
         };
         return Err(Invalid::new(key, value, accepted));
     }
@@ -146,8 +143,8 @@ impl Lives<'_> {
         if fixed.iter().any(|node| self.may_run(*node, time)) {
             return Ok(());
         }
-        let value = format!("about {nodes}, where nobody runs at that time");
-        Err(Invalid::new(key, value, "nodes some of which do"))
+        let value = format!("{nodes}, none of which is running at that time");
+        Err(Invalid::new(key, value, "at least one running node"))
     }
 
     fn may_run(&self, node: usize, (from, until): (Duration, Duration)) -> bool {
@@ -179,7 +176,7 @@ struct Kinds {
 }
 
 fn runs_already(key: &str, node: usize) -> Invalid {
-    let value = format!("about node {node}, which runs");
-    let accepted = "nodes that are late (`cluster.late`), or that something took away before";
+    let value = format!("node {node}, which is already running");
+    let accepted = "nodes that start late (`cluster.late`) or were stopped earlier";
     Invalid::new(key, value, accepted)
 }

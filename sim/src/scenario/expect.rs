@@ -5,43 +5,43 @@ use serde::{Deserialize, Serialize};
 use super::Span;
 use crate::check;
 
-/// What must hold in a scenario, beyond what the [checks](crate::check) see to.
+/// Expectations in addition to the standard [checks](crate::check).
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Expect {
-    /// All nodes hold the true view within this time of the end of the last fault, and of when what
-    /// waited for a narrow uplink has been sent.
+    /// All views are correct within this time after the last fault ends and uplink queues drain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub converged_within: Option<Span>,
-    /// No healthy node takes another one for failed that is healthy and can be reached.
+    /// No healthy node marks a healthy, reachable node as failed.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub no_false_failure: bool,
-    /// There are user events whose sender is in touch, and each reaches all healthy connected nodes
-    /// within this time.
+    /// User events reach all healthy, connected nodes within this time. At least one must be
+    /// judged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delivered_to_all_within: Option<Span>,
-    /// There are nodes that come back with a snapshot or join and ask for the past, and each is
-    /// told of all user events that it missed, or that it missed them, within this time.
+    /// Nodes that restore a snapshot or join with replay deliver or report all missed events within
+    /// this time. At least one event must be delivered.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub caught_up_within: Option<Span>,
-    /// There are queries, and each is answered by all healthy connected nodes within this time.
+    /// All healthy, connected nodes answer each query within this time. At least one must be
+    /// judged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub answered_by_all_within: Option<Span>,
-    /// There are key operations, and each is done by all members that are alive when it begins.
+    /// Each key operation succeeds on all members that were alive when it began. At least one must
+    /// complete.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub keys_done_by_all: bool,
-    /// So many nodes do not run at the end.
+    /// The number of nodes that are not running at the end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub down_at_end: Option<usize>,
-    /// There are nodes that crash, and each is known to have failed, at each node that finds it out
-    /// at all, within this time.
+    /// Every node that detects a crash does so within this time. At least one crash must be
+    /// detected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detected_within: Option<Span>,
-    /// What a node sends on average, in datagrams and streams, once all have joined.
+    /// The limit on a node's mean traffic after joining, in datagrams and streams.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes_per_node_per_second: Option<u64>,
-    /// What it may send beyond that for each node of the cluster, as state exchanges are about all
-    /// of them; nothing if not given.
+    /// An additional traffic allowance per cluster member, since push/pull grows with the cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes_per_member_per_second: Option<f64>,
     /// Checks that are switched off.
@@ -62,8 +62,8 @@ impl Expect {
 
 macro_rules! standard {
     ($($name:ident),*) => {
-        /// One of the [checks](crate::check) that watch every world, by the name of its type in
-        /// lower case, such as `false-failures`.
+        /// A standard [check](crate::check). Scenario files use its type name in kebab case, such
+        /// as `false-failures`.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(rename_all = "kebab-case")]
         #[allow(missing_docs, reason = "each is the type of that name")]
@@ -72,7 +72,7 @@ macro_rules! standard {
         }
 
         impl Standard {
-            /// The few words that the check calls itself.
+            /// Returns the check's name.
             #[must_use]
             pub fn name(self) -> &'static str {
                 use check::Check;
@@ -81,7 +81,7 @@ macro_rules! standard {
                 }
             }
 
-            /// All of them.
+            /// All standard checks.
             pub const ALL: &[Self] = &[$(Self::$name),*];
         }
     };

@@ -8,7 +8,7 @@ use serf_core::{Config, Params, Versions};
 use super::{Invalid, Nodes, keys};
 use crate::world::World;
 
-/// Which wires a node speaks and understands: see [`Wires`].
+/// The supported wire formats; see [`Wires`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[allow(missing_docs, reason = "each is the one of that name")]
@@ -28,13 +28,13 @@ impl Speaks {
     }
 }
 
-/// Nodes that differ from the others. Of two groups with one node the later has its way.
+/// Overrides for some nodes. Later groups take precedence.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Group {
-    /// Which.
+    /// The affected nodes.
     pub nodes: Nodes,
-    /// Which wires they speak and understand.
+    /// The supported wire formats; see [`Wires`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wires: Option<Speaks>,
     /// The Serf protocol that they speak.
@@ -46,11 +46,11 @@ pub struct Group {
     /// The label of their cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Their keys; the first one encrypts.
+    /// The keyring, as arbitrary words. The first is the primary key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<Vec<String>>,
-    /// Whether they are a cluster of their own, that the other nodes must never know. They join
-    /// through the first of them.
+    /// Whether they form a separate cluster that must never merge with the rest. They join through
+    /// their first node.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub apart: bool,
 }

@@ -59,7 +59,7 @@ impl Scenario {
         let (returns, told, _) = caught_up.unwrap_or_default();
         if self.expect.caught_up_within.is_some() && told == 0 {
             let expected = "there are nodes that come back and are told of events that they missed";
-            let found = format!("{returns} could be judged, and none was told of any");
+            let found = format!("{returns} nodes were judged, and none caught up on any event");
             return Err(world.failure(expected, found));
         }
         let events = world.find_check::<Delivery>().map(Delivery::latencies);
@@ -83,7 +83,7 @@ impl Scenario {
                 // Another failure than a late notice: to shrink one must not end in the other.
                 None => {
                     let expected = "there are crashes, and they are noticed";
-                    return Err(world.failure(expected, "nobody noticed any".to_owned()));
+                    return Err(world.failure(expected, "no crash was detected".to_owned()));
                 }
                 Some(_) => {}
             }
@@ -94,8 +94,8 @@ impl Scenario {
 
 /// Another failure than that something came too late: to shrink one must not end in the other.
 fn nothing_to_judge(world: &World, what: &str) -> Failure {
-    let found = "none could be judged: none was sent early enough before the end, by a node that is \
-                 healthy and in touch, in a network that stays as it is until all have it";
+    let found = "none could be judged: that needs a healthy, connected sender, an unchanged network, and \
+     a deadline before the end of the run";
     world.failure(&format!("there are {what}"), found.to_owned())
 }
 

@@ -21,8 +21,8 @@ use crate::world::World;
 /// and that nothing else has.
 const SOON: Duration = Duration::from_millis(1);
 
-/// A scenario on its way. Nothing ends it; what is done to it meanwhile is written down as faults and
-/// work, so that [`Live::scenario`] does the same again, to the last bit.
+/// An interactive, open-ended run. Every intervention is recorded, so [`Live::scenario`] reproduces
+/// it exactly.
 pub struct Live {
     scenario: Scenario,
     /// The number of `[[work]]` entries of the file that are not in `scenario`.
@@ -37,30 +37,30 @@ pub struct Live {
     sent: u64,
 }
 
-/// What there is to see at one moment.
+/// The visible state of a [`Live`] run.
 #[derive(Debug, Clone, Serialize)]
 pub struct Frame {
     /// When, in seconds since the start of the scenario.
     pub at: f64,
-    /// For each node a letter: `r` it runs, `p` it stands still, `d` it is down, `l` it has left.
+    /// One letter per node: `r` running, `p` paused, `d` down, `l` left.
     pub states: String,
-    /// For each node, how many running nodes take it for failed.
+    /// For each node, how many running nodes list it as failed.
     pub doubters: Vec<usize>,
-    /// Running nodes.
+    /// The number of running nodes.
     pub running: usize,
-    /// Of those, the ones that hold the right number of members as alive.
+    /// The number of running nodes with the correct count of live members.
     pub agreeing: usize,
     /// Bytes per second that a node has sent since the last frame, on average.
     pub bytes: f64,
-    /// What nodes have heard since the last frame, in order.
+    /// The updates received since the last frame, in order.
     pub hops: Vec<Hop>,
 }
 
 impl Live {
-    /// Makes the nodes, and lets them join if the scenario has them do so.
+    /// Starts the scenario's nodes and joins them.
     ///
     /// # Errors
-    /// If they do not find each other within a minute.
+    /// Fails if they do not converge within a minute plus the settling time.
     pub fn start(scenario: &Scenario, seed: u64) -> Result<Self, Failure> {
         Self::start_trial(&scenario.clone().into(), seed)
     }
@@ -96,16 +96,16 @@ impl Live {
         })
     }
 
-    /// The world as it is.
+    /// Returns the world.
     #[must_use]
     pub fn world(&self) -> &World {
         &self.world
     }
 
-    /// Lets this much time pass, and answers what there is to see then.
+    /// Advances time and returns the new frame.
     ///
     /// # Errors
-    /// When something is wrong with the simulator itself.
+    /// Fails if a check that the scenario's expectations enable fails.
     pub fn run(&mut self, time: Duration) -> Result<Frame, Failure> {
         self.world.run_for(time)?;
         self.ran += time;
@@ -138,7 +138,7 @@ impl Live {
         })
     }
 
-    /// Nodes end without a word. Those that do not run stay as they are.
+    /// Crashes those of the nodes that are running.
     pub fn crash(&mut self, nodes: &[usize]) {
         let nodes = self.those(nodes, |state| state == State::Running);
         self.fault(nodes, |nodes| Fault {
@@ -150,7 +150,7 @@ impl Live {
         });
     }
 
-    /// Nodes that are down start again, and join through somebody who is there.
+    /// Restarts nodes that are down, and joins them through a running node.
     pub fn start_again(&mut self, nodes: &[usize]) {
         let nodes = self.those(nodes, |state| matches!(state, State::Down | State::Left));
         self.fault(nodes, |nodes| Fault {
@@ -180,7 +180,7 @@ impl Live {
         }
     }
 
-    /// Every cut is over.
+    /// Heals all partitions.
     pub fn heal(&mut self) {
         let at = self.next();
         if self.end(at, |fault| fault.partition.is_some()) {
@@ -188,15 +188,14 @@ impl Live {
         }
     }
 
-    /// How long packets are usually under way, besides what regions are apart, and the share that gets
-    /// lost.
+    /// Returns the typical link latency, excluding regions, and the packet loss.
     #[must_use]
     pub fn network(&self) -> (Duration, f64) {
         let network = self.network_now();
         (network.link().latency.usual(), network.loss.0)
     }
 
-    /// The settings of the nodes.
+    /// Returns the node settings.
     #[must_use]
     pub fn params(&self) -> &Params {
         &self.world.params
@@ -214,8 +213,7 @@ impl Live {
         network.unwrap_or(&self.scenario.network)
     }
 
-    /// From now on packets are under way for so long, or this share of them gets lost. What is not said
-    /// stays as it is.
+    /// Changes the latency and the packet loss. `None` keeps the current value.
     pub fn set_network(&mut self, latency: Option<Duration>, loss: Option<f64>) {
         let now = self.network_now();
         let network = Network {
@@ -236,7 +234,7 @@ impl Live {
         }
     }
 
-    /// A node tells all others something. Nothing happens if it does not run.
+    /// Sends a user event from a node, if it is running.
     pub fn event(&mut self, node: usize) {
         let nodes = self.those(&[node], |state| state == State::Running);
         if nodes.is_empty() {
@@ -266,7 +264,7 @@ impl Live {
         self.scenario.work.push(work);
     }
 
-    /// The scenario that does the same again, up to now.
+    /// Returns a scenario that reproduces the run so far.
     #[must_use]
     pub fn scenario(&self) -> Scenario {
         let mut scenario = self.scenario.clone();
@@ -278,8 +276,8 @@ impl Live {
         scenario
     }
 
-    /// The same as keys and values for [`Scenario::parse_with`], for the text that it was read from:
-    /// what is new besides so many faults and so much work.
+    /// Returns the interventions as overrides for [`Scenario::parse_with`]. `faults` and `work` are
+    /// the lengths of those lists in the original scenario.
     #[must_use]
     pub fn additions(&self, faults: usize, work: usize) -> Vec<(String, String)> {
         let inline = |value: Result<toml::Value, _>| {
@@ -298,8 +296,8 @@ impl Live {
         all
     }
 
-    /// What a node went through: what was done to it, what it heard of others, and what others heard of
-    /// it, of which the first and the last count.
+    /// Returns a node's timeline: its faults, the updates it received, and the first and last
+    /// receipt of each update about it.
     #[must_use]
     pub fn story(&self, node: usize) -> Vec<(f64, String)> {
         let began = self.began();
@@ -343,12 +341,12 @@ impl Live {
     fn own(&self, hop: &Hop) -> Option<String> {
         let about = self.world.name(hop.about);
         let from = match hop.from {
-            Some(from) => format!("hears from {} that", self.world.name(from)),
+            Some(from) => format!("learns from {} that", self.world.name(from)),
             None => "finds that".to_owned(),
         };
         Some(match hop.news {
             News::Event => match hop.from {
-                Some(from) => format!("hears an event from {}", self.world.name(from)),
+                Some(from) => format!("receives an event from {}", self.world.name(from)),
                 None => "sends an event".to_owned(),
             },
             News::Suspected if hop.from.is_none() => {
@@ -358,8 +356,8 @@ impl Live {
             News::Failed => format!("{from} {about} has failed"),
             News::Left => format!("{from} {about} has left"),
             News::Joined if hop.about == hop.node => return None,
-            News::Joined => format!("{from} {about} is there"),
-            News::Refuted => "hears that it is accused, and says otherwise".to_owned(),
+            News::Joined => format!("{from} {about} is alive"),
+            News::Refuted => "refutes a suspicion".to_owned(),
             News::Stopped => "crashes".to_owned(),
             News::Started => "starts".to_owned(),
         })
@@ -431,9 +429,9 @@ fn letter(state: State) -> char {
 
 fn others(news: News) -> &'static str {
     match news {
-        News::Suspected => "hear that it is suspected",
-        News::Failed => "take it for failed",
-        News::Left => "hear that it has left",
-        _ => "know that it is there",
+        News::Suspected => "learn that it is suspected",
+        News::Failed => "mark it as failed",
+        News::Left => "learn that it has left",
+        _ => "mark it as alive",
     }
 }

@@ -1,4 +1,4 @@
-//! Scenarios: a cluster, its network, what happens to it and what must hold, as TOML.
+//! Scenarios describe a cluster, its network, faults, workload and expectations in TOML.
 //!
 //! ```
 //! use serf_sim::scenario::Scenario;
@@ -25,8 +25,8 @@
 //! # Ok::<(), serf_sim::scenario::Invalid>(())
 //! ```
 //!
-//! Times count from when all nodes have joined, unless `cluster.cold` is set. Whatever a scenario
-//! expects, all [checks](crate::check) watch it, too.
+//! Times count from when all nodes have joined, unless `cluster.cold` is set. The standard
+//! [checks](crate::check) apply in addition to the expectations.
 
 mod builtin;
 mod cluster;
@@ -85,21 +85,21 @@ pub use value::{Share, Span};
 pub use work::{Churn, Event, Work};
 pub use workload::Workload;
 
-/// A cluster, its network, what happens to it, and what must hold.
+/// A cluster with its network, faults, workload and expectations.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// What it shows, in a sentence.
+    /// A one-sentence description of the scenario.
     #[serde(default)]
     pub about: String,
-    /// The seed it runs with if no other is given.
+    /// The default seed.
     #[serde(default)]
     pub seed: u64,
     /// How long it lasts, from when all have joined.
     pub lasts: Span,
     /// The nodes.
     pub cluster: Cluster,
-    /// Those of them that differ from the others.
+    /// Overrides for some of the nodes.
     #[serde(default, rename = "group", skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<Group>,
     /// Their settings.
@@ -108,13 +108,13 @@ pub struct Scenario {
     /// The network between them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub network: Network,
-    /// What goes wrong, and when.
+    /// The scheduled faults.
     #[serde(default, rename = "fault", skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Fault>,
-    /// What the cluster is used for.
+    /// The workload.
     #[serde(default, rename = "work", skip_serializing_if = "Vec::is_empty")]
     pub work: Vec<Work>,
-    /// What must hold, beyond what the checks see to.
+    /// Expectations in addition to the standard [checks](crate::check).
     #[serde(default, skip_serializing_if = "is_default")]
     pub expect: Expect,
 }
@@ -123,7 +123,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// What is wrong with a scenario: the key, its value, and what is accepted.
+/// A scenario error, naming the key, its value and what was expected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Invalid(String);
 
@@ -137,25 +137,23 @@ impl std::error::Error for Invalid {}
 
 impl Invalid {
     fn new(key: &str, value: impl fmt::Display, accepted: &str) -> Self {
-        Self(format!("{key} is {value}, accepted is {accepted}"))
+        Self(format!("{key} is {value}, expected {accepted}"))
     }
 }
 
 impl Scenario {
-    /// Reads a scenario. For a file, [`Trial::parse`] takes more: `expect.taken_for_failed`.
+    /// Parses a scenario. Prefer [`Trial::parse`], which supports every key of a scenario file.
     ///
     /// # Errors
-    /// Names the key, the value and what is accepted. What could never have an effect is refused,
-    /// too.
+    /// Fails on invalid keys or values, and on entries that could never have an effect.
     pub fn parse(text: &str) -> Result<Self, Invalid> {
         Self::parse_with(text, &[])
     }
 
-    /// Reads a scenario in which some keys, such as `cluster.nodes` or `config.probe_interval`,
-    /// have other values. Elements of lists are counted from 0, such as `fault.0.at`.
+    /// Parses a scenario with overrides for keys such as `cluster.nodes` or `fault.0.at`.
     ///
     /// # Errors
-    /// As for [`Scenario::parse`].
+    /// See [`Scenario::parse`].
     pub fn parse_with(text: &str, overrides: &[(&str, &str)]) -> Result<Self, Invalid> {
         let trial = Trial::parse_with(text, overrides)?;
         if trial.region_tags || !trial.workloads.is_empty() || !is_default(&trial.settings) {
@@ -171,7 +169,7 @@ impl Scenario {
         }
     }
 
-    /// The scenario as TOML, which [`Scenario::parse`] reads again.
+    /// Returns TOML that [`Scenario::parse`] accepts.
     #[must_use]
     pub fn to_toml(&self) -> String {
         toml::to_string(self).expect("a scenario has nothing that TOML cannot say")

@@ -10,8 +10,8 @@ use super::{Invalid, Part, Share, Span};
 use crate::link::{Burst, Latency, Link};
 use crate::medium::Regions;
 
-/// How long packets are under way: `"1ms"`, `{ from = "1ms", to = "5ms" }`, or log-normal,
-/// `{ median = "5ms", sigma = 0.5 }`.
+/// A latency distribution: constant (`"1ms"`), uniform (`{ from = "1ms", to = "5ms" }`) or
+/// log-normal (`{ median = "5ms", sigma = 0.5 }`).
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 #[serde(untagged)]
 #[allow(missing_docs, reason = "the sentence above says it all")]
@@ -71,64 +71,64 @@ pub struct BurstLoss {
     pub every: Span,
     /// Mean length of one.
     pub lasts: Span,
-    /// Share of datagrams that are lost in one.
+    /// The probability of datagram loss during a burst.
     pub loss: Share,
 }
 
-/// Places far from each other: see [`Regions`].
+/// Regions and the latency between them; see [`Regions`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Distances {
     /// How many nodes are in each region, in order: numbers or percentages; the others are in the first.
     pub nodes: Vec<Part>,
-    /// The way from each region to each other, a row for each.
+    /// The matrix of one-way latencies, with one row per region.
     pub distances: Vec<Vec<Span>>,
-    /// How much longer a packet may take, as a part of the distance.
+    /// The maximum extra delay, as a fraction of the distance.
     #[serde(default)]
     pub jitter: f64,
 }
 
-/// The network of a scenario. What is not said is as in [`Link::lan`].
+/// A scenario's network. Unset properties come from [`Link::lan`].
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Network {
-    /// How long packets are under way.
+    /// The one-way latency.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<Times>,
-    /// Share of packets that get lost.
+    /// The probability of packet loss.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub loss: Share,
     /// Bursts of loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub burst: Option<BurstLoss>,
-    /// Share of datagrams that arrive twice.
+    /// The probability that a datagram is duplicated. Each copy has its own latency.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub duplicate: Share,
-    /// Share of datagrams that are held back...
+    /// The probability that a datagram is delayed, so that later ones overtake it.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub reorder: Share,
-    /// ... by up to this.
+    /// The maximum extra delay of a reordered datagram.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reorder_by: Option<Span>,
-    /// Share of datagrams in which bits are flipped.
+    /// The probability that one to eight bits of a datagram are flipped.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub flip: Share,
-    /// Share of datagrams that lose their end.
+    /// The probability that a datagram is truncated.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub truncate: Share,
-    /// Share of datagrams on whose occasion an old one arrives again.
+    /// The probability that sending a datagram also replays an old one from any link.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub replay: Share,
-    /// Share of pieces of streams with which the connection breaks.
+    /// The probability that a connection breaks in the middle of a segment.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub sever: Share,
-    /// Bytes that fit in a datagram.
+    /// The largest datagram payload in bytes. Larger datagrams are dropped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mtu: Option<usize>,
     /// Bytes of a stream that arrive at once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stream_chunk: Option<usize>,
-    /// Places far from each other.
+    /// Regions and the latency between them; see [`Regions`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub regions: Option<Distances>,
 }

@@ -14,7 +14,7 @@ use crate::rng::{Domain, below, generator};
 pub struct Node(pub i64);
 
 impl Node {
-    /// Its index in a cluster of so many, if that has it.
+    /// Returns the index in a cluster of the given size, or `None` if it is out of range.
     #[must_use]
     pub fn index(self, count: usize) -> Option<usize> {
         let index = match self.0 < 0 {
@@ -44,7 +44,7 @@ impl From<usize> for Node {
     }
 }
 
-/// So many of something: `20`, or `"50%"`.
+/// A count, such as `20`, or a percentage, such as `"50%"`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[allow(missing_docs, reason = "the sentence above says it all")]
 pub enum Part {
@@ -84,25 +84,24 @@ impl End {
 pub enum Nodes {
     /// `"all"`.
     All,
-    /// Such as `"10%"`: so many of them, drawn from the seed. Node 0 is spared if possible.
+    /// A random percentage, such as `"10%"`. Node 0 is excluded if possible.
     Percent(f64),
-    /// Such as `"any 3"`: drawn in the same way.
+    /// A number of random nodes, such as `"any 3"`.
     Any(usize),
     /// Such as `[1, 2, -1]` or `7`.
     These(Vec<Node>),
-    /// Such as `"5..10"`, `"-3.."` or `"0..50%"`: from the first up to but without the last; without
-    /// that, to the end.
+    /// A half-open range, such as `"5..10"`, `"-3.."` or `"0..50%"`.
     Range(End, Option<End>),
 }
 
 impl Nodes {
-    /// Exactly these.
+    /// Selects exactly these nodes.
     #[must_use]
     pub fn these(nodes: &[usize]) -> Self {
         Self::These(nodes.iter().copied().map(Node::from).collect())
     }
 
-    /// From one up to but without another.
+    /// Selects a half-open range.
     #[must_use]
     pub fn range(from: usize, to: usize) -> Self {
         Self::Range(End::At(from.into()), Some(End::At(to.into())))
@@ -183,10 +182,10 @@ impl Nodes {
         let wrong = |value: String, accepted: &str| Err(Invalid::new(key, value, accepted));
         let beyond = |node: Node| {
             let accepted = format!("nodes {}", node.accepted(count));
-            wrong(format!("about node {}", node.0), &accepted)
+            wrong(format!("node {}", node.0), &accepted)
         };
         match self {
-            Self::These(nodes) if nodes.is_empty() => wrong("[]".to_owned(), "some nodes"),
+            Self::These(nodes) if nodes.is_empty() => wrong("[]".to_owned(), "at least one node"),
             Self::These(nodes) => {
                 let mut nodes = nodes.iter();
                 let missing = nodes.find(|node| node.index(count).is_none());
@@ -202,15 +201,19 @@ impl Nodes {
                 }
                 match from.index(count) < to {
                     true => Ok(()),
-                    false => wrong(format!("{self}, none of {count} nodes"), "some of them"),
+                    false => wrong(
+                        format!("{self}, none of {count} nodes"),
+                        "at least one node",
+                    ),
                 }
             }
             Self::Any(wanted) if *wanted > count => {
                 wrong(self.to_string(), &format!("\"any {count}\" at most"))
             }
-            Self::Percent(_) | Self::Any(_) if self.len(count) == 0 => {
-                wrong(format!("{self}, none of {count} nodes"), "some of them")
-            }
+            Self::Percent(_) | Self::Any(_) if self.len(count) == 0 => wrong(
+                format!("{self}, none of {count} nodes"),
+                "at least one node",
+            ),
             Self::All | Self::Percent(_) | Self::Any(_) => Ok(()),
         }
     }

@@ -48,7 +48,7 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
         && let Some(value) = expect.remove(TAKEN_FOR_FAILED)
     {
         let number = u64::deserialize(ValueDeserializer::from(value));
-        let accepted = "expect.taken_for_failed: accepted is a whole number from 0 up";
+        let accepted = "expect.taken_for_failed: expected a whole number from 0 up";
         most = Some(number.map_err(|_| serde::de::Error::custom(accepted))?);
     }
     let mut region_tags = false;
@@ -142,8 +142,7 @@ fn set<'a>(root: &mut DeValue<'a>, key: &'a str, value: &'a str) -> Result<(), I
             }
             DeValue::Array(items) => {
                 let count = items.len();
-                let accepted =
-                    format!("the number of one of {count} elements, or {count} for another");
+                let accepted = format!("an index below {count}, or {count} to append");
                 let nth = number(part);
                 if nth == Some(count) {
                     items.push(empty);
@@ -153,7 +152,7 @@ fn set<'a>(root: &mut DeValue<'a>, key: &'a str, value: &'a str) -> Result<(), I
                     .get_mut()
             }
             _ => {
-                let value = format!("about {part:?} in what is no table");
+                let value = format!("a path to {part:?} inside a value that is not a table");
                 return Err(Invalid::new(key, value, "the name of a key"));
             }
         };

@@ -9,11 +9,12 @@ use super::{Nodes, Span};
 use crate::event::Op;
 use crate::world::World;
 
-/// A node asks all others.
+/// Sends a query.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Query {
-    /// Those that may ask, as work; that ask, as something that happens once. All if not given.
+    /// The requesters; by default all nodes. Work picks one each time, and a fault uses all of
+    /// them.
     #[serde(
         default = "super::work::all",
         skip_serializing_if = "super::work::is_all"
@@ -22,10 +23,10 @@ pub struct Query {
     /// Bytes of payload.
     #[serde(default)]
     pub payload: usize,
-    /// For how long the asker listens; a time that grows with the cluster if not given.
+    /// The query timeout. The default grows with the cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Span>,
-    /// Through how many others each answer travels besides.
+    /// The number of members that also relay each response.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub relays: u8,
 }

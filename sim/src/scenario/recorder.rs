@@ -8,8 +8,7 @@ use serf_core::{Event, Instant, MemberEventKind};
 use crate::check::{Check, Observation, Tally, Wants, What};
 use crate::host::State;
 
-/// When each crashed node was noticed by the first of the others, and by the last so far. It
-/// finds nothing wrong.
+/// Records crash detection times. It never fails.
 #[derive(Debug, Clone, Default)]
 pub struct Recorder {
     /// By node and time of its crash.
@@ -24,7 +23,7 @@ struct Noticed {
 }
 
 impl Recorder {
-    /// For each crash that anybody noticed: after how long the first and the last node did.
+    /// Returns the time to the first and to the last detection of each detected crash.
     pub fn detections(&self) -> impl Iterator<Item = (Duration, Duration)> + '_ {
         self.crashes.values().map(|it| (it.first, it.last))
     }

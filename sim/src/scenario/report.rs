@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
 
-/// How a run of a scenario ended. Times are in simulated seconds.
+/// The result of a run. Times are in simulated seconds.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Report {
-    /// What the scenario is about.
+    /// A one-sentence description of the scenario.
     pub about: String,
     /// The seed of the world.
     pub seed: u64,
     /// How many nodes it had.
     pub nodes: usize,
-    /// What did not hold, if anything.
+    /// The failure, if any.
     pub failure: Option<Wrong>,
     /// Whether it was stopped before its end.
     pub stopped: bool,
@@ -24,40 +24,39 @@ pub struct Report {
     pub trace: String,
     /// How long it lasted.
     pub simulated: f64,
-    /// How many entries of the event queue were worked off.
+    /// The number of queue entries processed.
     pub occurrences: u64,
     /// How long it took until all nodes had joined and agreed.
     pub joined_after: Option<f64>,
-    /// From when on the times of the scenario count.
+    /// The origin of the scenario's times.
     #[serde(default)]
     pub began_at: f64,
-    /// How long after the last fault, and after what waited for a narrow uplink, all views agreed.
+    /// The time to converge after the last fault ended and uplink queues drained.
     pub converged_after: Option<f64>,
     /// How long it took until the first node noticed each crash.
     pub noticed_first: Vec<f64>,
     /// How long it took until the last one did.
     pub noticed_last: Vec<f64>,
-    /// How long each user event took to reach everybody who ran when it was sent, and since; those
-    /// that did not are left out.
+    /// The latency of each user event that reached all nodes that stayed up.
     pub delivered_after: Vec<f64>,
     /// How long the last answer to each query took.
     #[serde(default)]
     pub answered_after: Vec<f64>,
-    /// What a node sent on average since all had joined, in datagrams and streams; since the start
-    /// if they have not.
+    /// A node's mean traffic in datagrams and streams since joining completed, or else since the
+    /// start.
     pub bytes_per_node_per_second: f64,
-    /// The same, datagrams.
+    /// A node's mean datagram rate over the same period.
     pub datagrams_per_node_per_second: f64,
     /// How often each fault really happened; those that did not are left out.
     pub faults: BTreeMap<String, u64>,
-    /// How often each check had something to judge, and what else it counted.
+    /// Each check's counters.
     pub checks: BTreeMap<String, BTreeMap<String, u64>>,
 }
 
-/// Something that had to hold and did not.
+/// A violated invariant or expectation.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Wrong {
-    /// What had to hold.
+    /// The check or condition that failed.
     pub expected: String,
     /// What was found instead.
     pub found: String,
@@ -76,20 +75,20 @@ impl From<Failure> for Wrong {
 }
 
 impl Report {
-    /// True if everything held up to the end.
+    /// Returns `true` if the run completed without a failure.
     #[must_use]
     pub fn held(&self) -> bool {
         self.failure.is_none() && !self.stopped
     }
 
-    /// A number that a check counted.
+    /// Returns a check's counter by name.
     #[must_use]
     pub fn tally(&self, what: &str) -> Option<u64> {
         let mut tallies = self.checks.values();
         tallies.find_map(|tally| tally.get(what)).copied()
     }
 
-    /// How long things took, in seconds, with a name for each kind.
+    /// Returns the named latency samples, in seconds.
     #[must_use]
     pub fn times(&self) -> [(&'static str, &[f64]); 4] {
         [
@@ -100,7 +99,7 @@ impl Report {
         ]
     }
 
-    /// Its numbers by name, but for [times](Self::times) and faults.
+    /// Returns the named statistics, except [times](Self::times) and faults.
     #[must_use]
     pub fn totals(&self) -> Vec<(&str, f64)> {
         let mut out = Vec::new();
@@ -119,8 +118,7 @@ impl Report {
         out
     }
 
-    /// Its numbers by name, for tables and comparisons. Lists are told by their median, their
-    /// [tail](TAIL) and their greatest.
+    /// Returns all named statistics, with latencies summarised by the quantiles in [`TAIL`].
     #[must_use]
     pub fn numbers(&self) -> Vec<(String, f64)> {
         let totals = self.totals().into_iter();
@@ -138,7 +136,7 @@ impl Report {
     }
 }
 
-/// The shares by which a distribution is told, with what they are called.
+/// The reported quantiles and their labels.
 pub const TAIL: [(&str, f64); 5] = [
     ("median", 0.5),
     ("90 %", 0.9),
@@ -158,7 +156,7 @@ const COUNTED: [&str; 7] = [
     "wrong views at the end",
 ];
 
-/// The smallest number that a share of all numbers do not exceed.
+/// Returns the nearest-rank quantile, or `None` if `numbers` is empty.
 #[must_use]
 pub fn quantile(numbers: &[f64], share: f64) -> Option<f64> {
     let mut sorted = numbers.to_vec();

@@ -4,18 +4,18 @@ use super::report::quantile;
 use super::run::WRONG_AGAIN;
 use super::{Report, Standard, Trial};
 
-/// Something that had to hold in a run, in words.
+/// A requirement of a run and its result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Required {
-    /// What.
+    /// The requirement.
     pub what: String,
     /// What the run showed.
     pub found: String,
 }
 
 impl Trial {
-    /// Everything that is required of a run, in words.
+    /// Returns a description of each requirement.
     #[must_use]
     pub fn requirements(&self) -> Vec<String> {
         let report = Report {
@@ -28,7 +28,7 @@ impl Trial {
             .collect()
     }
 
-    /// Faults that nothing came of in a run, such as `fault.2, narrow`: it has shown nothing about them.
+    /// Returns the faults that had no effect in a run, such as `fault.2, narrow`.
     #[must_use]
     pub fn missed(&self, report: &Report) -> Vec<String> {
         let happened = |name: &&str| report.faults.contains_key(*name);
@@ -42,7 +42,7 @@ impl Trial {
             .collect()
     }
 
-    /// Everything that was required of a run that held, and how it came out.
+    /// Returns each requirement of a successful run, with its result.
     #[must_use]
     pub fn required(&self, report: &Report) -> Vec<Required> {
         let mut all = Vec::new();

@@ -17,12 +17,12 @@ use crate::host::Usage;
 use crate::rng::{Domain, generator};
 use crate::world::World;
 
-/// How far a run is, in simulated time.
+/// The progress of a run, in simulated time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
-    /// What has passed; before all have joined that is nothing.
+    /// The elapsed time, which is zero until all nodes have joined.
     pub passed: Duration,
-    /// What will have passed at the end.
+    /// The total duration.
     pub total: Duration,
 }
 
@@ -33,19 +33,20 @@ const STEP: Duration = Duration::from_secs(1);
 const JOINING: Duration = Duration::from_secs(60);
 
 impl Scenario {
-    /// Runs it to its end, or until something does not hold.
+    /// Runs the scenario until it ends or fails.
     #[must_use]
     pub fn run(&self, seed: u64) -> Report {
         self.run_watched(seed, &mut |_| true)
     }
 
-    /// Runs it, telling about progress every simulated second; ends early if the answer is false.
+    /// Runs the scenario, calling `watch` every simulated second. Stops early if it returns
+    /// `false`.
     pub fn run_watched(&self, seed: u64, watch: &mut dyn FnMut(Progress) -> bool) -> Report {
         self.run_observed(seed, Vec::new(), watch).0
     }
 
-    /// The same, with more [checks](crate::check) than those of the scenario. Answers also with the
-    /// world as it was at the end, in which [`World::find_check`] finds them.
+    /// Like [`Scenario::run_watched`], with additional checks. Also returns the final world, for
+    /// [`World::find_check`].
     pub fn run_observed(
         &self,
         seed: u64,

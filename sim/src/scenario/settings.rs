@@ -6,7 +6,7 @@ use serf_core::{Config, Lifeguard, Params};
 use super::{Invalid, Span, Speaks};
 use crate::builder::MAX_COORDINATES;
 
-/// Settings that others start from.
+/// A set of default settings.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
@@ -22,8 +22,8 @@ pub enum Profile {
 /// Defines [`Settings`], each of which bears the name of a field of [`Config`].
 macro_rules! settings {
     (times: $($time:ident),*; numbers: $($number:ident: $type:ty),*;) => {
-        /// The settings of nodes: a profile with [`MAX_COORDINATES`], and what differs from it. Each
-        /// field but the first and the last three is the field of that name of [`Config`].
+        /// Node settings: a profile with [`MAX_COORDINATES`], and overrides named after the fields
+        /// of [`Config`].
         #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
         #[allow(missing_docs, reason = "the documentation is that of `Config`")]
@@ -41,7 +41,7 @@ macro_rules! settings {
         }
 
         impl Settings {
-            /// Those that make this configuration, but for how many coordinates are kept.
+            /// Returns the overrides that match `config`, except for `max_coordinates`.
             #[must_use]
             pub fn of(config: &Config) -> Self {
                 let (mut lan, on) = (Config::lan(), config.lifeguard);
@@ -96,10 +96,10 @@ settings! {
 }
 
 impl Settings {
-    /// The settings as a node takes them.
+    /// Returns the validated settings.
     ///
     /// # Errors
-    /// Names the key that is out of bounds, its value and what is accepted.
+    /// Names the key that is out of range.
     pub fn params(&self) -> Result<Params, Invalid> {
         MoreSettings::default().params(self)
     }

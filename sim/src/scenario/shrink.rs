@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Nodes, Scenario, Span};
 
-/// What [`shrink`] came to.
+/// The result of [`shrink`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Shrunk {
     /// The smallest scenario found.
@@ -16,11 +16,11 @@ pub struct Shrunk {
     pub tried: usize,
 }
 
-/// Makes a failing scenario smaller, with fewer faults, less work, fewer nodes, less time and
-/// plainer settings, for as long as `fails` says that it still does; at most `limit` questions.
+/// Minimises a failing scenario, calling `fails` at most `limit` times.
 ///
-/// It does not become one that cannot but fail: what is expected can be there before it ends, who
-/// leaves has the time to do so before it comes back, and who moves may take its name along.
+/// It removes faults, work, nodes, time and settings. It avoids candidates that would fail
+/// trivially: expectations keep enough time, leaves can complete, and moved nodes can reclaim their
+/// names.
 pub fn shrink(
     scenario: &Scenario,
     limit: usize,

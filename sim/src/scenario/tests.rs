@@ -77,14 +77,14 @@ fn a_mistake_names_the_key_the_value_and_what_is_accepted() {
 
     let two = refused("[[fault]]\ncrash.nodes = 1\npause.nodes = 2");
     assert!(
-        two.starts_with("fault.0 is crash and pause, accepted is one of crash, "),
+        two.starts_with("fault.0 is crash and pause, expected one of crash, "),
         "{two}"
     );
 
     let beyond = refused("[[fault]]\ncrash.nodes = [1, 8]");
     assert_eq!(
         beyond,
-        "fault.0.crash is about node 8, accepted is nodes less than 8"
+        "fault.0.crash is about node 8, expected nodes less than 8"
     );
 
     for (latency, named) in [
@@ -107,14 +107,11 @@ fn a_mistake_names_the_key_the_value_and_what_is_accepted() {
     let drift = refused("[[fault]]\ndrift = { nodes = 1, ppm = 5000000 }");
     assert_eq!(
         drift,
-        "fault.0.drift.ppm is 5000000, accepted is -900000 to 1000000"
+        "fault.0.drift.ppm is 5000000, expected -900000 to 1000000"
     );
 
     let config = refused("config.packet_budget = 100");
-    assert_eq!(
-        config,
-        "config.packet_budget is 100, accepted is 508 to 65507"
-    );
+    assert_eq!(config, "config.packet_budget is 100, expected 508 to 65507");
 }
 
 #[test]
@@ -130,7 +127,7 @@ fn values_are_overridden_by_their_keys() {
     let at = set("fault.0.at", "\"7s\"").map(|it| it.faults[0].at.0.as_secs());
     assert_eq!(at, Ok(7));
     let wrong = set("fault.3.at", "7s").map_err(|error| error.to_string());
-    let accepted = "fault.3.at is about \"3\", accepted is the number of one of 1 elements, or \
+    let accepted = "fault.3.at is about \"3\", expected the number of one of 1 elements, or \
                     1 for another";
     assert_eq!(wrong, Err(accepted.to_owned()));
 }
@@ -253,67 +250,67 @@ fn mistakes_about_groups_keys_queries_and_forgeries_are_named_too() {
     for (said, wanted) in [
         (
             refused("[[group]]\nnodes = \"0..9\""),
-            "group.0.nodes is about node 8, accepted is nodes less than 8",
+            "group.0.nodes is about node 8, expected nodes less than 8",
         ),
         (
             refused("[[group]]\nnodes = 1\nprotocol = 1"),
-            "group.0.protocol is 1, accepted is 2 to 5",
+            "group.0.protocol is 1, expected 2 to 5",
         ),
         (
             refused("[[group]]\nnodes = 1\ngossip_protocol = 9"),
-            "group.0.gossip_protocol is 9, accepted is 1 to 5",
+            "group.0.gossip_protocol is 9, expected 1 to 5",
         ),
         (
             refused("[[group]]\nnodes = 1\nkeys = []"),
-            "group.0.keys is empty, accepted is 1 to 64 words",
+            "group.0.keys is empty, expected 1 to 64 words",
         ),
         (
             fault("keys = { nodes = 1, ring = [] }"),
-            "fault.0.keys.ring is empty, accepted is 1 to 64 words",
+            "fault.0.keys.ring is empty, expected 1 to 64 words",
         ),
         (
             fault("rotate = { by = 1 }"),
-            "fault.0.rotate is nothing, accepted is one of install, use, remove",
+            "fault.0.rotate is nothing, expected one of install, use, remove",
         ),
         (
             fault("rotate = { by = 8, use = \"a\" }"),
-            "fault.0.rotate.by is 8, accepted is less than 8",
+            "fault.0.rotate.by is 8, expected less than 8",
         ),
         (
             fault("rotate = { by = -9, use = \"a\" }"),
-            "fault.0.rotate.by is -9, accepted is -8 or more",
+            "fault.0.rotate.by is -9, expected -8 or more",
         ),
         (
             fault("crash.nodes = \"4..9\""),
-            "fault.0.crash is about node 8, accepted is nodes less than 8",
+            "fault.0.crash is about node 8, expected nodes less than 8",
         ),
         (
             fault("crash.nodes = \"-2..50%\""),
-            "fault.0.crash is -2..50%, none of 8 nodes, accepted is some of them",
+            "fault.0.crash is -2..50%, none of 8 nodes, expected some of them",
         ),
         (
             fault("crash.nodes = \"any 9\""),
-            "fault.0.crash is any 9, accepted is \"any 8\" at most",
+            "fault.0.crash is any 9, expected \"any 8\" at most",
         ),
         (
             fault("query.payload = 2000"),
-            "fault.0.query.payload is 2000, accepted is 0 to 896 with these settings",
+            "fault.0.query.payload is 2000, expected 0 to 896 with these settings",
         ),
         (
             fault("namesake = { nodes = 1, of = 9 }"),
-            "fault.0.namesake.of is 9, accepted is less than 8",
+            "fault.0.namesake.of is 9, expected less than 8",
         ),
         (
             fault("reuse_address = { by = 1, of = 1 }"),
-            "fault.0.reuse_address is about one node, accepted is about two nodes",
+            "fault.0.reuse_address is about one node, expected about two nodes",
         ),
         (
             fault("slander = { by = 1, nodes = \"all\", about = 2, every = \"1s\" }"),
-            "fault.0.slander.every is 1s, accepted is a time of 1ms or more, with a `for`",
+            "fault.0.slander.every is 1s, expected a time of 1ms or more, with a `for`",
         ),
         (
             refused("[[work]]\nevery = \"1s\""),
-            "work.0 is nothing, accepted is one of event, tags, query, join, leave, churn",
+            "work.0 is nothing, expected one of event, tags, query, join, leave, churn",
         ),
     ] {
         assert_eq!(said, wanted);
@@ -484,7 +481,7 @@ fn what_no_node_would_send_is_refused() {
     let refused_with = |settings: &str, text: &str| refused(&format!("{settings}\n{text}"));
     assert_eq!(
         refused_with("", &format!("{event}480")),
-        "work.0.event.payload is 480, accepted is 0 to 471 with these settings"
+        "work.0.event.payload is 480, expected 0 to 471 with these settings"
     );
     let small = refused_with("config.user_event_size_limit = 100", &format!("{event}99"));
     assert!(small.ends_with("0 to 59 with these settings"), "{small}");
@@ -496,7 +493,7 @@ fn what_no_node_would_send_is_refused() {
     );
     let huge = refused_with("", "[[fault]]\nquery.payload = 1000000000000");
     assert!(
-        huge.starts_with("fault.0.query.payload is 1000000000000, accepted is 0 to 8"),
+        huge.starts_with("fault.0.query.payload is 1000000000000, expected 0 to 8"),
         "{huge}"
     );
 

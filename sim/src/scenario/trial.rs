@@ -10,16 +10,14 @@ use super::{Invalid, Progress, Report, Scenario, Workload, is_default, overrides
 use crate::check::Check;
 use crate::world::World;
 
-/// What a scenario file says: a [`Scenario`], and what is required of its runs beyond what
-/// [`Expect`](super::Expect) has fields for.
+/// A complete scenario file: a [`Scenario`], plus the keys that it has no fields for.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Trial {
     /// The scenario.
     pub scenario: Scenario,
-    /// At most so many running nodes are taken for failed by anybody, whatever the reason:
-    /// `expect.taken_for_failed`. One that was believed again, and then taken for failed once
-    /// more, counts again.
+    /// `expect.taken_for_failed`: how often running nodes may be marked as failed, for any reason.
+    /// A node that recovers and fails again counts twice.
     pub taken_for_failed: Option<u64>,
     /// The `[[work]]` entries that [`Scenario::work`] cannot express.
     pub workloads: Vec<Workload>,
@@ -49,18 +47,18 @@ impl Deref for Trial {
 }
 
 impl Trial {
-    /// Reads a scenario file.
+    /// Parses a scenario file.
     ///
     /// # Errors
-    /// Names the key, the value and what is accepted.
+    /// Names the invalid key, its value and what was expected.
     pub fn parse(text: &str) -> Result<Self, Invalid> {
         Self::parse_with(text, &[])
     }
 
-    /// The same with other values for some keys: see [`Scenario::parse_with`].
+    /// Parses a scenario file with overrides; see [`Scenario::parse_with`].
     ///
     /// # Errors
-    /// As for [`Trial::parse`].
+    /// See [`Trial::parse`].
     pub fn parse_with(text: &str, overrides: &[(&str, &str)]) -> Result<Self, Invalid> {
         let mut trial = overrides::parse(text, overrides)?;
         trial.cluster.validate()?;
@@ -96,7 +94,7 @@ impl Trial {
         self.settings.params(&self.config)
     }
 
-    /// All of it as TOML, which [`Trial::parse`] reads again.
+    /// Returns TOML that [`Trial::parse`] accepts.
     #[must_use]
     pub fn to_toml(&self) -> String {
         let mut text = self.scenario.to_toml();
@@ -121,7 +119,7 @@ impl Trial {
         text
     }
 
-    /// Runs it to its end, or until something does not hold.
+    /// Runs the scenario until it ends or fails.
     #[must_use]
     pub fn run(&self, seed: u64) -> Report {
         self.run_watched(seed, &mut |_| true)
@@ -142,7 +140,8 @@ impl Trial {
         self.run_on(1, seed, checks, watch)
     }
 
-    /// The same on so many cores; see [`Builder::threads`](crate::Builder::threads).
+    /// Like [`Trial::run_observed`], on several threads; see
+    /// [`Builder::threads`](crate::Builder::threads).
     pub fn run_on(
         &self,
         cores: usize,

@@ -50,12 +50,12 @@ impl Visitor<'_> for SpanText {
     }
 }
 
-/// A part of a whole, from 0 to 1.
+/// A fraction from 0 to 1.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Share(pub f64);
 
 impl Share {
-    /// The same as a probability.
+    /// Converts the fraction to a probability.
     #[must_use]
     pub fn ratio(self) -> Ratio {
         Ratio::from(self.0.clamp(0.0, 1.0))

@@ -12,18 +12,17 @@ use crate::event::Op;
 use crate::rng::below;
 use crate::world::World;
 
-/// Something that is done again and again: a time, and exactly one kind of work. Each time a node
-/// is drawn that does it.
+/// A periodic operation, performed by a random node each time. Exactly one kind must be set.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Work {
     /// When it begins.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub from: Span,
-    /// When it ends; without this, half a minute before the end.
+    /// When it ends; by default 30 seconds before the run does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Span>,
-    /// How long from one time to the next.
+    /// The interval between operations.
     pub every: Span,
     /// A node sends a user event.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -31,7 +30,7 @@ pub struct Work {
     /// A node changes its tags.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tags: Option<Whom>,
-    /// A node asks all others.
+    /// Sends a query.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub query: Option<Query>,
     /// The next of these nodes starts and joins, until all have.
@@ -40,7 +39,7 @@ pub struct Work {
     /// The next of these nodes leaves, until all have.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leave: Option<Whom>,
-    /// A node goes away for some time.
+    /// A node stops and later rejoins.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub churn: Option<Churn>,
 }
@@ -49,7 +48,7 @@ pub struct Work {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Event {
-    /// Those that may send; all if not given.
+    /// The possible senders; by default all nodes.
     #[serde(default = "all", skip_serializing_if = "is_all")]
     pub nodes: Nodes,
     /// Bytes of payload.
@@ -57,13 +56,13 @@ pub struct Event {
     pub payload: usize,
 }
 
-/// A node goes away for some time.
+/// A node stops and later rejoins.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Churn {
-    /// Those that may go.
+    /// The nodes to choose from.
     pub nodes: Nodes,
-    /// How long it is away; longer if it is drawn again meanwhile.
+    /// The downtime. It is extended if the node is chosen again meanwhile.
     pub away: Span,
     /// Whether it just crashes rather than leaves.
     #[serde(default, skip_serializing_if = "super::is_default")]
@@ -79,7 +78,7 @@ pub(super) fn is_all(nodes: &Nodes) -> bool {
 }
 
 impl Work {
-    /// What kind of work it is, as a scenario says it.
+    /// Returns the kind, as a scenario file names it.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         let mut kinds = self.kinds().into_iter();
@@ -98,7 +97,7 @@ impl Work {
         ]
     }
 
-    /// When it ends, in a scenario that lasts so long.
+    /// Returns when the work ends in a scenario of the given duration.
     #[must_use]
     pub fn end(&self, lasts: Duration) -> Duration {
         let until = self.until.map(|until| until.0);

@@ -7,11 +7,11 @@ use crate::event::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 
-/// Nodes end without a word.
+/// Kills the processes of nodes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Crash {
-    /// Which.
+    /// The affected nodes.
     pub nodes: Nodes,
     /// How they come back.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
@@ -22,12 +22,12 @@ pub struct Crash {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Back {
-    /// Through some of those that it knew.
+    /// It joins through some of its former peers.
     #[default]
     Remembering,
-    /// With the snapshot that it kept.
+    /// It restores its snapshot.
     Snapshot,
-    /// Through node 0, or node 1 if that is the one, remembering nothing.
+    /// It starts without state and joins through a node that stayed up.
     Empty,
 }
 
@@ -45,7 +45,7 @@ impl Kind for Crash {
         }
         if self.back != Back::default() {
             let back = format!("{:?}", self.back).to_lowercase();
-            let accepted = "none without a `for`, as nobody comes back";
+            let accepted = "no value: without `for`, the nodes never restart";
             return case.refuse(".back", back, accepted);
         }
         case.runs(&self.nodes)

@@ -8,13 +8,13 @@ use crate::event::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 
-/// The clocks of nodes run at another rate.
+/// Makes clocks run fast or slow.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Drift {
-    /// Which.
+    /// The affected nodes.
     pub nodes: Nodes,
-    /// Parts per million that they are fast, or slow if negative.
+    /// The drift in parts per million. Negative values are slow.
     pub ppm: i32,
 }
 

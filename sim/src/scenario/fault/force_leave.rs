@@ -7,15 +7,15 @@ use crate::event::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Node, Nodes};
 
-/// A node is told to treat others as gone.
+/// Makes a node force other members to leave.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ForceLeave {
-    /// The node that is told.
+    /// The node that runs the command.
     pub by: Node,
-    /// The others.
+    /// The members to remove.
     pub nodes: Nodes,
-    /// Whether it forgets them altogether.
+    /// Whether to remove the member from the member list entirely.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub prune: bool,
 }

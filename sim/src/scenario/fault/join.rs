@@ -6,16 +6,16 @@ use super::{Case, Course, Kind};
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Node, Nodes};
 
-/// Nodes that were late start and join.
+/// Starts nodes and joins them to the cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Join {
-    /// Which.
+    /// The affected nodes.
     pub nodes: Nodes,
-    /// Whether they want to hear of the user events that there were before.
+    /// Whether to replay earlier user events.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub replay: bool,
-    /// The node that they ask; the first of their cluster if not given.
+    /// The seed node. By default, an available node of their cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub through: Option<Node>,
 }

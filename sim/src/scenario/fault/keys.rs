@@ -8,13 +8,13 @@ use crate::scenario::keys::{ring, validate_ring};
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 
-/// Nodes are given keys by hand, in the place of those that they had: the first one encrypts.
+/// Replaces the keyrings of nodes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GiveKeys {
-    /// Which.
+    /// The affected nodes.
     pub nodes: Nodes,
-    /// Any words, each of which stands for a key.
+    /// The keyring, as arbitrary words. The first is the primary key.
     pub ring: Vec<String>,
 }
 

@@ -12,24 +12,24 @@ use crate::scenario::{BurstLoss, Invalid, Network, Nodes, Share, Span, Times};
 /// Cycles of one flapping link. All of them are scheduled in advance.
 const MAX_FLAPS: u32 = 10_000;
 
-/// The links between two sets of nodes differ from the others. What is not said is as in the
-/// `network` of the scenario.
+/// Changes the links between two sets of nodes. Unset properties come from the scenario's
+/// `network`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Links {
     /// The nodes of one side.
     pub side: Nodes,
-    /// Those of the other; all others if not given. The same as `side` for the links within it.
+    /// The other side; by default all remaining nodes. Repeat `side` for the links within it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub other: Option<Nodes>,
     /// Only the links from `side` to the other differ.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub one_way: bool,
-    /// How long packets are under way, besides what regions are apart.
+    /// The one-way latency, in addition to that between regions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<Times>,
-    /// Share of packets that get lost.
+    /// The probability of packet loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<Share>,
     /// Bursts of loss.
@@ -51,7 +51,7 @@ pub struct Flap {
 }
 
 impl Links {
-    /// Those between some nodes and all others, as they are so far.
+    /// Selects the links between `side` and all other nodes, without changing them yet.
     #[must_use]
     pub fn new(side: Nodes) -> Self {
         Self {
@@ -108,7 +108,11 @@ impl Kind for Links {
             }
         }
         match network == *base {
-            true => case.refuse("", "as all links are", "another latency, loss or burst"),
+            true => case.refuse(
+                "",
+                "identical to the scenario's network",
+                "another latency, loss or burst",
+            ),
             false => self.sides().accept(case),
         }
     }

@@ -66,11 +66,11 @@ use relocate::Move;
 use rename::Rename;
 use translate::Translate;
 
-/// The nodes that a fault is about.
+/// The nodes that a fault affects.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Whom {
-    /// Which.
+    /// The affected nodes.
     pub nodes: Nodes,
 }
 
@@ -78,14 +78,14 @@ pub struct Whom {
 /// [`Kind`] that this type implements: itself, unless several faults share it.
 macro_rules! faults {
     ($($(#[$doc:meta])* $name:literal $field:ident: $said:ty as $kind:ty,)*) => {
-        /// One fault: a time, and exactly one of the things that can go wrong.
+        /// A scheduled fault. Exactly one kind must be set.
         #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
         pub struct Fault {
             /// When it begins.
             #[serde(default)]
             pub at: Span,
-            /// How long it lasts; without this, to the end.
+            /// Its duration. By default it lasts until the run ends.
             #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
             pub lasts: Option<Span>,
             $(
@@ -158,27 +158,27 @@ macro_rules! faults {
 }
 
 faults! {
-    /// Nodes end without a word, and come back after the time that the fault lasts.
+    /// Kills processes. They restart when the fault ends.
     "crash" crash: Crash as Crash,
-    /// Machines end with the nodes on them, and come back after the time that the fault lasts.
+    /// Powers hosts off. They restart when the fault ends.
     "power_off" power_off: Whom as PowerOff,
-    /// Nodes stop in mid-air and go on later; what arrives waits for them.
+    /// Suspends nodes while their inputs queue up.
     "pause" pause: Whom as Pause,
-    /// The messages of nodes wait, in both directions, while the nodes go on.
+    /// Delays messages in both directions while timers keep running.
     "block" block: Whom as Block,
-    /// Nodes stop and go on in turns.
+    /// Pauses and resumes nodes repeatedly.
     "stutter" stutter: Stutter as Stutter,
-    /// Nodes take their time for each input.
+    /// Adds processing time to every input.
     "slow" slow: Slow as Slow,
-    /// The clocks of nodes run at another rate.
+    /// Makes clocks run fast or slow.
     "drift" drift: Drift as Drift,
-    /// Nodes can send little.
+    /// Limits outgoing bandwidth.
     "narrow" narrow: Narrow as Narrow,
-    /// Datagrams of nodes come from other ports than those they advertise.
+    /// Puts nodes behind a NAT that changes their source ports.
     "translate" translate: Whom as Translate,
-    /// Nothing passes between two sets of nodes.
+    /// Blocks traffic between two sets of nodes.
     "partition" partition: Partition as Partition,
-    /// The whole network is another one.
+    /// Replaces the properties of the whole network.
     "network" network: Network as Network,
     /// Nodes crash, and come back under their names at other addresses.
     "move" relocate: Whom as Move,
@@ -186,23 +186,23 @@ faults! {
     "rename" rename: Whom as Rename,
     /// Nodes leave, and join again after the time that the fault lasts.
     "leave" leave: Whom as Leave,
-    /// Nodes that were late start and join.
+    /// Starts nodes and joins them to the cluster.
     "join" join: Join as Join,
-    /// A node is told to treat others as gone.
+    /// Makes a node force other members to leave.
     "force_leave" force_leave: ForceLeave as ForceLeave,
-    /// Nodes ask all others.
+    /// Sends a query.
     "query" query: Query as Query,
-    /// Nodes are given keys by hand.
+    /// Replaces the keyrings of nodes.
     "keys" keys: GiveKeys as GiveKeys,
-    /// A node sees to it that all do something with a key.
+    /// Runs a cluster-wide key operation.
     "rotate" rotate: RotateKey as RotateKey,
-    /// Nodes start under the name of another one, which may run.
+    /// Starts stopped nodes under another node's name, and joins them.
     "namesake" namesake: Namesake as Namesake,
     /// A node comes back at the address of another one.
     "reuse_address" reuse_address: ReuseAddress as ReuseAddress,
-    /// A node tells others Lamport times that are far ahead.
+    /// Forges an event, a query and intents with Lamport times far in the future.
     "poison" poison: Poison as Poison,
-    /// A node tells others that members are dead.
+    /// Repeatedly forges dead messages about members, at their current incarnations.
     "slander" slander: Slander as Slander,
     /// Nodes are restarted a few at a time, perhaps with other tags.
     "restart" restart: Restart as Restart,
@@ -211,14 +211,14 @@ faults! {
 }
 
 impl Fault {
-    /// What kind of fault it is, as a scenario says it.
+    /// Returns the kind, as a scenario file names it.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         let mut kinds = self.kinds().into_iter();
         kinds.find(|it| it.1.is_some()).map_or("", |it| it.0)
     }
 
-    /// The same in words, and with the words for keys if it is about keys.
+    /// Returns a readable label, including the names of any keys.
     #[must_use]
     pub fn label(&self) -> String {
         let kind = self.kind().replace('_', " ");
@@ -228,14 +228,13 @@ impl Fault {
         }
     }
 
-    /// True if nothing lasts: something is done, and that is all.
+    /// Returns `true` if the fault is instantaneous.
     #[must_use]
     pub fn is_momentary(&self) -> bool {
         self.lasts.is_none() && self.course().is_some_and(Course::is_momentary)
     }
 
-    /// The [counts](crate::Faults) that show that it happened, by their names; none if nothing
-    /// counts it.
+    /// Returns the names of the [counters](crate::Faults) that show whether the fault occurred.
     #[must_use]
     pub fn counted(&self) -> &'static [&'static str] {
         self.about().map_or(&[], |it| it.counted)
@@ -254,7 +253,7 @@ impl Fault {
         self.about().is_some_and(|it| it.divides)
     }
 
-    /// When it is over in a cluster of so many nodes, if it ever is.
+    /// Returns when the fault ends in a cluster of the given size, or `None` if it never does.
     #[must_use]
     pub fn end(&self, nodes: usize) -> Option<Duration> {
         let lasts = self.lasts.map(|lasts| lasts.0);
@@ -315,10 +314,13 @@ impl Fault {
         }
         let accepted = match (self.lasts, self.course()) {
             (Some(_), Some(course)) if course.is_momentary() => {
-                format!("none with {}, which happens once", self.kind())
+                format!("no value, because {} is instantaneous", self.kind())
             }
             (Some(_), _) if self.takes(scenario.cluster.nodes).is_some() => {
-                format!("none with {}, which is over when all are back", self.kind())
+                format!(
+                    "no value, because {} ends when all nodes are back",
+                    self.kind()
+                )
             }
             (Some(lasts), Some(Course::Lasting)) if lasts.0.is_zero() => {
                 "a time longer than zero".to_owned()

@@ -7,15 +7,15 @@ use crate::event::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Node, Nodes};
 
-/// Nodes that are down start under the name of another one, which may run, and join.
+/// Starts stopped nodes under another node's name, and joins them.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Namesake {
-    /// Which: late ones, that nothing else has started.
+    /// The nodes to start, which must be down.
     pub nodes: Nodes,
     /// The node whose name they take.
     pub of: Node,
-    /// The node that they join through; the first one of their cluster if not given.
+    /// The seed node. By default, an available node of their cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub through: Option<Node>,
 }

@@ -8,15 +8,15 @@ use crate::medium::Uplink;
 use crate::scenario::Nodes;
 use crate::scenario::plan::Plan;
 
-/// Nodes can send little.
+/// Limits outgoing bandwidth.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Narrow {
-    /// Which.
+    /// The affected nodes.
     pub nodes: Nodes,
-    /// How much.
+    /// The bandwidth.
     pub bytes_per_second: u64,
-    /// Bytes that may wait.
+    /// The queue size in bytes. When it is full, datagrams are dropped and streams wait.
     pub queue: u64,
 }
 

@@ -17,7 +17,11 @@ impl Kind for Network {
     fn accept(&self, case: &Case<'_>) -> Result<(), Invalid> {
         self.validate(&case.key)?;
         match *self == case.lives.scenario.network {
-            true => case.refuse("", "the one that there is", "another one"),
+            true => case.refuse(
+                "",
+                "identical to the scenario's network",
+                "at least one difference",
+            ),
             false => Ok(()),
         }
     }

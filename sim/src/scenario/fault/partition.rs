@@ -9,22 +9,22 @@ use crate::network::{self, Cut};
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 
-/// Nothing passes between two sets of nodes.
+/// Blocks traffic between two sets of nodes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Partition {
     /// The nodes of one side.
     pub side: Nodes,
-    /// Those of the other; all others if not given.
+    /// The other side; by default all remaining nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub other: Option<Nodes>,
-    /// Only what goes from `side` to the other is stopped.
+    /// Whether only traffic from `side` is blocked.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub one_way: bool,
-    /// What is stopped.
+    /// The kind of traffic that is blocked.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub traffic: Traffic,
-    /// New streams are refused rather than swallowed.
+    /// Whether new connections are refused instead of timing out.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub refuse: bool,
 }
@@ -56,7 +56,7 @@ impl Kind for Partition {
 
     fn accept(&self, case: &Case<'_>) -> Result<(), Invalid> {
         if self.refuse && self.traffic == Traffic::Datagrams {
-            let accepted = "false with datagrams, as streams are refused";
+            let accepted = "false for datagrams, because only streams can be refused";
             return case.refuse(".refuse", true, accepted);
         }
         self.sides().accept(case)

@@ -8,16 +8,15 @@ use crate::forge::Forgery;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Node, Nodes};
 
-/// A node tells others Lamport times that are far ahead: a user event, a query, and intents to
-/// join and to leave.
+/// Forges an event, a query and intents with Lamport times far in the future.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Poison {
-    /// The node that tells them.
+    /// The apparent sender.
     pub by: Node,
-    /// Those that are told.
+    /// The recipients.
     pub nodes: Nodes,
-    /// The time; the last that there is if not given.
+    /// The Lamport time; by default the maximum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<u64>,
 }

@@ -10,29 +10,29 @@ use crate::event::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes, Part, Span};
 
-/// Nodes are restarted one after the other, or a few at a time, in their order.
+/// A rolling restart, in node order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Restart {
-    /// Which.
+    /// The affected nodes.
     pub nodes: Nodes,
-    /// How many at a time; one if not given.
+    /// The batch size. Default: 1.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub at_once: Part,
-    /// How long each is away.
+    /// Each node's downtime.
     pub down: Span,
-    /// How long from when some go until the next do; not before those are back. `down` if not given.
+    /// The interval between batches, at least `down`. Default: `down`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub every: Option<Span>,
-    /// Whether they leave, rather than just end. One that has not left by then comes back as soon as it
-    /// has.
+    /// Whether nodes leave gracefully instead of crashing. A node that is still leaving restarts
+    /// once it has left.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub leave: bool,
     /// How they come back, unless they leave.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub back: Back,
-    /// The tags that they come back with; those that they had if not given.
+    /// The tags after the restart. By default they are unchanged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tags: Option<Tags>,
 }
@@ -46,7 +46,7 @@ fn is_one(part: &Part) -> bool {
 }
 
 impl Restart {
-    /// One after the other, each of which is away for so long.
+    /// Creates a restart of one node at a time, with the given downtime.
     #[must_use]
     pub fn new(nodes: Nodes, down: Span) -> Self {
         Self {
@@ -88,7 +88,7 @@ impl Kind for Restart {
             return case.refuse(".at_once", "none of the nodes", "one or more");
         }
         if self.every() < self.down.0.max(Duration::from_millis(1)) {
-            let accepted = format!("{} or more, until when nodes are away", self.down);
+            let accepted = format!("at least the downtime of {}", self.down);
             let accepted = match self.down.0.is_zero() {
                 true => "a time longer than zero",
                 false => accepted.as_str(),
@@ -97,7 +97,11 @@ impl Kind for Restart {
         }
         if self.leave && self.back != Back::default() {
             let back = format!("{:?}", self.back).to_lowercase();
-            return case.refuse(".back", back, "none with `leave`: they join anew");
+            return case.refuse(
+                ".back",
+                back,
+                "no value with `leave`, because the nodes rejoin without state",
+            );
         }
         if let Some(Err(error)) = self.tags.as_ref().map(tags::encode) {
             let accepted = format!("up to {} bytes", tags::META_LIMIT);

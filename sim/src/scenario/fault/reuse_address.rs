@@ -7,7 +7,7 @@ use crate::event::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Node, Nodes};
 
-/// Two nodes crash, for good the one, and the other comes back at its address.
+/// Crashes two nodes. One stays down, and the other restarts at its address.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReuseAddress {
@@ -32,7 +32,7 @@ impl Kind for ReuseAddress {
     fn accept(&self, case: &Case<'_>) -> Result<(), Invalid> {
         let count = case.count();
         match self.by.index(count) == self.of.index(count) {
-            true => case.refuse("", "about one node", "about two nodes"),
+            true => case.refuse("", "the same node twice", "two different nodes"),
             false => Ok(()),
         }
     }

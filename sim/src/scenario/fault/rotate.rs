@@ -9,11 +9,11 @@ use crate::scenario::keys::key;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Node, Nodes};
 
-/// A node sees to it that all do something with a key: exactly one of the three.
+/// A cluster-wide key operation. Exactly one of the three must be set.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RotateKey {
-    /// The node that is told.
+    /// The node that runs the command.
     pub by: Node,
     /// The key to be installed.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -21,7 +21,7 @@ pub struct RotateKey {
     /// The key to encrypt with from now on.
     #[serde(rename = "use", skip_serializing_if = "Option::is_none")]
     pub use_key: Option<String>,
-    /// The key to be forgotten.
+    /// The key to remove.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remove: Option<String>,
 }
@@ -55,10 +55,10 @@ impl Kind for RotateKey {
         if let Err(value) = self.operation() {
             return case.refuse("", value, "one of install, use, remove");
         }
-        let accepted = "no such fault without `cluster.keys`, as nobody has a key";
+        let accepted = "`cluster.keys` to be set";
         match case.lives.has_keys() {
             true => Ok(()),
-            false => case.refuse("", "about keys", accepted),
+            false => case.refuse("", "a key operation in an unencrypted cluster", accepted),
         }
     }
 

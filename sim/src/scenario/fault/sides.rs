@@ -27,7 +27,7 @@ impl Sides<'_> {
         if let (Some(one), Some(two)) = (side.fixed(count), other.fixed(count)) {
             let both = one.iter().find(|node| two.binary_search(node).is_ok());
             return match both {
-                Some(node) => case.refuse("", format!("about node {node} on both sides"), accepted),
+                Some(node) => case.refuse("", format!("node {node} on both sides"), accepted),
                 None => Ok(()),
             };
         }

@@ -10,21 +10,20 @@ use crate::forge::Forgery;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Node, Nodes, Span};
 
-/// A node tells others again and again that members are dead, at their present incarnations.
+/// Repeatedly forges dead messages about members, at their current incarnations.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Slander {
-    /// The node that tells it.
+    /// The apparent sender.
     pub by: Node,
-    /// Those that are told.
+    /// The recipients.
     pub nodes: Nodes,
     /// The members.
     pub about: Nodes,
-    /// Whether they are only said to be suspected.
+    /// Whether to forge suspect messages instead.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub suspect: bool,
-    /// How long from one time to the next: each time another one of those told hears of another
-    /// member.
+    /// The interval between messages, which cycle through recipients and members.
     pub every: Span,
 }
 

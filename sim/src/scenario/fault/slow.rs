@@ -7,13 +7,13 @@ use crate::event::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes, Span};
 
-/// Nodes take their time for each input.
+/// Adds processing time to every input.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Slow {
-    /// Which.
+    /// The affected nodes.
     pub nodes: Nodes,
-    /// How much.
+    /// The processing time per input.
     pub per_input: Span,
 }
 

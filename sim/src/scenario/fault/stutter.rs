@@ -7,11 +7,11 @@ use crate::event::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes, Span};
 
-/// Nodes stop and go on in turns.
+/// Pauses and resumes nodes repeatedly.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Stutter {
-    /// Which.
+    /// The affected nodes.
     pub nodes: Nodes,
     /// How long they stop.
     pub stops: Span,

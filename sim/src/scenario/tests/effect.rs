@@ -8,36 +8,36 @@ fn faults_that_cannot_happen_are_refused_with_the_reason() {
     for (what, wanted) in [
         (
             "join = { nodes = 3 }",
-            "fault.0.join is about node 3, which runs, accepted is nodes that are late \
+            "fault.0.join is about node 3, which runs, expected nodes that are late \
              (`cluster.late`), or that something took away before",
         ),
         (
             "namesake = { nodes = 3, of = 4 }",
-            "fault.0.namesake is about node 3, which runs, accepted is nodes that are late",
+            "fault.0.namesake is about node 3, which runs, expected nodes that are late",
         ),
         (
             "crash.nodes = \"-20..\"",
-            "fault.0.crash is about node -20, accepted is nodes -8 or more",
+            "fault.0.crash is about node -20, expected nodes -8 or more",
         ),
         (
             "crash.nodes = []",
-            "fault.0.crash is [], accepted is some nodes",
+            "fault.0.crash is [], expected some nodes",
         ),
         (
             "crash.nodes = \"1%\"",
-            "fault.0.crash is 1%, none of 8 nodes, accepted is some of them",
+            "fault.0.crash is 1%, none of 8 nodes, expected some of them",
         ),
         (
             "crash = { nodes = 3, back = \"snapshot\" }",
-            "fault.0.crash.back is snapshot, accepted is none without a `for`",
+            "fault.0.crash.back is snapshot, expected none without a `for`",
         ),
         (
             "for = \"5s\"\nforce_leave = { by = 0, nodes = 3 }",
-            "fault.0.for is 5s, accepted is none with force_leave, which happens once",
+            "fault.0.for is 5s, expected none with force_leave, which happens once",
         ),
         (
             "for = \"0s\"\npause.nodes = 3",
-            "fault.0.for is 0s, accepted is a time longer than zero",
+            "fault.0.for is 0s, expected a time longer than zero",
         ),
         ("drift = { nodes = 3, ppm = 0 }", "fault.0.drift.ppm is 0"),
         (
@@ -47,31 +47,31 @@ fn faults_that_cannot_happen_are_refused_with_the_reason() {
         ("network = {}", "fault.0.network is the one that there is"),
         (
             "link.side = 3",
-            "fault.0.link is as all links are, accepted is another latency, loss or burst",
+            "fault.0.link is as all links are, expected another latency, loss or burst",
         ),
         (
             "restart = { nodes = 3, down = \"5s\", every = \"2s\" }",
-            "fault.0.restart.every is 2s, accepted is 5s or more",
+            "fault.0.restart.every is 2s, expected 5s or more",
         ),
         (
             "restart = { nodes = 3, down = \"0s\" }",
-            "fault.0.restart.every is 0s, accepted is a time longer than zero",
+            "fault.0.restart.every is 0s, expected a time longer than zero",
         ),
         (
             "for = \"9s\"\nrestart = { nodes = 3, down = \"5s\" }",
-            "fault.0.for is 9s, accepted is none with restart, which is over when all are back",
+            "fault.0.for is 9s, expected none with restart, which is over when all are back",
         ),
         (
             "restart = { nodes = 3, down = \"5s\", at_once = \"1%\" }",
-            "fault.0.restart.at_once is none of the nodes, accepted is one or more",
+            "fault.0.restart.at_once is none of the nodes, expected one or more",
         ),
         (
             "network.reorder_by = \"1s\"",
-            "fault.0.network.reorder_by is 1s, accepted is none without `reorder`",
+            "fault.0.network.reorder_by is 1s, expected none without `reorder`",
         ),
         (
             "rotate = { by = 0, install = \"new\" }",
-            "fault.0.rotate is about keys, accepted is no such fault without `cluster.keys`",
+            "fault.0.rotate is about keys, expected no such fault without `cluster.keys`",
         ),
     ] {
         let said = fault(what);
@@ -80,12 +80,12 @@ fn faults_that_cannot_happen_are_refused_with_the_reason() {
     let late = refused("[[fault]]\nat = \"2m\"\ncrash.nodes = 3");
     assert_eq!(
         late,
-        "fault.0.at is 2m, accepted is less than 2m, when the run ends"
+        "fault.0.at is 2m, expected less than 2m, when the run ends"
     );
     let asked = refused("[[fault]]\nat = \"5m\"\nquery.nodes = 3");
     assert_eq!(
         asked,
-        "fault.0.at is 5m, accepted is less than 2m, when the run ends"
+        "fault.0.at is 5m, expected less than 2m, when the run ends"
     );
     let twice = "[[fault]]\nat = \"1s\"\ncrash.nodes = 3\n[[fault]]\nat = \"9s\"\nfor = \"1s\"\n";
     let dead = refused(&format!("{twice}pause.nodes = 3"));
@@ -103,19 +103,19 @@ fn a_partition_has_two_sides() {
     for (sides, wanted) in [
         (
             "side = \"0..5\", other = \"3..8\"",
-            " is about node 3 on both sides, accepted is sides without a node in common",
+            " is about node 3 on both sides, expected sides without a node in common",
         ),
         (
             "side = \"60%\", other = \"60%\"",
-            " is 60% and 60% of 8 nodes, accepted is sides without a node in common",
+            " is 60% and 60% of 8 nodes, expected sides without a node in common",
         ),
         (
             "side = \"all\"",
-            ".side is all, accepted is some of the nodes, or an `other` side",
+            ".side is all, expected some of the nodes, or an `other` side",
         ),
         (
             "side = 1, traffic = \"datagrams\", refuse = true",
-            ".refuse is true, accepted is false with datagrams, as streams are refused",
+            ".refuse is true, expected false with datagrams, as streams are refused",
         ),
     ] {
         assert_eq!(cut(sides), format!("fault.0.partition{wanted}"));
@@ -130,14 +130,14 @@ fn work_that_never_begins_is_refused() {
     let reversed = refused("[[work]]\nevery = \"1s\"\nfrom = \"20s\"\nuntil = \"10s\"\nevent = {}");
     assert_eq!(
         reversed,
-        "work.0 is from 20s until 10s, accepted is an end after the beginning, and a beginning \
+        "work.0 is from 20s until 10s, expected an end after the beginning, and a beginning \
          before the run ends"
     );
     let text = format!("lasts = \"30s\"\ncluster.nodes = 10\n{work}");
     let short = Scenario::parse(&text).expect_err("it would end before it begins");
     assert_eq!(
         short.to_string(),
-        "work.0 is from 0s until 0s, accepted is a beginning before the end, which is half a minute \
+        "work.0 is from 0s until 0s, expected a beginning before the end, which is half a minute \
          before the run ends unless `until` says otherwise"
     );
     let running = refused("[[work]]\nevery = \"1s\"\njoin.nodes = \"2..4\"");
@@ -151,7 +151,7 @@ fn work_that_never_begins_is_refused() {
 fn a_group_that_is_like_the_others_is_refused() {
     let said = refused("[[group]]\nnodes = 3");
     assert!(
-        said.starts_with("group.0 is nodes alone, accepted is one of wires"),
+        said.starts_with("group.0 is nodes alone, expected one of wires"),
         "{said}"
     );
 }
@@ -177,7 +177,7 @@ fn text_that_is_no_toml_is_refused_with_the_cause() {
     let marked = said("\u{feff}lasts = \"1m\"\ncluster.nodes = 3");
     assert_eq!(marked.map(|it| it.cluster.nodes), Ok(3));
     let wrong = |text: &str| said(text).expect_err("it is no scenario");
-    assert!(wrong(" \n").starts_with("the scenario is empty, accepted is TOML"));
+    assert!(wrong(" \n").starts_with("the scenario is empty, expected TOML"));
     let fenced = wrong("Look:\n```toml\nlasts = \"1m\"\n```\n");
     let typeset = wrong("lasts = “1m”\ncluster.nodes = 3");
     assert!(

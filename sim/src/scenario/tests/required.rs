@@ -62,13 +62,13 @@ fn a_bound_on_those_taken_for_failed_is_written_read_and_never_dropped() {
         let plain = Scenario::parse(&trial.to_toml()).expect_err("it has no place there");
         assert_eq!(
             plain.to_string(),
-            "expect.taken_for_failed is 3, accepted is none in a `Scenario`: `Trial::parse` reads it"
+            "expect.taken_for_failed is 3, expected none in a `Scenario`: `Trial::parse` reads it"
         );
     }
     let wrong = Trial::parse_with(LOSSY, &[("expect.taken_for_failed", "-1")]);
     let wrong = wrong.expect_err("it is negative").to_string();
     assert!(
-        wrong.contains("expect.taken_for_failed: accepted is a whole number"),
+        wrong.contains("expect.taken_for_failed: expected a whole number"),
         "{wrong}"
     );
 }
