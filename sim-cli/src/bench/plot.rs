@@ -41,8 +41,8 @@ pub(super) fn svg(rows: &[Row], caption: &str) -> String {
     let height = LEGEND_TOP + 20.0 * series.len().div_ceil(2) as f64 + 18.0;
     // An opaque background keeps the plot readable on dark pages.
     let mut out = format!(
-        "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 880 {height}' width='880' role='img' \
-         font-family='system-ui, sans-serif' font-size='12' fill='#5d6671'>\n\
+        "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 880 {height}' width='880' \
+         height='{height}' role='img' font-family='system-ui, sans-serif' font-size='12' fill='#5d6671'>\n\
          <title>Event latency and traffic against the event rate</title>\n\
          <rect width='880' height='{height}' rx='8' fill='#fff'/>\n"
     );
@@ -116,8 +116,8 @@ impl Panel {
             CENTRED,
             "events per second",
         );
-        for (rows, colour) in series.iter().zip(COLOURS.iter().cycle()) {
-            let mut points: Vec<_> = rows
+        for (line, colour) in series.iter().zip(COLOURS.iter().cycle()) {
+            let mut points: Vec<_> = line
                 .iter()
                 .filter_map(|row| Some((row, value(row)?)))
                 .collect();
@@ -132,6 +132,12 @@ impl Panel {
                 line.join(" ")
             );
             for (row, value) in points {
+                // The label goes below the point if another point is just above it.
+                let others = rows.iter().filter(|other| other.rate == row.rate);
+                let crowded = others
+                    .filter_map(self.value)
+                    .any(|other| other > value && y(value) - y(other) < 26.0);
+                let offset = if crowded { 18.0 } else { -10.0 };
                 let (x, y) = (x(row.rate), y(value));
                 let fill = if row.lost > 0 { "#fff" } else { colour };
                 out +=
@@ -139,7 +145,7 @@ impl Panel {
                 let style = format!(
                     "{CENTRED} fill='{colour}' stroke='#fff' stroke-width='3' paint-order='stroke'"
                 );
-                out += &text(x, y - 10.0, &style, &self.label(value));
+                out += &text(x, y + offset, &style, &self.label(value));
             }
         }
         out

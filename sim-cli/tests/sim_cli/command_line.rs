@@ -50,6 +50,22 @@ fn exit_codes_tell_held_failed_and_bad_input() {
 }
 
 #[test]
+fn bench_load_compares_with_gossip_counts_crossings_and_plots() {
+    let place = directory();
+    let args = "bench load --nodes 6 --rates 5,20 --duration 1s --regions 2 --json --plot load.svg";
+    let output = serf_sim(place.path(), &args.split(' ').collect::<Vec<_>>());
+    let rows: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(rows[2]["variant"], "plain gossip");
+    for row in &rows {
+        assert_eq!(row["accepted"], row["rate"]);
+        assert!(row["p50_ms"].as_f64() > Some(150.0), "{row}");
+        assert!(row["crossings_per_event"].as_f64() >= Some(1.0), "{row}");
+    }
+    let plot = std::fs::read_to_string(place.path().join("load.svg")).expect("written");
+    assert_eq!(plot.matches("<circle").count(), 8);
+}
+
+#[test]
 fn bad_values_are_named_with_what_is_accepted() {
     let place = directory();
     write(place.path(), "good.toml", &scenario("30s"));
@@ -60,19 +76,16 @@ fn bad_values_are_named_with_what_is_accepted() {
             "run good.toml --set cluster.nodes=x",
             "expected a whole number",
         ),
-        ("run --nodes 1", "2 to 100000 where the seed draws"),
+        ("run --nodes 1", "2 to 100000 for a random scenario"),
         (
             "explore good.toml --seeds 0..2 --jobs 0",
-            "a whole number from 1 up",
+            "a positive integer",
         ),
         (
             "explore good.toml --seeds 0..2 --budget soon",
             "such as 90s or 10m",
         ),
-        (
-            "bench detection --seeds 0",
-            "expected a whole number from 1 up",
-        ),
+        ("bench detection --seeds 0", "expected a positive integer"),
         ("bench detection --nodes 5,1", "expected 2 to 100000"),
         ("replay good.toml --until soon", "such as 90s or 10m"),
     ] {
@@ -210,7 +223,7 @@ fn shards_merge_into_what_one_sweep_finds_whatever_the_number_of_jobs() {
     assert!(text(&all.stdout).contains("\"wanted\": 12"));
     let twice = merge(&["odd.json", "all.json"]);
     assert_eq!(twice.status.code(), Some(2));
-    assert!(text(&twice.stderr).contains("in the files twice"));
+    assert!(text(&twice.stderr).contains("twice in the files"));
     write(at, "bad.toml", &scenario("30s"));
     sweep("even.json", &["--shard", "0/3"]);
     sweep("odd.json", &["--shard", "1/3"]);
@@ -251,7 +264,7 @@ fn what_was_not_run_has_not_held() {
     assert_eq!(merged.status.code(), Some(1), "{}", text(&merged.stdout));
     let said = text(&merged.stderr);
     assert!(
-        said.contains("part 0/1 of seeds 0..5 was stopped"),
+        said.contains("part 0/1 of seeds 0..5 was interrupted"),
         "{said}"
     );
     // A part without seeds is run to its end at once.
@@ -297,7 +310,7 @@ fn an_interrupt_while_worlds_are_drawn_ends_with_a_result() {
     let merged = serf_sim(place.path(), &["merge", "stopped.json"]);
     let said = text(&merged.stderr);
     assert!(
-        said.contains("part 1/4 of seeds 0..1000000000 was stopped"),
+        said.contains("part 1/4 of seeds 0..1000000000 was interrupted"),
         "{said}"
     );
 }
@@ -374,7 +387,7 @@ fn a_sweep_shows_what_changes_with_a_value_and_what_does_not() {
     let unknown = sweep("--show nonsense");
     assert_eq!(unknown.status.code(), Some(2));
     let said = text(&unknown.stderr);
-    assert!(said.contains("expected words of: "), "{said}");
+    assert!(said.contains("matches none of: "), "{said}");
 }
 
 #[test]
@@ -420,7 +433,7 @@ fn results_stand_side_by_side_as_they_are() {
         assert_eq!(refused.status.code(), Some(2));
         let said = text(&refused.stderr);
         assert!(
-            said.contains(&format!("{} cannot change", change[0])),
+            said.contains(&format!("{} applies to scenarios", change[0])),
             "{said}"
         );
     }
@@ -536,8 +549,8 @@ fn a_report_stands_alone_and_has_the_numbers_of_the_terminal() {
     for title in [
         "Agreement",
         "How events spread",
-        "How crashes were noticed",
-        "Who is taken for",
+        "Crash detection",
+        "Nodes marked as failed",
     ] {
         assert!(page.contains(title), "no {title:?}");
     }

@@ -48,14 +48,14 @@ fn journals_of_several_nodes_become_a_story_a_page_and_a_scenario() {
     let (code, said, wrong) = run("postmortem 1 2 5 --report page.html --scenario again.toml");
     assert_eq!((code, wrong.as_str()), (Some(0), ""), "{said}");
     for part in [
-        "node-5 was taken for failed from",
-        "it stood still from",
+        "node-5 was marked as failed from",
+        "shows a stall from",
         "suspects it",
     ] {
         assert!(said.contains(part), "{part}: {said}");
     }
     let page = std::fs::read_to_string(place.path().join("page.html")).unwrap();
-    assert!(page.contains("node-5 was taken for failed from") && page.contains("<svg"));
+    assert!(page.contains("node-5 was marked as failed from") && page.contains("<svg"));
     let (code, said, _) = run("run again.toml");
     assert_eq!(code, Some(0), "{said}");
     assert!(
@@ -90,20 +90,20 @@ fn logs_of_agents_become_one_too() {
     assert_eq!((code, wrong.as_str()), (Some(0), ""), "{said}");
     let cases: Vec<&str> = said
         .lines()
-        .filter(|line| line.contains("was taken for failed from"))
+        .filter(|line| line.contains("was marked as failed from"))
         .collect();
     assert_eq!(
         cases,
         [
-            "victim was taken for failed from 15.00 s to the end",
-            "theirs-2 was taken for failed from 25.00 s until 36.01 s"
+            "victim was marked as failed from 15.00 s to the end",
+            "theirs-2 was marked as failed from 25.00 s until 36.01 s"
         ]
     );
     for part in [
-        "says nothing more after 12.00 s: it had ended, most likely",
-        "theirs-1 got no answer to its probe",
-        "from 22.00 s to 36.00 s, and then goes on: it stood still",
-        "theirs-2 hears that it is accused",
+        "ends at 12.00 s: it had probably stopped",
+        "theirs-1 suspects it after direct and indirect probes",
+        "from 22.00 s to 36.00 s: it was stalled",
+        "theirs-2 refutes the suspicion",
     ] {
         assert!(said.contains(part), "{part}: {said}");
     }
@@ -121,5 +121,5 @@ fn logs_of_agents_become_one_too() {
     std::fs::write(place.path().join("other"), "nothing of the kind\n").unwrap();
     let (code, _, wrong) = run(place.path(), "postmortem other");
     assert_eq!(code, Some(2));
-    assert!(wrong.contains("no line there is about a member"), "{wrong}");
+    assert!(wrong.contains("nor is it a log"), "{wrong}");
 }

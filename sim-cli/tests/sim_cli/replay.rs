@@ -70,7 +70,7 @@ fn a_whole_a_torn_a_damaged_and_a_foreign_journal_have_the_right_exit_codes() {
     write("torn", &good[..good.len() - 5]);
     let (code, out, _) = run(&["torn"]);
     assert_eq!(code, Some(0));
-    assert!(out.contains("breaks off"), "{out}");
+    assert!(out.contains("is truncated"), "{out}");
 
     for place in [20, good.len() / 2, good.len() - 1] {
         let mut damaged = good.clone();

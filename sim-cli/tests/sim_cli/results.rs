@@ -62,14 +62,14 @@ fn a_run_that_holds_says_what_was_required_and_how_long_events_took() {
         "{short}"
     );
     assert!(short.contains("99.9 %"), "{short}");
-    assert!(!short.contains("what checks had to judge"), "{short}");
+    assert!(!short.contains("check counters"), "{short}");
     let long = said(at, &["run", "busy.toml", "--checks"]);
-    assert!(long.contains("what checks had to judge"), "{long}");
+    assert!(long.contains("check counters"), "{long}");
     let page = std::fs::read_to_string(at.join("page.html")).expect("it was written");
     for wanted in [
         required.split_once(':').expect("it has one").0,
         "99.9 %",
-        "<summary>What checks",
+        "<summary>Check counters",
     ] {
         assert!(page.contains(wanted), "no {wanted:?}");
     }
@@ -178,12 +178,12 @@ fn files_are_read_as_people_save_them_or_refused_with_the_cause() {
     let wide: Vec<u8> = BUSY.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let latin = [b"about = \"caf\xe9\"\n", BUSY.as_bytes()].concat();
     for (name, content, wanted) in [
+        ("wide.toml", wide, "is UTF-16: save it as UTF-8"),
         (
-            "wide.toml",
-            wide,
-            "is UTF-16, expected UTF-8: save it as UTF-8",
+            "latin.toml",
+            latin,
+            "at line 1, which suggests a legacy code page",
         ),
-        ("latin.toml", latin, "at line 1, as in a legacy code page"),
         (
             "fence.toml",
             format!("```toml\n{BUSY}```\n").into(),
@@ -193,7 +193,7 @@ fn files_are_read_as_people_save_them_or_refused_with_the_cause() {
         (
             "empty.json",
             Vec::new(),
-            "is empty, expected what `run --json`",
+            "is empty, expected the output of `run --json`",
         ),
         (
             "newer.json",

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::wire::Wires;
 use serf_core::{Event, Instant, MemberEventKind, Name, NodeState};
 
+use super::ledger::uses_native_wire;
 use super::{Check, Observation, Tally, Wants, What, sees_alive, settled, settling_time};
 use crate::world::World;
 
@@ -212,7 +212,7 @@ impl Check for KeyValues {
         let Some(bound) = settling_time(&world.params, world.len()).filter(|_| fits) else {
             return Ok(());
         };
-        let native = |node: &usize| world.hosts[*node].params.wires != Wires::Memberlist;
+        let native = |node: &usize| uses_native_wire(world, *node);
         let nodes: Vec<usize> = settled(world).iter().filter(native).collect();
         let overdue = |at: Instant| at + bound < world.now();
         let unwritten = [Default::default()];

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use serf_core::wire::Wires;
-use serf_core::{Instant, LamportTime, UserEvent};
+use serf_core::{Instant, LamportTime, UserEvent, Versions};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{NodeSet, Observation};
@@ -219,8 +219,14 @@ pub(crate) fn up_since(world: &World, node: usize, at: Instant) -> bool {
 
 /// Returns `true` if the node broadcasts over the tree, and `false` if it only gossips.
 pub(crate) fn uses_tree(world: &World, node: usize) -> bool {
-    let params = &world.hosts[node].params;
-    params.wires != Wires::Memberlist && params.gossip_burst > 0
+    uses_native_wire(world, node) && world.hosts[node].params.gossip_burst > 0
+}
+
+/// Returns `true` if the node advertises the native wire format, which needs a protocol with tags.
+pub(crate) fn uses_native_wire(world: &World, node: usize) -> bool {
+    let host = &world.hosts[node];
+    host.params.wires != Wires::Memberlist
+        && host.identity.versions.delegate_cur >= Versions::TAGS_SINCE
 }
 
 fn identity(ltime: LamportTime, name: &str, payload: &[u8]) -> u64 {

@@ -84,7 +84,7 @@ fn a_mistake_names_the_key_the_value_and_what_is_accepted() {
     let beyond = refused("[[fault]]\ncrash.nodes = [1, 8]");
     assert_eq!(
         beyond,
-        "fault.0.crash is about node 8, expected nodes less than 8"
+        "fault.0.crash is node 8, expected nodes less than 8"
     );
 
     for (latency, named) in [
@@ -250,7 +250,7 @@ fn mistakes_about_groups_keys_queries_and_forgeries_are_named_too() {
     for (said, wanted) in [
         (
             refused("[[group]]\nnodes = \"0..9\""),
-            "group.0.nodes is about node 8, expected nodes less than 8",
+            "group.0.nodes is node 8, expected nodes less than 8",
         ),
         (
             refused("[[group]]\nnodes = 1\nprotocol = 1"),
@@ -282,11 +282,11 @@ fn mistakes_about_groups_keys_queries_and_forgeries_are_named_too() {
         ),
         (
             fault("crash.nodes = \"4..9\""),
-            "fault.0.crash is about node 8, expected nodes less than 8",
+            "fault.0.crash is node 8, expected nodes less than 8",
         ),
         (
             fault("crash.nodes = \"-2..50%\""),
-            "fault.0.crash is -2..50%, none of 8 nodes, expected some of them",
+            "fault.0.crash is -2..50%, none of 8 nodes, expected at least one node",
         ),
         (
             fault("crash.nodes = \"any 9\""),
@@ -302,7 +302,7 @@ fn mistakes_about_groups_keys_queries_and_forgeries_are_named_too() {
         ),
         (
             fault("reuse_address = { by = 1, of = 1 }"),
-            "fault.0.reuse_address is about one node, expected about two nodes",
+            "fault.0.reuse_address is the same node twice, expected two different nodes",
         ),
         (
             fault("slander = { by = 1, nodes = \"all\", about = 2, every = \"1s\" }"),

@@ -68,8 +68,8 @@ fn an_event_and_a_death_are_seen_hop_by_hop() {
     let story = story.join("\n");
     for part in [
         "crashes",
-        "is the first to hear that it is suspected",
-        "of 29 to take it for failed",
+        "is the first to learn that it is suspected",
+        "of 29 to mark it as failed",
     ] {
         assert!(story.contains(part), "{part}: {story}");
     }

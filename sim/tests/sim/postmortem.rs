@@ -58,7 +58,7 @@ fn a_node_that_stood_still_says_so_itself_and_others_say_who_accused_it() {
     assert!(case.over_at > Some(case.failed_at), "{case:?}");
     let story: Vec<&str> = case.steps.iter().map(|it| it.1.as_str()).collect();
     let story = story.join("\n");
-    for part in ["suspects it", "node-7 hears that it is accused", "any more"] {
+    for part in ["suspects it", "node-7 refutes the suspicion", "any more"] {
         assert!(story.contains(part), "{part}: {story}");
     }
     let loss = found.loss().unwrap();

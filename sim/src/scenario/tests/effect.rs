@@ -8,32 +8,32 @@ fn faults_that_cannot_happen_are_refused_with_the_reason() {
     for (what, wanted) in [
         (
             "join = { nodes = 3 }",
-            "fault.0.join is about node 3, which runs, expected nodes that are late \
+            "fault.0.join is node 3, which is already running, expected nodes that start late \
              (`cluster.late`), or that something took away before",
         ),
         (
             "namesake = { nodes = 3, of = 4 }",
-            "fault.0.namesake is about node 3, which runs, expected nodes that are late",
+            "fault.0.namesake is node 3, which is already running, expected nodes that start late",
         ),
         (
             "crash.nodes = \"-20..\"",
-            "fault.0.crash is about node -20, expected nodes -8 or more",
+            "fault.0.crash is node -20, expected nodes -8 or more",
         ),
         (
             "crash.nodes = []",
-            "fault.0.crash is [], expected some nodes",
+            "fault.0.crash is [], expected at least one node",
         ),
         (
             "crash.nodes = \"1%\"",
-            "fault.0.crash is 1%, none of 8 nodes, expected some of them",
+            "fault.0.crash is 1%, none of 8 nodes, expected at least one node",
         ),
         (
             "crash = { nodes = 3, back = \"snapshot\" }",
-            "fault.0.crash.back is snapshot, expected none without a `for`",
+            "fault.0.crash.back is snapshot, expected no value: without `for`",
         ),
         (
             "for = \"5s\"\nforce_leave = { by = 0, nodes = 3 }",
-            "fault.0.for is 5s, expected none with force_leave, which happens once",
+            "fault.0.for is 5s, expected no value, because force_leave is instantaneous",
         ),
         (
             "for = \"0s\"\npause.nodes = 3",
@@ -44,10 +44,13 @@ fn faults_that_cannot_happen_are_refused_with_the_reason() {
             "slow = { nodes = 3, per_input = \"0s\" }",
             "fault.0.slow.per_input is 0s",
         ),
-        ("network = {}", "fault.0.network is the one that there is"),
+        (
+            "network = {}",
+            "fault.0.network is identical to the scenario's network",
+        ),
         (
             "link.side = 3",
-            "fault.0.link is as all links are, expected another latency, loss or burst",
+            "fault.0.link is identical to the scenario's network, expected another latency, loss or burst",
         ),
         (
             "restart = { nodes = 3, down = \"5s\", every = \"2s\" }",
@@ -59,7 +62,7 @@ fn faults_that_cannot_happen_are_refused_with_the_reason() {
         ),
         (
             "for = \"9s\"\nrestart = { nodes = 3, down = \"5s\" }",
-            "fault.0.for is 9s, expected none with restart, which is over when all are back",
+            "fault.0.for is 9s, expected no value, because restart ends when all nodes are back",
         ),
         (
             "restart = { nodes = 3, down = \"5s\", at_once = \"1%\" }",
@@ -71,7 +74,7 @@ fn faults_that_cannot_happen_are_refused_with_the_reason() {
         ),
         (
             "rotate = { by = 0, install = \"new\" }",
-            "fault.0.rotate is about keys, expected no such fault without `cluster.keys`",
+            "fault.0.rotate is a key operation in an unencrypted cluster, expected `cluster.keys`",
         ),
     ] {
         let said = fault(what);
@@ -89,7 +92,7 @@ fn faults_that_cannot_happen_are_refused_with_the_reason() {
     );
     let twice = "[[fault]]\nat = \"1s\"\ncrash.nodes = 3\n[[fault]]\nat = \"9s\"\nfor = \"1s\"\n";
     let dead = refused(&format!("{twice}pause.nodes = 3"));
-    let wanted = "fault.1.pause is about [3], where nobody runs at that time";
+    let wanted = "fault.1.pause is [3], none of which is running at that time";
     assert!(dead.starts_with(wanted), "{dead}");
 }
 
@@ -103,7 +106,7 @@ fn a_partition_has_two_sides() {
     for (sides, wanted) in [
         (
             "side = \"0..5\", other = \"3..8\"",
-            " is about node 3 on both sides, expected sides without a node in common",
+            " is node 3 on both sides, expected sides without a node in common",
         ),
         (
             "side = \"60%\", other = \"60%\"",
@@ -115,7 +118,7 @@ fn a_partition_has_two_sides() {
         ),
         (
             "side = 1, traffic = \"datagrams\", refuse = true",
-            ".refuse is true, expected false with datagrams, as streams are refused",
+            ".refuse is true, expected false for datagrams, because only streams can be refused",
         ),
     ] {
         assert_eq!(cut(sides), format!("fault.0.partition{wanted}"));
@@ -142,7 +145,7 @@ fn work_that_never_begins_is_refused() {
     );
     let running = refused("[[work]]\nevery = \"1s\"\njoin.nodes = \"2..4\"");
     assert!(
-        running.starts_with("work.0.join is about node 2, which runs"),
+        running.starts_with("work.0.join is node 2, which is already running"),
         "{running}"
     );
 }
@@ -151,7 +154,7 @@ fn work_that_never_begins_is_refused() {
 fn a_group_that_is_like_the_others_is_refused() {
     let said = refused("[[group]]\nnodes = 3");
     assert!(
-        said.starts_with("group.0 is nodes alone, expected one of wires"),
+        said.starts_with("group.0 is only a list of nodes, expected one of wires"),
         "{said}"
     );
 }
