@@ -28,6 +28,12 @@ pub(super) const MAX_BUDGET: u32 = 512 << 10;
 /// The backoff for each byte of a repair that changed nothing. It holds the cost of a difference
 /// that cannot be repaired, or that is only in flight, to 1 kB/s.
 const BACKOFF_PER_BYTE: Duration = Duration::from_millis(1);
+const MAX_BACKOFF_PROBES: u32 = 5;
+
+/// After this many fruitless repairs of one difference, such as a member for which there is no room,
+/// it is left alone for some push/pull intervals.
+const STUCK_REPAIRS: u8 = 3;
+const STUCK_INTERVALS: u32 = 10;
 
 /// The rate limit on work for peers: each message and each byte takes this much from a token
 /// bucket that holds one second.
@@ -50,8 +56,12 @@ struct Schedule {
     /// Bytes that the current repair has taken so far.
     spent: u32,
     budget: u32,
-    /// This node's checksum at the last fruitless repair, and how many there were with it.
-    fruitless: (u32, u8),
+    /// Fruitless repairs of the current difference.
+    fruitless: u8,
+    /// The checksums of the last difference: this node's, the peer's, and that of the members.
+    difference: [u32; 3],
+    /// Until when repair rests, unless the difference changes.
+    stuck_until: Instant,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -68,7 +78,7 @@ impl Repair {
     #[inline]
     pub(super) fn advertise(&self, mut own: Checksums, cx: &Cx) -> Checksums {
         for (checksum, schedule) in own.topics.iter_mut().zip(&self.topics) {
-            if cx.now < schedule.paused_until {
+            if cx.now < schedule.paused_until.max(schedule.stuck_until) {
                 *checksum = 0;
             }
         }
@@ -83,15 +93,21 @@ impl Repair {
         theirs: Checksums,
         cx: &Cx,
     ) -> impl Iterator<Item = Topic> + use<> {
+        let members = own.topics[Topic::Members as usize];
+        if members != 0 && members == theirs.topics[Topic::Members as usize] {
+            self.agreed_until = cx.now + cx.params.probe_interval * AGREEMENT_PROBES;
+        }
         let differs = Topic::COMPARED.map(|topic| {
             let (own, theirs) = (own.topics[topic as usize], theirs.topics[topic as usize]);
-            if own == theirs && own != 0 {
-                self.topics[topic as usize].fruitless.1 = 0;
-                if topic == Topic::Members {
-                    self.agreed_until = cx.now + cx.params.probe_interval * AGREEMENT_PROBES;
-                }
+            if own == 0 || theirs == 0 {
+                return None;
             }
-            (own != theirs && own != 0 && theirs != 0).then_some(topic)
+            let schedule = &mut self.topics[topic as usize];
+            let difference = [own, theirs, members];
+            if core::mem::replace(&mut schedule.difference, difference) != difference {
+                (schedule.fruitless, schedule.stuck_until) = (0, Instant::ZERO);
+            }
+            (own != theirs && schedule.stuck_until <= cx.now).then_some(topic)
         });
         differs.into_iter().flatten()
     }
@@ -133,24 +149,21 @@ impl Repair {
     pub(super) fn on_progress(&mut self, topic: Topic, bytes: usize) {
         let schedule = &mut self.topics[topic as usize];
         schedule.awaited_until = Instant::ZERO;
+        (schedule.fruitless, schedule.stuck_until) = (0, Instant::ZERO);
         schedule.budget = (bytes as u32).saturating_mul(2);
     }
 
-    /// Records a delta of `bytes` that left this node's `checksum` unchanged, and backs off:
-    /// exponentially while the node agrees with no peer.
-    pub(super) fn on_fruitless(&mut self, topic: Topic, bytes: usize, checksum: u32, cx: &Cx) {
+    /// Records a delta of `bytes` that changed nothing, and backs off.
+    pub(super) fn on_fruitless(&mut self, topic: Topic, bytes: usize, cx: &Cx) {
         let schedule = &mut self.topics[topic as usize];
-        let (before, repeats) = schedule.fruitless;
-        let repeats = if before == checksum {
-            repeats.min(16)
-        } else {
-            0
-        };
-        schedule.fruitless = (checksum, repeats + 1);
-        let backoff =
-            BACKOFF_PER_BYTE * schedule.spent.saturating_add(bytes as u32) * (1 << repeats);
+        let backoff = BACKOFF_PER_BYTE * schedule.spent.saturating_add(bytes as u32);
         schedule.awaited_until = Instant::ZERO;
-        schedule.paused_until = cx.now + backoff.min(cx.params.push_pull_interval);
+        schedule.paused_until = cx.now + backoff.min(cx.params.probe_interval * MAX_BACKOFF_PROBES);
+        let [own, theirs, _] = schedule.difference;
+        schedule.fruitless = schedule.fruitless.saturating_add(u8::from(own != theirs));
+        if schedule.fruitless >= STUCK_REPAIRS {
+            schedule.stuck_until = cx.now + cx.params.push_pull_interval * STUCK_INTERVALS;
+        }
     }
 
     /// Takes a token for a message that makes this node scan its data. False if there is none.

@@ -209,10 +209,8 @@ impl Node {
                     |node: &mut Self| node.checksums().topics.get(topic as usize).copied();
                 let before = checksum(self);
                 self.apply(topic, body);
-                if let Some(unchanged) = checksum(self).filter(|after| before == Some(*after)) {
-                    return self
-                        .repair
-                        .on_fruitless(topic, body.len(), unchanged, &self.cx);
+                if before.is_some() && checksum(self) == before {
+                    return self.repair.on_fruitless(topic, body.len(), &self.cx);
                 }
                 self.repair.on_progress(topic, body.len());
                 if truncated {

@@ -296,11 +296,6 @@ impl Table {
         self.shares.live
     }
 
-    /// Whether all live members understand what was added to the native wire since the first release.
-    pub(crate) fn all_extended(&self) -> bool {
-        self.shares.plain == 0
-    }
-
     /// Returns how many live members do not support the broadcast tree.
     pub(crate) fn legacy(&self) -> usize {
         self.shares.legacy as usize
@@ -352,8 +347,6 @@ struct Shares {
     view: u64,
     /// See [`Table::live_digest`]. Nodes compare it, so that its hash has to stay what it is.
     live: u64,
-    /// No hash, but a count: see [`Table::all_extended`].
-    plain: u32,
     /// See [`Table::legacy`].
     legacy: u32,
     /// For one record, a nonzero number that changes with its place on the ring. For the table, see
@@ -382,7 +375,6 @@ impl Shares {
                 true => xxh3_64_with_seed(name.as_bytes(), live),
                 false => 0,
             },
-            plain: u32::from(record.state().is_live() && !record.profile.extended),
             legacy: u32::from(record.state().is_live() && !record.profile.tree),
             epoch: u64::from(record.state().is_live()) * record.profile.position.max(1),
         }
@@ -391,9 +383,8 @@ impl Shares {
     fn replace(&mut self, before: Self, after: Self) {
         self.view = self.view.wrapping_sub(before.view).wrapping_add(after.view);
         self.live = self.live.wrapping_sub(before.live).wrapping_add(after.live);
-        self.plain = self.plain - before.plain + after.plain;
         self.legacy = self.legacy - before.legacy + after.legacy;
-        let place = |it: Self| (it.epoch, it.legacy, it.plain);
+        let place = |it: Self| (it.epoch, it.legacy);
         self.epoch += u64::from(place(before) != place(after));
     }
 }

@@ -77,7 +77,7 @@ fn datagrams(node: &mut Node) -> Vec<Vec<u8>> {
 fn offer(node: &mut Node, now: Instant) -> bool {
     let before = node.counters().repair_bytes_sent;
     let offer = packet(&Message::BatchOffer((&name(HOLDER)).into()));
-    node.handle_datagram(addr(HOLDER), &offer, now);
+    node.handle_datagram(addr(9), &offer, now);
     node.counters().repair_bytes_sent > before
 }
 
@@ -91,7 +91,7 @@ fn fetch(node: &mut Node, holder: &mut Node, millis: u64) -> Option<usize> {
             holder.handle_datagram(addr(0), request, now);
         }
         for reply in datagrams(holder) {
-            node.handle_datagram(addr(HOLDER), &reply, now);
+            node.handle_datagram(addr(9), &reply, now);
         }
     }
     Some((holder.counters().repair_bytes_sent - before) as usize)

@@ -62,7 +62,7 @@ fn a_seed_is_dialled_unless_there_is_a_member() {
     };
     let start = Instant::from_millis(1_000);
     let mut one = node(0, config, 1, start);
-    one.repair.keep_seeds([(addr(1), Wire::Native)].into_iter());
+    one.sync.keep_seeds([(addr(1), Wire::Native)].into_iter());
     let mut other = one.clone();
     assert_eq!(dialled(&mut one, start), [addr(1)].into());
     let names = [name(0), name(1)];
@@ -76,11 +76,11 @@ fn the_seeds_of_the_latest_join_are_kept_first_and_sixteen_at_most() {
     let start = Instant::from_millis(1_000);
     let mut one = node(0, Config::lan(), 1, start);
     let seeds = |from: usize, to: usize| (from..to).map(|n| (addr(n), Wire::Native));
-    one.repair.keep_seeds(seeds(1, 15));
-    one.repair.keep_seeds(seeds(10, 14).chain(seeds(30, 34)));
+    one.sync.keep_seeds(seeds(1, 15));
+    one.sync.keep_seeds(seeds(10, 14).chain(seeds(30, 34)));
     let kept: Vec<_> = seeds(10, 14)
         .chain(seeds(30, 34))
         .chain(seeds(1, 9))
         .collect();
-    assert_eq!(one.repair.seeds(), kept);
+    assert_eq!(one.sync.seeds(), kept);
 }
