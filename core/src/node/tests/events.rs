@@ -110,7 +110,11 @@ fn an_event_that_gossip_missed_comes_with_one_of_the_next_probes() {
 /// They are as many as the pings that come, and those may be from anybody.
 #[test]
 fn one_ack_in_a_gossip_interval_carries_news() {
-    let mut cluster = Cluster::joined(2, Config::lan());
+    let gossip = Config {
+        gossip_burst: 0,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(2, gossip);
     cluster.send(0, "news");
     let (target, asker) = (name(0), name(1));
     let ping = Message::Ping(message::Ping {
@@ -239,6 +243,7 @@ fn whoever_was_away_for_too_long_is_told_what_cannot_be_told_any_more() {
 #[test]
 fn an_event_by_gossip_that_leaps_over_more_than_is_kept_says_so_too() {
     let config = Config {
+        gossip_burst: 0,
         event_buffer: 8,
         stream_ping: false,
         ..Config::lan()
