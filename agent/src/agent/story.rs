@@ -168,10 +168,10 @@ fn because(cause: &Cause, subject: &Name) -> String {
         Cause::SuspicionExpired { accusers } => {
             let accusers: Vec<&str> = accusers.iter().map(Name::as_str).collect();
             let accusers = accusers.join(", ");
-            format!("the suspicion timed out; suspected by {accusers}")
+            format!("suspicion timed out (suspected by {accusers})")
         }
         Cause::Declared { by } if by == subject => "it announced its departure".to_owned(),
-        Cause::Declared { by } => format!("{by} waited out its suspicion and declared it failed"),
+        Cause::Declared { by } => format!("suspicion timed out at {by}"),
         Cause::ForceLeft { by } => format!("an operator at {by} forced it to leave"),
         Cause::Expired => "it was gone for longer than the retention time".to_owned(),
         Cause::Evicted => "the member table was full, and it was gone the longest".to_owned(),

@@ -161,8 +161,8 @@ fn why_tells_what_happened_to_a_member() {
     assert_eq!(lines[0], "beta is failed");
     for (line, words) in lines[1..].iter().zip([
         "member-join    it announced itself",
-        "suspected      it answered neither this node's probe nor its helpers'",
-        "member-failed  the suspicion timed out; suspected by alpha",
+        "suspected      direct and indirect probes failed",
+        "member-failed  suspicion timed out (suspected by alpha)",
     ]) {
         assert!(line.ends_with(words), "{text}");
     }
