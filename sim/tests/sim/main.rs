@@ -2,8 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
+mod broadcast;
 mod checks;
 mod chronicle;
+mod detector;
 mod faults;
 mod gaps;
 mod layer;

@@ -13,7 +13,7 @@ macro_rules! scenarios_hold {
     ($($test:ident: $file:literal,)*) => {$(
         #[test]
         fn $test() {
-            let trial = Trial::parse(include_str!(concat!("regressions/", $file, ".toml")));
+            let trial = Trial::parse(include_str!(concat!("../regressions/", $file, ".toml")));
             let report = trial.expect("valid").run(0);
             assert!(report.held(), "{report}");
         }
