@@ -6,12 +6,14 @@ use std::ops::Range;
 use std::time::Duration;
 
 use serf_core::wire::Wires;
-use serf_core::{Instant, LamportTime, UserEvent, Versions};
+use serf_core::{Instant, LamportTime, UserEvent};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{NodeSet, Observation};
 use crate::host::State;
 use crate::world::World;
+
+const FIRST_PROTOCOL_WITH_TAGS: u8 = 3;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ledger {
@@ -226,7 +228,7 @@ pub(crate) fn uses_tree(world: &World, node: usize) -> bool {
 pub(crate) fn uses_native_wire(world: &World, node: usize) -> bool {
     let host = &world.hosts[node];
     host.params.wires != Wires::Memberlist
-        && host.identity.versions.delegate_cur >= Versions::TAGS_SINCE
+        && host.identity.versions.delegate_cur >= FIRST_PROTOCOL_WITH_TAGS
 }
 
 fn identity(ltime: LamportTime, name: &str, payload: &[u8]) -> u64 {
