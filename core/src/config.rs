@@ -427,7 +427,7 @@ fn within<T: PartialOrd + fmt::Debug>(
     }
     Err(ConfigError {
         field,
-        message: alloc::format!("is {value:?}, accepted is {min:?} to {max:?}"),
+        message: alloc::format!("is {value:?}, expected {min:?} to {max:?}"),
     })
 }
 

@@ -206,11 +206,6 @@ impl NodeState {
         later.map(move |(key, value)| value.change(key, now))
     }
 
-    /// The value that came with this version, with its key.
-    pub(crate) fn of_version(&self, version: LamportTime) -> Option<(&Arc<str>, &StateValue)> {
-        self.entries.iter().find(|(_, it)| it.version == version)
-    }
-
     /// After a change: drops the oldest marks, and counts what is left.
     fn settle(&mut self) {
         let marks = self.entries.values().filter(|it| it.text.is_none());

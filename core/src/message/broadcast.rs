@@ -1,6 +1,7 @@
 //! Messages of the broadcast tree and of repair. They exist in the native wire format only.
 
 use alloc::vec::Vec;
+use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +18,9 @@ pub struct Hop<'a> {
     /// The low 32 bits of the XXH3 hash of the receiver's name. Any other node ignores the hop.
     #[serde(with = "postcard::fixint::le")]
     pub target: u32,
+    /// The sender's advertised address, to which the ack goes.
+    #[serde(with = "crate::wire::native::field::addr")]
+    pub source: SocketAddr,
     /// The encoded list of payloads, each with the ring range to forward it to.
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub items: &'a [u8],
@@ -155,6 +159,8 @@ pub(crate) struct SyncExtension<'a> {
     #[serde(borrow)]
     pub(crate) from: RawName<'a>,
     pub(crate) checksums: Checksums,
+    /// `events` accounts for everything that the sender has seen from this time on.
+    pub(crate) floor: LamportTime,
     /// The recent events, as deltas of [`Topic::Events`] and [`Topic::GossipedEvents`].
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub(crate) events: &'a [u8],

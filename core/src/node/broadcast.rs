@@ -15,7 +15,6 @@ mod links;
 mod tree;
 
 use alloc::vec::Vec;
-use core::net::SocketAddr;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -125,7 +124,7 @@ impl Broadcast {
     /// Forwards and acknowledges a hop. Returns its encoded payloads for local delivery.
     pub(super) fn on_hop<'a>(
         &mut self,
-        from: SocketAddr,
+
         hop: &Hop<'a>,
         members: &Members,
         cx: &mut Cx,
@@ -148,7 +147,10 @@ impl Broadcast {
             seq: hop.seq,
             partial,
         };
-        cx.push(Output::HopAck { to: from, ack });
+        cx.push(Output::HopAck {
+            to: hop.source,
+            ack,
+        });
         payloads
     }
 

@@ -107,7 +107,8 @@ impl Node {
         if self.sends_by_tree() {
             let chained = self.serf.chain(event, &self.cx);
             self.send_to_all(&Payload::Event(chained));
-            self.serf.on_chained_event(&chained, &mut self.cx);
+            self.serf
+                .on_chained_event(&chained, Some(self.cx.now), &mut self.cx);
             self.deliver_events();
         } else {
             self.on_user_event(&event);

@@ -285,7 +285,7 @@ impl Members {
 
     /// Gives all suspects so much longer: for a time in which this node could not have heard them.
     pub(super) fn postpone_suspicions(&mut self, by: Duration, cx: &mut Cx) {
-        self.suspicions.postpone(by);
+        self.suspicions.postpone(by, &cx.params, cx.now);
         self.watch_suspicions(cx);
     }
 

@@ -10,6 +10,7 @@ use super::members::Change;
 use crate::action::StreamFailure;
 use crate::event::Cause;
 use crate::message::{Accusation, Message, SerfMessage, StateEntry, Sync, SyncEntry, SyncState};
+use crate::serf::clock::LamportTime;
 use crate::serf::intent::Intent;
 use crate::serf::limits::user_event_fits;
 use crate::swim::record::{Record, State};
@@ -50,9 +51,14 @@ impl Node {
         wire: Wire,
         dialled: bool,
     ) -> Result<(), StreamFailure> {
+        let extension = (wire == Wire::Native && self.cx.tree)
+            .then(|| native::sync_extension(sync.user_state))
+            .flatten();
         // Only a node that enters a cluster skips its past. One that joins its own cluster again still
         // needs every event.
-        let is_peer = |(_, it): (Slot, &Record)| it.profile.addr == peer;
+        let is_peer = |(_, it): (Slot, &Record)| {
+            it.profile.addr == peer || extension.is_some_and(|ext| ext.from == it.profile.name)
+        };
         let enters = !self.serf.events.is_in_touch()
             || dialled
                 && sync.join
@@ -88,17 +94,21 @@ impl Node {
         }
         let forgotten = self.members.take_unconfirmed(sync.count as usize);
         self.forget(&forgotten, &Cause::Expired);
-        let extension = (wire == Wire::Native && self.cx.tree)
-            .then(|| native::sync_extension(sync.user_state))
-            .flatten();
-        self.merge_state(sync, wire, newcomer, extension.is_some());
-        if enters {
-            self.serf
-                .log
-                .raise_floor(self.serf.events.floor(), self.cx.now);
-        }
+
+        // A peer that supports the tree may have been dialled in the memberlist format after a reset.
+        let tree_peer = extension.is_some() || self.cx.tree && self.members.table().legacy() == 0;
+        self.merge_state(sync, wire, newcomer, tree_peer);
+        // The past is exactly what the peer has seen. If it does not list that, it is all earlier times.
+        let past = if enters {
+            self.serf.events.floor()
+        } else {
+            LamportTime::ZERO
+        };
+        self.serf
+            .log
+            .raise_floor(extension.map_or(past, |it| it.floor.min(past)), self.cx.now);
         if let Some(extension) = &extension {
-            self.serf.apply_log(extension.events, &mut self.cx);
+            self.serf.apply_log(extension.events, past, &mut self.cx);
             self.serf.apply_gossiped(extension.gossiped, &mut self.cx);
             if dialled {
                 self.repair_after_sync(extension);
@@ -259,19 +269,17 @@ impl Node {
     ///
     /// `newcomer` is true if nobody but this node was known before the exchange, and it chose the
     /// peer: then there is no clock of its own to hold an implausible one against.
-    fn merge_state(&mut self, sync: &Sync<'_>, wire: Wire, newcomer: bool, extended: bool) {
+    fn merge_state(&mut self, sync: &Sync<'_>, wire: Wire, newcomer: bool, tree_peer: bool) {
         let (join, state) = (sync.join, sync.user_state);
         match wire {
             Wire::Native => {
-                let wanted =
-                    |it: &Result<_, _>| !(extended && matches!(it, Ok(StateEntry::Event(_))));
-                let entries = native::StateEntries::new(state).filter(wanted);
-                self.merge_state_entries(entries, join, newcomer);
+                let entries = native::StateEntries::new(state);
+                self.merge_state_entries(entries, join, newcomer, tree_peer);
             }
             // Not of a member of Serf: there is nothing to take over but the members.
             Wire::Memberlist if state.is_empty() => {}
             Wire::Memberlist => match memberlist::StateEntries::new(state) {
-                Ok(entries) => self.merge_state_entries(entries, join, newcomer),
+                Ok(entries) => self.merge_state_entries(entries, join, newcomer, tree_peer),
                 Err(error) => self.cx.counters.count_refused(error),
             },
         }
@@ -282,6 +290,7 @@ impl Node {
         entries: impl Iterator<Item = Result<StateEntry<'a>, E>>,
         join: bool,
         newcomer: bool,
+        tree_peer: bool,
     ) {
         for entry in entries {
             match entry {
@@ -290,6 +299,7 @@ impl Node {
                     self.serf
                         .merge_clocks(&clocks, join, newcomer, without_past, &mut self.cx);
                 }
+                Ok(StateEntry::Event(_)) if tree_peer => {}
                 Ok(StateEntry::Event(event))
                     if !join && !user_event_fits(&event, self.packet_room()) =>
                 {

@@ -150,9 +150,17 @@ impl Packer<'_> {
         buf: &mut Vec<u8>,
     ) -> Option<SocketAddr> {
         match &content {
-            &Content::Hop { target, ref items } => {
-                self.lone_packet(to, buf, Message::Hop(Hop { seq, target, items }), false)
-            }
+            &Content::Hop { target, ref items } => self.lone_packet(
+                to,
+                buf,
+                Message::Hop(Hop {
+                    seq,
+                    target,
+                    source: self.cx.addr,
+                    items,
+                }),
+                false,
+            ),
             Content::Legacy { target, items } => {
                 let name = self.cx.name.clone();
                 let ping = Ping {

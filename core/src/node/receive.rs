@@ -131,7 +131,7 @@ impl Node {
                     .reply_to_accuser(accusation, from, wire, &self.members, &mut self.cx);
             }
             Message::Serf(message) => self.on_serf_message(wire, message),
-            Message::Hop(hop) => self.on_hop(from, hop),
+            Message::Hop(hop) => self.on_hop(hop),
             Message::HopAck(ack) => {
                 self.broadcast.on_ack(*ack, &self.members, &mut self.cx);
             }

@@ -16,6 +16,7 @@ use crate::message::{
     SyncExtension, Topic,
 };
 use crate::reconcile::{Delta, Entry, Request, summarize};
+use crate::serf::clock::LamportTime;
 use crate::serf::key_report::KeyOperation;
 use crate::swim::record::{Record, State};
 use crate::wire::native::Items;
@@ -25,18 +26,15 @@ const CHECKSUM_MASK: u32 = (1 << 28) - 1;
 
 impl Node {
     #[inline(never)]
-    pub(super) fn on_hop(&mut self, from: SocketAddr, hop: &Hop<'_>) {
-        for bytes in self
-            .broadcast
-            .on_hop(from, hop, &self.members, &mut self.cx)
-        {
+    pub(super) fn on_hop(&mut self, hop: &Hop<'_>) {
+        for bytes in self.broadcast.on_hop(hop, &self.members, &mut self.cx) {
             match Payload::decode(bytes) {
                 Some(Payload::Fragment(fragment)) => {
                     if let Some(whole) = self.broadcast.reassemble(&fragment, &self.cx) {
-                        self.on_payload(from, Payload::decode(&whole));
+                        self.on_payload(hop.source, Payload::decode(&whole));
                     }
                 }
-                payload => self.on_payload(from, payload),
+                payload => self.on_payload(hop.source, payload),
             }
         }
     }
@@ -52,11 +50,14 @@ impl Node {
         match payload {
             Some(Payload::Event(chained)) => {
                 // A node that has restarted without a snapshot or a join has no past to wait for.
-                if !serf.events.is_in_touch() && !self.sync.is_joining() {
+                if !serf.events.is_in_touch()
+                    && !self.sync.is_joining()
+                    && serf.log.last(chained.origin) == LamportTime::ZERO
+                {
                     serf.log
-                        .follow_from(chained.origin, chained.event.ltime, cx.now);
+                        .ignore(chained.origin, chained.previous, None, cx.now);
                 }
-                serf.on_chained_event(&chained, cx);
+                serf.on_chained_event(&chained, Some(cx.now), cx);
                 self.deliver_events();
             }
             Some(Payload::GossipedEvent(event)) => {
@@ -343,7 +344,7 @@ impl Node {
                 self.merge_entries(entries.into_iter(), |_, _| false, |_, ()| ());
             }
             Topic::Events => {
-                self.serf.apply_log(delta, &mut self.cx);
+                self.serf.apply_log(delta, LamportTime::ZERO, &mut self.cx);
                 self.deliver_events();
             }
             Topic::State => {

@@ -2,8 +2,8 @@
 //!
 //! The Lamport times of one sender's events increase strictly, and each event names the time of
 //! its predecessor. This chain does the work of a sequence number: it reveals duplicates and gaps
-//! exactly. Unlike a counter, it also tells a node that has just joined, or has restarted from a
-//! snapshot, whether the predecessor is one that it should wait for.
+//! exactly. Unlike a counter, it also gives a gap as a range of times, which is what applications and
+//! snapshots use.
 //!
 //! - `delta`: what repair reads from the log and applies to it
 
@@ -18,7 +18,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::delta::LogItem;
+pub(crate) use self::delta::{LogItem, seen_at};
 use super::clock::LamportTime;
 use super::event::UserEvent;
 use crate::message::ChainedEvent;
@@ -37,7 +37,9 @@ pub(crate) struct Logged {
     pub(crate) origin: u64,
     pub(crate) previous: LamportTime,
     pub(crate) event: UserEvent,
-    pub(crate) received: Instant,
+    /// When the tree brought the event, here or to the peer that repaired it. `None` if that was
+    /// before the clock started.
+    pub(crate) seen: Option<Instant>,
 }
 
 impl Logged {
@@ -67,8 +69,8 @@ pub(crate) enum Released {
 struct Cursor {
     /// The last event that was delivered, ignored or reported as missed.
     last: LamportTime,
-    /// Earlier events predate this node's membership and are ignored.
-    floor: LamportTime,
+    /// When the newest event that is not in the history was first seen, if that is known.
+    absent: Option<Instant>,
     /// The last event that was evicted from the history.
     evicted: LamportTime,
 }
@@ -96,8 +98,10 @@ impl Gap {
 pub(crate) struct EventLog {
     checksum: u64,
     cursors: BTreeMap<u64, Cursor>,
-    /// The floor of origins that have no cursor yet.
+    /// Events before this time are never delivered: an earlier run may have delivered them.
     floor: LamportTime,
+    /// When the floor was set. A later event below it, from a sender whose clock lags, is reported.
+    floor_set: Instant,
     gaps: BTreeMap<u64, Gap>,
     held_bytes: usize,
     /// Delivered events, oldest first.
@@ -131,9 +135,9 @@ impl EventLog {
     }
 
     /// Adds an event that the log [`lacks`](Self::lacks). Call [`take`](Self::take) afterwards.
-    pub(crate) fn insert(&mut self, logged: Logged) {
-        let (origin, now) = (logged.origin, logged.received);
-        if self.has_passed(origin, logged.previous) {
+    pub(crate) fn insert(&mut self, logged: Logged, now: Instant) {
+        let origin = logged.origin;
+        if logged.previous <= self.last(origin) {
             self.release(logged);
             self.release_held(origin, now);
         } else {
@@ -150,21 +154,25 @@ impl EventLog {
         core::mem::take(&mut self.released)
     }
 
-    /// Follows an unknown origin from `floor` on, whatever the floor of the others.
-    pub(crate) fn follow_from(&mut self, origin: u64, floor: LamportTime, now: Instant) {
-        let cursor = Cursor {
-            floor,
-            ..Cursor::default()
-        };
-        self.cursors.entry(origin).or_insert(cursor);
-        self.enforce_bounds(now);
+    /// Passes over an origin's events up to `last`, which predate this node's membership.
+    pub(crate) fn ignore(
+        &mut self,
+        origin: u64,
+        last: LamportTime,
+        seen: Option<Instant>,
+        now: Instant,
+    ) {
+        if last > self.last(origin) {
+            self.advance(origin, last).absent = seen;
+            self.release_held(origin, now);
+            self.enforce_bounds(now);
+        }
     }
 
-    /// Ignores events before `floor`, except those of origins that are already being followed.
+    /// Delivers no more events before `floor`.
     pub(crate) fn raise_floor(&mut self, floor: LamportTime, now: Instant) {
-        self.floor = self.floor.max(floor);
-        for origin in self.gaps.keys().copied().collect::<Vec<_>>() {
-            self.release_held(origin, now);
+        if floor > self.floor {
+            (self.floor, self.floor_set) = (floor, now);
         }
     }
 
@@ -176,7 +184,7 @@ impl EventLog {
             {
                 // Giving up is not progress: a later gap keeps its own age.
                 let since = gap.since;
-                self.skip(origin, gap.end(), since);
+                self.skip(origin, gap.end(), None, since);
             }
         }
     }
@@ -190,20 +198,6 @@ impl EventLog {
         !self.gaps.is_empty()
     }
 
-    fn cursor(&self, origin: u64) -> Cursor {
-        let new = Cursor {
-            floor: self.floor,
-            ..Cursor::default()
-        };
-        self.cursors.get(&origin).copied().unwrap_or(new)
-    }
-
-    /// Returns true if nothing has to wait for the origin's event of this time.
-    fn has_passed(&self, origin: u64, time: LamportTime) -> bool {
-        let cursor = self.cursor(origin);
-        time <= cursor.last || time < cursor.floor
-    }
-
     fn gap(&mut self, origin: u64, since: Instant) -> &mut Gap {
         let new = || Gap {
             since,
@@ -212,17 +206,31 @@ impl EventLog {
         self.gaps.entry(origin).or_insert_with(new)
     }
 
-    /// Moves a cursor forward. Returns the times passed, without those below the floor.
-    fn advance(&mut self, origin: u64, to: LamportTime) -> Range<LamportTime> {
-        let before = self.cursor(origin);
-        let last = to.max(before.last);
-        self.cursors.insert(origin, Cursor { last, ..before });
-        self.checksum ^= share(origin, before.last) ^ share(origin, last);
-        before.last.after(1).max(before.floor)..to.after(1)
+    fn advance(&mut self, origin: u64, last: LamportTime) -> &mut Cursor {
+        let cursor = self.cursors.entry(origin).or_default();
+        self.checksum ^= share(origin, cursor.last) ^ share(origin, last);
+        cursor.last = last;
+        cursor
+    }
+
+    /// Advances past events without delivering them, and reports those that concern this run.
+    fn lose(&mut self, origin: u64, last: LamportTime, seen: Option<Instant>) {
+        let first = self.last(origin).after(1);
+        if first > last {
+            return;
+        }
+        self.advance(origin, last).absent = seen;
+        if last >= self.floor || seen > Some(self.floor_set) {
+            self.released.push(Released::Missed(first..last.after(1)));
+        }
     }
 
     fn release(&mut self, logged: Logged) {
-        if !self.advance(logged.origin, logged.event.ltime).is_empty() {
+        let (origin, time) = (logged.origin, logged.event.ltime);
+        if time < self.floor {
+            self.lose(origin, time, logged.seen);
+        } else if time > self.last(origin) {
+            self.advance(origin, time);
             self.history_bytes += logged.size();
             self.released.push(Released::Event(logged.event.clone()));
             self.history.push_back(logged);
@@ -234,29 +242,26 @@ impl EventLog {
         let Some(mut gap) = self.gaps.remove(&origin) else {
             return;
         };
-        while self.has_passed(origin, gap.end()) {
+        while gap.end() <= self.last(origin) {
             let Some((_, next)) = gap.held.pop_first() else {
                 return;
             };
             self.held_bytes -= next.size();
             self.release(next);
         }
-        let found = gap.held.first_key_value().map(|(_, held)| held.received);
+        let found = gap.held.first_key_value().and_then(|(_, held)| held.seen);
         gap.since = progress.max(found.unwrap_or_default());
         self.gaps.insert(origin, gap);
     }
 
     /// Gives up the origin's missing events up to `last`, and reports them.
-    fn skip(&mut self, origin: u64, last: LamportTime, progress: Instant) {
+    fn skip(&mut self, origin: u64, last: LamportTime, seen: Option<Instant>, progress: Instant) {
         loop {
             let end = self
                 .gaps
                 .get(&origin)
                 .map_or(last, |gap| gap.end().min(last));
-            let missed = self.advance(origin, end);
-            if !missed.is_empty() {
-                self.released.push(Released::Missed(missed));
-            }
+            self.lose(origin, end, seen);
             self.release_held(origin, progress);
             if end == last {
                 return;
@@ -268,7 +273,7 @@ impl EventLog {
         while (self.held_bytes > self.capacity || self.gaps.len() > MAX_ORIGINS)
             && let Some((&origin, gap)) = self.gaps.iter().min_by_key(|(_, gap)| gap.since)
         {
-            self.skip(origin, gap.end(), now);
+            self.skip(origin, gap.end(), None, now);
         }
         while self.history_bytes > self.capacity
             && let Some(oldest) = self.history.pop_front()
@@ -276,6 +281,7 @@ impl EventLog {
             self.history_bytes -= oldest.size();
             if let Some(cursor) = self.cursors.get_mut(&oldest.origin) {
                 cursor.evicted = oldest.event.ltime;
+                cursor.absent = cursor.absent.max(oldest.seen);
             }
         }
         // All nodes forget the same origins, so their checksums still agree. The floor keeps a
@@ -285,7 +291,7 @@ impl EventLog {
         {
             self.cursors.remove(&origin);
             self.checksum ^= share(origin, last);
-            self.floor = self.floor.max(last.after(1));
+            self.raise_floor(last.after(1), now);
         }
     }
 }

@@ -17,11 +17,14 @@ use crate::tags;
 /// Children per node. A relay sends this many times the mean.
 const FAN_OUT: usize = 4;
 
-/// A range that covers at most this many regions gets one child per region.
-const MAX_REGION_CHILDREN: usize = 8;
+/// A range that covers at most this many regions, or else subnets, gets one child for each.
+const MAX_GROUPS: usize = 8;
 
 /// The bits of a position below those of the region.
 const ADDRESS_BITS: u32 = 48;
+
+/// The bits of a position below those of the subnet: a /16 in IPv4, a /48 in IPv6.
+const HOST_BITS: u32 = 32;
 
 /// Returns a member's position on the ring. This function is part of the wire format.
 pub(crate) fn position(addr: SocketAddr, meta: &[u8]) -> u64 {
@@ -29,9 +32,10 @@ pub(crate) fn position(addr: SocketAddr, meta: &[u8]) -> u64 {
     let port = u64::from(addr.port());
     let address = match addr.ip().to_canonical() {
         IpAddr::V4(ip) => u64::from(ip.to_bits()) << 16 | port,
-        // 12 bits for the /48 prefix keep a site together.
+
         IpAddr::V6(ip) => {
-            xxh3_64(&ip.octets()[..6]) >> 52 << 36 | xxh3_64_with_seed(&ip.octets(), port) >> 28
+            xxh3_64(&ip.octets()[..6]) >> ADDRESS_BITS << HOST_BITS
+                | xxh3_64_with_seed(&ip.octets(), port) >> HOST_BITS
         }
     };
     region << ADDRESS_BITS | address
@@ -95,12 +99,15 @@ impl<'a> RingView<'a> {
         if members.is_empty() {
             return Vec::new();
         }
-        let mut starts = self.region_starts(members.clone());
-        if !(2..=MAX_REGION_CHILDREN).contains(&starts.len()) {
-            let children = members.len().min(FAN_OUT);
-            starts.clear();
-            starts.extend((0..children).map(|n| members.start + n * members.len() / children));
-        }
+        let (count, children) = (members.len(), members.len().min(FAN_OUT));
+        let evenly = (0..children).map(|n| members.start + n * count / children);
+        // Scattered public addresses are no sign of distance, so subnets must be populated.
+        let subnets = || {
+            self.groups(&members, HOST_BITS)
+                .filter(|it| it.len() * 2 <= count)
+        };
+        let groups = self.groups(&members, ADDRESS_BITS).or_else(subnets);
+        let starts = groups.unwrap_or_else(|| evenly.collect());
         let child = |(n, &start): (usize, &usize)| match starts.get(n + 1) {
             // Two members share a position while an address is being reused.
             Some(&next) if self.position(next) == self.position(start) => {
@@ -112,18 +119,19 @@ impl<'a> RingView<'a> {
         starts.iter().enumerate().map(child).collect()
     }
 
-    /// Returns the index at which each region starts, giving up above [`MAX_REGION_CHILDREN`].
-    fn region_starts(self, members: Range<usize>) -> Vec<usize> {
+    /// Groups members by their position without its `low_bits`, and returns where each group starts.
+    /// Returns `None` if there is one group, or more than [`MAX_GROUPS`].
+    fn groups(self, members: &Range<usize>, low_bits: u32) -> Option<Vec<usize>> {
         let len = self.slots.len();
-        let region_end = |index| self.position(index) | ((1 << ADDRESS_BITS) - 1);
-        if region_end(0) == region_end(len - 1) {
-            return Vec::new();
+        let group_end = |index| self.position(index) | ((1 << low_bits) - 1);
+        if group_end(0) == group_end(len - 1) {
+            return None;
         }
-        let next = |&index: &usize| Some(index / len * len + self.first_after(region_end(index)));
-        core::iter::successors(Some(members.start), next)
-            .take_while(|index| *index < members.end)
-            .take(MAX_REGION_CHILDREN + 1)
-            .collect()
+        let next = |&index: &usize| Some(index / len * len + self.first_after(group_end(index)));
+        let starts = core::iter::successors(Some(members.start), next)
+            .take_while(|index| *index < members.end);
+        let starts: Vec<_> = starts.take(MAX_GROUPS + 1).collect();
+        (2..=MAX_GROUPS).contains(&starts.len()).then_some(starts)
     }
 
     fn first_after(self, position: u64) -> usize {
@@ -138,5 +146,81 @@ impl<'a> RingView<'a> {
     fn record(self, slot: Slot) -> &'a Record {
         let record = self.table.get(slot);
         record.expect("removing a live member changes the table's epoch")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+    use alloc::sync::Arc;
+
+    use super::*;
+    use crate::member::{Name, Profile, Versions};
+    use crate::rng::{Purpose, Rng};
+    use crate::swim::record::State;
+    use crate::{Instant, Tags, Wires};
+
+    /// Returns the positions of parent and child for each edge of the tree below a sector.
+    fn edges(ring: RingView<'_>, sector: Sector) -> Vec<(u64, u64)> {
+        let subtree = |(members, last): (Range<usize>, u64)| {
+            let after = ring.position(members.start);
+            let span = last.wrapping_sub(after);
+            edges(ring, Sector { after, span })
+                .into_iter()
+                .chain([(sector.after, after)])
+        };
+        ring.split(sector).into_iter().flat_map(subtree).collect()
+    }
+
+    #[test]
+    fn a_tree_reaches_each_member_once_and_enters_each_subnet_once() {
+        let meta = tags::announce(&Tags::new(), Versions::CURRENT, Wires::Auto).unwrap();
+        for seed in 0..100 {
+            let mut rng = Rng::new([seed; 32], Purpose::Setup);
+            let (count, subnets) = (20 + rng.below(200) as u8, 1 + rng.below(20) as u8);
+            let mut table = Table::new(0);
+            for n in 0..count {
+                let v4 = IpAddr::from([10, n % subnets, 0, n]);
+                let v6 = IpAddr::from([0xfd00, 0, u16::from(n % subnets), 0, 0, 0, 0, n.into()]);
+                let addr = SocketAddr::new(if seed % 2 == 0 { v4 } else { v6 }, 7946);
+                let profile = Profile::new(
+                    Name::new(&format!("n{n}")).unwrap(),
+                    addr,
+                    Versions::CURRENT,
+                    &meta,
+                );
+                table.insert(Record::new(
+                    Arc::new(profile),
+                    1,
+                    State::Alive,
+                    Instant::ZERO,
+                ));
+            }
+            let mut ring = Ring::default();
+            let ring = ring.view(&table);
+            let after = ring.position(rng.below(count.into()) as usize);
+            let edges = edges(
+                ring,
+                Sector {
+                    after,
+                    span: u64::MAX,
+                },
+            );
+
+            let mut reached: Vec<_> = edges.iter().map(|it| it.1).chain([after]).collect();
+            reached.sort_unstable();
+            assert!(
+                reached
+                    .into_iter()
+                    .eq((0..count.into()).map(|n| ring.position(n))),
+                "seed {seed}"
+            );
+            if usize::from(subnets) < MAX_GROUPS {
+                let crossings = edges
+                    .iter()
+                    .filter(|(from, to)| (from ^ to) >> HOST_BITS != 0);
+                assert_eq!(crossings.count(), usize::from(subnets) - 1, "seed {seed}");
+            }
+        }
     }
 }

@@ -201,7 +201,14 @@ impl Suspicion {
     }
 
     /// Adds time in which this node could not have heard a refutation.
-    pub(crate) fn postpone(&mut self, by: Duration) {
+    pub(crate) fn postpone(&mut self, by: Duration, config: &Config, now: Instant) {
+        // A suspicion that began with the input read after the stall has lost no time.
+        let full = timeout(
+            self.confirmations(),
+            self.wanted,
+            suspicion_timeouts(config, self.scale),
+        );
+        let by = by.min((now + full).since(self.deadline));
         self.deadline = self.deadline + by;
         self.wake = self.wake + by;
         // Pings from before the stall prove nothing about the present.
@@ -290,7 +297,7 @@ mod tests {
             ends.push(s.deadline().since(start).as_millis());
         }
         assert_eq!(ends, [30_000, 16_000, 7_810, 2_000]);
-        s.postpone(Duration::from_secs(1));
+        s.postpone(Duration::from_secs(1), &Config::lan(), s.deadline());
         assert_eq!(s.deadline().since(start).as_millis(), 3_000);
     }
 

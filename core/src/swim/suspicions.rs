@@ -189,10 +189,10 @@ impl Suspicions {
     }
 
     /// Gives all of them so much longer.
-    pub(crate) fn postpone(&mut self, by: Duration) {
+    pub(crate) fn postpone(&mut self, by: Duration, config: &Config, now: Instant) {
         self.firsts = Tournament::default();
         for place in 0..self.all.len() as u32 {
-            self.all[place].suspicion.postpone(by);
+            self.all[place].suspicion.postpone(by, config, now);
             self.enter(place);
         }
     }
@@ -307,8 +307,8 @@ mod tests {
                     }
                     6 => {
                         let by = Duration::from_millis(time);
-                        suspicions.postpone(by);
-                        model.values_mut().for_each(|it| it.postpone(by));
+                        suspicions.postpone(by, &Config::lan(), Instant::FAR_FUTURE);
+                        model.values_mut().for_each(|it| it.postpone(by, &Config::lan(), Instant::FAR_FUTURE));
                     }
                     _ => {
                         now = now + Duration::from_millis(time);

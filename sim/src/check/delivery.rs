@@ -11,8 +11,7 @@ use serf_core::{Event, Instant, LamportTime, UserEvent};
 use self::catch_up::CatchUp;
 use super::ledger::{Ledger, Receipt, Sent, up_since, uses_tree};
 use super::{
-    Check, Deed, NodeSet, Observation, Tally, Wants, What, sees_alive, settled, settling_time,
-    steady,
+    Check, Deed, Observation, Tally, Wants, What, sees_alive, settled, settling_time, steady,
 };
 use crate::world::World;
 
@@ -48,8 +47,8 @@ pub struct Delivery {
     spread: (usize, Option<LamportTime>),
     /// When each node last joined without replay, which skips earlier events.
     joined: BTreeMap<usize, Instant>,
-    /// Nodes restored from a snapshot, until their first loss report, which may be too wide.
-    restored: NodeSet,
+    /// The event clock of each node's snapshot. The node cannot tell which earlier events it delivered.
+    restored: BTreeMap<usize, Option<u64>>,
     deliveries: u64,
     judged: u64,
     missed: u64,
@@ -232,10 +231,7 @@ impl Check for Delivery {
                 let clock = snapshot.map(State::event_clock);
                 self.ledger.restart(node, clock);
                 self.catch_up.start(&self.ledger, seen, clock);
-                self.restored.remove(node);
-                if snapshot.is_some() {
-                    self.restored.insert(node);
-                }
+                self.restored.insert(node, clock);
             }
             What::Done(Deed::Join) => {
                 self.joined.insert(node, seen.at);
@@ -259,14 +255,15 @@ impl Check for Delivery {
             }
             What::Event(Event::EventsMissed { from, until }) => {
                 self.judge_deadlines(seen.world)?;
-                if !self.ledger.miss(node, *from..*until) && !self.restored.contains(node) {
+                if !self.ledger.miss(node, *from..*until)
+                    && Some(from.get()) > self.restored.get(&node).copied().flatten()
+                {
                     let times = from.get()..until.get();
                     return Err(format!(
                         "node {node} reported Lamport times {times:?} as missed, but had \
                          delivered every event in that range"
                     ));
                 }
-                self.restored.remove(node);
             }
             _ => {}
         }

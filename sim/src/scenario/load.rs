@@ -17,8 +17,8 @@ const MARKER: [u8; 4] = [0xf3, 0x9a, 0x5c, 0xe1];
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Draining ends after a step without outstanding events or queued gossip.
 const DRAIN_STEP: Duration = Duration::from_millis(250);
-/// Long enough for a broadcast to die out, and too short to be marked as failed.
-const ISOLATION_TIME: Duration = Duration::from_secs(3);
+/// A leaf's parent is among this many of its predecessors on the ring.
+const POSSIBLE_PARENTS: usize = 8;
 
 /// A constant rate of user events, for [`Trial::measure_load`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -167,9 +167,10 @@ impl Trial {
         }))
     }
 
-    /// Isolates the last node for three seconds, during which node 0 broadcasts one update.
+    /// Cuts the last node off from its possible parents in the tree, so that only repair can bring
+    /// it the update that node 0 then broadcasts.
     ///
-    /// Returns the time from reconnection until the node has the update, rounded up to a
+    /// Returns the time from the broadcast until the node has the update, rounded up to a
     /// millisecond, and all bytes that it sent and received meanwhile. Returns `None` if it still
     /// lacks the update after a minute.
     ///
@@ -183,7 +184,10 @@ impl Trial {
     ) -> Result<Option<(Duration, u64)>, Failure> {
         let mut world = self.warmed_up(seed, warm_up)?;
         let last = world.len() - 1;
-        world.cut_for(Cut::between([last], 0..last), ISOLATION_TIME);
+        world.cut_for(
+            Cut::between([last], last.saturating_sub(POSSIBLE_PARENTS).max(1)..last),
+            DRAIN_TIMEOUT,
+        );
         let sent = match missed {
             Missed::Event => world.user_event(0, "missed", &[b'x'; 100]).map(drop),
             Missed::MemberUpdate => world
@@ -194,7 +198,6 @@ impl Trial {
         let incarnation =
             |world: &World, at| Some(world.node(at)?.member(world.name(0))?.incarnation());
         let updated = incarnation(&world, 0);
-        world.run_for(ISOLATION_TIME)?;
         let bytes = |world: &World| {
             let usage = world.usage(last);
             usage.bytes_sent() + usage.datagram_bytes_received + usage.stream_bytes_received

@@ -27,7 +27,7 @@ const MAX_LINKS: usize = 512;
 const IDLE_PROBES: u32 = 30;
 
 /// Bytes of a packet that are not items: the packet's header and that of the hop.
-pub(super) const HOP_OVERHEAD: usize = 20;
+pub(super) const HOP_OVERHEAD: usize = 40;
 
 /// The same for a legacy peer: the packet's headers and a ping, without its two names.
 const PING_OVERHEAD: usize = 100;
@@ -211,7 +211,8 @@ fn schedule(link: &mut Link, cx: &mut Cx) {
         None => {}
     }
     if let Some(at) = link.timeout_at(cx) {
-        cx.timers.set_earlier(Timer::Link, at);
+        // An ack can shorten the timeout of an older packet to one that has passed.
+        cx.timers.set_earlier(Timer::Link, at.max(cx.now));
     }
 }
 

@@ -38,6 +38,11 @@ impl Serf {
             let extension = SyncExtension {
                 from: (&cx.name).into(),
                 checksums,
+                floor: if events.truncated {
+                    clocks.event
+                } else {
+                    self.log.floor()
+                },
                 events: &events.list,
                 gossiped: &gossiped.list,
             };

@@ -17,9 +17,10 @@ use crate::node::cx::Cx;
 use crate::node::repair::watch_gaps;
 use crate::serf::clock::LamportTime;
 use crate::serf::event::UserEvent;
-use crate::serf::event_log::{LogItem, Logged, Released};
+use crate::serf::event_log::{LogItem, Logged, Released, seen_at};
 use crate::serf::limits::check_user_event;
 use crate::serf::window::Refused;
+use crate::time::Instant;
 use crate::wire::native::{self, Items};
 
 /// An upper bound on the bytes of a packet that are not messages.
@@ -67,7 +68,12 @@ impl Serf {
     }
 
     /// Adds an event to the log. Call [`deliver_events`](Self::deliver_events) afterwards.
-    pub(in crate::node) fn on_chained_event(&mut self, chained: &ChainedEvent<'_>, cx: &mut Cx) {
+    pub(in crate::node) fn on_chained_event(
+        &mut self,
+        chained: &ChainedEvent<'_>,
+        seen: Option<Instant>,
+        cx: &mut Cx,
+    ) {
         let ChainedEvent {
             origin,
             previous,
@@ -78,22 +84,34 @@ impl Serf {
         } else if self.log.lacks(origin, event.ltime) {
             let buffered = self.events.insert(&event, self.clocks.event.time());
             let event = buffered.unwrap_or_else(|_| UserEvent::from(&event));
-            self.log.insert(Logged {
-                origin,
-                previous,
-                event,
-                received: cx.now,
-            });
+            self.log.insert(
+                Logged {
+                    origin,
+                    previous,
+                    event,
+                    seen,
+                },
+                cx.now,
+            );
         } else {
             cx.counters.duplicate_events += 1;
         }
     }
 
-    /// Applies a delta of the log. Call [`deliver_events`](Self::deliver_events) afterwards.
-    pub(in crate::node) fn apply_log(&mut self, delta: &[u8], cx: &mut Cx) {
+    /// Applies a delta of the log, ignoring the events before `from`. Call
+    /// [`deliver_events`](Self::deliver_events) afterwards.
+    pub(in crate::node) fn apply_log(&mut self, delta: &[u8], from: LamportTime, cx: &mut Cx) {
         for item in Items::<LogItem<'_>>::new(delta) {
             match item {
-                Ok(LogItem::Event(event)) => self.on_chained_event(&event, cx),
+                Ok(LogItem::Event(it, age)) if it.event.ltime < from => {
+                    self.log
+                        .ignore(it.origin, it.event.ltime, seen_at(age, cx.now), cx.now)
+                }
+                Ok(LogItem::Omitted(it)) if it.last < from => {
+                    self.log
+                        .ignore(it.origin, it.last, seen_at(it.age, cx.now), cx.now)
+                }
+                Ok(LogItem::Event(it, age)) => self.on_chained_event(&it, seen_at(age, cx.now), cx),
                 Ok(LogItem::Omitted(it)) if self.clocks.event.witness(it.last) => {
                     self.log.on_omitted(it, cx.now);
                 }

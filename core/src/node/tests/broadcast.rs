@@ -229,6 +229,7 @@ fn arbitrary_payloads_do_not_stop_a_node() {
         let hop = packet(&Message::Hop(Hop {
             seq: 0,
             target,
+            source: addr(1),
             items: &items,
         }));
         cluster.nodes[0].handle_datagram(addr(1), &hop, cluster.now);

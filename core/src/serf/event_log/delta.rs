@@ -18,7 +18,8 @@ use crate::time::Instant;
 /// One item of a delta.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum LogItem<'a> {
-    Event(#[serde(borrow)] ChainedEvent<'a>),
+    /// An event, and how many milliseconds ago it was first seen.
+    Event(#[serde(borrow)] ChainedEvent<'a>, Option<u32>),
     Omitted(Omitted),
 }
 
@@ -26,18 +27,28 @@ pub(crate) enum LogItem<'a> {
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Omitted {
     #[serde(with = "postcard::fixint::le")]
-    origin: u64,
+    pub(crate) origin: u64,
     pub(crate) last: LamportTime,
     /// True if they have aged out of the sender's history, and so out of everyone's. Otherwise the
     /// sender never had them, and another peer may.
     evicted: bool,
+    /// How many milliseconds ago the last of them was first seen, if that is known.
+    pub(crate) age: Option<u32>,
+}
+
+/// Returns the instant that lies `age` milliseconds back; `None` if the clock started later.
+pub(crate) fn seen_at(age: Option<u32>, now: Instant) -> Option<Instant> {
+    let age = Duration::from_millis(age?.into());
+    Some(Instant::ZERO + now.since(Instant::ZERO).checked_sub(age)?)
 }
 
 /// The part of one origin's chain that a requester lacks.
 struct Wanted {
     after: LamportTime,
     last: LamportTime,
-    floor: LamportTime,
+    evicted: LamportTime,
+    /// When the newest event that is left out was first seen.
+    absent: Option<Instant>,
     /// False if the requester has seen a gap, so that it needs even the newest events.
     settled_only: bool,
 }
@@ -47,7 +58,7 @@ impl EventLog {
         self.checksum
     }
 
-    /// Returns the time before which this node needs no events of unknown origins.
+    /// Returns the time before which this node needs no events.
     pub(crate) const fn floor(&self) -> LamportTime {
         self.floor
     }
@@ -79,12 +90,13 @@ impl EventLog {
         out: &mut Delta,
     ) {
         let mut wanted = self.wanted(request);
-        let omitted = |origin, last| {
-            let evicted = last <= self.cursor(origin).evicted;
+        let age = |seen| u32::try_from(now.since(seen).as_millis()).unwrap_or(u32::MAX);
+        let omitted = |origin, last, chain: &Wanted| {
             LogItem::Omitted(Omitted {
                 origin,
                 last,
-                evicted,
+                evicted: last <= chain.evicted,
+                age: chain.absent.map(age),
             })
         };
         for logged in &self.history {
@@ -95,22 +107,26 @@ impl EventLog {
             let Some(chain) = wanted.get_mut(&logged.origin) else {
                 continue;
             };
-            if time <= chain.after || time < chain.floor || time > chain.last {
+            if time <= chain.after || time > chain.last {
+                continue;
+            }
+            if time.get() < request.since {
+                chain.absent = chain.absent.max(logged.seen);
                 continue;
             }
             if logged.previous > chain.after {
-                out.push(&omitted(logged.origin, logged.previous));
+                out.push(&omitted(logged.origin, logged.previous, chain));
             }
-            if chain.settled_only && logged.received + settling > now {
+            if chain.settled_only && logged.seen.is_some_and(|seen| seen + settling > now) {
                 wanted.remove(&logged.origin);
                 continue;
             }
-            out.push(&LogItem::Event(logged.message()));
+            out.push(&LogItem::Event(logged.message(), logged.seen.map(age)));
             chain.after = time;
         }
         for (origin, chain) in wanted {
             if chain.after < chain.last {
-                out.push(&omitted(origin, chain.last));
+                out.push(&omitted(origin, chain.last, &chain));
             }
         }
     }
@@ -122,7 +138,8 @@ impl EventLog {
             let chain = Wanted {
                 after: LamportTime::new(after),
                 last: cursor.last.min(LamportTime::new(last)),
-                floor: LamportTime::new(if after == 0 { request.since } else { 0 }),
+                evicted: cursor.evicted,
+                absent: cursor.absent,
                 settled_only: gap_end == 0,
             };
             (chain.after < chain.last).then_some((origin, chain))
@@ -136,12 +153,13 @@ impl EventLog {
             origin,
             last,
             evicted,
+            age,
         } = omitted;
         if last <= self.last(origin) {
             return;
         }
-        if evicted || self.has_passed(origin, last) {
-            self.skip(origin, last, now);
+        if evicted || last < self.floor {
+            self.skip(origin, last, seen_at(age, now), now);
         } else {
             let gap = self.gap(origin, now);
             gap.expected = gap.expected.max(last);

@@ -11,13 +11,16 @@ fn add(log: &mut EventLog, origin: u64, previous: u64, time: u64) {
     let mut event = UserEvent::new("name", b"");
     event.ltime = LamportTime::new(time);
     if log.lacks(origin, event.ltime) {
-        let (previous, received) = (LamportTime::new(previous), Instant::ZERO);
-        log.insert(Logged {
-            origin,
-            previous,
-            event,
-            received,
-        });
+        let (previous, seen) = (LamportTime::new(previous), Some(Instant::ZERO));
+        log.insert(
+            Logged {
+                origin,
+                previous,
+                event,
+                seen,
+            },
+            Instant::ZERO,
+        );
     }
 }
 
@@ -37,7 +40,7 @@ fn repair(log: &mut EventLog, peer: &EventLog) {
     peer.delta(&request, Duration::ZERO, Instant::ZERO, &mut delta);
     for item in Items::new(&delta.list) {
         match item.unwrap() {
-            LogItem::Event(it) => add(log, it.origin, it.previous.get(), it.event.ltime.get()),
+            LogItem::Event(it, _) => add(log, it.origin, it.previous.get(), it.event.ltime.get()),
             LogItem::Omitted(it) => log.on_omitted(it, Instant::ZERO),
         }
     }
@@ -121,6 +124,26 @@ fn a_forgotten_origin_can_go_on_but_is_not_delivered_twice() {
     log.take();
     add(&mut log, 1, 0, 1);
     add(&mut log, 2, 2, 20_000);
+    log.expire(SECOND, Instant::ZERO + SECOND);
     assert_eq!(released(&mut log), [Ok(20_000)]);
     assert_eq!(log.cursors.len(), MAX_ORIGINS);
+}
+
+#[test]
+fn a_new_event_below_the_floor_is_reported() {
+    let mut log = peer(10, 20);
+    let now = Instant::ZERO + SECOND;
+    let mut event = UserEvent::new("name", b"");
+    event.ltime = LamportTime::new(11);
+    let previous = LamportTime::new(10);
+    log.insert(
+        Logged {
+            origin: 7,
+            previous,
+            event,
+            seen: Some(now),
+        },
+        now,
+    );
+    assert_eq!(released(&mut log), [Err(11..12)]);
 }

@@ -53,7 +53,7 @@
 //! | 27 | batch | on streams only: a packet of any length |
 //! | 28 | batch offer | name of who has much news |
 //! | 29 | batch request | on streams only: a Bloom filter; the answer is a batch of what is not in it |
-//! | 30 | hop | seq (u32), target (u32), list of span, members, payload; see `message/broadcast.rs` |
+//! | 30 | hop | seq (u32), target (u32), source address, list of span, members, payload; see `message/broadcast.rs` |
 //! | 31 | hop ack | seq (u32), partial |
 //! | 32 | checksums | of members, events, state and gossiped events |
 //!
