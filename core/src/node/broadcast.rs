@@ -207,7 +207,7 @@ impl Broadcast {
     /// Ends the commands that every responsive child has acknowledged, or that are due at `now`.
     pub(super) fn finish_commands(&mut self, now: Instant, cx: &mut Cx) {
         self.awaited.retain(|&Awaited { id, deadline, acks }| {
-            let responsive = self.links.iter().filter(|link| !link.is_silent());
+            let responsive = self.links.active().filter(|link| !link.is_silent());
             let mut pending = responsive.flat_map(Link::items);
             let complete = acks > 0 && !pending.any(|item| item.command == Some(id));
             if complete || deadline <= now {
@@ -286,7 +286,7 @@ impl Broadcast {
         };
         let queues = self
             .links
-            .iter()
+            .active()
             .filter(|it| it.peer.legacy.is_none())
             .filter_map(stats);
         queues.max_by_key(|it| it.depth).unwrap_or_default()

@@ -1,7 +1,7 @@
 //! The bounded table of a node's links, and their timer.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -92,6 +92,8 @@ pub(in crate::node) enum Content {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Links {
     by_peer: BTreeMap<PeerId, Box<Link>>,
+    /// The links that have something queued or in flight.
+    active: BTreeSet<PeerId>,
     /// Packets without an ack. They stay after their timeout, so that a late ack still corrects
     /// the round-trip estimate.
     unacked: BTreeMap<u32, (PeerId, Instant)>,
@@ -104,8 +106,9 @@ impl Links {
         self.by_peer.get(&peer).map(|link| &**link)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Link> {
-        self.by_peer.values().map(|link| &**link)
+    /// Returns the links that have something queued or in flight.
+    pub(super) fn active(&self) -> impl Iterator<Item = &Link> {
+        self.active.iter().filter_map(|peer| self.get(*peer))
     }
 
     pub(super) fn on_probe(&mut self, round_trip: Duration) {
@@ -122,6 +125,7 @@ impl Links {
         }
         let new = || Box::new(Link::new(peer.clone(), self.expected_round_trip));
         let link = self.by_peer.entry(peer.id).or_insert_with(new);
+        self.active.insert(peer.id);
         link.peer = peer;
         link.push(item, cx);
         schedule(link, cx);
@@ -160,6 +164,12 @@ impl Links {
         let (peer, sent) = self.unacked.remove(&seq)?;
         let link = self.by_peer.get_mut(&peer)?;
         let items = link.on_ack(seq, cx.now.since(sent));
+        if link.idle_since().is_some() {
+            self.active.remove(&peer);
+        }
+        if self.active.is_empty() {
+            cx.timers.stop(Timer::Link);
+        }
 
         schedule(link, cx);
         Some((link.peer.position, items))
@@ -168,12 +178,13 @@ impl Links {
     /// Handles [`Timer::Link`]. Returns the items that need another relay.
     pub(super) fn on_timer(&mut self, cx: &mut Cx) -> Vec<(Item, Sector)> {
         let mut reclaimed = Vec::new();
-        for link in self.by_peer.values_mut() {
-            if link.idle_since().is_none() {
+        self.active.retain(|peer| {
+            self.by_peer.get_mut(peer).is_some_and(|link| {
                 link.expire(&mut reclaimed, cx);
                 schedule(link, cx);
-            }
-        }
+                link.idle_since().is_none()
+            })
+        });
         reclaimed.sort_by_key(|(item, _)| item.created);
         reclaimed
     }
@@ -189,7 +200,8 @@ impl Links {
 
     fn evict_idle(&mut self) -> bool {
         let idle = self
-            .iter()
+            .by_peer
+            .values()
             .filter_map(|it| Some((it.idle_since()?, it.peer.id)));
         let oldest = idle.min();
         oldest.is_some_and(|(_, peer)| self.by_peer.remove(&peer).is_some())

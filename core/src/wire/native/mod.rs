@@ -69,7 +69,7 @@
 //!
 //! Pings and acks go over streams, too. Metadata is what the reference system writes: 0xff and a
 //! msgpack map of strings, 512 bytes at most; what follows it says that this wire is understood
-//! (`docs/protocol.md`, "Which wire to whom").
+//! (`docs/protocol.md`, "Wire formats").
 //!
 //! The messages of a packet, for example, after its five bytes of header:
 //!
