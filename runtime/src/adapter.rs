@@ -268,6 +268,9 @@ pub async fn start<R: Runtime>(
     }
     if let Some(remembered) = &remembered {
         node.restore(&remembered.snapshot);
+        if let Some(cursors) = &remembered.cursors {
+            node.restore_event_cursors(cursors);
+        }
         if let Some(state) = &remembered.state
             && let Err(error) = node.restore_state(state, clock.now())
         {

@@ -253,7 +253,7 @@ impl Driver {
         }
     }
 
-    /// Stops the node without leaving. The next [`poll`](Self::poll) returns [`Io::Stop`]. Call
+    /// Stops the node without leaving: [`poll`](Self::poll) drains it and returns [`Io::Stop`]. Call
     /// this when the last handle is dropped.
     pub fn stop(&mut self) {
         self.stopping = true;
@@ -263,10 +263,6 @@ impl Driver {
     pub fn poll(&mut self, buf: &mut Vec<u8>) -> Io {
         loop {
             buf.clear();
-            if self.stopping {
-                self.ending.say(Ok(()));
-                return Io::Stop;
-            }
             return match self.node.poll_action(buf) {
                 Action::SendDatagram { to } => Io::Send { to },
                 Action::OpenStream { id, to } => {
@@ -305,6 +301,11 @@ impl Driver {
                         None => self.end_rejoin(&outcome),
                     }
                     continue;
+                }
+                // Only a drained node stops: its cursors count queued events as delivered.
+                Action::Wait(_) if self.stopping => {
+                    self.ending.say(Ok(()));
+                    Io::Stop
                 }
                 Action::Wait(Some(_)) if self.outlet.flow(&mut self.node, self.now) => continue,
                 Action::Wait(Some(deadline)) => {

@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use async_channel::{Receiver, Sender};
 use serf_core::keyring::Keyring;
-use serf_core::snapshot::{Record, Recorder, Recovered, State};
+use serf_core::snapshot::{EventCursors, Record, Recorder, Recovered, State};
 use serf_core::{Event, Instant, Node, NodeState};
 use tracing::{error, warn};
 
 use crate::command::{Kind, WeakAsker};
 use crate::files::{FileError, SnapshotStatus, SnapshotWriter, StateFile, save_keyring};
+use crate::files::{save_cursors, take_cursors};
 
 /// How often the clocks are looked at.
 const CLOCKS: Duration = Duration::from_millis(500);
@@ -31,6 +32,7 @@ pub(crate) struct Keeper {
 /// What a node knew before its restart.
 #[derive(Debug)]
 pub(crate) struct Remembered {
+    pub(crate) cursors: Option<EventCursors>,
     pub(crate) snapshot: State,
     /// What it said beyond its tags.
     pub(crate) state: Option<NodeState>,
@@ -38,6 +40,7 @@ pub(crate) struct Remembered {
 
 #[derive(Debug)]
 struct Snapshot {
+    path: PathBuf,
     writer: SnapshotWriter,
     recorder: Recorder,
     /// When the clocks were recorded last.
@@ -87,6 +90,7 @@ impl Keeper {
         report_skipped(path, &recovered);
         let (state, before) = StateFile::beside(path).unzip();
         let snapshot = Snapshot {
+            path: path.to_owned(),
             writer,
             recorder: Recorder::new(&recovered.state),
             clocks_at: Instant::ZERO,
@@ -95,6 +99,10 @@ impl Keeper {
         };
         let snapshot = Some(snapshot);
         let remembered = Remembered {
+            cursors: take_cursors(path).unwrap_or_else(|error| {
+                warn!("{error}; resuming from the snapshot's event clock");
+                None
+            }),
             snapshot: recovered.state,
             state: before.flatten(),
         };
@@ -148,6 +156,12 @@ impl Keeper {
                 file.close(node.own_state()).await;
             }
             let status = snapshot.writer.close().await;
+            if let Some(cursors) = snapshot.recorder.cursors(node)
+                && let Err(error) =
+                    blocking::unblock(move || save_cursors(&snapshot.path, &cursors)).await
+            {
+                warn!("{error}; the next run will resume from the snapshot's event clock");
+            }
             if let Some(trouble) = status.trouble {
                 error!(trouble, "the snapshot is not complete");
             }

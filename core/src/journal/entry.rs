@@ -18,6 +18,7 @@ use crate::node::Node;
 use crate::serf::key_report::KeyOperation;
 use crate::serf::keyring::{Key, Keyring};
 use crate::serf::query::{NoAnswer, QueryKey, QueryParams};
+use crate::serf::snapshot::EventCursors;
 use crate::serf::snapshot::State;
 use crate::state::NodeState;
 use crate::tags::Tags;
@@ -263,6 +264,8 @@ pub enum Input<'a> {
     },
     /// [`Node::restore_state`].
     RestoreState(Cow<'a, NodeState>),
+    /// [`Node::restore_event_cursors`].
+    RestoreEventCursors(Cow<'a, EventCursors>),
 }
 
 impl<'a> Input<'a> {
@@ -297,7 +300,7 @@ impl<'a> Input<'a> {
             Self::Failed(..) => "stream failed",
             Self::Join { .. } => "join",
             Self::Rejoin => "rejoin",
-            Self::Restore(_) => "snapshot restored",
+            Self::Restore(_) | Self::RestoreEventCursors(_) => "snapshot restored",
             Self::Leave => "leave",
             Self::ForceLeave { .. } => "force-leave",
             Self::SetTags(_) => "tags",
@@ -367,6 +370,7 @@ impl<'a> Input<'a> {
             Self::RemoveState { key } => {
                 let _ = node.remove_state(key, now);
             }
+            Self::RestoreEventCursors(cursors) => node.restore_event_cursors(cursors),
             Self::RestoreState(saved) => {
                 let _ = node.restore_state(saved, now);
             }

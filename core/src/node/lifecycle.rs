@@ -26,7 +26,7 @@ use crate::journal::Input;
 use crate::member::Name;
 use crate::message::{MemberTime, RawName};
 use crate::serf::intent::{Intent, IntentNews};
-use crate::serf::snapshot::State as Snapshot;
+use crate::serf::snapshot::{EventCursors, State as Snapshot};
 use crate::swim::accuser::Accuser;
 use crate::swim::order::Order;
 use crate::swim::record::State;
@@ -168,6 +168,16 @@ impl Node {
                 .log
                 .raise_floor(self.serf.events.floor(), self.cx.now);
         }
+    }
+
+    /// Resumes each sender's events exactly where the previous run stopped.
+    ///
+    /// Call it directly after [`restore`](Self::restore). Cursors that do not belong to that snapshot
+    /// are ignored.
+    pub fn restore_event_cursors(&mut self, cursors: &EventCursors) {
+        self.tape
+            .input(None, || Input::RestoreEventCursors(Cow::Borrowed(cursors)));
+        self.serf.log.restore(cursors, self.cx.now);
     }
 
     /// Dials the failed members in random order until one answers, and exchanges state with it.

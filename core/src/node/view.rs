@@ -11,6 +11,7 @@ use crate::message::Payload;
 use crate::serf::clock::LamportTime;
 use crate::serf::coordinate::Coordinate;
 use crate::serf::keyring::Keyring;
+use crate::serf::snapshot::EventCursors;
 use crate::state::NodeState;
 use crate::stats::{Counters, QueueReport};
 use crate::swim::record::Record;
@@ -152,6 +153,12 @@ impl Node {
     #[must_use]
     pub fn cannot_decrypt(&self) -> bool {
         self.transport.envelope.is_deaf()
+    }
+
+    pub(crate) fn event_cursors(&self, event_clock: u64) -> EventCursors {
+        let mut cursors = self.serf.log.save(event_clock);
+        cursors.floor = cursors.floor.max(self.serf.gossiped.unclaimed_until());
+        cursors
     }
 
     pub(super) fn own_record(&self) -> &Record {

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::delta::{LogItem, seen_at};
 use super::clock::LamportTime;
 use super::event::UserEvent;
+use super::snapshot::EventCursors;
 use crate::message::ChainedEvent;
 use crate::reconcile::Entry;
 use crate::time::Instant;
@@ -173,6 +174,26 @@ impl EventLog {
     pub(crate) fn raise_floor(&mut self, floor: LamportTime, now: Instant) {
         if floor > self.floor {
             (self.floor, self.floor_set) = (floor, now);
+        }
+    }
+
+    /// Returns the cursors, for a snapshot with this event clock.
+    pub(crate) fn save(&self, event_clock: u64) -> EventCursors {
+        let origins = self.cursors.iter().map(|(id, it)| (*id, it.last)).collect();
+        EventCursors {
+            event_clock,
+            floor: self.floor,
+            origins,
+        }
+    }
+
+    /// Replaces the floor of a snapshot by its cursors. Cursors of another snapshot are ignored.
+    pub(crate) fn restore(&mut self, saved: &EventCursors, now: Instant) {
+        if self.is_empty() && self.floor == LamportTime::new(saved.event_clock).after(1) {
+            self.floor = self.floor.min(saved.floor);
+            for (&origin, &last) in &saved.origins {
+                self.ignore(origin, last, None, now);
+            }
         }
     }
 

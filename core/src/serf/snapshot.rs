@@ -5,6 +5,7 @@
 //! adapters' business. The format is that of the reference system, so that either can take over
 //! the other's file; what we add is a comment to it.
 
+mod cursors;
 mod recorder;
 mod replay;
 mod state;
@@ -16,6 +17,7 @@ use core::net::SocketAddr;
 
 use crate::member::Name;
 
+pub use cursors::EventCursors;
 pub use recorder::Recorder;
 pub use replay::{Recovered, Replay, Skipped};
 pub use state::State;

@@ -3,6 +3,7 @@
 //! This module needs no runtime. The load and save functions block, so call them before the node
 //! starts or on a blocking thread. [`SnapshotWriter`] runs its own thread.
 
+mod cursors;
 mod journal;
 mod keyring;
 mod replace;
@@ -18,6 +19,7 @@ use std::path::{Path, PathBuf};
 
 use serf_core::keyring::KeyringError;
 
+pub(crate) use cursors::{save_cursors, take_cursors};
 pub use journal::JournalLimits;
 pub(crate) use journal::{JournalWriter, Lost};
 pub use keyring::{load_keyring, save_keyring};

@@ -59,6 +59,13 @@ impl GossipedEvents {
         !self.unclaimed.is_empty() && self.unclaimed.remove(&key(event))
     }
 
+    /// Returns the time after that of the last delivery for which the log has no cursor.
+    pub(in crate::node) fn unclaimed_until(&self) -> LamportTime {
+        self.unclaimed
+            .last()
+            .map_or(LamportTime::ZERO, |(time, _)| time.after(1))
+    }
+
     pub(in crate::node) fn newest(&self) -> Option<LamportTime> {
         self.recent.last_key_value().map(|((time, _), _)| *time)
     }

@@ -215,3 +215,25 @@ fn a_member_that_the_others_have_forgotten_meanwhile_is_not_listed_after_a_resta
     assert_eq!(cluster.status(0, 3), None);
     assert_eq!(cluster.nodes[0].alive_count(), 3);
 }
+
+#[test]
+fn cursors_recover_a_concurrent_event_that_was_in_flight_at_the_stop() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.deaf.insert((1, 2));
+    cluster.say(0, "delivered");
+    cluster.say(1, "in flight");
+    cluster.run(SECOND / 100);
+    assert_eq!(cluster.user_events(2), ["delivered"]);
+
+    let mut snapshot = cluster.snapshot(2);
+    snapshot.apply(&Record::Alive {
+        name: name(0),
+        addr: addr(0),
+    });
+    let cursors = Recorder::new(&snapshot).cursors(&cluster.nodes[2]).unwrap();
+    cluster.restart(2, &snapshot, 2);
+    cluster.nodes[2].restore_event_cursors(&cursors);
+    cluster.deaf.clear();
+    cluster.run(10 * SECOND);
+    assert_eq!(cluster.user_events(2), ["delivered", "in flight"]);
+}

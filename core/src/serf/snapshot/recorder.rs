@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use super::EventCursors;
 use super::{Record, State};
 use crate::event::{Event, MemberEventKind};
 use crate::node::Node;
@@ -63,5 +64,11 @@ impl Recorder {
             self.query_clock = clock;
             out.push(Record::QueryClock(clock));
         }
+    }
+
+    /// Returns the event cursors of a drained node that will get no more input; `None` if it has none.
+    #[must_use]
+    pub fn cursors(&self, node: &Node) -> Option<EventCursors> {
+        Some(node.event_cursors(self.event_clock)).filter(|it| !it.origins.is_empty())
     }
 }
