@@ -5,6 +5,8 @@
 //! something changed. What is true then, the node is asked, so that no order of events matters.
 
 mod doubt;
+mod instance;
+mod snapshot;
 mod view;
 
 use std::sync::Arc;
@@ -15,9 +17,11 @@ use serf_tokio::{Events, Handle};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
+pub(crate) use crate::service::is_name;
 use doubt::Doubt;
 pub(crate) use doubt::Trust;
-#[cfg(test)]
+pub(crate) use instance::{Instance, State};
+pub(crate) use snapshot::{Directory, Endpoint, Host, Service, Snapshot};
 pub(crate) use view::LastEvent;
 use view::LastEvents;
 pub(crate) use view::{AllStates, Node, View};
@@ -46,9 +50,55 @@ impl Catalogue {
         self.views.subscribe()
     }
 
+    /// Returns a receiver of the current snapshot and all later ones.
+    pub(crate) fn snapshots(&self) -> Snapshots {
+        let mut views = self.views();
+        let (sender, snapshots) = watch::channel(Arc::default());
+        tokio::spawn(async move {
+            loop {
+                let view = Arc::clone(&views.borrow_and_update());
+                let hosts = view.members.iter().map(host).map(Arc::new).collect();
+                let snapshot = Snapshot {
+                    local: view.local.clone(),
+                    directory: Arc::new(Directory::new(hosts)),
+                    events: Arc::new(view.events.clone()),
+                    states: Arc::clone(&view.states),
+                    trust: view.trust,
+                };
+                if sender.send(Arc::new(snapshot)).is_err() || views.changed().await.is_err() {
+                    return;
+                }
+            }
+        });
+        snapshots
+    }
+
     /// Why others should doubt this node, too, if they should.
     pub(crate) fn doubt(&self) -> Option<String> {
         self.views.borrow().trust.reason()
+    }
+}
+
+/// Receives snapshots. The initial one has no hosts and is [`Trust::Alone`].
+pub(crate) type Snapshots = watch::Receiver<Arc<Snapshot>>;
+
+fn host(node: &Node) -> Host {
+    let instance = |offer: &crate::service::Offer| Instance {
+        state: match offer.state {
+            _ if !node.there => State::Failed,
+            crate::service::State::Up => State::Up,
+            crate::service::State::Down => State::Down,
+            crate::service::State::Out => State::Out,
+        },
+        ..Instance::new(&offer.name, offer.port)
+    };
+    Host {
+        name: node.name.clone(),
+        addr: node.addr,
+        status: node.status,
+        present: node.there,
+        tags: node.tags.clone(),
+        instances: node.offers.iter().map(instance).map(Arc::new).collect(),
     }
 }
 
@@ -115,6 +165,22 @@ pub(crate) mod fixture {
 
     use super::Node;
     use crate::service::offers;
+
+    /// Returns a member with these tags.
+    pub(crate) fn host(name: &str, ip: &str, status: Status, tags: &[(&str, &str)]) -> super::Host {
+        super::host(&node(name, ip, status, tags))
+    }
+
+    /// Returns a trusted snapshot of these members, as seen by `local`.
+    pub(crate) fn snapshot(local: &str, hosts: Vec<super::Host>) -> super::Snapshot {
+        let hosts = hosts.into_iter().map(Into::into).collect();
+        super::Snapshot {
+            local: local.to_owned(),
+            directory: super::Directory::new(hosts).into(),
+            trust: super::Trust::Sure,
+            ..Default::default()
+        }
+    }
 
     /// A member with these tags.
     pub(crate) fn node(name: &str, ip: &str, status: Status, tags: &[(&str, &str)]) -> Node {
