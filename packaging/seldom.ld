@@ -12,7 +12,8 @@ SECTIONS
     {
         *(.text*7raw_vec* .text*reserve_rehash* .text*14event_listener* .text*12tracing_core*)
         *(.text*3std4sync* .text*3std3sys* .text*3std6thread* .text*9once_cell* .text*9getrandom*)
-        *(.text*7service8Services* .text*5offer7is_name* .text*8template9Templates*)
+        *(.text*8registry8Services* .text*8instance7is_name* .text*8template9Templates*)
+        *(.text*7service12announcement* .text*9catalogue9Catalogue* .text*5inbox5Inbox* .text*7damping5Flaps*)
         *(.text*4core3ptr*drop_in_place* .text*fills_ack*)
         *(.text*3cli4main* .text*3cli3run* .text*3cli5agent* .text*3cli5flags* .text*cli..agent..*)
         *(.text*cli..flags..* .text*cli6remote4tags*)
@@ -33,6 +34,7 @@ SECTIONS
 
         /* Services, templates and names. */
         *(.text*9minijinja?* .text*minijinja..* .text*10simple_dns?* .text*simple_dns..*)
+        *(.text*rustls?* .text*webpki?* .text*4ring?* .text*ring_core_*) *libring-*.rlib:*(.text*)
         *(.text*serf_agent9catalogue* .text*serf_agent..catalogue*)
         *(.text*serf_agent7service* .text*serf_agent..service*)
         *(.text*serf_agent8template* .text*serf_agent..template*)

@@ -7,13 +7,14 @@
 //!
 //! - [`cli`], [`config`], [`duration`]: the command line, a file per command; from flags and files
 //!   to settings
-//! - `agent`: a running agent: node, coalesced events, signals, health, what happened to members
+//! - `daemon`: the process: start-up, signals, reload and exit
+//! - `agent`: the state that its parts share: node, coalesced events, tags, health, member history
 //! - `handler`, `event`, `shell`: commands that run on events: filters, the task that runs them,
 //!   what they are told
 //! - [`rpc`]: RPC, either side
-//! - `catalogue`: what is there now, and whether that can be trusted
-//! - `service`, `template`, `dns`: checks, and tags that tell of them; files that follow the
-//!   catalogue; names for what is in it
+//! - `service`: this agent's service instances and their checks
+//! - `catalogue`: indexed snapshots of the cluster, with self-preservation and flap damping
+//! - `template`, `dns`: files and names that follow the catalogue
 //! - `http`: metrics and health, the cluster as JSON, and a page that shows it
 //! - `demo`: a small cluster to look at
 //! - `telemetry`: numbers for Prometheus, statsd and SIGUSR1
@@ -28,6 +29,7 @@ mod agent;
 mod catalogue;
 pub mod cli;
 pub mod config;
+mod daemon;
 mod demo;
 mod discovery;
 mod dns;

@@ -54,7 +54,7 @@ pub(crate) async fn run(command: &str, limit: Duration) -> Result<(), String> {
 /// One word for the shell, whatever is in it.
 pub(crate) fn quote(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-".contains(c);
-    match word.chars().all(plain) {
+    match !word.is_empty() && word.chars().all(plain) {
         true => word.to_owned(),
         false => format!("'{}'", word.replace('\'', r"'\''")),
     }

@@ -18,7 +18,7 @@ const PERIODS: Periods = Periods {
 };
 
 /// Runs until the node has stopped.
-pub(super) async fn follow(agent: Arc<Agent>, mut events: Events) {
+pub(crate) async fn follow(agent: Arc<Agent>, mut events: Events) {
     let mut pipeline = Pipeline::new();
     let start = tokio::time::Instant::now();
     let now = || Instant::ZERO + start.elapsed();
@@ -43,6 +43,7 @@ pub(super) async fn follow(agent: Arc<Agent>, mut events: Events) {
                 }
                 Some(Err(lagged)) => {
                     tracing::warn!(target: "agent", "{lagged}; resynchronising from the member list");
+                    agent.catalogue.refresh();
                     let members = agent.handle.members().await.unwrap_or_default();
                     let own = members.iter().find(|it| it.name() == agent.handle.name());
                     if let Some(own) = own {

@@ -10,7 +10,7 @@ use crate::config::Join;
 use crate::text;
 
 /// Tries until it works. `Err` when the attempts are used up.
-pub(super) async fn retry(agent: Arc<Agent>, join: Join, replay: bool) -> Result<(), ()> {
+pub(crate) async fn retry(agent: Arc<Agent>, join: Join, replay: bool) -> Result<(), ()> {
     let mut retries = 0;
     let list = join.addrs.join(" ");
     tracing::info!(target: "agent", "Joining cluster...(replay: {replay})");

@@ -81,7 +81,7 @@ impl KeyAge {
 }
 
 /// Reminds the operator when the key has to be changed, for as long as the node runs.
-pub(super) async fn watch(agent: Arc<Agent>) {
+pub(crate) async fn watch(agent: Arc<Agent>) {
     while let Ok(node) = agent.handle.stats().await {
         let wait = match warning(agent.key_age.used(&node)) {
             Some(text) => {

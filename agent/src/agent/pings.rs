@@ -9,7 +9,7 @@ use super::Agent;
 const EVERY: Duration = Duration::from_secs(10);
 
 /// Logs how many there were since the last time, for as long as the node runs.
-pub(super) async fn watch(agent: Arc<Agent>) {
+pub(crate) async fn watch(agent: Arc<Agent>) {
     let mut known = 0;
     while let Ok(stats) = agent.handle.stats().await {
         let count = stats.counters.dropped_misdirected;

@@ -11,7 +11,7 @@ use super::Agent;
 const EVERY: Duration = Duration::from_secs(5);
 
 /// Logs trouble with the snapshot when it begins and when it is over, for as long as the node runs.
-pub(super) async fn watch(agent: Arc<Agent>) {
+pub(crate) async fn watch(agent: Arc<Agent>) {
     let mut known = SnapshotStatus::default();
     loop {
         tokio::time::sleep(EVERY).await;

@@ -86,7 +86,7 @@ impl Agent {
     ///
     /// # Errors
     /// As [`change_state`](Self::change_state).
-    pub(super) async fn configure_state(
+    pub(crate) async fn configure_state(
         &self,
         before: &BTreeMap<String, String>,
         now: &BTreeMap<String, String>,

@@ -1,159 +1,130 @@
-//! What is there now: the members, what they offer and say, and the last event of each name.
+//! The catalogue: members, services, key-value state and last events, as a series of [`Snapshot`]s.
 //!
-//! Whatever follows the cluster reads this one view: templates and names today. It exists from the
-//! moment that somebody asks for it; an agent where nobody does pays nothing. Events only tell that
-//! something changed. What is true then, the node is asked, so that no order of events matters.
+//! - `instance`, `snapshot`, `events`: the data
+//! - `doubt`, `damping`: pure rules that decide what is listed
+//! - `update`: the task that applies them; `inbox`: its input
 
+mod damping;
 mod doubt;
+mod events;
+mod inbox;
 mod instance;
 mod snapshot;
-mod view;
+#[cfg(test)]
+mod tests;
+mod update;
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 
-use serf_core::Event;
-use serf_tokio::{Events, Handle};
-use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use serf_core::{Event, Name};
+use serf_tokio::{Handle, Stopped};
+use tokio::sync::{oneshot, watch};
 
-pub(crate) use crate::service::is_name;
-use doubt::Doubt;
-pub(crate) use doubt::Trust;
-pub(crate) use instance::{Instance, State};
-pub(crate) use snapshot::{Directory, Endpoint, Host, Service, Snapshot};
-pub(crate) use view::LastEvent;
-use view::LastEvents;
-pub(crate) use view::{AllStates, Node, View};
-
-/// How long further events are waited for, so that a burst costs one look and not hundreds.
-const BURST: Duration = Duration::from_millis(50);
-
-/// The latest view, for any number of readers.
-#[derive(Debug)]
-pub(crate) struct Catalogue {
-    views: watch::Sender<Arc<View>>,
-}
-
-impl Catalogue {
-    /// Follows the node for as long as it runs. `doubt_below` is the share of the members below which
-    /// it doubts itself: see [`Trust`].
-    pub(crate) fn follow(handle: Handle, doubt_below: f64) -> Self {
-        let views = watch::Sender::new(Arc::default());
-        tokio::spawn(follow(handle, Doubt::new(doubt_below), views.clone()));
-        Self { views }
-    }
-
-    /// The views, from the present one on. Before the node was asked for the first time that one has
-    /// no member at all; later it has at least this one.
-    pub(crate) fn views(&self) -> watch::Receiver<Arc<View>> {
-        self.views.subscribe()
-    }
-
-    /// Returns a receiver of the current snapshot and all later ones.
-    pub(crate) fn snapshots(&self) -> Snapshots {
-        let mut views = self.views();
-        let (sender, snapshots) = watch::channel(Arc::default());
-        tokio::spawn(async move {
-            loop {
-                let view = Arc::clone(&views.borrow_and_update());
-                let hosts = view.members.iter().map(host).map(Arc::new).collect();
-                let snapshot = Snapshot {
-                    local: view.local.clone(),
-                    directory: Arc::new(Directory::new(hosts)),
-                    events: Arc::new(view.events.clone()),
-                    states: Arc::clone(&view.states),
-                    trust: view.trust,
-                };
-                if sender.send(Arc::new(snapshot)).is_err() || views.changed().await.is_err() {
-                    return;
-                }
-            }
-        });
-        snapshots
-    }
-
-    /// Why others should doubt this node, too, if they should.
-    pub(crate) fn doubt(&self) -> Option<String> {
-        self.views.borrow().trust.reason()
-    }
-}
+pub(crate) use damping::STABLE_AFTER;
+pub(crate) use doubt::Policy;
+pub(crate) use events::LastEvent;
+use inbox::Inbox;
+pub(crate) use instance::{Instance, RECORD_PREFIX, State, is_id, is_name, take_instances};
+pub(crate) use snapshot::{AllStates, Directory, Endpoint, Host, Snapshot, Trust};
 
 /// Receives snapshots. The initial one has no hosts and is [`Trust::Alone`].
 pub(crate) type Snapshots = watch::Receiver<Arc<Snapshot>>;
 
-fn host(node: &Node) -> Host {
-    let instance = |offer: &crate::service::Offer| Instance {
-        state: match offer.state {
-            _ if !node.there => State::Failed,
-            crate::service::State::Up => State::Up,
-            crate::service::State::Down => State::Down,
-            crate::service::State::Out => State::Out,
-        },
-        ..Instance::new(&offer.name, offer.port)
-    };
-    Host {
-        name: node.name.clone(),
-        addr: node.addr,
-        status: node.status,
-        present: node.there,
-        tags: node.tags.clone(),
-        instances: node.offers.iter().map(instance).map(Arc::new).collect(),
-    }
+/// Publishes snapshots from the first subscription on. Until then it only tracks flapping members.
+#[derive(Debug)]
+pub(crate) struct Catalogue {
+    handle: Handle,
+    policy: Policy,
+    file: Option<PathBuf>,
+    inbox: Arc<Inbox>,
+    snapshots: OnceLock<Snapshots>,
 }
 
-async fn follow(handle: Handle, mut doubt: Doubt, views: watch::Sender<Arc<View>>) {
-    let mut events = handle.events();
-    let mut last = LastEvents::default();
-    let Ok(states) = handle.states().await else {
-        return;
-    };
-    loop {
-        let began = Instant::now();
-        let Ok(members) = handle.members().await else {
-            return;
+impl Catalogue {
+    /// Creates a catalogue. `file` carries self-preservation across restarts.
+    pub(crate) fn new(handle: Handle, policy: Policy, file: Option<PathBuf>) -> Self {
+        Self {
+            handle,
+            policy,
+            file,
+            inbox: Arc::new(Inbox::new()),
+            snapshots: OnceLock::new(),
+        }
+    }
+
+    /// Returns a receiver of the current snapshot and all later ones.
+    pub(crate) fn snapshots(&self) -> Snapshots {
+        let start = || {
+            let (sender, snapshots) = watch::channel(Arc::default());
+            let (handle, inbox) = (self.handle.clone(), Arc::clone(&self.inbox));
+            tokio::spawn(update::run(
+                handle,
+                inbox,
+                self.policy,
+                self.file.clone(),
+                sender,
+            ));
+            snapshots
         };
-        let trust = doubt.judge(&members, handle.name());
-        let view = View::new(&members, handle.name(), &doubt, trust, &last, states.all());
-        views.send_if_modified(|present| {
-            let news = **present != view;
-            if news {
-                present.trust.log_change(view.trust);
-                *present = Arc::new(view);
+        self.snapshots.get_or_init(start).clone()
+    }
+
+    /// Returns the current snapshot, if the catalogue has a subscriber.
+    pub(crate) fn current(&self) -> Option<Arc<Snapshot>> {
+        Some(Arc::clone(&self.snapshots.get()?.borrow()))
+    }
+
+    /// Returns a snapshot that reflects everything the node did before this call.
+    pub(crate) async fn fresh(&self) -> Result<Arc<Snapshot>, Stopped> {
+        let snapshots = self.snapshots();
+        let (waiter, published) = oneshot::channel();
+        self.inbox.lock().waiters.push(waiter);
+        self.refresh();
+        tokio::select! {
+            _ = published => Ok(Arc::clone(&snapshots.borrow())),
+            () = self.handle.stopped() => Err(Stopped),
+        }
+    }
+
+    /// Takes an event of the node. Returns the member that starts flapping with it, if any.
+    pub(crate) fn record<'e>(&self, event: &'e Event) -> Option<&'e Name> {
+        match event {
+            Event::User(event) if self.snapshots.get().is_some() => {
+                let (time, payload) = (event.ltime.get(), Arc::clone(&event.payload));
+                self.inbox
+                    .lock()
+                    .events
+                    .record(&event.name, LastEvent { time, payload });
+                self.inbox.wake.notify_one();
             }
-            news
-        });
-        // In a large cluster a look takes its time. It may have a tenth of it.
-        let pause = BURST.max(began.elapsed() * 10);
-        if !next(&mut events, &mut last, pause).await {
-            return;
+            Event::HealthChanged { score } => self.inbox.lock().health_score = *score,
+            Event::StateChanged { .. } => self.refresh(),
+            Event::Member(_) | Event::Suspected { .. } => {
+                let flapping = self.inbox.lock().flaps.record(event, self.inbox.now());
+                self.refresh();
+                return flapping;
+            }
+            _ => {}
         }
+        None
     }
-}
 
-/// Waits until something may have changed, and then for this long for what else does. False when the
-/// node has stopped.
-async fn next(events: &mut Events, last: &mut LastEvents, pause: Duration) -> bool {
-    let mut until = None;
-    loop {
-        let event = match until {
-            None => events.next().await,
-            Some(until) => match timeout_at(until, events.next()).await {
-                Ok(event) => event,
-                Err(_) => return true,
-            },
-        };
-        let news = match event {
-            None => return false,
-            Some(Ok(Event::User(event))) => last.note(&event),
-            Some(Ok(Event::Member(_) | Event::StateChanged { .. })) => true,
-            Some(Ok(_)) => false,
-            // Something was missed: it may have been about a member.
-            Some(Err(_)) => true,
-        };
-        if news {
-            until.get_or_insert_with(|| Instant::now() + pause);
-        }
+    /// Schedules a new reading of the member list, as is needed after lost events.
+    pub(crate) fn refresh(&self) {
+        self.inbox.lock().stale = true;
+        self.inbox.wake.notify_one();
+    }
+
+    /// Returns the members that are flapping.
+    pub(crate) fn flapping(&self) -> BTreeSet<Name> {
+        self.inbox.lock().flaps.flapping(self.inbox.now())
+    }
+
+    /// Protects the events whose names occur in these template texts from eviction.
+    pub(crate) fn pin_events(&self, texts: Vec<String>) {
+        self.inbox.lock().events.pin(texts);
     }
 }
 
@@ -161,39 +132,38 @@ async fn next(events: &mut Events, last: &mut LastEvents, pause: Duration) -> bo
 pub(crate) mod fixture {
     use std::net::SocketAddr;
 
-    use serf_core::{Status, Tags};
+    use serf_core::{Status, tags};
 
-    use super::Node;
-    use crate::service::offers;
+    use super::*;
 
     /// Returns a member with these tags.
-    pub(crate) fn host(name: &str, ip: &str, status: Status, tags: &[(&str, &str)]) -> super::Host {
-        super::host(&node(name, ip, status, tags))
-    }
-
-    /// Returns a trusted snapshot of these members, as seen by `local`.
-    pub(crate) fn snapshot(local: &str, hosts: Vec<super::Host>) -> super::Snapshot {
-        let hosts = hosts.into_iter().map(Into::into).collect();
-        super::Snapshot {
-            local: local.to_owned(),
-            directory: super::Directory::new(hosts).into(),
-            trust: super::Trust::Sure,
-            ..Default::default()
-        }
-    }
-
-    /// A member with these tags.
-    pub(crate) fn node(name: &str, ip: &str, status: Status, tags: &[(&str, &str)]) -> Node {
-        let own = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
-        let mut tags: Tags = tags.iter().map(own).collect();
-        let offers = offers(&mut tags);
-        Node {
+    pub(crate) fn host(name: &str, ip: &str, status: Status, tags: &[(&str, &str)]) -> Host {
+        let mut tags = tags::of(tags.iter().copied());
+        let instances = take_instances(&mut tags, []);
+        let host = Host {
             name: name.to_owned(),
             addr: SocketAddr::new(ip.parse().unwrap(), 7946),
             status,
-            there: status == Status::Alive,
+            present: true,
+            suspected: false,
+            flapping: false,
+            last_announced: Vec::new(),
             tags,
-            offers,
+            instances: instances.into_iter().map(Arc::new).collect(),
+        };
+        match status {
+            Status::Alive => host,
+            _ => host.absent(),
+        }
+    }
+
+    /// Returns a trusted snapshot of these members, as seen by `local`.
+    pub(crate) fn snapshot(local: &str, hosts: Vec<Host>) -> Snapshot {
+        Snapshot {
+            local: local.to_owned(),
+            directory: Arc::new(Directory::new(hosts.into_iter().map(Arc::new).collect())),
+            trust: Trust::Sure,
+            ..Snapshot::default()
         }
     }
 }

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use serf_core::{Name, NodeState, Status, Tags};
+use serde::{Deserialize, Serialize};
+use serf_core::{Member, Name, NodeState, Status, Tags};
 
-use super::{Instance, LastEvent, State, Trust};
+use super::events::LastEvent;
+use super::instance::{Instance, State, take_instances};
 
 /// The key-value state of every member that has one, by member name.
 pub(crate) type AllStates = Arc<BTreeMap<Name, Arc<NodeState>>>;
@@ -24,8 +26,35 @@ pub(crate) struct Snapshot {
     pub(crate) trust: Trust,
 }
 
+/// How far a snapshot can be trusted.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Trust {
+    /// This node has not met its cluster yet. Readers must not act on the snapshot.
+    #[default]
+    Alone,
+    Sure,
+    /// Self-preservation keeps failed members listed: `missing` `of` the others do not answer.
+    Doubt {
+        missing: usize,
+        of: usize,
+    },
+}
+
+impl Trust {
+    /// Returns the reason that `/healthz` reports during self-preservation.
+    pub(crate) fn reason(self) -> Option<String> {
+        let Self::Doubt { missing, of } = self else {
+            return None;
+        };
+        Some(format!(
+            "doubt: {missing} of {of} other members failed or fell silent at once, so this node may \
+             be cut off; their services stay listed unless they prove dead"
+        ))
+    }
+}
+
 /// A member and its service instances.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Host {
     pub(crate) name: String,
     /// Its gossip address.
@@ -33,10 +62,57 @@ pub(crate) struct Host {
     pub(crate) status: Status,
     /// Whether discovery lists it: it is alive and stable, or self-preservation keeps it.
     pub(crate) present: bool,
+    pub(crate) suspected: bool,
+    /// Whether it failed again shortly after it had returned.
+    pub(crate) flapping: bool,
     /// Its tags, without those that announce services.
     pub(crate) tags: Tags,
     /// Its instances, ordered by service and id.
     pub(crate) instances: Vec<Arc<Instance>>,
+    /// Its instances as it last announced them; empty while it is alive.
+    #[serde(skip)]
+    pub(crate) last_announced: Vec<Arc<Instance>>,
+}
+
+impl Host {
+    /// Returns the member as it announces itself, before self-preservation and flap damping.
+    pub(super) fn new(member: &Member, state: Option<&NodeState>) -> Self {
+        let mut tags = member.tags();
+        let entries = state.into_iter().flat_map(NodeState::iter);
+        let instances = take_instances(&mut tags, entries.map(|(key, it)| (key, it.text())));
+        Self {
+            name: member.name().to_string(),
+            addr: member.addr(),
+            status: member.status(),
+            present: member.status() == Status::Alive,
+            suspected: member.suspected(),
+            flapping: false,
+            last_announced: Vec::new(),
+            tags,
+            instances: instances.into_iter().map(Arc::new).collect(),
+        }
+    }
+
+    /// Returns a copy that is not listed, and whose instances have failed.
+    pub(super) fn absent(&self) -> Self {
+        let failed = |it: &Arc<Instance>| Arc::new(it.with_state(State::Failed, ""));
+        Self {
+            present: false,
+            last_announced: self.instances.clone(),
+            instances: self.instances.iter().map(failed).collect(),
+            ..self.clone()
+        }
+    }
+
+    /// Returns whether it has failed, and is listed by self-preservation.
+    pub(crate) fn is_preserved(&self) -> bool {
+        self.present && self.status == Status::Failed
+    }
+
+    /// Returns the address at which clients reach one of its instances.
+    pub(crate) fn addr_of(&self, instance: &Instance) -> SocketAddr {
+        SocketAddr::new(instance.address.unwrap_or(self.addr.ip()), instance.port)
+    }
 }
 
 /// An instance together with its host.
@@ -49,12 +125,12 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     /// Returns the instance's own IP address, or else that of its host.
     pub(crate) fn ip(&self) -> IpAddr {
-        self.instance.address.unwrap_or(self.host.addr.ip())
+        self.addr().ip()
     }
 
     /// Returns the address that clients connect to.
     pub(crate) fn addr(&self) -> SocketAddr {
-        SocketAddr::new(self.ip(), self.instance.port)
+        self.host.addr_of(&self.instance)
     }
 }
 
@@ -90,7 +166,10 @@ impl Directory {
                 for tag in &instance.tags {
                     let tagged = service.by_tag.entry(tag.to_ascii_lowercase()).or_default();
                     // Two tags of an instance may differ in case only.
-                    if tagged.last() != usable.as_ref() {
+                    if tagged
+                        .last()
+                        .is_none_or(|it| !Arc::ptr_eq(&it.instance, instance))
+                    {
                         tagged.extend(usable.clone());
                     }
                 }

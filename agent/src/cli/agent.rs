@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use super::output::{complain, say_lines};
 use super::remote::tags;
 use super::{Failure, Run};
-use crate::agent::{Source, run};
 use crate::config::RawConfig;
+use crate::daemon::{Source, run};
 use crate::duration::GoDuration;
 
 /// Runs an agent, which is one node of a cluster. On interrupt it leaves the cluster and exits.
@@ -199,6 +199,6 @@ impl Run for Agent {
             say_lines(checked.effective);
             return Ok(ExitCode::SUCCESS);
         }
-        Ok(run(source, None).await)
+        Ok(run(source, None).await?)
     }
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use super::output::say;
 use super::{Failure, Run};
-use crate::agent::{Source, run};
 use crate::config::RawConfig;
+use crate::daemon::{Source, run};
 use crate::demo::Demo;
 
 /// Runs a small cluster in one process, with a web page on which you can stop nodes and watch
@@ -56,7 +56,7 @@ impl Run for Demonstration {
              {serf} members -rpc-addr {rpc}\n    \
              {serf} why -rpc-addr {rpc} web1\n\nPress Ctrl-C to exit."
         ));
-        Ok(run(source, Some(demo)).await)
+        Ok(run(source, Some(demo)).await?)
     }
 }
 

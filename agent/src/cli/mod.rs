@@ -29,7 +29,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches};
 
-pub(crate) use output::fail;
+use output::fail;
 use output::{complain_lines, say, say_lines};
 
 /// One command of the command line.
@@ -98,10 +98,7 @@ const COMMANDS: &[Entry] = &[
     ),
     Entry::of::<render::Render>("render", "Renders a template with an agent's current data"),
     Entry::of::<rtt::Rtt>("rtt", "Estimates the round-trip time between two members"),
-    Entry::of::<service::Service>(
-        "service",
-        "Lists the services of all members, or takes one out",
-    ),
+    Entry::of::<service::Service>("service", "Lists, registers and drains services"),
     Entry::of::<state::State>("state", "Gets or sets per-node key-value state"),
     Entry::of::<tags::Tags>("tags", "Changes the tags of a running agent"),
     Entry::of::<version::Version>("version", "Prints the version"),

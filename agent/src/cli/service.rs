@@ -1,61 +1,103 @@
 //! `serf service`
 
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::net::SocketAddr;
 use std::process::ExitCode;
 
-use serde::Serialize;
+use serde_json::json;
+use serf_tokio::files::json_text;
 
-use super::output::{Format, say, say_json, say_table};
+use super::output::{Format, complain, say, say_json, say_table};
 use super::remote::{Remote, failed, failed_unless_known};
 use super::{Failure, Run};
-use crate::rpc::protocol::Member;
-use crate::service::{Offer, offers};
+use crate::catalogue::take_instances;
+use crate::rpc::protocol::{ServiceInstance, error};
+use crate::rpc::{Client, ClientError};
+use crate::text;
 
-/// Lists the services of all members, as a running agent knows them, or takes one of that agent out
-/// of service and back in.
+const MAX_FILE_BYTES: u64 = 512 << 10;
+
+/// Lists the service instances of all members, or registers, removes or drains those of one agent.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf service")]
 pub(super) struct Service {
-    /// Take this service of the agent out: nobody is sent to it until it is back in
-    #[arg(long, value_name = "NAME")]
+    /// Drain this instance, or all instances of this service on the agent
+    #[arg(long, value_name = "ID")]
     out: Option<String>,
-    /// Take this service of the agent back in
-    #[arg(long, value_name = "NAME")]
+    /// Undo -out
+    #[arg(long, value_name = "ID")]
     r#in: Option<String>,
+    /// Register the services defined in this JSON file; - reads standard input
+    #[arg(long, value_name = "FILE")]
+    register: Option<String>,
+    /// Register an instance of this service; needs -port
+    #[arg(long, value_name = "NAME")]
+    add: Option<String>,
+    #[command(flatten)]
+    instance: InstanceFlags,
+    /// Remove an instance that was registered at run time
+    #[arg(long, value_name = "ID")]
+    deregister: Option<String>,
+    /// Report to the TTL check of this instance that it is healthy
+    #[arg(long, value_name = "ID")]
+    pass: Option<String>,
+    /// Report to the TTL check of this instance that it is unhealthy
+    #[arg(long, value_name = "ID")]
+    fail: Option<String>,
+    /// With -fail: the reason that all agents show
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
+    /// Also list ids, weights, tags and why instances are down
+    #[arg(long)]
+    detailed: bool,
     /// Output format: text or json
     #[arg(long, default_value = "text")]
     format: String,
     #[command(flatten)]
     remote: Remote,
-    /// Only services of this name
+    /// List only services of this name
     name: Vec<String>,
 }
 
-#[derive(Serialize)]
-struct Entry {
-    service: String,
-    address: String,
-    /// `up`, `down`, `out`, or `failed` as its whole member has.
-    state: String,
-    node: String,
+#[derive(Debug, Default, PartialEq, clap::Args)]
+struct InstanceFlags {
+    /// With -add: the port of the instance
+    #[arg(long)]
+    port: Option<u16>,
+    /// With -add: its id; the name of the service by default
+    #[arg(long)]
+    id: Option<String>,
+    /// With -add: its IP address; that of the agent by default
+    #[arg(long, value_name = "IP")]
+    address: Option<String>,
+    /// With -add: a tag; can be repeated
+    #[arg(long)]
+    tag: Vec<String>,
+    /// With -add: its relative share of the traffic; 1 by default
+    #[arg(long)]
+    weight: Option<u16>,
+    /// With -add: expect -pass at least this often, such as 30s
+    #[arg(long, value_name = "DURATION")]
+    ttl: Option<String>,
+    /// With -add: check that this URL answers with a 2xx status
+    #[arg(long, value_name = "URL")]
+    http: Option<String>,
+    /// With -add: check that this address accepts connections
+    #[arg(long, value_name = "HOST:PORT")]
+    tcp: Option<String>,
 }
 
-impl Entry {
-    fn new(member: &Member, offer: Offer) -> Self {
-        let address = match member.ip() {
-            Some(ip) => SocketAddr::new(ip, offer.port).to_string(),
-            None => format!(":{}", offer.port),
-        };
-        let state = match member.status.as_str() {
-            "alive" => offer.state.as_str(),
-            status => status,
-        };
-        Self {
-            address,
-            state: state.to_owned(),
-            service: offer.name,
-            node: member.name.clone(),
-        }
+impl InstanceFlags {
+    fn definition(&self, name: &str) -> String {
+        let checks = [("ttl", &self.ttl), ("http", &self.http), ("tcp", &self.tcp)];
+        let checks = checks.into_iter().filter(|(_, value)| value.is_some());
+        let checks: Vec<_> = checks.map(|(key, value)| json!({ key: value })).collect();
+        let definition = json!({
+            "name": name, "port": self.port, "id": self.id, "address": self.address,
+            "tags": self.tag, "weight": self.weight, "checks": checks,
+        });
+        definition.to_string()
     }
 }
 
@@ -63,41 +105,143 @@ impl Run for Service {
     const FLAGS_ANYWHERE: bool = true;
 
     async fn run(self) -> Result<ExitCode, Failure> {
-        let change = match (&self.out, &self.r#in) {
-            (Some(_), Some(_)) => {
-                let text = "Only one of -out and -in can be given";
-                return Err(Failure::Usage(text.to_owned()));
-            }
-            (Some(name), None) => Some((name, true)),
-            (None, Some(name)) => Some((name, false)),
-            (None, None) => None,
-        };
+        if let Some(text) = self.misuse() {
+            return Err(Failure::Usage(text.to_owned()));
+        }
         let format = Format::parse(&self.format)?;
+        let definition = match &self.register {
+            Some(path) => {
+                Some(read(path).map_err(|error| format!("Error reading '{path}': {error}"))?)
+            }
+            None => self.add.as_ref().map(|name| self.instance.definition(name)),
+        };
         let client = self.remote.connect().await?;
-        if let Some((name, out)) = change {
-            let changed = client.set_service(name, out).await;
-            changed.map_err(failed_unless_known("Error changing service"))?;
+        let refused = failed_unless_known("Error changing service");
+        if let Some(definition) = definition {
+            let done = client
+                .register_service(&definition)
+                .await
+                .map_err(refused)?;
+            done.warnings.iter().for_each(complain);
+            for id in done.ids {
+                say(format_args!("Service '{id}' is registered"));
+            }
+        } else if let Some(id) = &self.deregister {
+            client.deregister_service(id).await.map_err(refused)?;
+            say(format_args!("Service '{id}' is deregistered"));
+        } else if let Some(id) = self.pass.as_ref().or(self.fail.as_ref()) {
+            let failure = self
+                .fail
+                .as_ref()
+                .map(|_| self.reason.as_deref().unwrap_or(""));
+            client
+                .service_heartbeat(id, failure)
+                .await
+                .map_err(refused)?;
+        } else if let Some(name) = self.out.as_ref().or(self.r#in.as_ref()) {
+            let out = self.out.is_some();
+            client.set_service(name, out).await.map_err(refused)?;
             let word = if out { "out of" } else { "back in" };
             say(format_args!("Service '{name}' is taken {word} service"));
-            return Ok(ExitCode::SUCCESS);
-        }
-        let members = client.members().await;
-        let members = members.map_err(failed("Error retrieving members"))?;
-        let mut entries: Vec<Entry> = Vec::new();
-        for mut member in members.into_iter().filter(|member| member.status != "left") {
-            let found = offers(&mut member.tags).into_iter();
-            entries.extend(found.map(|offer| Entry::new(&member, offer)));
-        }
-        entries.retain(|entry| self.name.is_empty() || self.name.contains(&entry.service));
-        entries.sort_by(|a, b| (&a.service, &a.node).cmp(&(&b.service, &b.node)));
-        match format {
-            Format::Json => say_json(&entries),
-            Format::Text => {
-                let row = |it: Entry| vec![it.service, it.address, it.state, it.node];
-                let rows: Vec<_> = entries.into_iter().map(row).collect();
-                say_table(&rows);
-            }
+        } else {
+            self.list(&client, format).await?;
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+impl Service {
+    fn misuse(&self) -> Option<&'static str> {
+        let actions = [
+            &self.out,
+            &self.r#in,
+            &self.register,
+            &self.add,
+            &self.deregister,
+            &self.pass,
+            &self.fail,
+        ];
+        if actions.into_iter().flatten().count() > 1 {
+            Some(
+                "Only one of -out, -in, -register, -add, -deregister, -pass and -fail can be given",
+            )
+        } else if self.add.is_none() && self.instance != InstanceFlags::default() {
+            Some("-port, -id, -address, -tag, -weight, -ttl, -http and -tcp need -add")
+        } else if self.fail.is_none() && self.reason.is_some() {
+            Some("-reason needs -fail")
+        } else {
+            None
+        }
+    }
+
+    async fn list(&self, client: &Client, format: Format) -> Result<(), Failure> {
+        let instances = match client.services().await {
+            Err(ClientError::Server(text)) if text == error::UNSUPPORTED_COMMAND => {
+                from_tags(&self.remote.connect().await?).await
+            }
+            instances => instances,
+        };
+        let mut instances = instances.map_err(failed("Error retrieving members"))?;
+        instances.retain(|it| self.name.is_empty() || self.name.contains(&it.service));
+        instances.sort_by(|a, b| (&a.service, &a.node).cmp(&(&b.service, &b.node)));
+        let row = |it: ServiceInstance| {
+            let mut row = vec![it.service, it.address, it.state, it.node];
+            if self.detailed {
+                let tags = format!("tags={}", it.tags.join(","));
+                let more = [it.id, format!("weight={}", it.weight), tags, it.reason];
+                let more = more.iter().filter(|cell| !cell.is_empty());
+                row.extend(more.map(|cell| text::line(cell).into_owned()));
+            }
+            row
+        };
+        match format {
+            Format::Json => say_json(&instances),
+            Format::Text => say_table(&instances.into_iter().map(row).collect::<Vec<_>>()),
+        }
+        Ok(())
+    }
+}
+
+/// Lists the services through an agent that knows only tags.
+async fn from_tags(client: &Client) -> Result<Vec<ServiceInstance>, ClientError> {
+    let mut instances = Vec::new();
+    for mut member in client
+        .members()
+        .await?
+        .into_iter()
+        .filter(|it| it.status != "left")
+    {
+        for it in take_instances(&mut member.tags, []) {
+            let address = match member.ip() {
+                Some(ip) => SocketAddr::new(ip, it.port).to_string(),
+                None => format!(":{}", it.port),
+            };
+            instances.push(ServiceInstance::new(
+                &it,
+                address,
+                &member.name,
+                &member.status,
+            ));
+        }
+    }
+    Ok(instances)
+}
+
+fn read(path: &str) -> io::Result<String> {
+    let input: Box<dyn io::Read> = match path {
+        "-" => Box::new(io::stdin()),
+        path if path.ends_with(".hcl") => {
+            return Err(io::Error::other("HCL is not supported: use JSON"));
+        }
+        path => Box::new(File::open(path)?),
+    };
+    let mut bytes = Vec::new();
+    if input.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_FILE_BYTES {
+        return Err(io::Error::other(format!(
+            "it is larger than {MAX_FILE_BYTES} bytes"
+        )));
+    }
+    json_text(&bytes)
+        .map(str::to_owned)
+        .map_err(io::Error::other)
 }

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use hyper::Uri;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use serf_core::Tags;
@@ -12,7 +11,7 @@ use super::effective::HIDDEN;
 use super::object::{take, tidy_within};
 use crate::dns;
 use crate::duration::GoDuration;
-use crate::service::{self, Check, Probe, Service};
+use crate::service::{self, Definition, Origin, Service};
 use crate::template::{self, Template, Wait};
 
 /// What one source of configuration says about discovery. Absent keys are empty, which counts as not
@@ -20,10 +19,11 @@ use crate::template::{self, Template, Wait};
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawDiscovery {
-    services: Vec<RawService>,
+    services: Vec<Definition>,
     services_file: String,
     templates: Vec<RawTemplate>,
     doubt_below: Option<f64>,
+    doubt_timeout: GoDuration,
     dns_addr: String,
     dns_domain: String,
     http_auth: String,
@@ -35,40 +35,11 @@ const KEYS: &[&str] = &[
     "services_file",
     "templates",
     "doubt_below",
+    "doubt_timeout",
     "dns_addr",
     "dns_domain",
     "http_auth",
 ];
-
-#[derive(Debug, Clone, Default, PartialEq, Deserialize, Serialize)]
-#[serde(
-    default,
-    deny_unknown_fields,
-    expecting = "an object with name and port"
-)]
-struct RawService {
-    name: String,
-    port: u16,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    check: Option<RawCheck>,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Deserialize, Serialize)]
-#[serde(
-    default,
-    deny_unknown_fields,
-    expecting = "an object with http, tcp or command"
-)]
-struct RawCheck {
-    #[serde(skip_serializing_if = "String::is_empty")]
-    http: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    tcp: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    command: String,
-    interval: GoDuration,
-    timeout: GoDuration,
-}
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, Serialize)]
 #[serde(
@@ -92,23 +63,20 @@ struct RawTemplate {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Discovery {
     pub(crate) services: Vec<Service>,
-    /// Where it is kept which services are out.
+    /// Where drains and run-time registrations are stored.
     pub(crate) services_file: Option<PathBuf>,
     pub(crate) templates: Vec<Template>,
     /// The share of members below which this node doubts itself.
     pub(crate) doubt_below: f64,
+    pub(crate) doubt_timeout: Duration,
     /// Where names are looked up, and how they end.
     pub(crate) dns: Option<(String, String)>,
     /// The token of those who may change something over HTTP; empty if nobody may.
     pub(crate) http_auth: String,
 }
 
-/// Times of a check that says nothing else.
-const INTERVAL: Duration = Duration::from_secs(5);
-const TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The shortest and the longest time between two looks at a service.
-const INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(3600)];
+/// How long self-preservation keeps a member without evidence, by default.
+const DOUBT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// When templates are rendered, unless they say something else.
 const WAIT: &str = "2s:10s";
@@ -122,9 +90,7 @@ impl RawDiscovery {
     /// # Errors
     /// A value of the wrong type, or an unknown key in it: its key is named.
     pub(super) fn take_from(given: &mut Map<String, Value>) -> serde_json::Result<Self> {
-        for key in KEYS {
-            given.get_mut(*key).into_iter().for_each(tidy_within);
-        }
+        given.get_mut("templates").into_iter().for_each(tidy_within);
         take(given, KEYS, Self::merge)
     }
 
@@ -143,19 +109,17 @@ impl RawDiscovery {
             }
         }
         self.doubt_below = later.doubt_below.or(self.doubt_below);
+        if !later.doubt_timeout.0.is_zero() {
+            self.doubt_timeout = later.doubt_timeout;
+        }
         self
     }
 
     /// With the defaults filled in, as the effective configuration shows it.
     pub(crate) fn with_defaults(mut self) -> Self {
-        let time = |value: &mut GoDuration, default| {
-            if value.0.is_zero() {
-                value.0 = default;
-            }
-        };
-        for check in self.services.iter_mut().filter_map(|it| it.check.as_mut()) {
-            time(&mut check.interval, INTERVAL);
-            time(&mut check.timeout, TIMEOUT);
+        self.services.iter_mut().for_each(Definition::fill_defaults);
+        if self.doubt_timeout.0.is_zero() {
+            self.doubt_timeout.0 = DOUBT_TIMEOUT;
         }
         for template in &mut self.templates {
             if template.wait.is_empty() {
@@ -172,34 +136,25 @@ impl RawDiscovery {
     /// As [`with_defaults`](Self::with_defaults), and without secrets.
     pub(super) fn shown(self) -> Self {
         let mut shown = self.with_defaults();
+        for service in &mut shown.services {
+            service.hide_secrets(HIDDEN);
+        }
         if !shown.http_auth.is_empty() {
             HIDDEN.clone_into(&mut shown.http_auth);
         }
         shown
     }
 
-    /// Checks everything. `tags` are those that the services share the room with.
+    /// Checks everything. Services must fit beside `tags`, or in `state_limit` bytes of state.
     ///
     /// # Errors
     /// In words for the operator: which service or template, what is wrong, and what is accepted.
-    pub(crate) fn check(self, tags: &Tags) -> Result<Discovery, String> {
+    pub(crate) fn check(self, tags: &Tags, state_limit: usize) -> Result<Discovery, String> {
         let raw = self.with_defaults();
-        let mut services: Vec<Service> = Vec::new();
-        for given in raw.services {
-            let service = given.check()?;
-            if services.iter().any(|it| it.name == service.name) {
-                return Err(format!(
-                    "Invalid services: '{}' is there twice",
-                    service.name
-                ));
-            }
-            services.push(service);
-        }
-        if !services.is_empty() {
-            service::fits(services.iter(), tags).map_err(|why| {
-                format!("Invalid services: with the tags they need too much room: {why}")
-            })?;
-        }
+        let invalid = |error| format!("Invalid services: {error}");
+        let services = service::validate(raw.services, Origin::Config).map_err(invalid)?;
+        let instances: Vec<_> = services.iter().map(|it| it.instance.clone()).collect();
+        service::check_capacity(&instances, tags, state_limit).map_err(invalid)?;
         let doubt_below = raw.doubt_below.unwrap_or_default();
         if !(0.0..=1.0).contains(&doubt_below) {
             return Err(format!(
@@ -229,6 +184,7 @@ impl RawDiscovery {
             services_file: (!raw.services_file.is_empty()).then(|| raw.services_file.into()),
             templates,
             doubt_below,
+            doubt_timeout: raw.doubt_timeout.0,
             dns: (!raw.dns_addr.is_empty()).then_some((raw.dns_addr, domain)),
             http_auth: raw.http_auth,
         })
@@ -249,81 +205,6 @@ impl Discovery {
         }
         Ok(())
     }
-}
-
-impl RawService {
-    fn check(self) -> Result<Service, String> {
-        let name = self.name;
-        if !service::is_name(&name) {
-            return Err(format!(
-                "Invalid services: '{name}' is no name (accepted are up to 63 of a to z, 0 to 9 and \
-                 dashes between them)"
-            ));
-        }
-        let invalid = |why: &str| format!("Invalid services: '{name}': {why}");
-        if self.port == 0 {
-            return Err(invalid("port is missing or 0 (accepted are 1 to 65535)"));
-        }
-        let check = self.check.map(RawCheck::check).transpose();
-        Ok(Service {
-            check: check.map_err(|why| invalid(&why))?,
-            port: self.port,
-            name,
-        })
-    }
-}
-
-impl RawCheck {
-    fn check(self) -> Result<Check, String> {
-        let given = [&self.http, &self.tcp, &self.command];
-        if given.iter().filter(|text| !text.is_empty()).count() != 1 {
-            return Err("check needs one of http, tcp and command".to_owned());
-        }
-        let probe = if !self.http.is_empty() {
-            Probe::Http(http(&self.http)?)
-        } else if !self.tcp.is_empty() {
-            let port = self
-                .tcp
-                .rsplit_once(':')
-                .map(|(_, port)| port.parse::<u16>());
-            if !matches!(port, Some(Ok(_))) {
-                let text = self.tcp;
-                return Err(format!("tcp is '{text}' (accepted is host:port)"));
-            }
-            Probe::Tcp(self.tcp)
-        } else {
-            Probe::Command(self.command)
-        };
-        for (key, time) in [("interval", self.interval), ("timeout", self.timeout)] {
-            let [least, most] = INTERVALS;
-            let least = if key == "interval" {
-                least
-            } else {
-                Duration::from_millis(1)
-            };
-            if !(least..=most).contains(&time.0) {
-                let [least, most] = [least, most].map(GoDuration);
-                return Err(format!("{key} is {time} (accepted are {least} to {most})"));
-            }
-        }
-        Ok(Check {
-            probe,
-            interval: self.interval.0,
-            timeout: self.timeout.0,
-        })
-    }
-}
-
-/// An address that can be asked: there is no TLS in the agent.
-fn http(text: &str) -> Result<Uri, String> {
-    let uri = text.parse::<Uri>().ok();
-    let uri = uri.filter(|uri| uri.scheme_str() == Some("http") && uri.host().is_some());
-    uri.ok_or_else(|| {
-        format!(
-            "http is '{text}' (accepted is http://host:port/path; for https use a command, such as \
-             curl -fsS)"
-        )
-    })
 }
 
 impl RawTemplate {
@@ -380,9 +261,10 @@ mod tests {
 
     fn read(text: &str) -> Result<Discovery, String> {
         let mut given = object(text).unwrap().given;
+        service::normalize(&mut given);
         let raw = RawDiscovery::take_from(&mut given).map_err(|error| error.to_string())?;
         assert!(given.is_empty());
-        raw.check(&Tags::new())
+        raw.check(&Tags::new(), 65_536)
     }
 
     #[test]
@@ -396,9 +278,7 @@ mod tests {
                 "doubt_below": null}"#,
         );
         let read = read.unwrap();
-        let check = read.services[0].check.as_ref().unwrap();
-        assert_eq!((check.interval, check.timeout), (INTERVAL, TIMEOUT));
-        assert_eq!(read.services[1].check, None);
+        assert_eq!(read.services[1].instance.port, 5432);
         assert_eq!(read.doubt_below, 0.5);
         let wait = |index: usize| {
             let Wait { quiet, most } = read.templates[index].wait;
@@ -420,24 +300,24 @@ mod tests {
             format!(r#"{{"services": [{{"name": "{name}", "port": {port}}}]}}"#)
         };
         for (text, words) in [
-            (service("Web", 80), "'Web' is no name"),
+            (service("Web", 80), "invalid name 'Web'"),
             (
                 service("web", 0),
-                "'web': port is missing or 0 (accepted are 1 to 65535)",
+                "'web': port is missing or 0: expected 1 to 65535",
             ),
-            (check("{}"), "one of http, tcp and command"),
+            (check("{}"), "one of http, tcp, command"),
             (
                 check(r#"{"http": "x", "tcp": "y"}"#),
-                "one of http, tcp and command",
+                "one of http, tcp, command",
             ),
             (
-                check(r#"{"http": "https://x/"}"#),
-                "for https use a command",
+                check(r#"{"http": "ftp://x/"}"#),
+                "expected http[s]://",
             ),
-            (check(r#"{"tcp": "80"}"#), "accepted is host:port"),
+            (check(r#"{"tcp": "80"}"#), "expected host:port"),
             (
                 check(r#"{"tcp": "a:80", "interval": "10ms"}"#),
-                "interval is 10ms (accepted are 1s to 1h0m0s)",
+                "invalid interval '10ms': expected 1s to 1h",
             ),
             (
                 check(r#"{"tpc": "a:80"}"#),
@@ -445,7 +325,7 @@ mod tests {
             ),
             (
                 check(r#""tcp""#),
-                "expected an object with http, tcp or command",
+                "expected an object with http, tcp, command",
             ),
             (
                 r#"{"services": [{"name": "a", "port": 1}, {"name": "b", "port": "2"}]}"#.to_owned(),
@@ -475,10 +355,10 @@ mod tests {
             let error = read(&text).unwrap_err();
             assert!(error.contains(words), "{error}");
         }
-        let many: Vec<String> = (0..40)
+        let many: Vec<String> = (0..400)
             .map(|n| format!(r#"{{"name": "w{n}", "port": 80}}"#))
             .collect();
         let error = read(&format!(r#"{{"services": [{}]}}"#, many.join(","))).unwrap_err();
-        assert!(error.contains("limit of 512 bytes"), "{error}");
+        assert!(error.contains("raise state_size_limit"), "{error}");
     }
 }

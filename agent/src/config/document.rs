@@ -13,6 +13,7 @@ use super::object::object;
 use super::raw::{files, read};
 use super::state::RawState;
 use super::{ConfigFileError, RawConfig};
+use crate::service;
 
 /// All that a configuration file may have.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -34,6 +35,9 @@ impl Document {
     /// Reads one JSON object, as [`RawConfig::from_json`] does.
     fn from_json(text: &str) -> serde_json::Result<Self> {
         let mut object = object(text)?;
+        object
+            .passed_over
+            .extend(service::normalize(&mut object.given));
         Self::refuse_unknown(&object.given)?;
         Ok(Self {
             discovery: RawDiscovery::take_from(&mut object.given)?,
@@ -149,7 +153,7 @@ mod tests {
     fn an_unknown_key_is_named_with_the_one_that_is_meant_or_with_all() {
         let error = |text: &str| Document::from_json(text).unwrap_err().to_string();
         for (key, meant) in [
-            ("service", "services"),
+            ("servics", "services"),
             ("http_adr", "http_addr"),
             ("tag", "tags"),
         ] {

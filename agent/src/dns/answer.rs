@@ -10,7 +10,7 @@ use simple_dns::{
 
 use super::MAX_DATAGRAM;
 use super::zone::{Found, find};
-use crate::catalogue::{Node, Trust, View};
+use crate::catalogue::{Snapshot, Trust};
 use crate::near::Distances;
 
 /// The most bytes of an answer for a client that does not say how many it takes.
@@ -27,7 +27,7 @@ const HEADER: usize = 12;
 pub(super) fn answer(
     query: &[u8],
     domain: &str,
-    view: &View,
+    view: &Snapshot,
     near: &Distances,
     over_udp: bool,
 ) -> Option<Vec<u8>> {
@@ -132,25 +132,27 @@ fn reply<'a>(
     reply.set_flags(PacketFlag::AUTHORITATIVE_ANSWER);
     let wants = |kind: TYPE| asked.qtype == QTYPE::ANY || asked.qtype == QTYPE::TYPE(kind);
     let record = |name: &Name<'a>, data| ResourceRecord::new(name.clone(), CLASS::IN, TTL, data);
-    let address = |name: &Name<'a>, node: &Node| match node.addr.ip() {
+    let address = |name: &Name<'a>, ip: IpAddr| match ip {
         IpAddr::V4(ip) => (TYPE::A, record(name, RData::A(A::from(ip)))),
         IpAddr::V6(ip) => (TYPE::AAAA, record(name, RData::AAAA(AAAA::from(ip)))),
     };
     let name = &asked.qname;
     match found {
         Found::Node(node) => {
-            let (kind, record) = address(name, node);
+            let (kind, record) = address(name, node.addr.ip());
             reply.answers.extend(wants(kind).then_some(record));
         }
         Found::Service(usable) => {
             for ((node, offer), target) in usable.iter().zip(names) {
-                let (kind, own) = address(name, node);
+                let (kind, own) = address(name, node.addr_of(offer).ip());
                 reply.answers.extend(wants(kind).then_some(own));
                 // A member may have a name that is none here.
                 let Some(target) = Name::new(target).ok().filter(|_| wants(TYPE::SRV)) else {
                     continue;
                 };
-                reply.additional_records.push(address(&target, node).1);
+                reply
+                    .additional_records
+                    .push(address(&target, node.addr_of(offer).ip()).1);
                 let service = SRV {
                     priority: 1,
                     weight: 1,
@@ -217,9 +219,9 @@ mod tests {
     use simple_dns::Question;
 
     use super::*;
-    use crate::catalogue::fixture::node;
+    use crate::catalogue::fixture::{host as node, snapshot};
 
-    fn view() -> View {
+    fn view() -> Snapshot {
         let alive = Status::Alive;
         let many = |n| {
             node(
@@ -243,12 +245,7 @@ mod tests {
             node("w4", "10.0.0.5", Status::Failed, &[("svc:web", "80")]),
         ];
         members.extend((1..=99).map(many));
-        View {
-            local: "lb".to_owned(),
-            members,
-            trust: Trust::Sure,
-            ..View::default()
-        }
+        snapshot("lb", members)
     }
 
     fn query(name: &str, kind: TYPE) -> Packet<'_> {
@@ -261,7 +258,7 @@ mod tests {
         packet
     }
 
-    fn ask(query: &Packet<'_>, view: &View, over_udp: bool) -> Vec<u8> {
+    fn ask(query: &Packet<'_>, view: &Snapshot, over_udp: bool) -> Vec<u8> {
         let near = [("w3", 1), ("w1", 20)];
         let near = near.map(|(name, away)| (name.to_owned(), Duration::from_millis(away)));
         let bytes = query.build_bytes_vec().unwrap();
@@ -364,7 +361,7 @@ mod tests {
 
     #[test]
     fn an_agent_that_knows_nobody_does_not_deny_that_there_is_a_name() {
-        let alone = View::default();
+        let alone = Snapshot::default();
         let bytes = ask(&query("web.service.serf", TYPE::A), &alone, true);
         assert_eq!(Packet::parse(&bytes).unwrap().rcode(), RCODE::ServerFailure);
     }

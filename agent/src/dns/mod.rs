@@ -15,7 +15,7 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use crate::agent::Agent;
+use crate::catalogue::Snapshots;
 use crate::near::Near;
 use answer::answer;
 pub(crate) use zone::is_domain;
@@ -38,7 +38,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// A name server.
 struct Server {
-    agent: Arc<Agent>,
+    snapshots: Snapshots,
     domain: String,
     near: Near,
 }
@@ -47,18 +47,21 @@ struct Server {
 ///
 /// # Errors
 /// The system's: the address cannot be used.
-pub(crate) async fn start(agent: Arc<Agent>, addr: &str, domain: String) -> io::Result<()> {
+pub(crate) async fn start(
+    addr: &str,
+    domain: &str,
+    snapshots: Snapshots,
+    node: serf_tokio::Handle,
+) -> io::Result<()> {
     let listener = TcpListener::bind(addr).await?;
     // The same port, also if it was for the system to choose.
     let addr = listener.local_addr()?;
     let socket = UdpSocket::bind(addr).await?;
     tracing::info!(target: "agent", "DNS listener at {addr} for {domain}");
-    let near = Near::new(agent.handle.clone());
-    // From now on, so that the first who asks gets an answer.
-    agent.catalogue();
+    let near = Near::new(node);
     let server = Arc::new(Server {
-        agent,
-        domain,
+        snapshots,
+        domain: domain.to_owned(),
         near,
     });
     tokio::spawn(datagrams(Arc::clone(&server), socket));
@@ -69,8 +72,12 @@ pub(crate) async fn start(agent: Arc<Agent>, addr: &str, domain: String) -> io::
 impl Server {
     /// The answer to a query, if it deserves one.
     async fn answer(&self, query: &[u8], over_udp: bool) -> Option<Vec<u8>> {
-        let view = Arc::clone(&self.agent.catalogue().views().borrow());
-        let offering = view.there().filter(|node| !node.offers.is_empty());
+        let view = Arc::clone(&self.snapshots.borrow());
+        let offering = view
+            .directory
+            .hosts
+            .iter()
+            .filter(|node| !node.instances.is_empty());
         let near = self.near.of(offering.map(|node| node.name.as_str())).await;
         answer(query, &self.domain, &view, &near, over_udp)
     }

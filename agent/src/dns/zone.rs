@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use crate::catalogue::{Node, View};
+use crate::catalogue::{Host, Instance, Snapshot};
 use crate::near::Distances;
-use crate::service::Offer;
 
 /// What a name stands for.
 #[derive(Debug, PartialEq)]
@@ -18,9 +17,9 @@ pub(super) enum Found<'a> {
     /// There are names below it, or nobody who offers this service can be used.
     Empty,
     /// A member.
-    Node(&'a Node),
+    Node(&'a Host),
     /// Those that offer a service, the nearest first.
-    Service(Vec<(&'a Node, &'a Offer)>),
+    Service(Vec<(&'a Host, &'a Instance)>),
 }
 
 /// Looks a name up. Both it and the domain are in lower case, without a dot at the end. `turn` is any
@@ -28,7 +27,7 @@ pub(super) enum Found<'a> {
 pub(super) fn find<'a>(
     name: &str,
     domain: &str,
-    view: &'a View,
+    view: &'a Snapshot,
     near: &Distances,
     turn: u16,
 ) -> Found<'a> {
@@ -52,37 +51,56 @@ pub(super) fn find<'a>(
     }
 }
 
-fn node<'a>(name: &str, view: &'a View) -> Found<'a> {
-    if let Some(node) = view.there().find(|it| it.name.eq_ignore_ascii_case(name)) {
+fn node<'a>(name: &str, view: &'a Snapshot) -> Found<'a> {
+    if let Some(node) = view
+        .directory
+        .hosts
+        .iter()
+        .map(|it| &**it)
+        .filter(|it| it.present)
+        .find(|it| it.name.eq_ignore_ascii_case(name))
+    {
         return Found::Node(node);
     }
     // Some resolvers ask for `example.node.serf` before `web1.example.node.serf`.
-    let is_below = |it: &Node| {
+    let is_below = |it: &Host| {
         let end = it.name.len().checked_sub(name.len());
         let end = end.and_then(|at| it.name.split_at_checked(at));
         end.is_some_and(|(rest, end)| rest.ends_with('.') && end.eq_ignore_ascii_case(name))
     };
-    match view.there().any(is_below) {
+    match view
+        .directory
+        .hosts
+        .iter()
+        .map(|it| &**it)
+        .filter(|it| it.present)
+        .any(is_below)
+    {
         true => Found::Empty,
         false => Found::Nothing,
     }
 }
 
-fn service<'a>(name: &str, view: &'a View, near: &Distances, turn: u16) -> Found<'a> {
+fn service<'a>(name: &str, view: &'a Snapshot, near: &Distances, turn: u16) -> Found<'a> {
     // As RFC 2782 writes it: _web._tcp.
     let long = name
         .strip_prefix('_')
         .and_then(|it| it.strip_suffix("._tcp"));
-    let mut services = view.services();
-    match services.remove(long.unwrap_or(name)) {
+    let service = view.directory.services.get(long.unwrap_or(name));
+    match service.map(|it| {
+        it.usable
+            .iter()
+            .map(|it| (&*it.host, &*it.instance))
+            .collect::<Vec<_>>()
+    }) {
         None => Found::Nothing,
         Some(usable) if usable.is_empty() => Found::Empty,
         Some(mut usable) => {
             // Those that differ by less than a millisecond are equally near.
             let distance =
-                |node: &Node| near.get(&node.name).map_or(u128::MAX, Duration::as_millis);
+                |node: &Host| near.get(&node.name).map_or(u128::MAX, Duration::as_millis);
             // Those that only this node misses come last.
-            let rank = |node: &Node| (node.status != serf_core::Status::Alive, distance(node));
+            let rank = |node: &Host| (node.status != serf_core::Status::Alive, distance(node));
             let first = usize::from(turn) % usable.len();
             usable.rotate_left(first);
             usable.sort_by_key(|(node, _)| rank(node));
@@ -93,5 +111,5 @@ fn service<'a>(name: &str, view: &'a View, near: &Distances, turn: u16) -> Found
 
 /// Whether names can end so: labels of letters, digits and dashes, in lower case.
 pub(crate) fn is_domain(text: &str) -> bool {
-    text.len() <= 100 && text.split('.').all(crate::service::is_name)
+    text.len() <= 100 && text.split('.').all(crate::catalogue::is_name)
 }

@@ -60,7 +60,7 @@ pub(super) fn written(value: &impl Serialize) -> String {
 pub(super) fn not_allowed(accepted: &'static str) -> Reply {
     let mut reply = failed(
         StatusCode::METHOD_NOT_ALLOWED,
-        format!("accepted is {accepted}"),
+        format!("method not allowed: use {accepted}"),
     );
     let methods = if accepted == "GET" {
         "GET, HEAD"

@@ -57,17 +57,20 @@ pub(super) fn changes(server: &Arc<Server>, method: &Method) -> Answer {
 async fn follow(server: Arc<Server>, mut output: Output) -> Result<(), Gone> {
     let agent = &server.agent;
     let mut events = agent.handle.events();
-    let mut views = agent.catalogue().views();
+    let mut views = agent.catalogue().snapshots();
     // At first it has not looked yet.
-    drop(views.wait_for(|view| !view.members.is_empty()).await);
+    drop(
+        views
+            .wait_for(|view| !view.directory.hosts.is_empty())
+            .await,
+    );
     let mut known = Arc::new(Members::new());
     let mut state = None;
     let mut distances = Instant::now();
     loop {
         let began = Instant::now();
-        let Ok(members) = server.roster.since(began).await else {
-            return Ok(());
-        };
+        let trust = views.borrow_and_update().trust;
+        let members = server.roster.current();
         for (name, entry) in &*members {
             if known.get(name).is_none_or(|it| !Arc::ptr_eq(it, entry)) {
                 output.add("member", entry).await?;
@@ -77,7 +80,6 @@ async fn follow(server: Arc<Server>, mut output: Output) -> Result<(), Gone> {
             output.add("gone", &json!({ "name": name })).await?;
         }
         known = members;
-        let trust = views.borrow_and_update().trust;
         let now = (known.len(), trust);
         if state.replace(now) != Some(now) {
             let cluster = json!({
@@ -107,15 +109,16 @@ async fn follow(server: Arc<Server>, mut output: Output) -> Result<(), Gone> {
         let pause = BURST.max(began.elapsed() * 10);
         loop {
             let event = tokio::select! {
-                event = events.next() => event,
-                Ok(()) = views.changed() => {
-                    if views.borrow().trust != trust {
-                        until = Instant::now();
-                    }
-                    continue;
-                }
-                () = sleep_until(until) => break,
-            };
+                            event = events.next() => event,
+                            Ok(()) = views.changed() => {
+            until = until.min(Instant::now() + pause);
+                                if views.borrow().trust != trust {
+                                    until = Instant::now();
+                                }
+                                continue;
+                            }
+                            () = sleep_until(until) => break,
+                        };
             let mut news = true;
             match event {
                 None => return Ok(()),

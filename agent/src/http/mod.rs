@@ -12,6 +12,7 @@ mod params;
 mod read;
 mod roster;
 mod send;
+mod services;
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -80,7 +81,7 @@ pub(crate) async fn serve(
         access,
         demo,
         near: Near::new(agent.handle.clone()),
-        roster: Roster::new(Arc::clone(&agent)),
+        roster: Roster::new(agent.catalogue().snapshots(), Arc::clone(&agent.stories)),
         agent,
         places: Places::new(MAX_CONNECTIONS),
         long: Arc::new(Semaphore::new(MAX_LONG)),
@@ -151,7 +152,16 @@ const READ: [&str; 9] = [
 ];
 
 /// Paths that change something, or ask others.
-const CHANGES: [&str; 4] = ["/v1/event", "/v1/query", "/v1/service", "/v1/state"];
+const CHANGES: [&str; 8] = [
+    "/v1/event",
+    "/v1/query",
+    "/v1/service",
+    "/v1/service/register",
+    "/v1/service/deregister",
+    "/v1/service/pass",
+    "/v1/service/fail",
+    "/v1/state",
+];
 
 /// Stops and starts nodes, where there is a [`Demo`].
 const DEMO: &str = "/v1/demo";
@@ -170,7 +180,11 @@ async fn answer(request: Request<Incoming>, server: &Arc<Server>) -> Answer {
     }
     if !changes && !READ.contains(&path.as_str()) {
         let paths = [&READ[..], &CHANGES].concat().join(", ");
-        return failed(StatusCode::NOT_FOUND, format!("accepted are {paths}")).into();
+        return failed(
+            StatusCode::NOT_FOUND,
+            format!("unknown path: expected one of {paths}"),
+        )
+        .into();
     }
     if matches!(path.as_str(), "/metrics" | "/healthz") {
         return own(&path, &server.agent).await.into();
@@ -188,16 +202,22 @@ async fn answer(request: Request<Incoming>, server: &Arc<Server>) -> Answer {
     }
     match path.as_str() {
         "/" => page::page(server.demo.as_ref().map_or("", |demo| &demo.token)).into(),
-        "/v1/members" => read::members(server, query).await.into(),
-        "/v1/services" => read::services(server, query).await.into(),
-        "/v1/states" => read::states(server, query).await.into(),
-        "/v1/targets" => read::targets(server, query).await.into(),
-        "/v1/why" => read::why(server, query).await.into(),
+        "/v1/members" => read::members(&server.roster, &server.near, query)
+            .await
+            .into(),
+        "/v1/services" => read::services(&server.roster, query).await.into(),
+        "/v1/states" => read::states(&server.roster, &server.agent.handle, query)
+            .await
+            .into(),
+        "/v1/targets" => read::targets(&server.roster, query).await.into(),
+        "/v1/why" => read::why(&server.roster, query).await.into(),
         "/v1/changes" => follow::changes(server, request.method()),
         "/v1/event" => send::event(server, request).await.into(),
         "/v1/query" => send::query(server, request).await,
         "/v1/state" => send::state(server, request).await.into(),
-        _ => send::service(server, request).await.into(),
+        _ => services::change(&server.agent.announcer, request)
+            .await
+            .into(),
     }
 }
 
@@ -210,8 +230,9 @@ async fn own(path: &str, agent: &Agent) -> Reply {
     if path == "/metrics" {
         let kind = "text/plain; version=0.0.4; charset=utf-8";
         let mut readings = agent.read(&node);
-        let members = agent.handle.members().await.unwrap_or_default();
-        readings.extend(telemetry::of_members(&members));
+        let snapshot = agent.catalogue().current().unwrap_or_default();
+        readings.extend(telemetry::of_members(&snapshot.directory.hosts));
+        readings.extend(telemetry::of_catalogue(&snapshot));
         return respond(StatusCode::OK, kind, telemetry::render(&readings));
     }
     let health = agent.health(&node);

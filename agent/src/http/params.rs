@@ -26,7 +26,9 @@ impl Params {
                     [] => "none".to_owned(),
                     known => known.join(", "),
                 };
-                return Err(format!("unknown parameter '{key}' (accepted are {known})"));
+                return Err(format!(
+                    "unknown parameter '{key}' (expected one of {known})"
+                ));
             }
             found
                 .entry(key.into_owned())
@@ -49,7 +51,7 @@ impl Params {
             None => Ok(self),
             Some(other) => {
                 let accepted = accepted.join(", ");
-                Err(format!("{key} is '{other}' (accepted are {accepted})"))
+                Err(format!("{key} is '{other}' (expected one of {accepted})"))
             }
         }
     }
@@ -104,12 +106,15 @@ mod tests {
         assert_eq!(tags, [("role", Some("web")), ("dc", None)]);
         assert!(params.needed("status").is_err());
         let error = Params::parse(Some("nmae=a"), &known).unwrap_err();
-        assert_eq!(error, "unknown parameter 'nmae' (accepted are name, tag)");
+        assert_eq!(
+            error,
+            "unknown parameter 'nmae' (expected one of name, tag)"
+        );
         let only = |query| Params::parse(Some(query), &known)?.only("name", &["a", "b"]);
         assert!(only("tag=x").is_ok() && only("name=a&name=b").is_ok());
         assert_eq!(
             only("name=a&name=c").unwrap_err(),
-            "name is 'c' (accepted are a, b)"
+            "name is 'c' (expected one of a, b)"
         );
         assert!(Params::parse(Some(&"name=a&".repeat(MAX + 1)), &known).is_err());
     }

@@ -1,4 +1,4 @@
-//! Questions about the cluster. Whoever may ask is answered, and nothing changes.
+//! Routes that read the catalogue.
 
 use std::sync::Arc;
 
@@ -6,14 +6,14 @@ use hyper::StatusCode;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use serf_core::{Status, Tags};
-use tokio::time::Instant;
+use serf_tokio::Handle;
 
-use super::Server;
 use super::answer::{Reply, failed, json};
 use super::params::Params;
-use super::roster::{Entry, timestamp};
+use super::roster::{Entry, Roster, timestamp};
 use crate::agent::state::Wanted;
-use crate::catalogue::{Node, Trust, View};
+use crate::catalogue::{Host, Snapshot, Trust};
+use crate::near::Near;
 
 /// What labels of Prometheus begin with that are for relabelling only.
 const META: &str = "__meta_serf_";
@@ -38,22 +38,24 @@ struct Instance<'v> {
     /// `up`, `down`, `out`, or `failed` as its whole member has.
     state: &'static str,
     node: &'v str,
+    id: &'v str,
+    tags: &'v [String],
+    meta: &'v Tags,
+    weight: u16,
+    reason: &'v str,
 }
 
-pub(super) async fn members(server: &Server, query: Option<&str>) -> Reply {
+pub(super) async fn members(roster: &Roster, near: &Near, query: Option<&str>) -> Reply {
     let params = Params::parse(query, &["name", "status", "tag", "service"]);
     let params = match params.and_then(|it| it.only("status", STATUSES)) {
         Ok(params) => params,
         Err(why) => return failed(StatusCode::BAD_REQUEST, why),
     };
-    if let Err(unsure) = server.view().await {
+    if let Err(unsure) = trusted(roster).await {
         return unsure;
     }
-    let members = match server.roster.since(Instant::now()).await {
-        Ok(members) => members,
-        Err(stopped) => return failed(StatusCode::SERVICE_UNAVAILABLE, stopped.to_string()),
-    };
-    let near = server.near.of(members.keys().map(String::as_str)).await;
+    let members = roster.current();
+    let near = near.of(members.keys().map(String::as_str)).await;
     let offers = |entry: &Entry| {
         let wanted = params.all("service");
         let offers = |name: &String| entry.services.iter().any(|it| it.name == *name);
@@ -61,7 +63,8 @@ pub(super) async fn members(server: &Server, query: Option<&str>) -> Reply {
     };
     let found = members.values().filter(|entry| {
         params.takes("name", &entry.name)
-            && params.takes("status", entry.status)
+            && (params.takes("status", entry.status)
+                || entry.preserved && params.takes("status", "alive"))
             && has_tags(&entry.tags, &params)
             && offers(entry)
     });
@@ -79,82 +82,96 @@ pub(super) fn milliseconds(time: std::time::Duration) -> f64 {
     (time.as_secs_f64() * 100_000.0).round() / 100.0
 }
 
-pub(super) async fn services(server: &Server, query: Option<&str>) -> Reply {
-    let params = Params::parse(query, &["name", "state", "node", "tag"]);
+pub(super) async fn services(roster: &Roster, query: Option<&str>) -> Reply {
+    let params = Params::parse(
+        query,
+        &["name", "state", "node", "tag", "id", "service_tag"],
+    );
     let params = match params.and_then(|it| it.only("state", STATES)) {
         Ok(params) => params,
         Err(why) => return failed(StatusCode::BAD_REQUEST, why),
     };
-    let view = match server.view().await {
+    let view = match trusted(roster).await {
         Ok(view) => view,
         Err(unsure) => return unsure,
     };
     let mut found: Vec<_> = instances(&view, &params, "name").map(|it| it.1).collect();
-    found.retain(|it| params.takes("node", it.node));
+    found.retain(|it| params.takes("node", it.node) && params.takes("id", it.id));
     found.sort_by_key(|it| (it.service, it.node));
     json(StatusCode::OK, &found)
 }
 
-/// All that the members offer that have not left, as far as it is asked for.
+/// Returns the members that have not left and have the requested tags.
+fn hosts<'v>(view: &'v Snapshot, params: &'v Params) -> impl Iterator<Item = &'v Host> {
+    let hosts = view.directory.hosts.iter().map(Arc::as_ref);
+    hosts.filter(|it| {
+        matches!(it.status, Status::Alive | Status::Failed) && has_tags(&it.tags, params)
+    })
+}
+
+/// Returns the requested instances. `name` is the parameter that selects services.
 fn instances<'v>(
-    view: &'v View,
+    view: &'v Snapshot,
     params: &'v Params,
     name: &'v str,
-) -> impl Iterator<Item = (&'v Node, Instance<'v>)> {
-    let here = |node: &&Node| !matches!(node.status, Status::Left | Status::Leaving);
-    let nodes = view.members.iter().filter(here);
-    let nodes = nodes.filter(|node| has_tags(&node.tags, params));
-    nodes.flat_map(move |node| {
-        let instance = move |offer: &'v crate::service::Offer| {
-            let state = match node.there {
-                true => offer.state.as_str(),
-                false => node.status.as_str(),
-            };
-            let address = std::net::SocketAddr::new(node.addr.ip(), offer.port).to_string();
-            let instance = Instance {
-                service: &offer.name,
-                address,
-                state,
-                node: &node.name,
-            };
-            (node, instance)
+) -> impl Iterator<Item = (&'v Host, Instance<'v>)> {
+    let all = hosts(view, params).flat_map(|host| host.instances.iter().map(move |it| (host, it)));
+    let wanted = all.filter(|(_, it)| {
+        params.takes(name, &it.service)
+            && params.takes("state", it.state.as_str())
+            && params
+                .all("service_tag")
+                .iter()
+                .all(|tag| it.tags.contains(tag))
+    });
+    wanted.map(|(host, it)| {
+        let instance = Instance {
+            service: &it.service,
+            address: host.addr_of(it).to_string(),
+            state: it.state.as_str(),
+            node: &host.name,
+            id: &it.id,
+            tags: &it.tags,
+            meta: &it.meta,
+            weight: it.weight,
+            reason: &it.reason,
         };
-        let offered = node.offers.iter().map(instance);
-        offered.filter(move |(_, it)| {
-            params.takes(name, it.service) && params.takes("state", it.state)
-        })
+        (host, instance)
     })
 }
 
 /// Targets for `http_sd_configs` of Prometheus: one for each instance of a service, or a port of every
 /// member. Those that failed stay: an alert is what they are wanted for.
-pub(super) async fn targets(server: &Server, query: Option<&str>) -> Reply {
+pub(super) async fn targets(roster: &Roster, query: Option<&str>) -> Reply {
     let refuse = |why: String| failed(StatusCode::BAD_REQUEST, why);
-    let params = Params::parse(query, &["service", "state", "port", "tag"]);
+    let params = Params::parse(query, &["service", "state", "port", "tag", "service_tag"]);
     let params = match params.and_then(|it| it.only("state", STATES)) {
         Ok(params) => params,
         Err(why) => return refuse(why),
     };
     let Ok(port) = params.last("port").map(str::parse::<u16>).transpose() else {
-        return refuse("port is no number from 0 to 65535".to_owned());
+        return refuse("invalid port: expected 0 to 65535".to_owned());
     };
-    if port.is_some() && !(params.all("service").is_empty() && params.all("state").is_empty()) {
-        return refuse("port asks for all members: it excludes service and state".to_owned());
+    if port.is_some()
+        && ["service", "state", "service_tag"]
+            .iter()
+            .any(|key| params.last(key).is_some())
+    {
+        return refuse("port cannot be combined with service, state or service_tag".to_owned());
     }
-    let view = match server.view().await {
+    let view = match trusted(roster).await {
         Ok(view) => view,
         Err(unsure) => return unsure,
     };
-    let target = |node: &Node, address: String, more: &[(&str, &str)]| {
+    let target = |node: &Host, address: String, more: &[(&str, &str)], meta: &Tags| {
         let mut labels = Map::new();
         let mut add =
             |name: String, value: &str| labels.insert(META.to_owned() + &name, value.into());
-        for (key, value) in &node.tags {
-            let letter = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
-            add(
-                format!("tag_{}", key.chars().map(letter).collect::<String>()),
-                value,
-            );
+        for (prefix, pairs) in [("tag", &node.tags), ("service_meta", meta)] {
+            for (key, value) in pairs {
+                let key = key.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+                add(format!("{prefix}_{key}"), value);
+            }
         }
         add("node".to_owned(), &node.name);
         for (name, value) in more {
@@ -164,16 +181,22 @@ pub(super) async fn targets(server: &Server, query: Option<&str>) -> Reply {
     };
     let found: Vec<Value> = match port {
         Some(port) => {
-            let here = |node: &&Node| !matches!(node.status, Status::Left | Status::Leaving);
-            let nodes = view.members.iter().filter(here);
-            let nodes = nodes.filter(|node| has_tags(&node.tags, &params));
-            let address = |node: &Node| std::net::SocketAddr::new(node.addr.ip(), port).to_string();
-            nodes.map(|node| target(node, address(node), &[])).collect()
+            let nodes = hosts(&view, &params);
+            let address = |node: &Host| std::net::SocketAddr::new(node.addr.ip(), port).to_string();
+            nodes
+                .map(|node| target(node, address(node), &[], &Tags::new()))
+                .collect()
         }
         None => instances(&view, &params, "service")
             .map(|(node, it)| {
-                let more = [("service", it.service), ("state", it.state)];
-                target(node, it.address.clone(), &more)
+                let tags = format!(",{},", it.tags.join(","));
+                let more = [
+                    ("service", it.service),
+                    ("state", it.state),
+                    ("service_id", it.id),
+                    ("service_tags", &tags),
+                ];
+                target(node, it.address.clone(), &more, it.meta)
             })
             .collect(),
     };
@@ -181,7 +204,7 @@ pub(super) async fn targets(server: &Server, query: Option<&str>) -> Reply {
 }
 
 /// What members say beyond their tags.
-pub(super) async fn states(server: &Server, query: Option<&str>) -> Reply {
+pub(super) async fn states(roster: &Roster, node: &Handle, query: Option<&str>) -> Reply {
     let params = match Params::parse(query, &["node", "prefix", "newest"]) {
         Ok(params) => params,
         Err(why) => return failed(StatusCode::BAD_REQUEST, why),
@@ -191,10 +214,10 @@ pub(super) async fn states(server: &Server, query: Option<&str>) -> Reply {
         prefix: params.last("prefix").unwrap_or_default().to_owned(),
         newest: params.last("newest").map(str::to_owned),
     };
-    if let Err(unsure) = server.view().await {
+    if let Err(unsure) = trusted(roster).await {
         return unsure;
     }
-    let states = match server.agent.handle.states().await {
+    let states = match node.states().await {
         Ok(states) => states,
         Err(stopped) => return failed(StatusCode::SERVICE_UNAVAILABLE, stopped.to_string()),
     };
@@ -206,20 +229,17 @@ pub(super) async fn states(server: &Server, query: Option<&str>) -> Reply {
 }
 
 /// What happened to a member, or to all, and why.
-pub(super) async fn why(server: &Server, query: Option<&str>) -> Reply {
+pub(super) async fn why(roster: &Roster, query: Option<&str>) -> Reply {
     let params = match Params::parse(query, &["node"]) {
         Ok(params) => params,
         Err(why) => return failed(StatusCode::BAD_REQUEST, why),
     };
     let node = params.last("node").unwrap_or_default();
-    let members = match server.roster.since(Instant::now()).await {
-        Ok(members) => members,
-        Err(stopped) => return failed(StatusCode::SERVICE_UNAVAILABLE, stopped.to_string()),
-    };
-    let status = members.get(node).map(|entry| entry.status);
-    let history = server.agent.stories.of(node);
+    let snapshot = roster.snapshot().await.unwrap_or_default();
+    let status = snapshot.directory.host(node).map(|host| host.status);
+    let history = roster.stories.of(node);
     if !node.is_empty() && status.is_none() && history.is_empty() {
-        let text = format!("there is no member '{node}', and nothing is remembered of one");
+        let text = format!("unknown member '{node}'");
         return failed(StatusCode::NOT_FOUND, text);
     }
     let tell = |it: crate::rpc::protocol::Happening| {
@@ -244,22 +264,12 @@ fn has_tags(tags: &Tags, params: &Params) -> bool {
     })
 }
 
-impl Server {
-    /// What is there now. An agent that has met nobody knows nothing, and says that instead.
-    async fn view(&self) -> Result<Arc<View>, Reply> {
-        let mut views = self.agent.catalogue().views();
-        let seen = views.wait_for(|view| !view.members.is_empty()).await;
-        let seen = seen.map(|view| Arc::clone(&view));
-        match seen {
-            Ok(view) if view.trust != Trust::Alone => Ok(view),
-            Ok(_) => Err(failed(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "this agent has met no other member since it started, and knows nothing of them",
-            )),
-            Err(_) => Err(failed(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "the node has stopped",
-            )),
-        }
-    }
+/// Returns the current snapshot, or status 503 if clients must not act on it.
+async fn trusted(roster: &Roster) -> Result<Arc<Snapshot>, Reply> {
+    let reason = match roster.snapshot().await {
+        Some(snapshot) if snapshot.trust != Trust::Alone => return Ok(snapshot),
+        Some(_) => "this agent has met no other member since it started",
+        None => "the node has stopped",
+    };
+    Err(failed(StatusCode::SERVICE_UNAVAILABLE, reason))
 }

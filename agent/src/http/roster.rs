@@ -2,17 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::ops::Not;
+use std::sync::{Arc, Mutex};
 
 use jiff::Timestamp;
 use serde::Serialize;
-use serf_core::{Member, Status, Tags};
-use serf_tokio::Stopped;
-use tokio::sync::Mutex;
-use tokio::time::Instant;
+use serf_core::{Status, Tags};
 
-use crate::agent::Agent;
-use crate::service::{Offer, offers};
+use crate::agent::story::Stories;
+use crate::catalogue::{Directory, Host, Instance, Snapshot, Snapshots};
 
 /// All members that are remembered, by name. One that stays as it is stays the same entry.
 pub(super) type Members = BTreeMap<String, Arc<Entry>>;
@@ -30,6 +28,11 @@ pub(super) struct Entry {
     /// Who suspects that it has failed, while somebody does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) suspicion: Option<String>,
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(super) flapping: bool,
+    /// It has failed, and self-preservation keeps it listed.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(super) preserved: bool,
     /// Its tags but for those that tell of services.
     pub(super) tags: Tags,
     pub(super) services: Vec<Service>,
@@ -40,57 +43,76 @@ pub(super) struct Entry {
 pub(super) struct Service {
     pub(super) name: String,
     pub(super) port: u16,
-    /// `up`, `down` or `out`.
     pub(super) state: &'static str,
+    pub(super) id: String,
+    pub(super) address: SocketAddr,
+    pub(super) tags: Vec<String>,
+    pub(super) weight: u16,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(super) reason: String,
 }
 
-impl From<Offer> for Service {
-    fn from(offer: Offer) -> Self {
+impl Service {
+    fn new(host: &Host, instance: &Instance) -> Self {
         Self {
-            state: offer.state.as_str(),
-            name: offer.name,
-            port: offer.port,
+            name: instance.service.clone(),
+            port: instance.port,
+            state: instance.state.as_str(),
+            id: instance.id.clone(),
+            address: host.addr_of(instance),
+            tags: instance.tags.clone(),
+            weight: instance.weight,
+            reason: instance.reason.clone(),
         }
     }
 }
 
-/// Looks at the members, once for all clients that want to know at the same time.
+/// The catalogue, joined with the history of its members.
 pub(super) struct Roster {
-    agent: Arc<Agent>,
-    last: Mutex<(Option<Instant>, Arc<Members>)>,
+    snapshots: Snapshots,
+    pub(super) stories: Arc<Stories>,
+    cache: Mutex<(Arc<Directory>, Arc<Members>)>,
 }
 
 impl Roster {
-    pub(super) fn new(agent: Arc<Agent>) -> Self {
+    pub(super) fn new(snapshots: Snapshots, stories: Arc<Stories>) -> Self {
         Self {
-            agent,
-            last: Mutex::default(),
+            snapshots,
+            stories,
+            cache: Mutex::default(),
         }
     }
 
-    /// The members as they are now, or were at any moment since this one.
-    pub(super) async fn since(&self, earliest: Instant) -> Result<Arc<Members>, Stopped> {
-        let mut last = self.last.lock().await;
-        if last.0.is_none_or(|looked| looked < earliest) {
-            let now = Instant::now();
-            let members = self.agent.handle.members().await?;
-            *last = (Some(now), Arc::new(self.show(&members, &last.1)));
-        }
-        Ok(Arc::clone(&last.1))
+    /// Returns the current snapshot, or waits for the first. Returns `None` if the node stops before.
+    pub(super) async fn snapshot(&self) -> Option<Arc<Snapshot>> {
+        let mut snapshots = self.snapshots.clone();
+        let first = snapshots.wait_for(|it| !it.directory.hosts.is_empty());
+        first.await.ok().map(|it| Arc::clone(&it))
     }
 
-    fn show(&self, members: &[Member], before: &Members) -> Members {
+    /// Returns the members of the current snapshot. They are computed once for each directory.
+    pub(super) fn current(&self) -> Arc<Members> {
+        let directory = Arc::clone(&self.snapshots.borrow().directory);
+        let mut cache = self.cache.lock().expect("nothing panics with this lock");
+        if !Arc::ptr_eq(&cache.0, &directory) {
+            let members = Arc::new(self.show(&directory.hosts, &cache.1));
+            *cache = (directory, members);
+        }
+        Arc::clone(&cache.1)
+    }
+
+    fn show(&self, members: &[Arc<Host>], before: &Members) -> Members {
         let mut told = BTreeMap::new();
-        for it in self.agent.stories.of("") {
+        for it in self.stories.of("") {
             // The latest comes last.
             told.insert((it.node, it.event), (it.time, it.cause));
         }
-        let show = |member: &Member| {
-            let name = member.name().to_string();
+        let show = |member: &Arc<Host>| {
+            let name = member.name.clone();
             let before = before.get(&name);
-            let status = member.status().as_str();
+            let status = member.status.as_str();
             let of_it = |event: &str| told.get(&(name.clone(), event.to_owned()));
-            let since = match (of_it(beginning(member.status())), before) {
+            let since = match (of_it(beginning(member.status)), before) {
                 (Some((time, _)), _) => Some(timestamp(*time)),
                 (None, Some(before)) if before.status == status => before.since.clone(),
                 (None, Some(_)) => Some(format!("{:.3}", Timestamp::now())),
@@ -100,15 +122,20 @@ impl Roster {
                 Some((_, cause)) => cause.clone(),
                 None => "by a member that is not known any more".to_owned(),
             };
-            let mut tags = member.tags();
-            let services = offers(&mut tags).into_iter().map(Service::from).collect();
+            let instances = match member.status {
+                Status::Alive => &member.instances,
+                _ => &member.last_announced,
+            };
+            let services = instances.iter().map(|it| Service::new(member, it));
             let entry = Entry {
-                addr: member.addr(),
+                addr: member.addr,
                 status,
                 since,
-                suspicion: member.suspected().then(why),
-                tags,
-                services,
+                suspicion: member.suspected.then(why),
+                flapping: member.flapping,
+                preserved: member.is_preserved(),
+                tags: member.tags.clone(),
+                services: services.collect(),
                 name,
             };
             let same = before.filter(|before| ***before == entry).cloned();

@@ -1,4 +1,4 @@
-//! What needs the token: events, queries, services that are taken out, and the state of the node.
+//! Routes that send events and queries, and set key-value state. All need the token.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::demo::Demo;
 use crate::duration::GoDuration;
 use crate::rpc::codec;
 use crate::rpc::protocol::QueryRequest;
-use crate::rpc::server::{SILENT, ask, declined, set_service};
+use crate::rpc::server::{SILENT, ask, declined};
 
 /// Bytes that a payload may have; the node may take fewer.
 const MAX_BODY: usize = 16 << 10;
@@ -35,7 +35,7 @@ pub(super) async fn event(server: &Server, request: Request<Incoming>) -> Reply 
             Some("false") => false,
             Some(other) => {
                 return Err(format!(
-                    "coalesce is '{other}' (accepted are true and false)"
+                    "invalid coalesce '{other}': expected true or false"
                 ));
             }
         };
@@ -46,28 +46,13 @@ pub(super) async fn event(server: &Server, request: Request<Incoming>) -> Reply 
     done(sent.await.map(drop))
 }
 
-/// Takes a service of this agent out, or back in.
-pub(super) async fn service(server: &Server, request: Request<Incoming>) -> Reply {
-    let changed = async {
-        let params = params(&request, &["name", "state"])?;
-        let name = params.needed("name")?;
-        let out = match params.needed("state")? {
-            "out" => true,
-            "in" => false,
-            other => return Err(format!("state is '{other}' (accepted are out and in)")),
-        };
-        set_service(&server.agent, name, out).await
-    };
-    done(changed.await)
-}
-
 /// Sets a key in the state of this node, whose value is the body, or removes it.
 pub(super) async fn state(server: &Server, request: Request<Incoming>) -> Reply {
     let changed = async {
         let params = params(&request, &["key", "ttl", "delete"])?;
         if let Some(key) = params.last("delete") {
             if params.last("key").or(params.last("ttl")).is_some() {
-                return Err("delete stands alone".to_owned());
+                return Err("delete cannot be combined with key or ttl".to_owned());
             }
             let delete = vec![key.to_owned()];
             return server
@@ -79,7 +64,7 @@ pub(super) async fn state(server: &Server, request: Request<Incoming>) -> Reply 
         let ttl = match params.last("ttl").map(str::parse::<GoDuration>) {
             None => None,
             Some(Ok(GoDuration(ttl))) if !ttl.is_zero() => Some(ttl),
-            Some(_) => return Err("ttl is no time (accepted is 30s)".to_owned()),
+            Some(_) => return Err("invalid ttl: expected a duration, such as 30s".to_owned()),
         };
         let value = body_of(request, MAX_VALUE).await?;
         let value = String::from_utf8(value.to_vec());
@@ -110,9 +95,9 @@ pub(super) async fn query(server: &Arc<Server>, request: Request<Incoming>) -> A
         let timeout = match params.last("timeout") {
             None => 0,
             Some(text) => {
-                let GoDuration(time) = text
-                    .parse()
-                    .map_err(|_| format!("timeout is '{text}' (accepted is 5s)"))?;
+                let GoDuration(time) = text.parse().map_err(|_| {
+                    format!("invalid timeout '{text}': expected a duration, such as 5s")
+                })?;
                 i64::try_from(time.as_nanos()).unwrap_or(i64::MAX)
             }
         };
@@ -192,12 +177,14 @@ async fn body(request: Request<Incoming>) -> Result<Bytes, String> {
     body_of(request, MAX_BODY).await
 }
 
-async fn body_of(request: Request<Incoming>, most: usize) -> Result<Bytes, String> {
+pub(super) async fn body_of(request: Request<Incoming>, most: usize) -> Result<Bytes, String> {
     let body = Limited::new(request.into_body(), most).collect();
     match timeout(READ_TIMEOUT, body).await {
         Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(why)) => Err(format!("the payload cannot be read: {why} ({most} bytes)")),
-        Err(_) => Err("the payload did not come in time".to_owned()),
+        Ok(Err(why)) => Err(format!(
+            "cannot read the body: {why} (the limit is {most} bytes)"
+        )),
+        Err(_) => Err("timed out reading the body".to_owned()),
     }
 }
 

@@ -1,6 +1,7 @@
 //! A client of an agent.
 
 mod requests;
+mod services;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};

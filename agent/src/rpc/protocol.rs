@@ -3,12 +3,18 @@
 //! A connection carries bare msgpack values: a request is a [`RequestHeader`] and, for most
 //! commands, a body; a response is a [`ResponseHeader`] and, for some, a body.
 
+mod services;
+
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
 use rmpv::Value;
 use zeroize::{Zeroize as _, Zeroizing};
 
+pub use self::services::{
+    DeregisterServiceRequest, RegisterServiceRequest, RegisterServiceResponse,
+    ServiceHeartbeatRequest, ServiceInstance, ServicesResponse,
+};
 use super::codec::{Bytes, Encode, Fields, Malformed, encode_record, records};
 
 /// The version that a handshake asks for.
@@ -60,6 +66,14 @@ pub mod command {
     pub const WHY: &str = "why";
     /// Takes a service of the agent out, or back in. Ours, too.
     pub const SERVICE: &str = "service";
+    /// Lists all service instances. Not supported by HashiCorp's agents.
+    pub const SERVICES: &str = "services";
+    /// Registers service instances. Not supported by HashiCorp's agents.
+    pub const REGISTER_SERVICE: &str = "register-service";
+    /// Removes a service instance. Not supported by HashiCorp's agents.
+    pub const DEREGISTER_SERVICE: &str = "deregister-service";
+    /// Reports to a TTL check. Not supported by HashiCorp's agents.
+    pub const SERVICE_HEARTBEAT: &str = "service-heartbeat";
     /// Renders a template with what the agent sees. Ours, too.
     pub const RENDER: &str = "render";
     /// Asks what members say beyond their tags. Ours, too.

@@ -3,16 +3,19 @@
 
 mod help;
 mod prometheus;
+mod services;
 mod sink;
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use serf_core::{Member, Status};
+use serf_core::Status;
 use serf_tokio::Stats;
 
+use crate::catalogue::Host;
 pub(crate) use prometheus::render;
+pub(crate) use services::{of_catalogue, of_services};
 pub(crate) use sink::{Sinks, push};
 
 /// Names from outside, such as those of events, that are counted; others beyond that are not.
@@ -207,15 +210,15 @@ impl Telemetry {
 }
 
 /// Whether each member is alive or has failed, so that an alert names it. Those that left have no number.
-pub(crate) fn of_members(members: &[Member]) -> impl Iterator<Item = Reading> {
-    let with = |status| members.iter().filter(move |it| it.status() == status);
+pub(crate) fn of_members(members: &[Arc<Host>]) -> impl Iterator<Item = Reading> {
+    let with = |status| members.iter().filter(move |it| it.status == status);
     let all = with(Status::Failed).chain(with(Status::Alive));
     all.take(MAX_MEMBERS).map(|member| Reading {
         key: Key {
             name: "member_up",
-            label: Some(("member", member.name().to_string())),
+            label: Some(("member", member.name.clone())),
         },
-        value: Value::Gauge(f64::from(u8::from(member.status() == Status::Alive))),
+        value: Value::Gauge(f64::from(u8::from(member.status == Status::Alive))),
     })
 }
 

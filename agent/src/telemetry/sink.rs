@@ -1,14 +1,13 @@
 //! Pushing numbers to statsd (datagrams) and statsite (a stream), which take the same lines.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Duration;
 
+use serf_tokio::{Handle, Stats};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpStream, UdpSocket};
 
 use super::{Key, Reading, Value};
-use crate::agent::Agent;
 
 /// Time between two pushes.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -59,7 +58,7 @@ pub(crate) struct Sinks {
 
 /// Pushes the numbers of an agent for as long as it runs. A server that cannot be reached is
 /// tried again at every push.
-pub(crate) async fn push(agent: Arc<Agent>, sinks: Sinks) {
+pub(crate) async fn push(node: Handle, read: impl Fn(&Stats) -> Vec<Reading>, sinks: Sinks) {
     let mut ticks = tokio::time::interval(INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut deltas = Deltas::default();
@@ -67,7 +66,7 @@ pub(crate) async fn push(agent: Arc<Agent>, sinks: Sinks) {
     let mut complained = false;
     loop {
         ticks.tick().await;
-        let Ok(readings) = agent.readings().await else {
+        let Ok(readings) = node.stats().await.map(|stats| read(&stats)) else {
             return;
         };
         let lines = deltas.lines(&readings, &sinks.host);

@@ -16,8 +16,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::agent::Agent;
-use crate::catalogue::{Trust, View};
+use crate::catalogue::{Catalogue, Snapshot, Trust};
 use crate::shell;
 use crate::telemetry::Telemetry;
 use file::Destination;
@@ -58,7 +57,7 @@ pub(crate) struct Wait {
 impl Wait {
     /// Returns when no change came for a while, or changes have come for long enough. False when the
     /// node has stopped.
-    async fn over(self, views: &mut watch::Receiver<Arc<View>>) -> bool {
+    async fn over(self, views: &mut watch::Receiver<Arc<Snapshot>>) -> bool {
         let latest = Instant::now() + self.most;
         loop {
             views.mark_unchanged();
@@ -84,21 +83,30 @@ pub(crate) struct Templates {
 impl Templates {
     /// Follows the cluster with these templates, and no others, from now on. All of them are rendered
     /// at once, as they may have changed.
-    pub(crate) fn follow(&mut self, agent: &Agent, templates: Vec<Template>) {
+    pub(crate) fn follow(
+        &mut self,
+        catalogue: &Catalogue,
+        telemetry: &Arc<Telemetry>,
+        templates: Vec<Template>,
+    ) {
         let (following, over) = watch::channel(());
         let shown: Vec<_> = templates.iter().map(Template::shown).collect();
-        agent
-            .telemetry
-            .set_templates(shown.iter().map(String::as_str));
+        catalogue.pin_events(
+            templates
+                .iter()
+                .filter_map(|it| read(&it.source).ok())
+                .collect(),
+        );
+        telemetry.set_templates(shown.iter().map(String::as_str));
         self.following = Some(following);
         for template in templates {
-            let views = agent.catalogue().views();
+            let views = catalogue.snapshots();
             tokio::spawn(follow(
                 template,
                 views,
                 over.clone(),
                 Arc::clone(&self.turn),
-                Arc::clone(&agent.telemetry),
+                Arc::clone(telemetry),
             ));
         }
     }
@@ -106,7 +114,7 @@ impl Templates {
 
 async fn follow(
     template: Template,
-    mut views: watch::Receiver<Arc<View>>,
+    mut views: watch::Receiver<Arc<Snapshot>>,
     mut over: watch::Receiver<()>,
     turn: Arc<Mutex<()>>,
     telemetry: Arc<Telemetry>,
@@ -180,7 +188,7 @@ impl Template {
     ///
     /// # Errors
     /// In words for the operator. The file is as it was, unless it is the command that failed.
-    async fn bring_up_to_date(&self, view: &Arc<View>) -> Result<bool, String> {
+    async fn bring_up_to_date(&self, view: &Arc<Snapshot>) -> Result<bool, String> {
         let (source, view) = (self.source.clone(), Arc::clone(view));
         let text = blocking(move || render(&source.display().to_string(), &read(&source)?, &view));
         let text = text.await?;

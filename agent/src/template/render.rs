@@ -11,8 +11,7 @@ use serde::Serialize;
 use serf_core::Tags;
 
 use super::state::{Newest, Nodes, Of};
-use crate::catalogue::{AllStates, Node, View};
-use crate::service::Offer;
+use crate::catalogue::{AllStates, Endpoint, Host, Snapshot};
 
 /// What templates know.
 #[derive(Serialize)]
@@ -78,12 +77,12 @@ fn lines(tags: &Tags) -> Tags {
 }
 
 impl<'a> Member<'a> {
-    fn new(node: &'a Node, states: &AllStates) -> Self {
+    fn new(node: &'a Host, states: &AllStates) -> Self {
         let state = states.get(node.name.as_str()).cloned();
         Self {
             name: line(&node.name),
             ip: node.addr.ip().to_string(),
-            status: match node.there {
+            status: match node.present {
                 // Also if only this node misses it.
                 true => "alive",
                 false => node.status.as_str(),
@@ -94,11 +93,11 @@ impl<'a> Member<'a> {
     }
 }
 
-impl<'a> From<(&'a Node, &'a Offer)> for Instance<'a> {
-    fn from((node, offer): (&'a Node, &'a Offer)) -> Self {
-        let ip = node.addr.ip();
+impl<'a> From<&'a Endpoint> for Instance<'a> {
+    fn from(it: &'a Endpoint) -> Self {
+        let (node, offer, ip) = (&it.host, &it.instance, it.ip());
         Self {
-            name: &offer.name,
+            name: &offer.service,
             node: line(&node.name),
             address: SocketAddr::new(ip, offer.port).to_string(),
             ip: ip.to_string(),
@@ -109,18 +108,22 @@ impl<'a> From<(&'a Node, &'a Offer)> for Instance<'a> {
 }
 
 impl<'a> Known<'a> {
-    fn new(view: &'a View) -> Self {
-        let shown = |node| Value::from(Serde(Member::new(node, &view.states)));
-        let all: Vec<Value> = view.members.iter().map(shown).collect();
+    fn new(view: &'a Snapshot) -> Self {
+        let shown =
+            |node: &std::sync::Arc<Host>| Value::from(Serde(Member::new(node, &view.states)));
+        let all: Vec<Value> = view.directory.hosts.iter().map(shown).collect();
         let those = |there: bool| {
-            let members = view.members.iter().zip(&all);
-            let those = members.filter(move |(node, _)| node.there == there);
+            let members = view.directory.hosts.iter().zip(&all);
+            let those = members.filter(move |(node, _)| node.present == there);
             those.map(|(_, shown)| shown.clone()).collect()
         };
-        let local = view.members.iter().position(|it| it.name == view.local);
+        let local = view
+            .directory
+            .hosts
+            .iter()
+            .position(|it| it.name == view.local);
         let local = local.map(|index| all[index].clone());
-        let services = view.services().into_iter();
-        let instances = |usable: Vec<_>| usable.into_iter().map(Instance::from).collect();
+        let services = view.directory.services.iter();
         let events = view.events.iter();
         Self {
             members: those(true),
@@ -131,7 +134,12 @@ impl<'a> Known<'a> {
             }),
             state: Value::from_object(Newest(AllStates::clone(&view.states))),
             services: services
-                .map(|(name, usable)| (name, instances(usable)))
+                .map(|(name, it)| {
+                    (
+                        name.as_str(),
+                        it.usable.iter().map(Instance::from).collect(),
+                    )
+                })
                 .collect(),
             events: events
                 .map(|(name, last)| {
@@ -175,7 +183,7 @@ fn environment() -> Environment<'static> {
 ///
 /// # Errors
 /// In words for the operator: where and what.
-pub(crate) fn render(name: &str, source: &str, view: &View) -> Result<String, String> {
+pub(crate) fn render(name: &str, source: &str, view: &Snapshot) -> Result<String, String> {
     let known = Serde(Known::new(view));
     let rendered = environment().render_named_str(name, source, known);
     rendered.map_err(|error| describe(&error))
@@ -204,35 +212,36 @@ mod tests {
 
     use super::*;
     use crate::catalogue::LastEvent;
-    use crate::catalogue::fixture::node;
+    use crate::catalogue::fixture::{host as node, snapshot};
 
-    fn view() -> View {
+    fn view() -> Snapshot {
         let (alive, failed) = (Status::Alive, Status::Failed);
         let deployed = LastEvent {
             time: 7,
             payload: Arc::from(*b"v1\n"),
         };
-        View {
-            local: "lb".to_owned(),
-            members: vec![
-                node("lb", "10.0.0.1", alive, &[("role", "lb")]),
-                node(
-                    "w1",
-                    "10.0.0.2",
-                    alive,
-                    &[("svc:web", "80"), ("dc", "x\n;")],
-                ),
-                node("w2", "fd00::3", alive, &[("svc:web", "81")]),
-                node(
-                    "w3",
-                    "10.0.0.4",
-                    alive,
-                    &[("svc:web", "80 down"), ("svc:db", "1 out")],
-                ),
-                node("w4", "10.0.0.5", failed, &[("svc:web", "80")]),
-            ],
-            events: [("deploy".to_owned(), deployed)].into(),
-            ..View::default()
+        Snapshot {
+            events: Arc::new([("deploy".to_owned(), deployed)].into()),
+            ..snapshot(
+                "lb",
+                vec![
+                    node("lb", "10.0.0.1", alive, &[("role", "lb")]),
+                    node(
+                        "w1",
+                        "10.0.0.2",
+                        alive,
+                        &[("svc:web", "80"), ("dc", "x\n;")],
+                    ),
+                    node("w2", "fd00::3", alive, &[("svc:web", "81")]),
+                    node(
+                        "w3",
+                        "10.0.0.4",
+                        alive,
+                        &[("svc:web", "80 down"), ("svc:db", "1 out")],
+                    ),
+                    node("w4", "10.0.0.5", failed, &[("svc:web", "80")]),
+                ],
+            )
         }
     }
 

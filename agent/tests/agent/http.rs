@@ -84,7 +84,7 @@ fn the_commands_of_the_manual_work() {
             "{line}: {said}"
         );
     }
-    assert_eq!(shown(page).count(), 8);
+    assert_eq!(shown(page).count(), 11);
 }
 
 #[test]
@@ -114,7 +114,10 @@ fn filters_choose_and_what_is_unknown_is_refused() {
         status, 400,
         "and not an empty list, which has its targets forgotten"
     );
-    assert!(why.contains("accepted are up, down, out, failed"), "{why}");
+    assert!(
+        why.contains("expected one of up, down, out, failed"),
+        "{why}"
+    );
     assert_eq!(ask(&agent, "GET", "/v1/why?node=nobody", &[]).0, 404);
     let (status, why) = ask(&agent, "GET", "/v1/nope", &[]);
     let why: Value = serde_json::from_str(&why).unwrap();

@@ -28,6 +28,7 @@ mod python_client;
 mod queries;
 mod recording;
 mod refusals;
+mod registration;
 mod released;
 mod restarts;
 mod rpc_client;

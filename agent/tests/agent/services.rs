@@ -93,7 +93,7 @@ fn all_members_hear_how_a_service_is_and_tags_of_other_origin_stay() {
 
     status.store(500, Ordering::Relaxed);
     let line = agent.process.wait_for("Service 'web' is down again: ");
-    assert!(line.contains("well for 10s to count as up"), "{line}");
+    assert!(line.contains("must pass for 10s"), "{line}");
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_service_stays_out_until_it_is_taken_back_in_also_after_a_restart() {
 
     let output = agent.run(Which::Ours, "service", &["-out", "cache"]);
     assert_eq!(output.status.code(), Some(1));
-    let words = "Error changing service: this agent offers no service 'cache' (accepted are web)\n";
+    let words = "Error changing service: this agent offers no service 'cache' (it offers web)\n";
     assert_eq!(stdout(&output), words);
 }
 
@@ -152,7 +152,7 @@ fn mistakes_in_services_keep_an_agent_from_starting() {
     for (config, words) in [
         (
             json!({ "services": [{ "name": "web", "port": 80, "check": {} }] }),
-            "Invalid services: 'web': check needs one of http, tcp and command",
+            "Invalid services: 'web': check needs exactly one of http, tcp, command, args and ttl",
         ),
         (
             json!({ "services": [{ "name": "web", "port": 80 }], "protocol": 2 }),

@@ -119,8 +119,9 @@ fn who_knows_nobody_writes_nothing_and_who_loses_everybody_keeps_them() {
     let http = crate::support::fresh_ip();
     let http = format!("{http}:8080");
     let list = scratch.write("list", "from before\n");
-    // It offers the service itself, and still does not know better.
-    let args = ["-tag", "svc:web=80", "-http-addr", &http];
+    // It offers the service itself, but waits for the cluster that it is to join.
+    let seed = format!("-retry-join={}", support::fresh_ip());
+    let args = [&seed, "-tag", "svc:web=80", "-http-addr", &http];
     let lb = follower(&scratch, &json!({}), &args);
     lb.run(Which::Ours, "tags", &["-set", "x=1"]);
     let tried = scratch.write("try.j2", "{{ node.tags.x }}");
@@ -131,7 +132,11 @@ fn who_knows_nobody_writes_nothing_and_who_loses_everybody_keeps_them() {
     assert_eq!(fs::read_to_string(&list).unwrap(), "from before\n");
 
     let join = lb.ip.to_string();
-    let mut all = ["a", "b", "c"].map(|name| web(name, &join));
+    let args = ["-profile=local", "-tag", "svc:web=8080", "-join", &join];
+    let mut all = ["a", "b", "c"].map(|name| Agent::start(Which::Ours, name, &args));
+    // The services outlive their agents.
+    let listen = |agent: &Agent| std::net::TcpListener::bind((agent.ip, 8080)).unwrap();
+    let _services = all.each_ref().map(listen);
     let full = || fs::read_to_string(&list).unwrap().lines().count() == 4;
     eventually("all services", || {
         full().then_some(()).ok_or("not yet".to_owned())

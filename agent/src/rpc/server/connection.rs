@@ -1,6 +1,7 @@
 //! One client: reads its commands, carries them out one after another, answers.
 
 mod commands;
+mod services;
 
 use std::collections::HashMap;
 use std::io;
@@ -231,6 +232,10 @@ impl Connection {
             command::EVENT => self.user_event().await,
             command::WHY => self.why().await,
             command::SERVICE => self.service().await,
+            command::SERVICES => self.services().await,
+            command::REGISTER_SERVICE => self.register_service().await,
+            command::DEREGISTER_SERVICE => self.deregister_service().await,
+            command::SERVICE_HEARTBEAT => self.service_heartbeat().await,
             command::RENDER => self.render().await,
             command::STATE => self.state().await,
             command::SET_STATE => self.set_state().await,

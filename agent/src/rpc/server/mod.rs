@@ -26,7 +26,6 @@ use crate::agent::Agent;
 use crate::places::Places;
 use connection::Connection;
 pub(crate) use connection::same;
-pub(crate) use discovery::set_service;
 pub(crate) use listener::Listener;
 pub(crate) use query::{SILENT, ask, declined};
 use strangers::Strangers;

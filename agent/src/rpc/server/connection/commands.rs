@@ -274,7 +274,11 @@ impl Connection {
     pub(super) async fn tags(&mut self) -> Result<Then, Closed> {
         let request: msg::TagsRequest = self.body().await?;
         let delete = request.delete_tags.unwrap_or_default();
-        let done = self.agent.change_tags(request.tags, &delete).await;
+        let done = self
+            .agent
+            .announcer
+            .change_tags(request.tags, &delete)
+            .await;
         self.reply_result(done).await
     }
 
@@ -291,12 +295,6 @@ impl Connection {
             }
             Err(stopped) => self.reply(&stopped.to_string()).await,
         }
-    }
-
-    pub(super) async fn service(&mut self) -> Result<Then, Closed> {
-        let msg::ServiceRequest { name, out } = self.body().await?;
-        let done = discovery::set_service(&self.agent, &name, out).await;
-        self.reply_result(done).await
     }
 
     pub(super) async fn render(&mut self) -> Result<Then, Closed> {

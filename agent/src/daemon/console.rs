@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::Agent;
+use crate::agent::Agent;
 use crate::config::Settings;
 use crate::printer::Printer;
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serf_core::Tags;
 use serf_tokio::files::load_tags;
 
-use super::TagSource;
+use crate::agent::announcer::OwnTags;
 use crate::config::{Discovery, Document, RawConfig, Settings, check_listener};
 use crate::handler::Patience;
 
@@ -52,8 +52,9 @@ pub(super) struct Loaded {
 }
 
 impl Loaded {
-    pub(super) fn tag_source(&self) -> TagSource {
-        TagSource {
+    pub(super) fn own_tags(&self) -> OwnTags {
+        OwnTags {
+            current: self.settings.tags.clone(),
             configured: self.configured_tags.clone(),
             file: self.settings.tags_file.clone(),
         }
@@ -122,7 +123,10 @@ impl Source {
             let restored = load_tags(path).map_err(|error| setup(&error))?;
             settings.tags.extend(restored.unwrap_or_default());
         }
-        let discovery = document.discovery.clone().check(&settings.tags)?;
+        let discovery = document
+            .discovery
+            .clone()
+            .check(&settings.tags, settings.protocol.state_size_limit)?;
         let dns_addr = discovery.dns.as_ref().map(|(addr, _)| addr);
         for (key, addr) in [
             ("http_addr", settings.http_addr.as_ref()),

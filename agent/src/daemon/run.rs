@@ -13,16 +13,16 @@ use tokio::task::JoinHandle;
 use super::console::{Console, listen_addr, local_addr, shown_addr};
 use super::signals::{Caught, Signals};
 use super::source::{Loaded, Source, host_name};
-use super::{
-    Agent, EVENTS_KEPT, events, join, key_age, network, node, pings, reaper, snapshot, supervisor,
-};
+use super::{catalogue, network, node, reaper, supervisor};
+use crate::agent::announcer::Announcer;
+use crate::agent::{Agent, EVENTS_KEPT, events, join, key_age, pings, snapshot};
 use crate::config::{Join, Settings, interfaces};
 use crate::demo::Demo;
 use crate::handler::Handlers;
 use crate::log::{Format, Log};
 use crate::printer::{self, STDERR, STDOUT};
 use crate::rpc::server;
-use crate::service::{self, Services};
+use crate::service::{Announcement, Services};
 use crate::syslog::Syslog;
 use crate::telemetry::{self, Sinks};
 use crate::template::Templates;
@@ -45,13 +45,10 @@ const OUTPUT_LIMIT: Duration = Duration::from_secs(1);
 
 /// Runs an agent until it leaves, is told to end, or cannot start. One that shows a demo says nothing of
 /// its start.
-pub(crate) async fn run(source: Source, demo: Option<Arc<Demo>>) -> ExitCode {
+pub(crate) async fn run(source: Source, demo: Option<Arc<Demo>>) -> Result<ExitCode, String> {
     let ended = live(&source, demo).await;
     printer::finish(OUTPUT_LIMIT);
-    ended.unwrap_or_else(|text| {
-        crate::cli::fail(format_args!("==> {text}"));
-        ExitCode::FAILURE
-    })
+    ended.map_err(|text| format!("==> {text}"))
 }
 
 async fn live(source: &Source, demo: Option<Arc<Demo>>) -> Result<ExitCode, String> {
@@ -100,9 +97,9 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
 
     console.status("Starting Serf agent...");
     let offered = discovery.services.clone();
-    let services = Services::start(offered, discovery.services_file.clone()).await?;
-    let mut tags = settings.tags.clone();
-    tags.extend(services.tags());
+    let services = Services::start(offered, discovery.services_file.clone()).await;
+    let services = services.map_err(|error| error.to_string())?;
+    let tags = Announcement::new(&services.instances(), &settings.tags).tags;
     let mut options = Options::new(&settings.node_name)
         .bind(&bind)
         .config(settings.protocol.clone())
@@ -141,16 +138,22 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     let scripts = settings.event_handlers.clone();
     let name = &settings.node_name;
     let handlers = Handlers::new(scripts, loaded.patience, name, announced.tags());
-    let agent = Agent::new(handle, log, handlers, &loaded, services);
+    let announcer = Announcer::new(handle.clone(), services, loaded.own_tags(), settings);
+    let catalogue = catalogue::start(handle.clone(), settings, discovery);
+    let agent = Agent::new(handle, log, handlers, settings, announcer, catalogue);
     agent
         .configure_state(&BTreeMap::new(), &loaded.state)
         .await
         .map_err(|error| format!("Failed to start the Serf agent: state: {error}"))?;
     let agent = Arc::new(agent);
     let events = tokio::spawn(events::follow(Arc::clone(&agent), node_events));
-    service::run(&agent);
+    Arc::clone(&agent.announcer).start().await;
     let mut templates = Templates::default();
-    templates.follow(&agent, discovery.templates.clone());
+    templates.follow(
+        agent.catalogue(),
+        &agent.telemetry,
+        discovery.templates.clone(),
+    );
     tokio::spawn(pings::watch(Arc::clone(&agent)));
     if settings.snapshot.is_some() {
         tokio::spawn(snapshot::watch(Arc::clone(&agent)));
@@ -165,7 +168,12 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
             statsite: settings.statsite_addr.clone(),
             host: host_name(),
         };
-        tokio::spawn(telemetry::push(Arc::clone(&agent), sinks));
+        let agent = Arc::clone(&agent);
+        tokio::spawn(telemetry::push(
+            agent.handle.clone(),
+            move |node| agent.read(node),
+            sinks,
+        ));
     }
     if let Some(discover) = settings.discover.clone() {
         discovery::start(Arc::clone(&agent), discover, settings.replay_on_join)
@@ -201,7 +209,8 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     }
 
     if let Some((addr, domain)) = &discovery.dns {
-        dns::start(Arc::clone(&agent), &listen_addr(addr), domain.clone())
+        let (snapshots, node) = (agent.catalogue().snapshots(), agent.handle.clone());
+        dns::start(&listen_addr(addr), domain, snapshots, node)
             .await
             .map_err(|error| format!("Error starting DNS listener: listen {addr}: {error}"))?;
     }
@@ -379,7 +388,7 @@ impl Started {
                 return;
             }
         };
-        let wanted = self.agent.with_services(new.settings.tags.clone());
+        let wanted = self.agent.announcer.with_services(&new.settings.tags);
         let local = self.agent.handle.local().await;
         let tags_differ = local.is_ok_and(|local| local.tags() != wanted);
         let state_before = self.loaded.state.clone();
@@ -391,16 +400,18 @@ impl Started {
         self.agent.log.set_level(settings.log_level);
         let scripts = settings.event_handlers.clone();
         self.agent.handlers.replace(scripts, self.loaded.patience);
-        let tags = settings.tags.clone();
-        let tag_source = self.loaded.tag_source();
+        let tags = self.loaded.own_tags();
         let state = self.loaded.state.clone();
         let discovery = self.loaded.discovery.clone();
-        self.templates.follow(&self.agent, discovery.templates);
+        self.templates.follow(
+            self.agent.catalogue(),
+            &self.agent.telemetry,
+            discovery.templates,
+        );
         let agent = Arc::clone(&self.agent);
         // In the background: spreading takes its time, and signals must not wait for it.
         tokio::spawn(async move {
-            service::replace(&agent, discovery.services).await;
-            if let Err(error) = agent.replace_tags(tags, tag_source).await {
+            if let Err(error) = agent.announcer.reload(discovery.services, tags).await {
                 tracing::error!(target: "agent", "Failed to update tags: {error}");
             }
             if let Err(error) = agent.configure_state(&state_before, &state).await {

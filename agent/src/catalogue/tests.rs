@@ -1,0 +1,229 @@
+//! Self-preservation and flap damping, fed by the real failure detector in simulated clusters.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use serf_core::{Instant, Status};
+use serf_sim::{Cut, World};
+
+use super::damping::{Flaps, damp};
+use super::doubt::{Dialled, Doubt};
+use super::*;
+
+const SEEDS: Range<u64> = 0..10;
+const POLICY: Policy = Policy {
+    below: 0.5,
+    timeout: Duration::from_secs(200),
+    limit: Duration::from_secs(500),
+    expects_peers: true,
+};
+
+/// Node 0 is a load balancer. Node `n` offers `web` on port `n`.
+struct Cluster {
+    world: World,
+    doubt: Doubt,
+    flaps: Flaps,
+    events_read: usize,
+    /// How each node's service answers the balancer. Gossip ports are silent.
+    services: Vec<Dialled>,
+    /// The number of listed backends, after each change.
+    history: Vec<usize>,
+    trust: Trust,
+}
+
+impl Cluster {
+    fn new(seed: u64, backends: usize) -> Self {
+        println!("seed {seed}, {backends} backends");
+        let mut world = World::builder(seed)
+            .nodes(backends + 1)
+            .joined()
+            .unchecked()
+            .build();
+        world.log_events();
+        let mut cluster = Self {
+            doubt: Doubt::new(POLICY, world.name(0), Vec::new(), Duration::ZERO),
+            world,
+            flaps: Flaps::default(),
+            events_read: 0,
+            services: vec![Dialled::Accepted; backends + 1],
+            history: Vec::new(),
+            trust: Trust::Alone,
+        };
+        assert_eq!(cluster.run(2), backends);
+        cluster
+    }
+
+    fn now(&self) -> Duration {
+        self.world.now().since(Instant::ZERO)
+    }
+
+    fn isolate(&mut self, node: usize) {
+        let others = (0..self.world.len()).filter(|other| *other != node);
+        self.world.cut(Cut::between([node], others));
+    }
+
+    fn stop(&mut self, nodes: Range<usize>, service: Dialled) {
+        for node in nodes {
+            self.world.crash(node);
+            self.services[node] = service;
+        }
+    }
+
+    /// Returns the number of backends that are listed after `seconds`.
+    fn run(&mut self, seconds: u32) -> usize {
+        (0..seconds).for_each(|_| self.step());
+        self.history.dedup();
+        *self.history.last().unwrap()
+    }
+
+    fn step(&mut self) {
+        self.world.run_for(Duration::from_secs(1)).unwrap();
+        let (now, events) = (self.now(), &self.world.events()[self.events_read..]);
+        self.events_read += events.len();
+        for logged in events.iter().filter(|it| it.node == 0) {
+            self.flaps.record(&logged.event, now);
+        }
+        let node = self.world.node(0).unwrap();
+        let host = |member| {
+            let mut host = Host::new(&member, None);
+            let port = self.world.index_of(member.name()).unwrap() as u16;
+            host.instances
+                .extend((port > 0).then(|| Arc::new(Instance::new("web", port))));
+            Arc::new(host)
+        };
+        let mut hosts: Vec<_> = node.members().map(host).collect();
+        hosts.sort_by(|a, b| a.name.cmp(&b.name));
+        (hosts, self.trust) = self.doubt.observe(&hosts, node.health_score(), now);
+        damp(&mut hosts, &self.flaps.flapping(now));
+        let web = Directory::new(hosts).services.remove("web");
+        self.history.push(web.unwrap_or_default().usable.len());
+        let round = self.doubt.targets().into_iter().map(|addr| {
+            let service = self.services.get(usize::from(addr.port()));
+            (addr, service.copied().unwrap_or(Dialled::Silent))
+        });
+        self.doubt.record(&round.collect(), now);
+    }
+}
+
+#[test]
+fn scaling_down_never_lists_a_dropped_backend_again() {
+    for seed in SEEDS {
+        for answer in [Dialled::Refused, Dialled::Silent] {
+            let mut cluster = Cluster::new(seed, 10);
+            for node in 4..11 {
+                cluster.stop(node..node + 1, answer);
+                cluster.run(2 * seed as u32);
+            }
+            assert_eq!((cluster.run(120), cluster.trust), (3, Trust::Sure));
+            assert!(
+                cluster.history.iter().rev().is_sorted(),
+                "{:?}",
+                cluster.history
+            );
+        }
+    }
+}
+
+#[test]
+fn a_balancer_cut_off_from_gossip_keeps_exactly_the_healthy_backends() {
+    for (seed, backends) in SEEDS.zip([1, 2, 3, 10, 30].into_iter().cycle()) {
+        let mut cluster = Cluster::new(seed, backends);
+        cluster.isolate(0);
+        cluster.run(400);
+        assert!(matches!(cluster.trust, Trust::Doubt { .. }));
+        cluster.services[1] = Dialled::Refused;
+        cluster.run(3);
+        cluster.services[1] = Dialled::Accepted;
+        cluster.run(3);
+        cluster.world.heal_all();
+        cluster.run(90);
+        assert_eq!(cluster.history, [backends, backends - 1, backends]);
+        assert_eq!(cluster.trust, Trust::Sure);
+    }
+}
+
+#[test]
+fn doubt_survives_a_restart_and_ends_on_time() {
+    // A service that never accepts a connection may use UDP.
+    for (answer, end) in [
+        (Dialled::Silent, 200),
+        (Dialled::Refused, 200),
+        (Dialled::Accepted, 500),
+    ] {
+        let mut cluster = Cluster::new(0, 5);
+        cluster.services.fill(answer);
+        cluster.isolate(0);
+        cluster.run(150);
+        let now = cluster.now();
+        let saved = serde_json::to_string(&cluster.doubt.save(now)).unwrap();
+        let saved = serde_json::from_str(&saved).unwrap();
+        cluster.world.restart(0);
+        cluster.doubt = Doubt::new(POLICY, cluster.world.name(0), saved, now);
+        cluster.run(end - 150);
+        assert_eq!(cluster.history, [5]);
+        assert_eq!((cluster.run(100), cluster.trust), (0, Trust::Sure));
+    }
+}
+
+#[test]
+fn a_single_failure_is_believed_even_if_the_service_answers() {
+    let mut cluster = Cluster::new(0, 5);
+    cluster.stop(1..2, Dialled::Accepted);
+    assert_eq!((cluster.run(30), cluster.trust), (4, Trust::Sure));
+}
+
+#[test]
+fn a_member_with_a_flapping_link_is_left_out_until_it_is_stable() {
+    for seed in SEEDS {
+        let mut cluster = Cluster::new(seed, 5);
+        for _ in 0..15 {
+            cluster.isolate(1);
+            cluster.run(20);
+            cluster.world.heal_all();
+            cluster.run(20);
+        }
+        assert_eq!(cluster.history, [5, 4, 5, 4]);
+        assert_eq!(cluster.run(90), 5);
+    }
+}
+
+#[test]
+fn damping_spares_the_majority_of_a_service_and_the_last_instance_of_a_tag() {
+    let usable = |instances: &[(bool, &str)]| {
+        let mut host = fixture::host("a", "10.0.0.1", Status::Alive, &[]);
+        for (damped, tag) in instances {
+            let mut it = Instance::new("web", 80);
+            it.tags.push((*tag).to_owned());
+            host.instances
+                .push(Arc::new(if *damped { it.withheld("") } else { it }));
+        }
+        let mut hosts = vec![Arc::new(host)];
+        damp(&mut hosts, &BTreeSet::new());
+        Directory::new(hosts).services["web"].usable.len()
+    };
+    assert_eq!(usable(&[(true, "a")]), 1);
+    assert_eq!(usable(&[(true, "a"), (false, "a")]), 1);
+    assert_eq!(usable(&[(true, "a"), (false, "b")]), 2);
+    assert_eq!(usable(&[(true, "a"), (true, "a"), (false, "a")]), 3);
+}
+
+#[test]
+fn a_lone_node_is_trusted_if_it_has_services_and_nothing_to_join() {
+    let trust = |expects_peers, tags| {
+        let policy = Policy {
+            expects_peers,
+            ..POLICY
+        };
+        let hosts = [Arc::new(fixture::host(
+            "a",
+            "10.0.0.1",
+            Status::Alive,
+            tags,
+        ))];
+        let mut doubt = Doubt::new(policy, "a", Vec::new(), Duration::ZERO);
+        doubt.observe(&hosts, 0, Duration::ZERO).1
+    };
+    assert_eq!(trust(false, &[("svc:web", "80")]), Trust::Sure);
+    assert_eq!(trust(true, &[("svc:web", "80")]), Trust::Alone);
+    assert_eq!(trust(false, &[]), Trust::Alone);
+}

@@ -1,0 +1,254 @@
+//! The task that builds snapshots, and the I/O of self-preservation.
+//!
+//! Events only signal that something changed. The task then reads the node's member list, so neither
+//! the order of events nor their loss matters.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::io::ErrorKind;
+use std::mem::take;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serf_core::{Member, Name, NodeState};
+use serf_tokio::Handle;
+use serf_tokio::files::{load_tags, save_tags};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::damping::damp;
+use super::doubt::{Dialled, Doubt, Missing, Policy};
+use super::inbox::Inbox;
+use super::snapshot::{Directory, Host, Snapshot, Trust};
+
+/// The first change is published at once. Then the task rests for a multiple of the time it took, so
+/// that a burst is batched.
+const REST_FACTOR: u32 = 4;
+const MIN_REST: Duration = Duration::from_millis(2);
+const MAX_REST: Duration = Duration::from_secs(1);
+
+/// How often to rebuild while something may end without an event: a suspicion, doubt or flapping.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+const DIAL_INTERVAL: Duration = Duration::from_secs(2);
+/// Long enough for one lost SYN.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+const MAX_CONCURRENT_DIALS: usize = 64;
+
+/// How often the doubt file is rewritten if only its times have changed.
+const SAVE_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Publishes snapshots until the node stops.
+pub(super) async fn run(
+    handle: Handle,
+    inbox: Arc<Inbox>,
+    policy: Policy,
+    file: Option<PathBuf>,
+    sender: watch::Sender<Arc<Snapshot>>,
+) -> Option<()> {
+    let states = handle.states().await.ok()?;
+    let mut builder = Builder::new(handle.name(), policy, file, inbox.now());
+    let mut dials = JoinSet::new();
+    let (mut next_dial, mut next_poll) = (Instant::now(), None);
+    let mut due = true;
+    loop {
+        let began = Instant::now();
+        let waiters = take(&mut inbox.lock().waiters);
+        due |= take(&mut inbox.lock().stale) || !waiters.is_empty();
+        if take(&mut due) {
+            let members = handle.members().await.ok()?;
+            builder.snapshot.states = states.all();
+            let inbox = Arc::clone(&inbox);
+            // The work is linear in the cluster, and this thread answers probes.
+            builder = spawn_blocking(move || builder.rebuild(members, &inbox))
+                .await
+                .ok()?;
+            next_poll = builder.needs_polling().then(|| began + POLL_INTERVAL);
+        }
+        builder.snapshot.events = Arc::clone(&inbox.lock().events.by_name);
+        publish(&sender, &builder.snapshot);
+        drop(waiters);
+        if builder.doubt.is_active() && dials.is_empty() && next_dial <= began {
+            dials.spawn(dial_all(builder.doubt.targets()));
+            next_dial = began + DIAL_INTERVAL;
+        }
+        sleep((began.elapsed() * REST_FACTOR).clamp(MIN_REST, MAX_REST)).await;
+        tokio::select! {
+            () = inbox.wake.notified() => {}
+            () = sleep_until(next_poll.unwrap_or(began)), if next_poll.is_some() => due = true,
+            Some(Ok(round)) = dials.join_next() => {
+                builder.doubt.record(&round, inbox.now());
+                due = true;
+            }
+            () = handle.stopped() => return None,
+        }
+    }
+}
+
+fn publish(sender: &watch::Sender<Arc<Snapshot>>, new: &Snapshot) {
+    let old = Arc::clone(&sender.borrow());
+    match (old.trust.reason(), new.trust.reason()) {
+        (None, Some(reason)) => tracing::warn!(target: "agent", "{reason}"),
+        (Some(_), None) => {
+            tracing::info!(target: "agent", "No more doubt: no failed member is listed")
+        }
+        _ => {}
+    }
+    if old.directory.hosts.is_empty() && new.trust == Trust::Alone {
+        tracing::info!(target: "agent", "Discovery waits until this agent meets another member");
+    }
+    let unchanged = old.trust == new.trust
+        && Arc::ptr_eq(&old.directory, &new.directory)
+        && Arc::ptr_eq(&old.events, &new.events)
+        && Arc::ptr_eq(&old.states, &new.states);
+    if !unchanged {
+        sender.send_replace(Arc::new(new.clone()));
+    }
+}
+
+/// A host and what it was parsed from.
+struct Parsed {
+    member: Member,
+    state: Option<Arc<NodeState>>,
+    host: Arc<Host>,
+}
+
+struct Builder {
+    snapshot: Snapshot,
+    parsed: HashMap<Name, Parsed>,
+    doubt: Doubt,
+    file: Option<PathBuf>,
+    /// When the file was written, if it may exist.
+    saved_at: Option<Duration>,
+}
+
+impl Builder {
+    fn new(local: &Name, policy: Policy, file: Option<PathBuf>, now: Duration) -> Self {
+        let saved = file.as_deref().map(load).unwrap_or_default();
+        Self {
+            snapshot: Snapshot {
+                local: local.to_string(),
+                ..Snapshot::default()
+            },
+            parsed: HashMap::new(),
+            doubt: Doubt::new(policy, local, saved, now),
+            file,
+            saved_at: Some(now),
+        }
+    }
+
+    fn needs_polling(&self) -> bool {
+        let mut hosts = self.snapshot.directory.hosts.iter();
+        self.doubt.is_active() || hosts.any(|host| host.suspected || host.flapping)
+    }
+
+    fn rebuild(mut self, members: Vec<Member>, inbox: &Inbox) -> Self {
+        let (now, score) = (inbox.now(), inbox.lock().health_score);
+        let flapping = inbox.lock().flaps.flapping(now);
+        let announced = self.parse(members);
+        let (mut hosts, trust) = self.doubt.observe(&announced, score, now);
+        damp(&mut hosts, &flapping);
+        hosts.sort_by(|a, b| a.name.cmp(&b.name));
+        let changed = hosts != self.snapshot.directory.hosts;
+        if changed {
+            self.snapshot.directory = Arc::new(Directory::new(hosts));
+        }
+        self.snapshot.trust = trust;
+        self.persist(changed, now);
+        self
+    }
+
+    /// Returns the hosts ordered by name. Only members that changed are parsed again.
+    fn parse(&mut self, members: Vec<Member>) -> Vec<Arc<Host>> {
+        let mut previous = take(&mut self.parsed);
+        let mut hosts = Vec::with_capacity(members.len());
+        self.parsed.reserve(members.len());
+        for member in members {
+            let name = member.name().clone();
+            let state = self.snapshot.states.get(&name).cloned();
+            let host = match previous.remove(&name) {
+                Some(it) if it.member == member && it.state == state => it.host,
+                _ => Arc::new(Host::new(&member, state.as_deref())),
+            };
+            hosts.push(Arc::clone(&host));
+            self.parsed.insert(
+                name,
+                Parsed {
+                    member,
+                    state,
+                    host,
+                },
+            );
+        }
+        previous.keys().for_each(|name| self.doubt.forget(name));
+        hosts.sort_by(|a, b| a.name.cmp(&b.name));
+        hosts
+    }
+
+    /// Keeps the doubt file up to date. It exists only during self-preservation.
+    fn persist(&mut self, changed: bool, now: Duration) {
+        let Some(path) = &self.file else { return };
+        if !matches!(self.snapshot.trust, Trust::Doubt { .. }) {
+            if self.saved_at.take().is_some() {
+                // A file that stays behind expires with `doubt_timeout`.
+                let _ = std::fs::remove_file(path);
+            }
+        } else if changed || self.saved_at.is_none_or(|at| at + SAVE_INTERVAL <= now) {
+            self.saved_at = Some(now);
+            save(path, &self.doubt.save(now));
+        }
+    }
+}
+
+fn save(path: &Path, members: &[Missing]) {
+    let entry = |it: &Missing| {
+        let json = serde_json::to_string(it).expect("plain data has a JSON form");
+        (it.host.name.clone(), json)
+    };
+    if let Err(mut error) = save_tags(path, &members.iter().map(entry).collect()) {
+        error.what = "doubt file";
+        tracing::error!(target: "agent", "Self-preservation will not survive a restart: {error}");
+    }
+}
+
+fn load(path: &Path) -> Vec<Missing> {
+    let entries = load_tags(path).unwrap_or_else(|mut error| {
+        error.what = "doubt file";
+        tracing::warn!(target: "agent", "Self-preservation is not restored: {error}");
+        None
+    });
+    let entries = entries.into_iter().flatten();
+    entries
+        .filter_map(|(_, json)| serde_json::from_str(&json).ok())
+        .collect()
+}
+
+async fn dial_all(targets: BTreeSet<SocketAddr>) -> BTreeMap<SocketAddr, Dialled> {
+    let (mut round, mut dials) = (BTreeMap::new(), JoinSet::new());
+    for addr in targets {
+        if dials.len() >= MAX_CONCURRENT_DIALS
+            && let Some(Ok(result)) = dials.join_next().await
+        {
+            round.extend(result);
+        }
+        dials.spawn(async move { Some((addr, dial(addr).await?)) });
+    }
+    round.extend(dials.join_all().await.into_iter().flatten());
+    round
+}
+
+/// Returns `None` for a local error, such as a lack of file descriptors.
+async fn dial(addr: SocketAddr) -> Option<Dialled> {
+    let Ok(connected) = timeout(DIAL_TIMEOUT, TcpStream::connect(addr)).await else {
+        return Some(Dialled::Silent);
+    };
+    match connected.map_err(|error| error.kind()) {
+        Ok(_) => Some(Dialled::Accepted),
+        Err(ErrorKind::ConnectionRefused) => Some(Dialled::Refused),
+        Err(ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable) => Some(Dialled::Silent),
+        Err(_) => None,
+    }
+}

@@ -1,0 +1,76 @@
+//! Routes that change this agent's services. All need the token.
+
+use hyper::body::Incoming;
+use hyper::{Request, StatusCode};
+use serde_json::{Value, json};
+
+use super::answer::{Reply, failed, json};
+use super::params::Params;
+use super::send::body_of;
+use crate::agent::announcer::Announcer;
+use crate::service::ServiceError;
+
+const MAX_BODY_BYTES: usize = 512 << 10;
+
+struct Refusal(StatusCode, String);
+
+impl From<String> for Refusal {
+    fn from(text: String) -> Self {
+        Self(StatusCode::BAD_REQUEST, text)
+    }
+}
+
+impl From<ServiceError> for Refusal {
+    fn from(error: ServiceError) -> Self {
+        let status = match error {
+            ServiceError::Unknown { .. } => StatusCode::NOT_FOUND,
+            ServiceError::Configured(_) => StatusCode::CONFLICT,
+            ServiceError::Save(_) | ServiceError::Announce(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            _ => StatusCode::BAD_REQUEST,
+        };
+        Self(status, error.to_string())
+    }
+}
+
+/// Handles `/v1/service` and the paths below it.
+pub(super) async fn change(announcer: &Announcer, request: Request<Incoming>) -> Reply {
+    match apply(announcer, request).await {
+        Ok(body) => json(StatusCode::OK, &body),
+        Err(Refusal(status, text)) => failed(status, text),
+    }
+}
+
+async fn apply(announcer: &Announcer, request: Request<Incoming>) -> Result<Value, Refusal> {
+    let uri = request.uri().clone();
+    let params = |known: &[&str]| Params::parse(uri.query(), known);
+    let body = body_of(request, MAX_BODY_BYTES).await?;
+    match uri.path() {
+        "/v1/service/register" => {
+            params(&[])?;
+            return Ok(json!(announcer.register(&body).await?));
+        }
+        "/v1/service/deregister" => announcer.deregister(params(&["id"])?.needed("id")?).await?,
+        "/v1/service/pass" => {
+            announcer
+                .heartbeat(params(&["id"])?.needed("id")?, None)
+                .await?
+        }
+        "/v1/service/fail" => {
+            let (params, reason) = (params(&["id"])?, String::from_utf8_lossy(&body));
+            announcer
+                .heartbeat(params.needed("id")?, Some(reason.trim()))
+                .await?;
+        }
+        _ => {
+            let params = params(&["name", "id", "state"])?.only("state", &["out", "in"])?;
+            let name = params.needed("id").or_else(|_| params.needed("name"))?;
+            let out = params.needed("state")? == "out";
+            // Existing clients expect status 400 for every error of this route.
+            announcer
+                .set_out(name, out)
+                .await
+                .map_err(|it| it.to_string())?;
+        }
+    }
+    Ok(json!({}))
+}

@@ -1,0 +1,58 @@
+//! Requests that list and register services. HashiCorp's agents refuse them and close the connection.
+
+use super::*;
+
+impl Client {
+    /// Returns the service instances of all members that have not left.
+    ///
+    /// # Errors
+    /// Fails if the agent does not support the command; it then closes the connection.
+    pub async fn services(&self) -> Result<Vec<msg::ServiceInstance>, ClientError> {
+        let body = self.call(command::SERVICES, None, Body::OnSuccess).await?;
+        Ok(msg::ServicesResponse::decode(body)?.instances)
+    }
+
+    /// Registers the instances that `definition` describes in JSON, replacing those with the same ids.
+    ///
+    /// # Errors
+    /// Fails, and registers nothing, if a definition is invalid, has a command check, uses the id of a
+    /// configured instance, or exceeds the agent's capacity.
+    pub async fn register_service(
+        &self,
+        definition: &str,
+    ) -> Result<msg::RegisterServiceResponse, ClientError> {
+        let definition = definition.to_owned();
+        let request = msg::RegisterServiceRequest { definition };
+        let body = self
+            .call(command::REGISTER_SERVICE, Some(&request), Body::OnSuccess)
+            .await?;
+        Ok(msg::RegisterServiceResponse::decode(body)?)
+    }
+
+    /// Removes an instance that was registered at run time.
+    ///
+    /// # Errors
+    /// Fails if the agent has no such instance, or has it from its configuration.
+    pub async fn deregister_service(&self, id: &str) -> Result<(), ClientError> {
+        let request = msg::DeregisterServiceRequest { id: id.to_owned() };
+        self.call(command::DEREGISTER_SERVICE, Some(&request), Body::Never)
+            .await?;
+        Ok(())
+    }
+
+    /// Reports to the TTL checks of an instance: `None` if it is healthy, or else the reason.
+    ///
+    /// # Errors
+    /// Fails if the agent has no such instance, or it has no TTL check.
+    pub async fn service_heartbeat(
+        &self,
+        id: &str,
+        failure: Option<&str>,
+    ) -> Result<(), ClientError> {
+        let (id, failure) = (id.to_owned(), failure.map(str::to_owned));
+        let request = msg::ServiceHeartbeatRequest { id, failure };
+        self.call(command::SERVICE_HEARTBEAT, Some(&request), Body::Never)
+            .await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,282 @@
+//! All instances of this agent, the tasks that check them, and the services file.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use serf_core::Tags;
+use serf_tokio::files::{FileError, load_tags, save_tags};
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use super::check::Kind;
+use super::definition::{Origin, Service, parse};
+use super::entry::Entry;
+use super::error::ServiceError;
+use crate::catalogue::{Instance, State};
+
+/// How long the agent's start waits for first results. A slower check continues in the background.
+const STARTUP_WAIT: Duration = Duration::from_secs(5);
+
+/// The services file maps the id of a drained instance to `out`, and this prefix followed by an id to the
+/// definition that a client registered.
+const DEFINITION_PREFIX: &str = "definition/";
+
+/// The instances of this agent, in the order of their registration.
+#[derive(Debug, Default)]
+pub(crate) struct Services {
+    entries: Mutex<Vec<Entry>>,
+    changes: watch::Sender<()>,
+    file: Option<PathBuf>,
+    /// The content of the file. Locked while it is written.
+    saved: tokio::sync::Mutex<Tags>,
+}
+
+impl Services {
+    /// Restores the services file and waits for first results, so that the agent joins with the true
+    /// state of its services.
+    pub(crate) async fn start(
+        configured: Vec<Service>,
+        file: Option<PathBuf>,
+    ) -> Result<Arc<Self>, ServiceError> {
+        let saved = file.as_deref().map_or(Ok(None), load_tags);
+        let saved = saved
+            .map_err(|error| ServiceError::Load(named(error)))?
+            .unwrap_or_default();
+        let services = Arc::new(Self {
+            file,
+            ..Self::default()
+        });
+        services.configure(configured);
+        for (key, text) in saved
+            .iter()
+            .filter(|(key, _)| key.starts_with(DEFINITION_PREFIX))
+        {
+            if let Err(error) = parse(text.as_bytes()).and_then(|(it, _)| services.register(it)) {
+                tracing::warn!(target: "agent", "Ignoring '{key}' in the services file: {error}");
+            }
+        }
+        for entry in services.lock().iter_mut() {
+            entry.out = saved.contains_key(entry.id());
+        }
+        *services.saved.lock().await = saved;
+        let mut changes = services.changes();
+        let checked = async {
+            while services.lock().iter().any(Entry::is_pending) {
+                let _ = changes.changed().await;
+            }
+        };
+        let _ = timeout(STARTUP_WAIT, checked).await;
+        Ok(services)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Entry>> {
+        self.entries.lock().expect("nothing panics with this lock")
+    }
+
+    /// Returns a receiver that is notified when a check or a client changes an instance.
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    /// Returns the instances in their current states.
+    pub(crate) fn instances(&self) -> Vec<Instance> {
+        self.lock().iter().map(Entry::instance).collect()
+    }
+
+    /// Replaces the configured instances. Those of clients stay, unless their id is now configured.
+    pub(crate) fn configure(self: &Arc<Self>, services: Vec<Service>) {
+        let mut entries = self.lock();
+        let configured = |id: &str| services.iter().any(|it| it.instance.id == id);
+        entries.retain(|it| it.service.origin == Origin::Client || configured(it.id()));
+        for service in services {
+            self.insert(&mut entries, service);
+        }
+    }
+
+    /// Adds or replaces a client's instances: all of them, or none.
+    pub(crate) fn register(self: &Arc<Self>, services: Vec<Service>) -> Result<(), ServiceError> {
+        let mut entries = self.lock();
+        for service in &services {
+            refuse_configured(&entries, &service.instance.id)?;
+        }
+        for service in services {
+            self.insert(&mut entries, service);
+        }
+        self.changes.send_replace(());
+        Ok(())
+    }
+
+    fn insert(self: &Arc<Self>, entries: &mut Vec<Entry>, service: Service) {
+        let old = entries.iter_mut().find(|it| it.id() == service.instance.id);
+        if old.as_ref().is_some_and(|old| *old.service == service) {
+            return;
+        }
+        let entry = Entry::new(service, old.as_deref());
+        for index in 0..entry.health.len() {
+            let (service, heartbeats) = (Arc::clone(&entry.service), entry.heartbeats.subscribe());
+            tokio::spawn(Arc::clone(self).run_check(service, index, heartbeats));
+        }
+        match old {
+            Some(old) => *old = entry,
+            None => entries.push(entry),
+        }
+    }
+
+    /// Removes an instance that a client registered.
+    pub(crate) fn deregister(&self, id: &str) -> Result<(), ServiceError> {
+        let mut entries = self.lock();
+        refuse_configured(&entries, id)?;
+        let position = position(&entries, id)?;
+        entries.remove(position);
+        self.changes.send_replace(());
+        Ok(())
+    }
+
+    /// Drains or restores the instance with the id `name` or, if there is none, all of that service.
+    pub(crate) fn set_out(&self, name: &str, out: bool) -> Result<(), ServiceError> {
+        let mut entries = self.lock();
+        let of_service = |index: &usize| entries[*index].service.instance.service == name;
+        let of_service: Vec<_> = (0..entries.len()).filter(of_service).collect();
+        let chosen = match position(&entries, name) {
+            Err(_) if !of_service.is_empty() => of_service,
+            by_id => vec![by_id?],
+        };
+        for index in chosen {
+            let entry = &mut entries[index];
+            entry.out = out;
+            entry.health.iter_mut().for_each(|it| it.reset_damping());
+        }
+        self.changes.send_replace(());
+        Ok(())
+    }
+
+    /// Reports to the TTL checks of an instance. Returns whether that changed it.
+    pub(crate) fn heartbeat(&self, id: &str, failure: Option<&str>) -> Result<bool, ServiceError> {
+        let mut entries = self.lock();
+        let position = position(&entries, id)?;
+        let entry = &mut entries[position];
+        let service = Arc::clone(&entry.service);
+        let checks = service.checks.iter().enumerate();
+        let changed = checks
+            .filter(|(_, check)| matches!(check.kind, Kind::Ttl(_)))
+            .map(|(index, _)| entry.record(index, failure))
+            .max();
+        entry.heartbeats.send_replace(());
+        self.changes.send_if_modified(|()| changed == Some(true));
+        changed.ok_or_else(|| ServiceError::NoTtl(id.to_owned()))
+    }
+
+    /// Runs one check until its entry is dropped. It is never aborted: a command must be reaped.
+    async fn run_check(
+        self: Arc<Self>,
+        service: Arc<Service>,
+        index: usize,
+        mut heartbeats: watch::Receiver<()>,
+    ) -> Option<()> {
+        let check = &service.checks[index];
+        loop {
+            match &check.kind {
+                Kind::Probe(probe) => {
+                    let failure = probe
+                        .run(check.timeout)
+                        .await
+                        .err()
+                        .map(|it| it.to_string());
+                    let pause = self.record(&service, index, failure.as_deref())?;
+                    let dropped = async { while heartbeats.changed().await.is_ok() {} };
+                    timeout(pause, dropped).await.err()?;
+                }
+                Kind::Ttl(ttl) => match timeout(*ttl, heartbeats.changed()).await {
+                    Ok(heartbeat) => heartbeat.ok()?,
+                    Err(_) => {
+                        let failure = format!("no heartbeat within {ttl:?}");
+                        self.record(&service, index, Some(&failure))?;
+                    }
+                },
+            }
+        }
+    }
+
+    /// Returns the time until the next probe, or `None` if the entry is gone.
+    fn record(
+        &self,
+        service: &Arc<Service>,
+        index: usize,
+        failure: Option<&str>,
+    ) -> Option<Duration> {
+        let mut entries = self.lock();
+        let position = entries
+            .iter()
+            .position(|it| Arc::ptr_eq(&it.service, service))?;
+        let entry = &mut entries[position];
+        let (changed, abandoned) = (entry.record(index, failure), entry.is_abandoned(index));
+        let pause = entry.health[index].pause(&service.checks[index]);
+        if abandoned {
+            let id = entry.id();
+            tracing::warn!(target: "agent", "Service '{id}' is deregistered: it was down too long");
+            entries.remove(position);
+        }
+        if changed || abandoned {
+            self.changes.send_replace(());
+        }
+        Some(pause)
+    }
+
+    /// Writes drains and registrations to the services file, if there is one and they have changed.
+    pub(crate) async fn save(&self) -> Result<(), ServiceError> {
+        let Some(path) = self.file.clone() else {
+            return Ok(());
+        };
+        let mut saved = self.saved.lock().await;
+        let mut content = Tags::new();
+        for entry in self.lock().iter() {
+            if entry.out {
+                content.insert(entry.id().to_owned(), State::Out.as_str().to_owned());
+            }
+            if entry.service.origin == Origin::Client {
+                let definition = serde_json::to_string(&entry.service.definition)?;
+                content.insert(format!("{DEFINITION_PREFIX}{}", entry.id()), definition);
+            }
+        }
+        if content != *saved
+            && let Ok(written) =
+                spawn_blocking(move || save_tags(&path, &content).map(|()| content)).await
+        {
+            *saved = written.map_err(|error| ServiceError::Save(named(error)))?;
+        }
+        Ok(())
+    }
+}
+
+fn named(error: FileError) -> FileError {
+    FileError {
+        what: "services file",
+        ..error
+    }
+}
+
+fn position(entries: &[Entry], id: &str) -> Result<usize, ServiceError> {
+    entries.iter().position(|it| it.id() == id).ok_or_else(|| {
+        let known = match entries.len() {
+            0 => "none".to_owned(),
+            1..=10 => entries.iter().map(Entry::id).collect::<Vec<_>>().join(", "),
+            count => format!("{count} others"),
+        };
+        ServiceError::Unknown {
+            name: id.to_owned(),
+            known,
+        }
+    })
+}
+
+fn refuse_configured(entries: &[Entry], id: &str) -> Result<(), ServiceError> {
+    if entries
+        .iter()
+        .any(|it| it.id() == id && it.service.origin == Origin::Config)
+    {
+        return Err(ServiceError::Configured(id.to_owned()));
+    }
+    Ok(())
+}

@@ -1,0 +1,53 @@
+//! Metrics of service discovery.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serf_core::{Name, Status};
+
+use super::{Key, MAX_MEMBERS, MAX_NAMES, Reading, Value};
+use crate::catalogue::{Instance, Snapshot, State};
+
+fn gauge(name: &'static str, label: Option<(&'static str, &str)>, value: usize) -> Reading {
+    let label = label.map(|(label, value)| (label, value.to_owned()));
+    Reading {
+        key: Key { name, label },
+        value: Value::Gauge(value as f64),
+    }
+}
+
+/// Returns the gauges of this agent's `own` instances and of flapping members.
+pub(crate) fn of_services(own: &[Instance], flapping: &BTreeSet<Name>) -> Vec<Reading> {
+    let mut readings = Vec::new();
+    for it in own {
+        for (name, state) in [("service_up", State::Up), ("service_out", State::Out)] {
+            readings.push(gauge(
+                name,
+                Some(("id", &it.id)),
+                usize::from(it.state == state),
+            ));
+        }
+    }
+    readings.push(gauge("members_flapping", None, flapping.len()));
+    let flapping = flapping.iter().take(MAX_MEMBERS);
+    readings.extend(flapping.map(|name| gauge("member_flapping", Some(("member", name)), 1)));
+    readings
+}
+
+/// Returns the gauges of the cluster's services.
+pub(crate) fn of_catalogue(snapshot: &Snapshot) -> Vec<Reading> {
+    let hosts = snapshot.directory.hosts.iter();
+    let preserved = hosts.clone().filter(|host| host.is_preserved()).count();
+    let mut totals: BTreeMap<&str, usize> = BTreeMap::new();
+    for host in hosts.filter(|host| host.status != Status::Left) {
+        for instance in &host.instances {
+            *totals.entry(&instance.service).or_default() += 1;
+        }
+    }
+    let mut readings = vec![gauge("members_preserved", None, preserved)];
+    for (name, service) in snapshot.directory.services.iter().take(MAX_NAMES) {
+        let (label, total) = (Some(("service", &**name)), totals.get(&**name).copied());
+        readings.push(gauge("service_instances", label, total.unwrap_or(0)));
+        readings.push(gauge("service_instances_up", label, service.usable.len()));
+    }
+    readings
+}
