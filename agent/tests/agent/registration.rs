@@ -124,6 +124,7 @@ fn https_server(ip: Ipv4Addr) -> Vec<u8> {
         issued.cert.der().clone(),
         issued.signing_key.serialize_der(),
     );
+    #[allow(deprecated, reason = "only one provider is compiled in")]
     let config = ServerConfig::builder().with_no_client_auth();
     let config = Arc::new(
         config

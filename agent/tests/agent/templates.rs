@@ -120,7 +120,7 @@ fn who_knows_nobody_writes_nothing_and_who_loses_everybody_keeps_them() {
     let http = format!("{http}:8080");
     let list = scratch.write("list", "from before\n");
     // It offers the service itself, but waits for the cluster that it is to join.
-    let seed = format!("-retry-join={}", support::fresh_ip());
+    let seed = format!("-retry-join={}", crate::support::fresh_ip());
     let args = [&seed, "-tag", "svc:web=80", "-http-addr", &http];
     let lb = follower(&scratch, &json!({}), &args);
     lb.run(Which::Ours, "tags", &["-set", "x=1"]);
