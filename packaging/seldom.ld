@@ -33,7 +33,7 @@ SECTIONS
         *(.text*serde_json?*)
 
         /* Services, templates and names. */
-        *(.text*9minijinja?* .text*minijinja..* .text*10simple_dns?* .text*simple_dns..*)
+        *(.text*9minijinja?* .text*minijinja..* .text*minijinja_contrib*)
         *(.text*rustls?* .text*webpki?* .text*4ring?* .text*ring_core_*) *libring-*.rlib:*(.text*)
         *(.text*serf_agent9catalogue* .text*serf_agent..catalogue*)
         *(.text*serf_agent7service* .text*serf_agent..service*)

@@ -22,6 +22,7 @@
 //!   what others say, kept on one line; the words of refusals
 //! - `discovery`, `near`, `places`: finding others by mDNS; how far away they are; who gives up a
 //!   connection when all are taken
+//! - `worker`: the threads that serve HTTP and DNS
 
 #![forbid(unsafe_code)]
 
@@ -49,3 +50,4 @@ pub mod syslog;
 mod telemetry;
 mod template;
 mod text;
+mod worker;

@@ -6,10 +6,14 @@ use std::time::Duration;
 
 use serf_tokio::Handle;
 use tokio::sync::Mutex;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// How long distances count: coordinates move slowly.
-const FRESH: Duration = Duration::from_secs(10);
+pub(crate) const DISTANCE_LIFETIME: Duration = Duration::from_secs(10);
+
+/// Coordinates that are requested from the node at once.
+const LOOKUP_BATCH: usize = 64;
 
 /// Estimated round trips by the name of the member.
 pub(crate) type Distances = BTreeMap<String, Duration>;
@@ -32,7 +36,10 @@ impl Near {
     /// coordinates there are none.
     pub(crate) async fn of(&self, members: impl Iterator<Item = &str>) -> Arc<Distances> {
         let mut known = self.known.lock().await;
-        if known.0.is_none_or(|since| since.elapsed() > FRESH) {
+        if known
+            .0
+            .is_none_or(|since| since.elapsed() > DISTANCE_LIFETIME)
+        {
             *known = (Some(Instant::now()), Arc::new(self.look(members).await));
         }
         Arc::clone(&known.1)
@@ -44,9 +51,17 @@ impl Near {
         let Ok(Some(here)) = self.handle.coordinate(local).await else {
             return found;
         };
-        for member in members {
-            if let Ok(Some(there)) = self.handle.coordinate(member).await {
-                found.insert(member.to_owned(), here.distance_to(&there));
+        // The node runs on another thread: a batch wakes it once, and is short enough not to delay it.
+        let members: Vec<String> = members.map(str::to_owned).collect();
+        for batch in members.chunks(LOOKUP_BATCH) {
+            let lookups = batch.iter().cloned().map(|member| {
+                let handle = self.handle.clone();
+                async move { (handle.coordinate(&member).await, member) }
+            });
+            for (there, member) in JoinSet::from_iter(lookups).join_all().await {
+                if let Ok(Some(there)) = there {
+                    found.insert(member, here.distance_to(&there));
+                }
             }
         }
         // The way to itself is none, whatever the coordinates say.

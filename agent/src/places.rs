@@ -27,6 +27,11 @@ impl Places {
         }
     }
 
+    /// Returns whether all places are taken.
+    pub(crate) fn is_full(&self) -> bool {
+        self.free.available_permits() == 0
+    }
+
     /// Takes a place, and waits until somebody has left if all are taken. To be called by one task
     /// only.
     pub(crate) async fn take(&self) -> OwnedSemaphorePermit {

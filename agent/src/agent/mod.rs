@@ -153,6 +153,10 @@ impl Agent {
                 "handler-late: the others have gone on without '{command}' for {seconds} s"
             )));
         }
+        for destination in self.telemetry.failing_templates() {
+            let warning = format!("template: updating {destination} fails; the log has the cause");
+            health = health.warning(Some(warning));
+        }
         health.warning(key_age::warning(self.key_age.used(stats)))
     }
 

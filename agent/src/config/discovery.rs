@@ -57,6 +57,7 @@ struct RawTemplate {
     wait: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     perms: String,
+    in_place: bool,
 }
 
 /// What an agent does for discovery.
@@ -239,6 +240,7 @@ impl RawTemplate {
             command: given(self.command),
             wait,
             perms,
+            in_place: self.in_place,
         })
     }
 }

@@ -148,12 +148,8 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     let agent = Arc::new(agent);
     let events = tokio::spawn(events::follow(Arc::clone(&agent), node_events));
     Arc::clone(&agent.announcer).start().await;
-    let mut templates = Templates::default();
-    templates.follow(
-        agent.catalogue(),
-        &agent.telemetry,
-        discovery.templates.clone(),
-    );
+    let mut templates = Templates::new(Arc::clone(&agent.telemetry));
+    templates.follow(agent.catalogue(), discovery.templates.clone());
     tokio::spawn(pings::watch(Arc::clone(&agent)));
     if settings.snapshot.is_some() {
         tokio::spawn(snapshot::watch(Arc::clone(&agent)));
@@ -205,7 +201,8 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
             },
             names: http::names(&settings.node_name, addr, discovery.dns.as_ref()),
         };
-        tokio::spawn(http::serve(listener, Arc::clone(&agent), access, demo));
+        http::start(listener, Arc::clone(&agent), access, demo)
+            .map_err(|error| format!("Error starting HTTP listener: {error}"))?;
     }
 
     if let Some((addr, domain)) = &discovery.dns {
@@ -403,11 +400,8 @@ impl Started {
         let tags = self.loaded.own_tags();
         let state = self.loaded.state.clone();
         let discovery = self.loaded.discovery.clone();
-        self.templates.follow(
-            self.agent.catalogue(),
-            &self.agent.telemetry,
-            discovery.templates,
-        );
+        self.templates
+            .follow(self.agent.catalogue(), discovery.templates);
         let agent = Arc::clone(&self.agent);
         // In the background: spreading takes its time, and signals must not wait for it.
         tokio::spawn(async move {

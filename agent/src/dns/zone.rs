@@ -1,115 +1,257 @@
-//! What stands behind a name.
+//! An index of the names in a catalogue snapshot.
 
+use std::collections::{HashMap, HashSet};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use crate::catalogue::{Host, Instance, Snapshot};
+use serf_core::Status;
+
+use super::message::encode_name;
+use crate::catalogue::{Directory, Endpoint, Snapshot, is_name};
 use crate::near::Distances;
 
-/// What a name stands for.
-#[derive(Debug, PartialEq)]
-pub(super) enum Found<'a> {
-    /// A name of another zone.
-    Elsewhere,
-    /// There is no such name.
-    Nothing,
-    /// The zone itself.
-    Zone,
-    /// There are names below it, or nobody who offers this service can be used.
+/// Instances whose round-trip times differ by less than this take turns.
+const SAME_DISTANCE: Duration = Duration::from_millis(1);
+
+/// The length limit of the domain, which leaves room for the names below it.
+const MAX_DOMAIN: usize = 100;
+
+/// The serial, refresh, retry, expiry and negative TTL of the SOA record.
+const SOA_FIELDS: [u32; 5] = [1, 3600, 600, 86_400, 0];
+
+/// Where the target starts in the data of an SRV record: after priority, weight and port.
+pub(super) const SRV_TARGET_OFFSET: usize = 6;
+
+pub(super) struct Zone {
+    domain: String,
+    directory: Arc<Directory>,
+    distances: Arc<Distances>,
+    /// Relative to the domain, in lower case.
+    names: HashMap<String, Entry>,
+    /// The encoded domain.
+    pub(super) apex: Vec<u8>,
+    /// The data of the SOA record.
+    pub(super) soa: Vec<u8>,
+    /// The encoded name of this server.
+    pub(super) server_name: Vec<u8>,
+    pub(super) server_ip: IpAddr,
+}
+
+enum Entry {
+    /// Exists only because there are names below it. NXDOMAIN would deny those too (RFC 8020).
     Empty,
-    /// A member.
-    Node(&'a Host),
-    /// Those that offer a service, the nearest first.
-    Service(Vec<(&'a Host, &'a Instance)>),
+    Address(IpAddr),
+    /// The records are built by the first query.
+    Service(Vec<Endpoint>, OnceLock<Box<Records>>),
 }
 
-/// Looks a name up. Both it and the domain are in lower case, without a dot at the end. `turn` is any
-/// number that changes from query to query: those that are equally near take turns.
-pub(super) fn find<'a>(
-    name: &str,
-    domain: &str,
-    view: &'a Snapshot,
-    near: &Distances,
-    turn: u16,
-) -> Found<'a> {
-    let Some(below) = name.strip_suffix(domain) else {
-        return Found::Elsewhere;
-    };
-    let below = match below {
-        "" => return Found::Zone,
-        below => match below.strip_suffix('.') {
-            Some(below) => below,
-            None => return Found::Elsewhere,
-        },
-    };
-    let (name, kind) = below.rsplit_once('.').unwrap_or(("", below));
-    match (kind, name) {
-        ("node" | "service", "") => Found::Empty,
-        ("node", name) => node(name, view),
-        ("service", "_tcp") => Found::Empty,
-        ("service", name) => service(name, view, near, turn),
-        _ => Found::Nothing,
+/// What a name stands for.
+#[derive(Clone, Copy)]
+pub(super) enum Found<'a> {
+    Apex,
+    Empty,
+    Address(IpAddr),
+    Service(&'a Records),
+}
+
+/// The records of a set of instances, without duplicates (RFC 2181, section 5).
+pub(super) struct Records {
+    pub(super) v4: Tiers<IpAddr>,
+    pub(super) v6: Tiers<IpAddr>,
+    pub(super) srv: Tiers<Srv>,
+}
+
+pub(super) struct Srv {
+    pub(super) data: Vec<u8>,
+    /// The address of the target.
+    pub(super) ip: IpAddr,
+}
+
+/// Groups of equally distant records, nearest first.
+pub(super) struct Tiers<T>(Vec<Vec<T>>);
+
+impl<T> Tiers<T> {
+    fn new(sorted: impl Iterator<Item = (Duration, T)>) -> Self {
+        let mut tiers: Vec<Vec<T>> = Vec::new();
+        let mut nearest = Duration::ZERO;
+        for (distance, record) in sorted {
+            match tiers.last_mut() {
+                Some(tier) if distance - nearest < SAME_DISTANCE => tier.push(record),
+                _ => {
+                    nearest = distance;
+                    tiers.push(vec![record]);
+                }
+            }
+        }
+        Self(tiers)
+    }
+
+    /// Returns all records, each tier from a random start. A counter would give clients that query
+    /// in lockstep the same first record every time.
+    pub(super) fn rotated(&self) -> impl Iterator<Item = &T> {
+        self.0.iter().flat_map(|tier| {
+            let (before, after) = tier.split_at(fastrand::usize(..tier.len()));
+            after.iter().chain(before)
+        })
     }
 }
 
-fn node<'a>(name: &str, view: &'a Snapshot) -> Found<'a> {
-    if let Some(node) = view
-        .directory
-        .hosts
-        .iter()
-        .map(|it| &**it)
-        .filter(|it| it.present)
-        .find(|it| it.name.eq_ignore_ascii_case(name))
-    {
-        return Found::Node(node);
+impl Zone {
+    /// Indexes `snapshot` for a server that listens on `bound`. `domain` must pass [`is_domain`].
+    pub(super) fn new(
+        domain: &str,
+        bound: IpAddr,
+        snapshot: &Snapshot,
+        distances: Arc<Distances>,
+    ) -> Self {
+        let directory = &snapshot.directory;
+        let own = |prefix| encode_name(&format!("{prefix}{domain}")).expect("the domain is valid");
+        let local = directory
+            .host(&snapshot.local)
+            .filter(|_| bound.is_unspecified());
+        let mut zone = Self {
+            domain: domain.to_owned(),
+            directory: Arc::clone(directory),
+            distances,
+            names: HashMap::with_capacity(directory.hosts.len()),
+            apex: own(""),
+            soa: [
+                own("ns."),
+                own(""),
+                SOA_FIELDS.map(u32::to_be_bytes).concat(),
+            ]
+            .concat(),
+            server_name: own("ns."),
+            server_ip: local.map_or(bound, |host| host.addr.ip()),
+        };
+        for name in ["node", "addr", "_tcp.service"] {
+            zone.insert(name.to_owned(), Entry::Empty);
+        }
+        zone.insert("ns".to_owned(), Entry::Address(zone.server_ip));
+        for host in directory.hosts.iter().filter(|host| host.present) {
+            zone.insert(node_name(&host.name), Entry::Address(host.addr.ip()));
+        }
+        for (name, service) in &directory.services {
+            let entry =
+                |endpoints: &[Endpoint]| Entry::Service(endpoints.to_vec(), OnceLock::new());
+            zone.insert(format!("{name}.service"), entry(&service.usable));
+            zone.insert(format!("_{name}._tcp.service"), entry(&service.usable));
+            let mut by_id: HashMap<String, Vec<Endpoint>> = HashMap::new();
+            for endpoint in service.usable.iter().filter(|it| it.instance.id != *name) {
+                let id = endpoint.instance.id.to_ascii_lowercase();
+                by_id.entry(id).or_default().push(endpoint.clone());
+            }
+            for (label, endpoints) in service.by_tag.iter().chain(&by_id) {
+                zone.insert(format!("{label}.{name}.service"), entry(endpoints));
+                zone.insert(format!("_{name}._{label}.service"), entry(endpoints));
+            }
+        }
+        zone
     }
-    // Some resolvers ask for `example.node.serf` before `web1.example.node.serf`.
-    let is_below = |it: &Host| {
-        let end = it.name.len().checked_sub(name.len());
-        let end = end.and_then(|at| it.name.split_at_checked(at));
-        end.is_some_and(|(rest, end)| rest.ends_with('.') && end.eq_ignore_ascii_case(name))
-    };
-    match view
-        .directory
-        .hosts
-        .iter()
-        .map(|it| &**it)
-        .filter(|it| it.present)
-        .any(is_below)
-    {
-        true => Found::Empty,
-        false => Found::Nothing,
-    }
-}
 
-fn service<'a>(name: &str, view: &'a Snapshot, near: &Distances, turn: u16) -> Found<'a> {
-    // As RFC 2782 writes it: _web._tcp.
-    let long = name
-        .strip_prefix('_')
-        .and_then(|it| it.strip_suffix("._tcp"));
-    let service = view.directory.services.get(long.unwrap_or(name));
-    match service.map(|it| {
-        it.usable
-            .iter()
-            .map(|it| (&*it.host, &*it.instance))
-            .collect::<Vec<_>>()
-    }) {
-        None => Found::Nothing,
-        Some(usable) if usable.is_empty() => Found::Empty,
-        Some(mut usable) => {
-            // Those that differ by less than a millisecond are equally near.
-            let distance =
-                |node: &Host| near.get(&node.name).map_or(u128::MAX, Duration::as_millis);
-            // Those that only this node misses come last.
-            let rank = |node: &Host| (node.status != serf_core::Status::Alive, distance(node));
-            let first = usize::from(turn) % usable.len();
-            usable.rotate_left(first);
-            usable.sort_by_key(|(node, _)| rank(node));
-            Found::Service(usable)
+    /// Adds a name and its ancestors. Of two entries for one name, the first wins.
+    fn insert(&mut self, name: String, entry: Entry) {
+        let mut child = name.as_str();
+        while let Some((_, parent)) = child.split_once('.')
+            && !self.names.contains_key(parent)
+        {
+            self.names.insert(parent.to_owned(), Entry::Empty);
+            child = parent;
+        }
+        if let slot @ Entry::Empty = self.names.entry(name).or_insert(Entry::Empty) {
+            *slot = entry;
         }
     }
+
+    /// Returns whether the zone was built from the same members, services and distances.
+    pub(super) fn is_current(&self, snapshot: &Snapshot, distances: &Arc<Distances>) -> bool {
+        Arc::ptr_eq(&self.directory, &snapshot.directory) && Arc::ptr_eq(&self.distances, distances)
+    }
+
+    /// Returns `name` without the domain, or `None` if it is outside the zone.
+    pub(super) fn relative<'a>(&self, name: &'a str) -> Option<&'a str> {
+        match name.strip_suffix(&self.domain)? {
+            "" => Some(""),
+            below => below.strip_suffix('.'),
+        }
+    }
+
+    /// Looks up a relative name in lower case.
+    pub(super) fn find(&self, name: &str) -> Option<Found<'_>> {
+        Some(match self.names.get(name) {
+            None if name.is_empty() => Found::Apex,
+            None => Found::Address(parse_address_name(name)?),
+            Some(Entry::Empty) => Found::Empty,
+            Some(Entry::Address(ip)) => Found::Address(*ip),
+            Some(Entry::Service(endpoints, records)) => {
+                Found::Service(records.get_or_init(|| Box::new(self.records(endpoints))))
+            }
+        })
+    }
+
+    fn records(&self, endpoints: &[Endpoint]) -> Records {
+        // Unmeasured members come after measured ones, and those kept by self-preservation last.
+        let distance = |endpoint: &Endpoint| match self.distances.get(&endpoint.host.name) {
+            _ if endpoint.host.status != Status::Alive => Duration::MAX,
+            None => Duration::MAX / 2,
+            Some(distance) => *distance,
+        };
+        let mut sorted: Vec<_> = endpoints.iter().map(|it| (distance(it), it)).collect();
+        sorted.sort_by_key(|(distance, _)| *distance);
+        let addresses = |family: fn(&IpAddr) -> bool| {
+            let mut seen = HashSet::new();
+            let all = sorted.iter().map(|(distance, it)| (*distance, it.ip()));
+            Tiers::new(all.filter(|(_, ip)| family(ip) && seen.insert(*ip)))
+        };
+        let mut seen = HashSet::new();
+        let distinct = sorted.iter().filter(|(_, it)| seen.insert(it.addr()));
+        Records {
+            v4: addresses(IpAddr::is_ipv4),
+            v6: addresses(IpAddr::is_ipv6),
+            srv: Tiers::new(distinct.map(|(distance, it)| (*distance, self.srv(it)))),
+        }
+    }
+
+    /// Each instance gets a target of its own, because HAProxy applies an additional record to only
+    /// one SRV record. The member's name goes to the instance with the default id.
+    fn srv(&self, endpoint: &Endpoint) -> Srv {
+        let (Endpoint { host, instance }, ip, domain) = (endpoint, endpoint.ip(), &self.domain);
+        let node = self.names.get(&node_name(&host.name));
+        let resolves = matches!(node, Some(Entry::Address(it)) if *it == ip);
+        let target = encode_name(&format!("{}.node.{domain}", host.name))
+            .filter(|_| resolves && instance.id == instance.service)
+            .or_else(|| encode_name(&format!("{}.{domain}", address_name(endpoint.addr()))))
+            .expect("the domain leaves room for an address name");
+        let fields = [1, instance.weight, instance.port].map(u16::to_be_bytes);
+        let data = [fields.as_flattened(), &target].concat();
+        Srv { data, ip }
+    }
 }
 
-/// Whether names can end so: labels of letters, digits and dashes, in lower case.
+fn node_name(member: &str) -> String {
+    member.to_ascii_lowercase() + ".node"
+}
+
+/// Returns a name that spells out `addr`, such as `0a000002-8080.addr`.
+fn address_name(addr: SocketAddr) -> String {
+    match addr.ip() {
+        IpAddr::V4(ip) => format!("{:08x}-{}.addr", ip.to_bits(), addr.port()),
+        IpAddr::V6(ip) => format!("{:032x}-{}.addr", ip.to_bits(), addr.port()),
+    }
+}
+
+fn parse_address_name(name: &str) -> Option<IpAddr> {
+    let (hex, port) = name.strip_suffix(".addr")?.split_once('-')?;
+    port.parse::<u16>().ok()?;
+    match hex.len() {
+        8 => Some(u32::from_str_radix(hex, 16).ok()?.to_be_bytes().into()),
+        32 => Some(u128::from_str_radix(hex, 16).ok()?.to_be_bytes().into()),
+        _ => None,
+    }
+}
+
+/// Returns whether `text` can be the domain: labels of lower-case letters, digits and dashes.
 pub(crate) fn is_domain(text: &str) -> bool {
-    text.len() <= 100 && text.split('.').all(crate::catalogue::is_name)
+    text.len() <= MAX_DOMAIN && text.split('.').all(is_name)
 }

@@ -1,9 +1,9 @@
-//! The cluster's changes as they happen, as server-sent events.
+//! `/v1/changes`: the cluster as server-sent events.
 //!
-//! Each client begins with everything that is there, and hears from then on what is different. Nothing
-//! is kept for a slow one but what it was told last: it hears later, and then what is true by then.
+//! One task watches the node and encodes each change once for all followers. A follower that reads
+//! slowly skips frames, and gets the difference between the last one it saw and the current one.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use http_body_util::channel::Sender;
@@ -11,183 +11,212 @@ use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
 use jiff::Timestamp;
 use serde::Serialize;
-use serde_json::{Map, json};
-use serf_core::Event;
-use tokio::time::{Instant, sleep_until, timeout};
+use serde_json::{Map, Value, json};
+use serf_core::{Event, Name};
+use tokio::sync::{Notify, broadcast, watch};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::Server;
-use super::answer::{Answer, STALLED, WAITING, failed, stream, written};
+use super::answer::{Answer, STALLED, failed, stream, written};
 use super::read::milliseconds;
 use super::roster::Members;
 use crate::agent::tell;
 use crate::catalogue::Trust;
+use crate::near::DISTANCE_LIFETIME;
 
-/// How long further changes are waited for, so that a burst costs one look and not hundreds.
-const BURST: Duration = Duration::from_millis(100);
+/// The shortest time between two frames. A change after a quiet period is sent at once.
+const FRAME_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How soon to look again while a member is suspected: nothing tells that it no longer is.
-const SUSPENSE: Duration = Duration::from_secs(1);
+/// Events that a follower may fall behind before it loses some.
+const EVENT_BACKLOG: usize = 512;
 
-/// How often distances are told, which also shows that the connection is open.
-const DISTANCES: Duration = Duration::from_secs(10);
+/// What all followers share.
+pub(super) struct Feed {
+    /// `None` while there are no followers.
+    frames: watch::Sender<Option<Arc<Frame>>>,
+    events: broadcast::Sender<Bytes>,
+    subscribed: Notify,
+}
 
-/// Bytes from which on a part is sent.
-const PART: usize = 16 << 10;
+impl Feed {
+    pub(super) fn new() -> Self {
+        Self {
+            frames: watch::Sender::new(None),
+            events: broadcast::Sender::new(EVENT_BACKLOG),
+            subscribed: Notify::new(),
+        }
+    }
+}
+
+/// The cluster at one moment. Frame 0 is the empty one that a new follower starts from.
+#[derive(Default)]
+struct Frame {
+    number: u64,
+    members: Arc<Members>,
+    cluster: Value,
+    /// The encoded event. It is repeated even if equal, which keeps the connection alive.
+    distances: Arc<String>,
+    since_empty: OnceLock<Bytes>,
+    since_previous: OnceLock<Bytes>,
+}
+
+impl Frame {
+    /// Returns the events that bring a follower from `known` to this frame.
+    fn since(&self, known: &Self) -> Bytes {
+        let cache = match known.number {
+            0 => &self.since_empty,
+            number if number + 1 == self.number => &self.since_previous,
+            _ => return self.difference(known),
+        };
+        cache.get_or_init(|| self.difference(known)).clone()
+    }
+
+    fn difference(&self, known: &Self) -> Bytes {
+        let mut text = String::new();
+        for (name, entry) in &*self.members {
+            if known
+                .members
+                .get(name)
+                .is_none_or(|it| !Arc::ptr_eq(it, entry))
+            {
+                text += &encode("member", &**entry);
+            }
+        }
+        for name in known.members.keys() {
+            if !self.members.contains_key(name) {
+                text += &encode("gone", &json!({ "name": name }));
+            }
+        }
+        if self.cluster != known.cluster {
+            text += &encode("cluster", &self.cluster);
+        }
+        if !Arc::ptr_eq(&self.distances, &known.distances) {
+            text += &self.distances;
+        }
+        text.into()
+    }
+}
 
 pub(super) fn changes(server: &Arc<Server>, method: &Method) -> Answer {
-    let (reply, sender) = stream("text/event-stream", WAITING);
+    let (reply, client) = stream("text/event-stream", 1);
     if *method == Method::HEAD {
         return reply.into();
     }
-    let work = follow(Arc::clone(server), Output::new(sender));
-    match server.long(async { drop(work.await) }) {
-        Some(work) => Answer {
-            reply,
-            work: Some(work),
-        },
-        None => failed(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "as many as can be are following the cluster already",
-        )
-        .into(),
+    let followers = &server.limits.followers;
+    let work = followers.admit(follow(Arc::clone(server), client));
+    if work.is_none() {
+        let error = "too many clients are following changes; try again later";
+        return failed(StatusCode::SERVICE_UNAVAILABLE, error).into();
+    }
+    Answer { reply, work }
+}
+
+/// Forwards the feed to one client until it disconnects or stalls.
+async fn follow(server: Arc<Server>, mut client: Sender<Bytes>) {
+    let feed = &server.feed;
+    let (mut frames, mut events) = (feed.frames.subscribe(), feed.events.subscribe());
+    frames.mark_changed();
+    feed.subscribed.notify_one();
+    let mut known = Arc::<Frame>::default();
+    loop {
+        let part = tokio::select! {
+            event = events.recv(), if known.number > 0 => event.unwrap_or_default(),
+            _ = frames.changed() => {
+                let Some(frame) = frames.borrow_and_update().clone() else { continue };
+                let previous = std::mem::replace(&mut known, frame);
+                known.since(&previous)
+            }
+        };
+        if !part.is_empty() && !matches!(timeout(STALLED, client.send_data(part)).await, Ok(Ok(())))
+        {
+            return;
+        }
     }
 }
 
-/// Tells a client everything until it goes or the node stops.
-async fn follow(server: Arc<Server>, mut output: Output) -> Result<(), Gone> {
-    let agent = &server.agent;
-    let mut events = agent.handle.events();
-    let mut views = agent.catalogue().snapshots();
-    // At first it has not looked yet.
-    drop(
-        views
-            .wait_for(|view| !view.directory.hosts.is_empty())
-            .await,
-    );
-    let mut known = Arc::new(Members::new());
-    let mut state = None;
-    let mut distances = Instant::now();
+/// Fills the feed whenever it has followers, until the node stops.
+pub(super) async fn publish(server: Arc<Server>) {
+    loop {
+        server.feed.subscribed.notified().await;
+        tokio::select! {
+            biased;
+            () = server.feed.frames.closed() => {}
+            () = publish_events(&server) => return,
+            _ = publish_frames(&server) => return,
+        }
+        server.feed.frames.send_replace(None);
+    }
+}
+
+async fn publish_events(server: &Server) {
+    let node = &server.agent.handle;
+    let mut events = node.events();
+    while let Some(event) = events.next().await {
+        if let Some(text) = event.ok().and_then(|it| describe(node.name(), &it)) {
+            let _ = server.feed.events.send(text.into());
+        }
+    }
+}
+
+async fn publish_frames(server: &Server) -> Option<()> {
+    let mut snapshots = server.agent.catalogue().snapshots();
+    snapshots
+        .wait_for(|it| !it.directory.hosts.is_empty())
+        .await
+        .ok()?;
+    let (mut distances, mut distances_due) = (Arc::default(), Instant::now());
+    let mut number = 0;
     loop {
         let began = Instant::now();
-        let trust = views.borrow_and_update().trust;
+        let snapshot = Arc::clone(&snapshots.borrow_and_update());
         let members = server.roster.current();
-        for (name, entry) in &*members {
-            if known.get(name).is_none_or(|it| !Arc::ptr_eq(it, entry)) {
-                output.add("member", entry).await?;
-            }
-        }
-        for name in known.keys().filter(|name| !members.contains_key(*name)) {
-            output.add("gone", &json!({ "name": name })).await?;
-        }
-        known = members;
-        let now = (known.len(), trust);
-        if state.replace(now) != Some(now) {
-            let cluster = json!({
-                "node": agent.handle.name(), "members": known.len(), "doubt": trust.reason(),
-                "alone": trust == Trust::Alone,
-            });
-            output.add("cluster", &cluster).await?;
-        }
-        if distances <= began {
-            let near = server.near.of(known.keys().map(String::as_str)).await;
+        // In a large cluster, listing the members may use a fifth of the time.
+        let pause = FRAME_INTERVAL.max(began.elapsed() * 4);
+        if distances_due <= began {
+            let near = server.near.of(members.keys().map(String::as_str)).await;
             let near = near
                 .iter()
                 .map(|(name, it)| (name.clone(), milliseconds(*it).into()));
-            output
-                .add("distances", &near.collect::<Map<_, _>>())
-                .await?;
-            distances = began + DISTANCES;
+            distances = Arc::new(encode("distances", &near.collect::<Map<_, _>>()));
+            distances_due = Instant::now() + DISTANCE_LIFETIME;
         }
-        output.flush().await?;
+        let cluster = json!({
+            "node": snapshot.local, "members": members.len(), "doubt": snapshot.trust.reason(),
+            "alone": snapshot.trust == Trust::Alone,
+        });
+        number += 1;
+        server.feed.frames.send_replace(Some(Arc::new(Frame {
+            number,
+            members,
+            cluster,
+            distances: Arc::clone(&distances),
+            ..Frame::default()
+        })));
 
-        let suspense = known.values().any(|entry| entry.suspicion.is_some());
-        let mut until = match suspense {
-            true => distances.min(began + SUSPENSE),
-            false => distances,
-        };
-        // In a large cluster a look takes its time. It may have a tenth of it.
-        let pause = BURST.max(began.elapsed() * 10);
-        loop {
-            let event = tokio::select! {
-                            event = events.next() => event,
-                            Ok(()) = views.changed() => {
-            until = until.min(Instant::now() + pause);
-                                if views.borrow().trust != trust {
-                                    until = Instant::now();
-                                }
-                                continue;
-                            }
-                            () = sleep_until(until) => break,
-                        };
-            let mut news = true;
-            match event {
-                None => return Ok(()),
-                Some(Ok(Event::User(event))) => {
-                    let payload = String::from_utf8_lossy(&event.payload);
-                    let (time, name) = (now_as_text(), &*event.name);
-                    let told = json!({ "time": time, "name": name, "payload": payload });
-                    output.add("user", &told).await?;
-                    output.flush().await?;
-                    news = false;
-                }
-                Some(Ok(event)) => match tell(agent.handle.name(), &event) {
-                    Some((node, event, cause)) => {
-                        let time = now_as_text();
-                        let told =
-                            json!({ "time": time, "node": node, "event": event, "cause": cause });
-                        output.add("happening", &told).await?;
-                        output.flush().await?;
-                    }
-                    None => news = false,
-                },
-                // Something was missed: it may have been about a member.
-                Some(Err(_)) => {}
-            }
-            if news {
-                until = until.min(Instant::now() + pause);
-            }
+        sleep(pause).await;
+        let catalogue_changed = snapshots.wait_for(|it| {
+            it.trust != snapshot.trust || !Arc::ptr_eq(&it.directory, &snapshot.directory)
+        });
+        tokio::select! {
+            changed = catalogue_changed => drop(changed.ok()?),
+            () = sleep_until(distances_due) => {}
         }
     }
 }
 
-fn now_as_text() -> String {
-    format!("{:.3}", Timestamp::now())
+/// Encodes a user event or an event about a member. Returns `None` for all others.
+fn describe(local: &Name, event: &Event) -> Option<String> {
+    let time = format!("{:.3}", Timestamp::now());
+    if let Event::User(event) = event {
+        let payload = String::from_utf8_lossy(&event.payload);
+        let data = json!({ "time": time, "name": &*event.name, "payload": payload });
+        return Some(encode("user", &data));
+    }
+    let (node, event, cause) = tell(local, event)?;
+    let data = json!({ "time": time, "node": node, "event": event, "cause": cause });
+    Some(encode("happening", &data))
 }
 
-/// The client went, or reads no more.
-struct Gone;
-
-/// Gathers events, and sends them in parts that are worth it.
-struct Output {
-    sender: Sender<Bytes>,
-    waiting: String,
-}
-
-impl Output {
-    fn new(sender: Sender<Bytes>) -> Self {
-        Self {
-            sender,
-            waiting: String::new(),
-        }
-    }
-
-    async fn add(&mut self, event: &str, data: &impl Serialize) -> Result<(), Gone> {
-        let data = written(data);
-        self.waiting += &format!("event: {event}\ndata: {data}\n\n");
-        match self.waiting.len() >= PART {
-            true => self.flush().await,
-            false => Ok(()),
-        }
-    }
-
-    async fn flush(&mut self) -> Result<(), Gone> {
-        let part = std::mem::take(&mut self.waiting);
-        if part.is_empty() {
-            return Ok(());
-        }
-        match timeout(STALLED, self.sender.send_data(Bytes::from(part))).await {
-            Ok(Ok(())) => Ok(()),
-            _ => Err(Gone),
-        }
-    }
+fn encode(event: &str, data: &impl Serialize) -> String {
+    format!("event: {event}\ndata: {}\n\n", written(data))
 }

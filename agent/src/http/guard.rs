@@ -1,9 +1,8 @@
-//! Who may ask, and who may change something.
+//! Access control.
 //!
-//! Whoever reaches the address may read. But an operator's browser reaches it, too, and shows pages of
-//! others: none of these may read or change anything through it. Browsers say which site a request is
-//! from (`Origin`, `Sec-Fetch-Site`). A site whose name suddenly leads to this agent has another name
-//! in `Host` than an agent can have.
+//! Any client that reaches the address may read. An operator's browser is such a client, and other
+//! sites must not read or change anything through it. Cross-site requests are recognised by `Origin`
+//! and `Sec-Fetch-Site`, and DNS rebinding by a `Host` that is not one of the agent's names.
 
 use std::net::IpAddr;
 
@@ -25,6 +24,21 @@ pub(crate) fn names(node: &str, http_addr: &str, dns: Option<&(String, String)>)
     names
 }
 
+/// Why a request is refused.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub(super) enum Denied {
+    #[error(
+        "'{given}' is not a name of this agent: use its address or {own}, or send the token (http_auth)"
+    )]
+    Host { given: String, own: String },
+    #[error("requests from pages of other sites are refused")]
+    CrossSite,
+    #[error("the HTTP API is read-only because the agent has no http_auth")]
+    ReadOnly,
+    #[error("this needs the header 'Authorization: Bearer TOKEN' with the agent's http_auth")]
+    Token,
+}
+
 /// What a request has to show.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Access {
@@ -36,18 +50,18 @@ pub(crate) struct Access {
 
 impl Access {
     /// Whether this request may be answered. Links to a page may stand on any site.
-    ///
-    /// # Errors
-    /// It may not. In words for a person.
-    pub(super) fn admit(&self, headers: &HeaderMap, is_page: bool) -> Result<(), String> {
+    pub(super) fn admit(&self, headers: &HeaderMap, is_page: bool) -> Result<(), Denied> {
         let host = text(headers, &HOST).unwrap_or_default();
         let trusted = host.is_empty() || self.is_own(name(host)) || self.knows_token(headers);
         if !trusted {
-            return Err(format!(
-                "'{host}' is no name of this agent: use its address or {}, or show the token \
-                 (http_auth)",
-                self.names.first().map_or("localhost", String::as_str)
-            ));
+            return Err(Denied::Host {
+                given: host.to_owned(),
+                own: self
+                    .names
+                    .first()
+                    .map_or("localhost", String::as_str)
+                    .to_owned(),
+            });
         }
         let origin = text(headers, &ORIGIN);
         let site = text(headers, &SEC_FETCH_SITE).unwrap_or("none");
@@ -56,27 +70,17 @@ impl Access {
             !origin.eq_ignore_ascii_case(host)
         });
         if other || !(is_page || matches!(site, "none" | "same-origin")) {
-            return Err("pages of other sites are not answered".to_owned());
+            return Err(Denied::CrossSite);
         }
         Ok(())
     }
 
     /// Whether this request may change something.
-    ///
-    /// # Errors
-    /// It may not. In words for a person.
-    pub(super) fn admit_change(&self, headers: &HeaderMap) -> Result<(), String> {
+    pub(super) fn admit_change(&self, headers: &HeaderMap) -> Result<(), Denied> {
         if self.token.is_empty() {
-            return Err("nothing can be changed here, as the agent has no http_auth".to_owned());
+            return Err(Denied::ReadOnly);
         }
-        match self.knows_token(headers) {
-            true => Ok(()),
-            false => Err(
-                "this needs the header 'Authorization: Bearer TOKEN' with the agent's \
-                          http_auth"
-                    .to_owned(),
-            ),
-        }
+        self.knows_token(headers).then_some(()).ok_or(Denied::Token)
     }
 
     fn knows_token(&self, headers: &HeaderMap) -> bool {
@@ -137,7 +141,10 @@ mod tests {
         // As after a name of another site was changed to lead here.
         let rebound = ("host", "evil.example:7374");
         for is_page in [false, true] {
-            let refused = access().admit(&headers(&[rebound]), is_page).unwrap_err();
+            let refused = access()
+                .admit(&headers(&[rebound]), is_page)
+                .unwrap_err()
+                .to_string();
             assert!(refused.contains("use its address or web1"), "{refused}");
         }
         let known = headers(&[rebound, ("authorization", "bearer secret")]);
@@ -188,6 +195,6 @@ mod tests {
         }
         assert!(access().admit_change(&HeaderMap::new()).is_err());
         let without = Access::default().admit_change(&with("Bearer "));
-        assert!(without.unwrap_err().contains("no http_auth"));
+        assert_eq!(without, Err(Denied::ReadOnly));
     }
 }

@@ -5,6 +5,7 @@
 //! keeps nobody out who only asks something.
 
 mod answer;
+mod connection;
 mod follow;
 mod guard;
 mod page;
@@ -14,49 +15,22 @@ mod roster;
 mod send;
 mod services;
 
-use std::convert::Infallible;
-use std::pin::pin;
+use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
 use hyper::{Method, Request, StatusCode};
-use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::timeout;
+use tokio::net::TcpListener;
 
 use crate::agent::Agent;
 use crate::demo::Demo;
 use crate::near::Near;
-use crate::places::Places;
-use crate::telemetry;
-use answer::{Answer, Long, Reply, failed, json, respond, text};
+use crate::{telemetry, worker};
+use answer::{Answer, Reply, failed, json, respond, text};
+use connection::{Limits, READ_TIMEOUT};
+use follow::Feed;
 pub(crate) use guard::{Access, names};
 use roster::Roster;
-
-/// Connections open at once. For one more, the one that has been idle the longest has to go.
-const MAX_CONNECTIONS: usize = 16;
-
-/// Answers under way that take longer than others, such as to those who follow the cluster.
-const MAX_LONG: usize = 32;
-
-/// How long a client may take for its request, and how long it may be silent before it.
-const READ_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How long a connection may last.
-const LIFETIME: Duration = Duration::from_secs(60);
-
-/// How long the answer that is under way may take when a connection has to go.
-const PARTING: Duration = Duration::from_millis(100);
-
-/// Bytes that the head of a request may have.
-const MAX_HEAD: usize = 8192;
-
-/// The pause after an error of the system on accepting, such as too many open files.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// What connections have in common.
 struct Server {
@@ -66,76 +40,30 @@ struct Server {
     demo: Option<Arc<Demo>>,
     near: Near,
     roster: Roster,
-    places: Places,
-    long: Arc<Semaphore>,
+    limits: Limits,
+    feed: Feed,
 }
 
-/// Serves clients for ever.
-pub(crate) async fn serve(
+/// Serves clients on a new thread until the process exits.
+pub(crate) fn start(
     listener: TcpListener,
     agent: Arc<Agent>,
     access: Access,
     demo: Option<Arc<Demo>>,
-) {
+) -> io::Result<()> {
+    let (runtime, listener) = worker::start("serf-http", listener)?;
     let server = Arc::new(Server {
         access,
         demo,
         near: Near::new(agent.handle.clone()),
         roster: Roster::new(agent.catalogue().snapshots(), Arc::clone(&agent.stories)),
         agent,
-        places: Places::new(MAX_CONNECTIONS),
-        long: Arc::new(Semaphore::new(MAX_LONG)),
+        limits: Limits::new(worker::descriptors()),
+        feed: Feed::new(),
     });
-    loop {
-        let stream = match listener.accept().await {
-            Ok((stream, _)) => stream,
-            Err(error) => {
-                tracing::error!(target: "agent", "Failed to accept HTTP client: {error}");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-                continue;
-            }
-        };
-        let place = server.places.take().await;
-        tokio::spawn(converse(stream, Arc::clone(&server), place));
-    }
-}
-
-/// Answers a client until it goes or has to go. How that ends is of no interest.
-async fn converse(stream: TcpStream, server: Arc<Server>, place: OwnedSemaphorePermit) {
-    let (long, mut begun) = mpsc::channel(1);
-    let service = service_fn(|request| {
-        let (server, long) = (Arc::clone(&server), long.clone());
-        async move {
-            let answer = answer(request, &server).await;
-            if let Some(work) = answer.work {
-                // The connection is driven by whoever takes it.
-                let _ = long.send(work).await;
-            }
-            Ok::<_, Infallible>(answer.reply)
-        }
-    });
-    let connection = http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(READ_TIMEOUT)
-        .max_buf_size(MAX_HEAD)
-        .serve_connection(TokioIo::new(stream), service);
-    let mut connection = pin!(connection);
-    tokio::select! {
-        _ = &mut connection => return,
-        Some(work) = begun.recv() => {
-            drop(place);
-            tokio::select! {
-                _ = &mut connection => return,
-                () = work => {}
-            }
-            // What has been said may still be on its way.
-            let _ = timeout(READ_TIMEOUT, connection).await;
-            return;
-        }
-        _ = timeout(LIFETIME, server.places.needed(false)) => {}
-    }
-    connection.as_mut().graceful_shutdown();
-    let _ = timeout(PARTING, connection).await;
+    runtime.spawn(follow::publish(Arc::clone(&server)));
+    runtime.spawn(connection::accept(listener, server));
+    Ok(())
 }
 
 /// Paths that are for reading.
@@ -191,10 +119,10 @@ async fn answer(request: Request<Incoming>, server: &Arc<Server>) -> Answer {
     }
     let access = &server.access;
     if let Err(why) = access.admit(request.headers(), path == "/") {
-        return failed(StatusCode::FORBIDDEN, why).into();
+        return failed(StatusCode::FORBIDDEN, why.to_string()).into();
     }
     if changes && let Err(why) = access.admit_change(request.headers()) {
-        return failed(StatusCode::FORBIDDEN, why).into();
+        return failed(StatusCode::FORBIDDEN, why.to_string()).into();
     }
     let query = request.uri().query();
     if let Some(demo) = demo {
@@ -241,15 +169,4 @@ async fn own(path: &str, agent: &Agent) -> Reply {
         false => StatusCode::SERVICE_UNAVAILABLE,
     };
     json(status, &health)
-}
-
-impl Server {
-    /// Room for an answer that takes longer; none if all is taken.
-    fn long(&self, work: impl Future<Output = ()> + Send + 'static) -> Option<Long> {
-        let place = Arc::clone(&self.long).try_acquire_owned().ok()?;
-        Some(Box::pin(async move {
-            work.await;
-            drop(place);
-        }))
-    }
 }

@@ -126,7 +126,7 @@ pub(super) async fn query(server: &Arc<Server>, request: Request<Incoming>) -> A
     // Its place first: what is asked should be heard.
     let (reply, mut sender) = stream("application/x-ndjson", WAITING);
     let (begin, begun) = tokio::sync::oneshot::channel::<Answers>();
-    let work = server.long(async move {
+    let work = server.limits.queries.admit(async move {
         let Ok(mut answers) = begun.await else { return };
         while let Some(answer) = answers.next().await {
             for line in lines(answer) {

@@ -111,6 +111,15 @@ impl Telemetry {
         destinations.for_each(|it| self.set_template(it, false));
     }
 
+    /// Returns the destinations of the templates that fail.
+    pub(crate) fn failing_templates(&self) -> Vec<String> {
+        let own = self.own.lock().expect("nothing panics with this lock");
+        own.iter()
+            .filter(|(key, value)| key.name == TEMPLATE && matches!(value, Value::Gauge(1.0)))
+            .filter_map(|(key, _)| Some(key.label.as_ref()?.1.clone()))
+            .collect()
+    }
+
     /// Says whether a template fails.
     pub(crate) fn set_template(&self, destination: &str, fails: bool) {
         let label = Some(("destination", destination.to_owned()));

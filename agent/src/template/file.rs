@@ -1,148 +1,225 @@
-//! The file that a template becomes.
+//! The file that a template is written to.
 //!
-//! Until whoever reads the file has taken it up, what was there before stands beside it, as
-//! `FILE.serf-old`. So it can come back if a check fails, and an agent that was ended in between knows
-//! that something is left to be done.
+//! Until the check and the command have succeeded, the previous content is kept, in memory and, if
+//! the directory is writable, in `.NAME.serf-old`. It is restored if the check fails, and tells a
+//! restarted agent that the command is still due. The leading dot hides it from `include dir/*`.
 
 use std::ffi::OsString;
-use std::fs::{self, File, OpenOptions, Permissions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
+use std::fs::{self, File, Metadata, OpenOptions, Permissions};
+use std::io::{self, ErrorKind, Write as _};
+use std::os::unix::fs::{
+    FileExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown,
+};
 use std::path::{Path, PathBuf};
 
-/// How the name of a file ends that is to replace another.
-const NEW: &str = ".serf-new";
+const NEW_SUFFIX: &str = ".serf-new";
+const OLD_SUFFIX: &str = ".serf-old";
 
-/// The permissions of a new file.
-const PERMS: u32 = 0o644;
+/// The permissions of a file that did not exist.
+const DEFAULT_PERMS: u32 = 0o644;
 
-/// Where the text of a template goes.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Destination {
     pub(super) path: PathBuf,
-    /// Permissions that the file is to have; by default those that it has.
+    /// By default, the file keeps its permissions.
     pub(super) perms: Option<u32>,
+    /// Overwrite the file even where it could be replaced.
+    pub(super) in_place: bool,
+    /// The content that was last in use, while an update is unfinished.
+    pub(super) previous: Option<Vec<u8>>,
 }
 
 impl Destination {
-    /// Puts the text there in one step. Answers whether anything is to be done: the text is another
-    /// one, or nobody has taken it up yet. With `followed`, the old file is kept until
-    /// [`take_back`](Self::take_back) or [`settle`](Self::settle).
-    pub(super) fn put(&self, text: &[u8], followed: bool) -> Result<bool, String> {
-        let path = self.real();
-        let put = || {
-            let old = beside(&path, ".serf-old");
-            let present = there(fs::read(&path))?;
-            if present.as_deref() == Some(text) {
-                return Ok(followed && fs::exists(&old)?);
-            }
-            let new = self.write_new(&path, text)?;
-            let link = || {
-                if followed && !fs::exists(&old)? {
-                    match present {
-                        Some(_) => fs::hard_link(&path, &old)?,
-                        None => drop(File::create(&old)?),
-                    }
-                }
-                fs::rename(&new, &path)
-            };
-            let written = link();
-            if written.is_err() {
-                let _ = fs::remove_file(&new);
-            }
-            written.map(|()| true)
-        };
-        put().map_err(|error: io::Error| self.failed("write", &error))
-    }
-
-    /// Writes the text beside the file, where a check can read it and nobody else looks. Answers where,
-    /// or `None` if the file has this text already.
-    pub(super) fn draft(&self, text: &[u8]) -> Result<Option<PathBuf>, String> {
-        let path = self.real();
-        let draft = || match there(fs::read(&path))? {
-            Some(present) if present == text => Ok(None),
-            _ => self.write_new(&path, text).map(Some),
-        };
-        draft().map_err(|error: io::Error| self.failed("write", &error))
-    }
-
-    /// Removes what [`draft`](Self::draft) has written.
-    pub(super) fn discard(&self) -> Result<(), String> {
-        let removed = there(fs::remove_file(beside(&self.real(), NEW)));
-        removed
-            .map(drop)
-            .map_err(|error| self.failed("discard", &error))
-    }
-
-    /// Brings the old file back. If there was none, an empty one is left.
-    pub(super) fn take_back(&self) -> Result<(), String> {
-        let path = self.real();
-        let back = there(fs::rename(beside(&path, ".serf-old"), &path));
-        back.map_err(|error| self.failed("restore", &error))?;
-        self.settle()
-    }
-
-    /// Removes the old file: the new one is in use.
-    pub(super) fn settle(&self) -> Result<(), String> {
-        let old = beside(&self.real(), ".serf-old");
-        let removed = there(fs::remove_file(&old));
-        removed
-            .map(drop)
-            .map_err(|error| self.failed("settle", &error))
-    }
-
-    /// Writes what is to replace the file at `path`. Answers where it is.
-    fn write_new(&self, path: &Path, text: &[u8]) -> io::Result<PathBuf> {
-        let new = beside(path, NEW);
-        there(fs::remove_file(&new))?;
-        if let Err(error) = self.write(&new, path, text) {
-            let _ = fs::remove_file(&new);
-            return Err(error);
+    /// Writes `text`. Returns whether the check and command are due: the text differs, or an earlier
+    /// update is unfinished. With `keep`, the update ends with [`restore`](Self::restore) or
+    /// [`commit`](Self::commit).
+    pub(super) fn put(&mut self, text: &[u8], keep: bool) -> io::Result<bool> {
+        let (path, current) = (self.resolved(), self.content()?);
+        let backup = hidden(&path, OLD_SUFFIX);
+        // Earlier releases left a visible backup.
+        let mut visible = OsString::from(&path);
+        visible.push(OLD_SUFFIX);
+        let _ = fs::rename(visible, &backup);
+        if keep && self.previous.is_none() {
+            self.previous = optional(fs::read(&backup))?;
         }
-        Ok(new)
+        if current.as_deref() == Some(text) {
+            return Ok(self.previous.is_some());
+        }
+        if keep && self.previous.is_none() {
+            let current = current.unwrap_or_default();
+            let saved = Draft::create(hidden(&path, NEW_SUFFIX), &current);
+            match saved.and_then(|draft| fs::rename(&draft.path, &backup)) {
+                Err(error) if !is_forbidden(&error) => return Err(error),
+                _ => self.previous = Some(current),
+            }
+        }
+        self.write(&path, text).map(|()| true)
     }
 
-    fn write(&self, new: &Path, old: &Path, text: &[u8]) -> io::Result<()> {
-        let mut options = OpenOptions::new();
-        let mut file = options.write(true).create_new(true).mode(0o600).open(new)?;
-        file.write_all(text)?;
-        let mut perms = self.perms.unwrap_or(PERMS);
-        if let Some(old) = there(fs::metadata(old))? {
-            let new = file.metadata()?;
-            if (old.uid(), old.gid()) != (new.uid(), new.gid()) {
-                fchown(&file, Some(old.uid()), Some(old.gid())).map_err(|error| {
-                    let (uid, gid) = (old.uid(), old.gid());
-                    let text = format!("cannot give it to its owner, {uid}:{gid}: {error}");
-                    io::Error::new(error.kind(), text)
-                })?;
-            }
-            perms = self.perms.unwrap_or(old.mode() & 0o7777);
+    /// Writes `text` to a temporary file for a check. Returns `None` if it is the current content.
+    pub(super) fn draft(&self, text: &[u8]) -> io::Result<Option<Draft>> {
+        if self.content()?.as_deref() == Some(text) {
+            return Ok(None);
         }
-        file.set_permissions(Permissions::from_mode(perms))?;
+        let path = self.resolved();
+        match Draft::create(hidden(&path, NEW_SUFFIX), text) {
+            Err(error) if is_forbidden(&error) => {
+                let name = format!("serf-{:016x}", fastrand::u64(..));
+                Draft::create(std::env::temp_dir().join(name), text).map(Some)
+            }
+            draft => {
+                let draft = draft?;
+                draft.inherit(optional(fs::metadata(&path))?.as_ref(), self.perms)?;
+                Ok(Some(draft))
+            }
+        }
+    }
+
+    /// Brings back the previous content. If there was no file, an empty one remains.
+    pub(super) fn restore(&mut self) -> io::Result<()> {
+        if let Some(previous) = &self.previous {
+            self.write(&self.resolved(), previous)?;
+        }
+        self.commit()
+    }
+
+    /// Discards the previous content.
+    pub(super) fn commit(&mut self) -> io::Result<()> {
+        self.previous = None;
+        let backup = hidden(&self.resolved(), OLD_SUFFIX);
+        // On a read-only file system, even removing a missing file fails.
+        if fs::exists(&backup)? {
+            fs::remove_file(backup)?;
+        }
+        Ok(())
+    }
+
+    /// Replaces the file atomically if that is possible and keeps its owner, or else overwrites it.
+    fn write(&self, path: &Path, text: &[u8]) -> io::Result<()> {
+        let old = optional(fs::metadata(path))?;
+        if self.in_place && old.is_some() {
+            return self.overwrite(path, text);
+        }
+        let replace = || {
+            let draft = Draft::create(hidden(path, NEW_SUFFIX), text)?;
+            match draft.inherit(old.as_ref(), self.perms)? {
+                Inherited::Owner => {}
+                // If only the directory is writable, the file has to change hands.
+                Inherited::Readers if OpenOptions::new().write(true).open(path).is_err() => {}
+                _ => return Err(ErrorKind::PermissionDenied.into()),
+            }
+            fs::rename(&draft.path, path)
+        };
+        match replace() {
+            Err(error) if old.is_some() && is_forbidden(&error) => self.overwrite(path, text),
+            result => result,
+        }
+    }
+
+    fn overwrite(&self, path: &Path, text: &[u8]) -> io::Result<()> {
+        let file = OpenOptions::new().write(true).open(path)?;
+        let old = file.metadata()?;
+        if let Some(perms) = self.perms.filter(|perms| *perms != old.mode() & 0o7777) {
+            file.set_permissions(Permissions::from_mode(perms))?;
+        }
+        // Growing comes first and truncating last: a full disk leaves the old text intact, and no
+        // reader sees an empty file.
+        let (head, tail) = text.split_at(text.len().min(old.len() as usize));
+        file.write_all_at(tail, old.len())
+            .inspect_err(|_| drop(file.set_len(old.len())))?;
+        file.write_all_at(head, 0)?;
+        file.set_len(text.len() as u64)?;
         file.sync_all()
     }
 
-    /// Of a symbolic link, the file behind it is replaced.
-    fn real(&self) -> PathBuf {
+    fn content(&self) -> io::Result<Option<Vec<u8>>> {
+        if fs::metadata(&self.path).is_ok_and(|it| !it.is_file()) {
+            return Err(io::Error::other("it is not a regular file"));
+        }
+        optional(fs::read(&self.path))
+    }
+
+    /// Follows symbolic links, so that they survive.
+    fn resolved(&self) -> PathBuf {
         fs::canonicalize(&self.path).unwrap_or_else(|_| self.path.clone())
     }
+}
 
-    fn failed(&self, what: &str, error: &io::Error) -> String {
-        format!("cannot {what} {}: {error}", self.path.display())
+/// A temporary file, which is removed on drop.
+#[derive(Debug)]
+pub(super) struct Draft {
+    pub(super) path: PathBuf,
+    file: File,
+}
+
+/// How much of a file's ownership its replacement has.
+enum Inherited {
+    /// The same owner and group.
+    Owner,
+    /// The same group, or everyone may read it.
+    Readers,
+    Nothing,
+}
+
+impl Draft {
+    fn create(path: PathBuf, text: &[u8]) -> io::Result<Self> {
+        optional(fs::remove_file(&path))?;
+        let file = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&path)?;
+        let mut draft = Self { path, file };
+        draft.file.write_all(text)?;
+        draft.file.sync_all()?;
+        Ok(draft)
+    }
+
+    /// Takes over the ownership of `old` as far as allowed, and its permissions unless `perms` is set.
+    fn inherit(&self, old: Option<&Metadata>, perms: Option<u32>) -> io::Result<Inherited> {
+        let perms = perms.unwrap_or(old.map_or(DEFAULT_PERMS, |old| old.mode() & 0o7777));
+        let own = self.file.metadata()?;
+        let old = old.unwrap_or(&own);
+        let group = own.gid() == old.gid() || fchown(&self.file, None, Some(old.gid())).is_ok();
+        let user = own.uid() == old.uid() || fchown(&self.file, Some(old.uid()), None).is_ok();
+        self.file.set_permissions(Permissions::from_mode(perms))?;
+        Ok(if user && group {
+            Inherited::Owner
+        } else if group || perms & 0o004 != 0 {
+            Inherited::Readers
+        } else {
+            Inherited::Nothing
+        })
     }
 }
 
-/// The file with this ending.
-fn beside(path: &Path, ending: &str) -> PathBuf {
-    let mut name = OsString::from(path);
-    name.push(ending);
-    name.into()
+impl Drop for Draft {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.path);
+    }
 }
 
-/// `None` if there is no such file.
-fn there<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+/// Returns whether `error` means that the directory is closed to us, or the file is a mount point.
+fn is_forbidden(error: &io::Error) -> bool {
+    use ErrorKind::{CrossesDevices, PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
+    matches!(
+        error.kind(),
+        CrossesDevices | PermissionDenied | ReadOnlyFilesystem | ResourceBusy
+    )
+}
+
+fn hidden(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = OsString::from(".");
+    name.push(path.file_name().unwrap_or_default());
+    name.push(suffix);
+    path.with_file_name(name)
+}
+
+/// Turns "not found" into `None`.
+fn optional<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         result => result.map(Some),
     }
 }
@@ -164,7 +241,7 @@ mod tests {
         fn destination(&self) -> Destination {
             Destination {
                 path: self.0.join("list.conf"),
-                perms: None,
+                ..Destination::default()
             }
         }
 
@@ -196,69 +273,97 @@ mod tests {
     #[test]
     fn a_file_keeps_its_rights_and_comes_back_until_the_new_one_is_settled() {
         let scratch = Scratch::new("rights");
-        let file = scratch.destination();
+        let mut file = scratch.destination();
         fs::write(&file.path, "one").unwrap();
         fs::set_permissions(&file.path, Permissions::from_mode(0o640)).unwrap();
-        let mode = || fs::metadata(&file.path).unwrap().mode() & 0o7777;
+        let mode = || fs::metadata(scratch.destination().path).unwrap().mode() & 0o7777;
 
-        assert_eq!(file.put(b"two", true), Ok(true));
+        assert!(file.put(b"two", true).unwrap());
         assert_eq!(mode(), 0o640);
-        let both = owned(&[("list.conf", "two"), ("list.conf.serf-old", "one")]);
+        let both = owned(&[(".list.conf.serf-old", "one"), ("list.conf", "two")]);
         assert_eq!(scratch.files(), both);
-        file.take_back().unwrap();
+        file.restore().unwrap();
         assert_eq!(scratch.files(), owned(&[("list.conf", "one")]));
 
-        assert_eq!(file.put(b"two", true), Ok(true));
-        assert_eq!(file.put(b"two", true), Ok(true), "nobody has taken it up");
-        assert_eq!(file.put(b"three", true), Ok(true));
-        assert_eq!(scratch.files()[1].1, "one", "the last that was in use");
-        file.settle().unwrap();
-        assert_eq!(file.put(b"three", true), Ok(false));
+        assert!(file.put(b"two", true).unwrap());
+        assert!(file.put(b"two", true).unwrap(), "nobody has taken it up");
+        assert!(file.put(b"three", true).unwrap());
+        assert_eq!(scratch.files()[0].1, "one", "the last that was in use");
+        file.commit().unwrap();
+        assert!(!file.put(b"three", true).unwrap());
         assert_eq!(scratch.files(), owned(&[("list.conf", "three")]));
     }
 
     #[test]
     fn a_draft_stands_beside_the_file_until_it_is_put_there_or_discarded() {
         let scratch = Scratch::new("draft");
-        let file = scratch.destination();
+        let mut file = scratch.destination();
         fs::write(&file.path, "one").unwrap();
-        assert_eq!(file.draft(b"one"), Ok(None));
+        assert!(file.draft(b"one").unwrap().is_none());
         let draft = file.draft(b"two").unwrap().unwrap();
-        assert_eq!(fs::read_to_string(draft).unwrap(), "two");
+        assert_eq!(fs::read_to_string(&draft.path).unwrap(), "two");
         assert_eq!(fs::read_to_string(&file.path).unwrap(), "one");
-        file.discard().unwrap();
+        drop(draft);
         assert_eq!(scratch.files(), owned(&[("list.conf", "one")]));
         file.draft(b"two").unwrap();
-        assert_eq!(file.put(b"two", false), Ok(true));
+        assert!(file.put(b"two", false).unwrap());
         assert_eq!(scratch.files(), owned(&[("list.conf", "two")]));
     }
 
     #[test]
     fn a_first_file_can_be_read_by_all_and_a_failed_one_leaves_an_empty_one() {
         let scratch = Scratch::new("first");
-        let file = scratch.destination();
-        assert_eq!(file.put(b"one", false), Ok(true));
+        let mut file = scratch.destination();
+        assert!(file.put(b"one", false).unwrap());
         assert_eq!(fs::metadata(&file.path).unwrap().mode() & 0o7777, 0o644);
         assert_eq!(scratch.files(), owned(&[("list.conf", "one")]));
         fs::remove_file(&file.path).unwrap();
         file.put(b"one", true).unwrap();
-        file.take_back().unwrap();
+        file.restore().unwrap();
         assert_eq!(scratch.files(), owned(&[("list.conf", "")]));
     }
 
     #[test]
-    fn the_file_behind_a_link_is_replaced_and_a_missing_directory_is_named() {
+    fn the_file_behind_a_link_is_replaced_and_a_missing_directory_is_an_error() {
         let scratch = Scratch::new("link");
         let mut file = scratch.destination();
         let real = scratch.0.join("real");
         fs::write(&real, "one").unwrap();
         std::os::unix::fs::symlink(&real, &file.path).unwrap();
         file.put(b"two", true).unwrap();
-        file.settle().unwrap();
+        file.commit().unwrap();
         assert_eq!(fs::read_to_string(&real).unwrap(), "two");
         assert!(fs::symlink_metadata(&file.path).unwrap().is_symlink());
         file.path = scratch.0.join("none/list");
         let error = file.put(b"x", true).unwrap_err();
-        assert!(error.contains("none/list: No such file"), "{error}");
+        assert_eq!(error.kind(), ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn an_unfinished_update_survives_a_restart_and_an_upgrade() {
+        let scratch = Scratch::new("restart");
+        for backup in [".list.conf.serf-old", "list.conf.serf-old"] {
+            let mut file = scratch.destination();
+            fs::write(&file.path, "two").unwrap();
+            fs::write(scratch.0.join(backup), "one").unwrap();
+            assert!(file.put(b"two", true).unwrap());
+            file.restore().unwrap();
+            assert_eq!(scratch.files(), owned(&[("list.conf", "one")]));
+        }
+    }
+
+    #[test]
+    fn writing_in_place_keeps_the_inode() {
+        let scratch = Scratch::new("in-place");
+        let (mut file, link) = (scratch.destination(), scratch.0.join("link"));
+        file.in_place = true;
+        file.put(b"one", false).unwrap();
+        fs::hard_link(&file.path, &link).unwrap();
+        for text in ["longer", "x"] {
+            file.put(text.as_bytes(), true).unwrap();
+            assert_eq!(fs::read_to_string(&link).unwrap(), text);
+        }
+        file.restore().unwrap();
+        assert_eq!(fs::read_to_string(&link).unwrap(), "one");
     }
 }

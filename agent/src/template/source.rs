@@ -1,21 +1,18 @@
 //! The text of a template, as people save it.
 
-use std::fmt::Display;
 use std::path::Path;
 
 use serf_tokio::files::{NotJson, json_text};
 
-/// Reads a template, without the mark that some editors put in front.
-///
-/// # Errors
-/// It cannot be read, or is not UTF-8. In words for the operator.
-pub(crate) fn read(path: &Path) -> Result<String, String> {
-    let failed = |why: &dyn Display| format!("cannot read {}: {why}", path.display());
-    let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
+use super::error::Error;
+
+/// Reads a template as UTF-8, without a byte order mark.
+pub(crate) fn read(path: &Path) -> Result<String, Error> {
+    let bytes = std::fs::read(path).map_err(Error::file("read", path))?;
     match json_text(&bytes) {
         Ok(text) => Ok(text.to_owned()),
         Err(NotJson::Empty) => Ok(String::new()),
-        Err(why) => Err(failed(&why)),
+        Err(cause) => Err(Error::file("read", path)(std::io::Error::other(cause))),
     }
 }
 
@@ -28,7 +25,7 @@ mod tests {
         let path = std::env::temp_dir().join(format!("serf-source-{}", std::process::id()));
         let read = |bytes: &[u8]| {
             std::fs::write(&path, bytes).unwrap();
-            read(&path)
+            read(&path).map_err(|error| error.to_string())
         };
         assert_eq!(
             read("\u{feff}a {{ b }}\r\n".as_bytes()).unwrap(),

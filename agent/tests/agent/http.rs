@@ -1,7 +1,5 @@
 //! The cluster over HTTP.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
 use std::process::Command;
 
 use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip};
@@ -194,28 +192,4 @@ fn who_follows_hears_of_suspicion_failure_and_events() {
     following.wait_for(r#""suspicion":""#);
     following.wait_for(r#""status":"failed""#);
     following.wait_for(r#""event":"member-failed""#);
-}
-
-#[test]
-fn those_who_follow_are_counted_and_keep_out_nobody_who_only_asks() {
-    let scratch = Scratch::new("http-places");
-    let agent = start(&scratch, "a", json!({}), &[]);
-    // The status of the answer to somebody who wants to follow, and the connection.
-    let follow = || {
-        let mut stream = TcpStream::connect((agent.ip, 7374)).unwrap();
-        let request = b"GET /v1/changes HTTP/1.1\r\nHost: localhost\r\n\r\n";
-        stream.write_all(request).unwrap();
-        let mut head = [0; 12];
-        stream.read_exact(&mut head).unwrap();
-        (String::from_utf8_lossy(&head[9..]).into_owned(), stream)
-    };
-    let mut following: Vec<_> = (0..32).map(|_| follow()).collect();
-    assert!(following.iter().all(|(status, _)| status == "200"));
-    assert_eq!(follow().0, "503");
-    assert_eq!(ask(&agent, "GET", "/metrics", &[]).0, 200);
-    following.pop();
-    eventually("a place for one more", || match follow().0.as_str() {
-        "200" => Ok(()),
-        status => Err(status.to_owned()),
-    });
 }

@@ -11,6 +11,7 @@ mod foreign_text;
 mod handler_input;
 mod handlers;
 mod http;
+mod http_clients;
 mod keys;
 mod large_events;
 mod machines;

@@ -97,3 +97,22 @@ fn both_transports_answer_and_only_what_can_be_used_has_a_name() {
     );
     drop(agent);
 }
+
+#[serf_test_macros::needs(namespaces)]
+#[test]
+fn a_wildcard_listener_replies_from_the_address_that_was_queried() {
+    let scratch = Scratch::new("names-wildcard");
+    let config = scratch.write("agent.json", r#"{"dns_addr": "0.0.0.0:8600"}"#);
+    // Bash connects the socket, so a reply from another address does not arrive.
+    let script = r#"
+        PATH=$PATH:/usr/sbin:/sbin; ip link set lo up
+        "$0" agent -bind 127.0.0.1 -config-file "$1" & trap "kill $!" EXIT
+        exec 3<>/dev/udp/127.0.0.9/8600
+        until printf 'id\0\0\0\0\0\0\0\0\0\0' >&3 && read -rt 1 -n 1 <&3; do
+            sleep 0.1; [ $SECONDS -lt 60 ] || exit 1
+        done"#;
+    let mut command = std::process::Command::new("unshare");
+    command.args(["-rn", "bash", "-c", script, Which::Ours.program(), &config]);
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}

@@ -116,39 +116,6 @@ fn metrics_say_how_long_members_take_to_answer_probes() {
 }
 
 #[test]
-fn clients_of_http_that_stall_do_not_keep_others_out_for_ever() {
-    let agent = with_http("alpha", &[]);
-    let _stalled: Vec<TcpStream> = (0..40)
-        .map(|_| {
-            let mut stream = TcpStream::connect((agent.ip, 7374)).unwrap();
-            stream.write_all(b"GET /metr").unwrap();
-            stream
-        })
-        .collect();
-    assert_eq!(get(agent.ip, "/healthz").0, 503);
-}
-
-#[test]
-fn the_longest_idle_client_of_http_makes_room_for_the_next() {
-    let agent = with_http("alpha", &[]);
-    let mut clients: Vec<TcpStream> = (0..16)
-        .map(|_| {
-            let mut stream = TcpStream::connect((agent.ip, 7374)).unwrap();
-            let request = b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n";
-            stream.write_all(request).unwrap();
-            assert_eq!(stream.read(&mut [0; 4096]).unwrap().min(1), 1);
-            stream
-        })
-        .collect();
-    assert_eq!(get(agent.ip, "/healthz").0, 503);
-    // The end of the connection, perhaps after the rest of the answer.
-    clients[0].read_to_end(&mut Vec::new()).unwrap();
-    clients[1].set_nonblocking(true).unwrap();
-    let more = clients[1].read_to_end(&mut Vec::new()).unwrap_err();
-    assert_eq!(more.kind(), std::io::ErrorKind::WouldBlock);
-}
-
-#[test]
 fn why_tells_what_happened_to_a_member() {
     let alpha = Agent::start(Which::Ours, "alpha", &["-profile=local"]);
     let join = alpha.ip.to_string();

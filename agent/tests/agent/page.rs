@@ -170,3 +170,35 @@ fn a_node_of_the_demo_that_is_stopped_fails_before_ones_eyes_and_returns() {
     browser.run(&format!("{row}.querySelector('button.act').click()"));
     browser.wait_for(&format!("{row}.dataset.state === 'alive'"));
 }
+
+#[serf_test_macros::needs(browser)]
+#[test]
+fn the_page_shows_instances_and_reconnects_after_an_error_status() {
+    let browser = Browser::start(1280);
+    let ip = fresh_ip();
+    let http = format!("{ip}:7374");
+    let first = Agent::start_at(Which::Ours, ip, "first", &["-http-addr", &http]);
+    browser.open(&format!("http://{http}/"));
+    browser.wait_for("document.title.includes('first')");
+    drop(first);
+    // A proxy in front of a stopped agent answers like this, and browsers then stop retrying.
+    let proxy = std::net::TcpListener::bind(&http).unwrap();
+    proxy.set_nonblocking(true).unwrap();
+    let (mut client, _) = eventually("a retry", || proxy.accept().map_err(|it| it.to_string()));
+    drop(proxy);
+    let reply = b"HTTP/1.1 502 Bad Gateway\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
+    std::io::Write::write_all(&mut client, reply).unwrap();
+
+    // Every JavaScript object has properties of these names.
+    let _second = Agent::start_at(Which::Ours, ip, "__proto__", &["-http-addr", &http]);
+    let other = Agent::start(Which::Ours, "constructor", &["-join", &ip.to_string()]);
+    for (id, port) in [("-id=blue", "-port=81"), ("-id=green", "-port=82")] {
+        other.run(Which::Ours, "service", &["-add=web", id, port, "-weight=5"]);
+    }
+    browser.wait_for("document.querySelector('#list').innerText.includes('web ×2')");
+    browser.wait_for("document.querySelector('#notice').hidden && !members.has('first')");
+    browser.run("document.querySelectorAll('.name').forEach(it => it.click())");
+    browser.wait_for("/green.*:82.*weight 5/.test(document.querySelector('#list').innerText)");
+    let shown = browser.run("return [0, 0.256, 9.99, 80.2, 150].map(milliseconds).join()");
+    assert_eq!(shown, "0 ms,0.26 ms,10 ms,80 ms,150 ms");
+}

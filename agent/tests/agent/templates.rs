@@ -1,6 +1,7 @@
 //! Templates: files that follow the cluster.
 
 use std::fs;
+use std::process::Command;
 
 use crate::support::{Agent, Scratch, Which, eventually, stdout};
 use serde_json::json;
@@ -56,7 +57,7 @@ fn a_file_follows_the_services_and_its_command_runs_only_when_it_changed() {
     wait_for_content(&list, &format!("{}:80\n{}:80\n", both[0], both[1]));
     b.run(Which::Ours, "leave", &[]);
     wait_for_content(&runs, "1\n2\n1\n");
-    assert!(!fs::exists(scratch.path("list.serf-old")).unwrap());
+    wait_for_content(&scratch.path(".list.serf-old"), "");
 
     let tried = scratch.write("try.j2", "{{ services.web | length }} of {{ node.name }}");
     let output = lb.run(Which::Ours, "render", &[&tried]);
@@ -204,4 +205,79 @@ fn a_hangup_takes_up_changed_services_and_templates() {
     agent.process.signal("HUP");
     wait_for_content(&list, "new\n");
     agent.process.wait_for("==> Templates are read again");
+}
+
+#[test]
+fn only_a_change_of_its_text_delays_a_template() {
+    let scratch = Scratch::new("independent");
+    let (list, started) = (scratch.path("list"), scratch.path("started"));
+    let source = scratch.write("list.j2", "{{ node.tags.x }}");
+    let (broken, failing) = (
+        scratch.write("broken.j2", "{{ state.none }}"),
+        scratch.path("failing"),
+    );
+    let hang = format!("echo >> {started}; while test -e {started}; do sleep 0.2; done");
+    let http = format!("{}:7374", crate::support::fresh_ip());
+    let config = json!({ "http_addr": http, "tags": { "x": "1" }, "templates": [
+        { "source": source, "destination": scratch.path("slow"), "wait": "1ms", "command": hang },
+        { "source": broken, "destination": failing, "wait": "1ms" },
+        { "source": source, "destination": list, "wait": "1s:1h" },
+    ]});
+    let config = scratch.write("agent.json", &config.to_string());
+    let agent = Agent::start(Which::Ours, "a", &["-config-file", &config]);
+    wait_for_content(&started, "\n");
+    // Without a reload, an edit has no effect.
+    fs::write(&source, "half-written").unwrap();
+    agent.run(Which::Ours, "tags", &["-set", "x=2"]);
+    eventually("the file, while unrelated changes go on", || {
+        agent.run(Which::Ours, "event", &["noise"]);
+        let content = fs::read_to_string(&list).unwrap_or_default();
+        (content == "2").then_some(()).ok_or(content)
+    });
+    assert_eq!(
+        fs::read_to_string(&started).unwrap(),
+        "\n",
+        "it still hangs"
+    );
+
+    let warns = |expected| {
+        eventually("the warning", || {
+            let health = Command::new("curl")
+                .arg(format!("http://{http}/healthz"))
+                .output();
+            let health = stdout(&health.unwrap());
+            (health.contains(&failing) == expected)
+                .then_some(())
+                .ok_or(health)
+        });
+    };
+    warns(true);
+    agent.run(Which::Ours, "state", &["-set", "none=1"]);
+    warns(false);
+}
+
+#[serf_test_macros::needs(namespaces)]
+#[test]
+fn a_mounted_file_is_written_in_place_even_in_a_read_only_directory() {
+    for access in ["rw", "ro"] {
+        let scratch = Scratch::new(&format!("mounted-{access}"));
+        fs::create_dir(scratch.path("etc")).unwrap();
+        let behind = scratch.write("behind", "from before");
+        let config = json!({ "templates": [{
+            "source": scratch.write("list.j2", "{{ node.name }}"),
+            "destination": scratch.write("etc/list", ""),
+            "wait": "1ms", "check": "grep -qx a %s", "command": "true",
+        }]});
+        scratch.write("agent.json", &config.to_string());
+        let ip = crate::support::fresh_ip();
+        let script = format!(
+            "mount --bind -o {access} etc etc && mount --bind behind etc/list && \
+             exec \"$0\" agent -node a -bind {ip} -rpc-addr {ip}:7373 -config-file agent.json"
+        );
+        let mut command = Command::new("unshare");
+        command.args(["-rm", "sh", "-c", &script, Which::Ours.program()]);
+        crate::support::Process::of(command.current_dir(scratch.path("")))
+            .wait_for("Template: wrote");
+        assert_eq!(fs::read_to_string(behind).unwrap(), "a");
+    }
 }

@@ -9,15 +9,9 @@ pub(super) async fn render(
     agent: &Agent,
     request: RenderRequest,
 ) -> Result<RenderResponse, String> {
-    let view = agent
-        .catalogue()
-        .fresh()
-        .await
-        .map_err(|it| it.to_string())?;
-    // The node shall not wait for it.
-    let RenderRequest { name, template } = request;
-    let render = move || template::render(&name, &template, &view);
-    let text = tokio::task::spawn_blocking(render).await;
-    let text = text.map_err(|error| error.to_string())??;
+    let snapshot = agent.catalogue().fresh().await;
+    let snapshot = snapshot.map_err(|error| error.to_string())?;
+    let text = template::preview(request.name, request.template, snapshot).await;
+    let text = text.map_err(|error| error.to_string())?;
     Ok(RenderResponse { text })
 }

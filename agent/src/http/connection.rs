@@ -1,0 +1,174 @@
+//! Accepts connections and bounds the resources that they hold.
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http_body_util::{BodyExt as _, Either, Full};
+use hyper::body::{Bytes, Incoming};
+use hyper::header::{CONNECTION, HeaderValue};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::time::{sleep, timeout};
+
+use super::answer::{Answer, Long, STALLED};
+use super::{Server, answer};
+use crate::places::Places;
+
+/// How long a client may take for the head of its next request.
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a request may wait for its response.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// How long a connection must be idle before it may be closed in favour of a new one.
+const IDLE_GRACE: Duration = Duration::from_secs(1);
+
+/// The size limit of a request head, in bytes.
+const MAX_HEAD: usize = 8192;
+
+/// Responses that may be in memory at once. Their size grows with the cluster.
+const MAX_BUFFERED_RESPONSES: usize = 32;
+
+/// The pause after a failed accept, such as for lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Separate limits for each kind of client, so that no kind locks out another.
+pub(super) struct Limits {
+    connections: Places,
+    responses: Arc<Semaphore>,
+    pub(super) followers: Streams,
+    pub(super) queries: Streams,
+}
+
+impl Limits {
+    /// Shares out a little over half of the process's file `descriptors`.
+    pub(super) fn new(descriptors: usize) -> Self {
+        Self {
+            connections: Places::new(descriptors / 4),
+            responses: Arc::new(Semaphore::new(MAX_BUFFERED_RESPONSES)),
+            followers: Streams(Arc::new(Semaphore::new(descriptors / 4))),
+            queries: Streams(Arc::new(Semaphore::new(descriptors / 8))),
+        }
+    }
+}
+
+/// A limit on concurrent streaming responses.
+pub(super) struct Streams(Arc<Semaphore>);
+
+impl Streams {
+    /// Counts `work` against the limit until it ends. Returns `None` if the limit is reached.
+    pub(super) fn admit(&self, work: impl Future<Output = ()> + Send + 'static) -> Option<Long> {
+        let permit = Arc::clone(&self.0).try_acquire_owned().ok()?;
+        Some(Box::pin(async move {
+            work.await;
+            drop(permit);
+        }))
+    }
+}
+
+/// Accepts connections forever. Past the limit, they wait in the listen queue.
+pub(super) async fn accept(listener: TcpListener, server: Arc<Server>) {
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => {
+                let permit = server.limits.connections.take().await;
+                tokio::spawn(serve(stream, Arc::clone(&server), permit));
+            }
+            Err(error) => {
+                tracing::error!(target: "agent", "Failed to accept HTTP client: {error}");
+                sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+async fn serve(stream: TcpStream, server: Arc<Server>, permit: OwnedSemaphorePermit) {
+    // Nagle's algorithm would hold back the small parts of a stream.
+    let _ = stream.set_nodelay(true);
+    let connections = &server.limits.connections;
+    let (streams, mut streaming) = mpsc::channel(1);
+    let (busy, activity) = watch::channel(false);
+    let service = service_fn(|request| async {
+        busy.send_replace(true);
+        let Answer { mut reply, work } = respond(request, &server).await;
+        busy.send_replace(false);
+        if connections.is_full() {
+            let close = HeaderValue::from_static("close");
+            reply.headers_mut().insert(CONNECTION, close);
+        }
+        if let Some(work) = work {
+            let _ = streams.send(work).await;
+        }
+        Ok::<_, Infallible>(reply)
+    });
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(READ_TIMEOUT)
+        .max_buf_size(MAX_HEAD)
+        .serve_connection(TokioIo::new(stream), service);
+    let mut connection = pin!(connection);
+    let work = tokio::select! {
+        biased;
+        _ = &mut connection => return,
+        Some(work) = streaming.recv() => work,
+        () = expired(activity, connections) => return,
+    };
+    // A stream counts against its own limit.
+    drop(permit);
+    tokio::select! {
+        _ = &mut connection => {}
+        () = work => drop(timeout(READ_TIMEOUT, connection).await),
+    }
+}
+
+/// Returns when a connection has stalled, or is idle while another waits to be accepted.
+async fn expired(mut activity: watch::Receiver<bool>, connections: &Places) {
+    loop {
+        let busy = *activity.borrow_and_update();
+        let evicted = async {
+            sleep(IDLE_GRACE).await;
+            connections.needed(false).await;
+        };
+        tokio::select! {
+            biased;
+            Ok(()) = activity.changed() => {}
+            () = sleep(if busy { REQUEST_TIMEOUT } else { STALLED }) => return,
+            () = evicted, if !busy => return,
+        }
+    }
+}
+
+/// Answers a request. Listings take turns; health checks and writes do not queue behind them.
+async fn respond(request: Request<Incoming>, server: &Arc<Server>) -> Answer {
+    if request.method() == Method::POST || request.uri().path() == "/healthz" {
+        return answer(request, server).await;
+    }
+    let permit = Arc::clone(&server.limits.responses).acquire_owned().await;
+    let mut answer = answer(request, server).await;
+    if let Either::Left(body) = answer.reply.body_mut() {
+        let Ok(content) = std::mem::take(body).collect().await;
+        *body = Full::new(Bytes::from_owner(Buffered {
+            content: content.to_bytes(),
+            _permit: permit.expect("the semaphore is never closed"),
+        }));
+    }
+    answer
+}
+
+/// A response body that holds its permit until it has been written.
+struct Buffered {
+    content: Bytes,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for Buffered {
+    fn as_ref(&self) -> &[u8] {
+        &self.content
+    }
+}

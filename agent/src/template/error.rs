@@ -1,0 +1,56 @@
+//! Why a template cannot be rendered or installed.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error("cannot {action} {}: {cause}{}", path.display(), hint(cause))]
+    File {
+        action: &'static str,
+        path: PathBuf,
+        cause: io::Error,
+    },
+    #[error(transparent)]
+    Render(#[from] minijinja::Error),
+    #[error("unknown {kind} `{name}` (in {template}:{line})")]
+    Unknown {
+        kind: &'static str,
+        name: String,
+        template: String,
+        line: usize,
+    },
+    #[error("a string is compared with a number: convert it with `| int` (in {template}:{line})")]
+    Comparison { template: String, line: usize },
+    #[error("{template} takes more than {steps} steps to render: look for nested loops")]
+    TooManySteps { template: String, steps: u64 },
+    #[error("{template} renders to more than {mebibytes} MiB")]
+    TooLarge { template: String, mebibytes: usize },
+    #[error("not changed, as `{command}` fails: {output}")]
+    Check { command: String, output: String },
+    #[error("written, but `{command}` fails: {output}")]
+    Command { command: String, output: String },
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
+}
+
+impl Error {
+    pub(super) fn file(
+        action: &'static str,
+        path: &Path,
+    ) -> impl FnOnce(io::Error) -> Self + use<> {
+        let path = path.to_owned();
+        move |cause| Self::File {
+            action,
+            path,
+            cause,
+        }
+    }
+}
+
+fn hint(cause: &io::Error) -> &'static str {
+    match cause.kind() {
+        io::ErrorKind::ReadOnlyFilesystem => " (under systemd, add it to ReadWritePaths)",
+        _ => "",
+    }
+}
