@@ -132,7 +132,7 @@ fn hundreds_of_connections_that_say_nothing_or_garbage_do_no_harm() {
 }
 
 #[test]
-fn the_token_can_be_shown_again_but_nothing_else_be_asked_before() {
+fn a_client_can_authenticate_after_a_bounded_number_of_refusals() {
     let scratch = Scratch::new("token");
     let agent = guarded(&scratch);
     let mut raw = Raw::greeted(&agent);
@@ -146,7 +146,19 @@ fn the_token_can_be_shown_again_but_nothing_else_be_asked_before() {
     let mut raw = Raw::greeted(&agent);
     let all = msg::MembersFilteredRequest::default();
     raw.send("members-filtered", 2, Some(&all));
+    // One refusal for the header and one for the body.
     assert_eq!(raw.header(), (2, text("Authentication required")));
+    assert_eq!(raw.header(), (2, text("Authentication required")));
+    raw.send("auth", 3, Some(&token("s3cr3t")));
+    assert_eq!(raw.header(), (3, text("")));
+    raw.send("members", 4, None);
+    assert_eq!(raw.header(), (4, text("")));
+
+    let mut raw = Raw::greeted(&agent);
+    (1..=49).for_each(|seq| raw.send("members", seq, None));
+    for seq in 1..=48 {
+        assert_eq!(raw.header(), (seq, text("Authentication required")));
+    }
     assert!(raw.is_closed());
 }
 

@@ -32,6 +32,9 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a stranger has to go by itself once it has been told that it must.
 const FAREWELL: Duration = Duration::from_secs(1);
 
+/// Commands refused for lack of authentication before the connection is closed.
+const MAX_AUTH_REFUSALS: u32 = 48;
+
 /// Why a connection was closed by the agent.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Closed {
@@ -63,6 +66,7 @@ pub(super) struct Connection {
     header: msg::RequestHeader,
     shaken_hands: bool,
     authenticated: bool,
+    auth_refusals: u32,
     subscriptions: HashMap<u64, Subscription>,
     tasks: JoinSet<io::Result<()>>,
     monitor: Option<u64>,
@@ -102,6 +106,7 @@ impl Connection {
             header: msg::RequestHeader::default(),
             shaken_hands: false,
             authenticated,
+            auth_refusals: 0,
             subscriptions: HashMap::new(),
             tasks: JoinSet::new(),
             monitor: None,
@@ -212,6 +217,11 @@ impl Connection {
             return Err(Closed::Request(error::HANDSHAKE_REQUIRED.to_owned()));
         }
         if !self.authenticated && name != command::HANDSHAKE && name != command::AUTH {
+            self.auth_refusals += 1;
+            if self.auth_refusals < MAX_AUTH_REFUSALS {
+                // As in HashiCorp Serf, a body is read as the next header and refused too.
+                return self.reply(error::AUTH_REQUIRED).await;
+            }
             self.turn_away(error::AUTH_REQUIRED).await?;
             return Err(Closed::Stranger);
         }
