@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 
-use super::output::{Format, say, say_bytes, say_json};
+use super::output::{Format, complain_lines, say, say_bytes, say_json};
 use super::remote::{Remote, failed_unless_known};
 use super::{Failure, Run};
 use crate::duration::GoDuration;
@@ -79,6 +79,20 @@ impl Run for State {
     const FLAGS_ANYWHERE: bool = true;
 
     async fn run(self) -> Result<ExitCode, Failure> {
+        let prints_value = self.get.is_some();
+        match self.execute().await {
+            // A script would take anything on standard output for the value.
+            Err(Failure::Message(text) | Failure::Usage(text)) if prints_value => {
+                complain_lines(text);
+                Ok(ExitCode::FAILURE)
+            }
+            outcome => outcome,
+        }
+    }
+}
+
+impl State {
+    async fn execute(self) -> Result<ExitCode, Failure> {
         let format = Format::parse(&self.format)?;
         let changes = !self.set.is_empty() || !self.delete.is_empty();
         let reads = self.watch || self.get.is_some() || !self.prefix.is_empty();

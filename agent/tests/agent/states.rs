@@ -52,8 +52,10 @@ fn a_configuration_reaches_late_joiners_and_their_files() {
     wait_for_state(&late, &["config/"], all);
     assert_eq!(state(&late, &["-node=second"]), "second\tconfig/max\t10\n");
     assert_eq!(state(&late, &["-get", "config/max"]), "a\nb\n");
-    assert!(state(&late, &["-set", "=x"]).contains("expected KEY=VALUE"));
-    assert!(state(&late, &["-get", "none"]).contains("No member has the key 'none'"));
+    assert!(state(&late, &["-set", "=x"]).contains("accepted is KEY=VALUE"));
+    let missing = late.run(Which::Ours, "state", &["-get", "none"]);
+    assert!(!missing.status.success() && missing.stdout.is_empty());
+    assert_eq!(missing.stderr, b"No member has the key 'none'\n");
 
     let rpc = format!("-rpc-addr={}:7373", late.ip);
     let watching = Process::start(Which::Ours, &["state", "-watch", &rpc, "config/m"]);
