@@ -7,12 +7,11 @@ use serf_core::Name;
 use super::output::complain;
 use super::remote::{Remote, failed};
 use super::{Failure, Run};
-use crate::rpc::client::ClientError;
+use crate::rpc::Client;
 use crate::rpc::protocol::MembersFilteredRequest;
-use crate::rpc::protocol::error::AUTH_REQUIRED;
 
-/// Marks a failed member as left, so that the cluster stops trying to reconnect to it. A member
-/// that is still alive rejoins.
+/// Marks a failed member as left, so that the others stop trying to reach it. A member that is still
+/// running comes back.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf force-leave")]
 pub(super) struct ForceLeave {
@@ -35,28 +34,34 @@ impl Run for ForceLeave {
             return Err(Failure::Usage(text.to_owned()));
         };
         let client = self.remote.connect().await?;
-        // Before it is forgotten. What cannot be a name need not make a pattern that can be used.
-        let unknown = Name::new(name).is_ok() && {
-            let named = MembersFilteredRequest {
-                name: regex::escape(name),
-                ..MembersFilteredRequest::default()
-            };
-            match client.members_filtered(&named).await {
-                Ok(found) => found.is_empty(),
-                // The agent ends the connection after that.
-                Err(error) if error == ClientError::Server(AUTH_REQUIRED.to_owned()) => {
-                    return Err(failed("Error force leaving")(error));
-                }
-                Err(_) => false,
-            }
-        };
+        // Looked up first, as the command changes the status.
+        let warning = warning(&client, name).await;
         client
             .force_leave(name, self.prune)
             .await
             .map_err(failed("Error force leaving"))?;
-        if unknown {
-            complain(format_args!("There is no member '{name}'"));
+        if let Some(warning) = warning {
+            complain(warning);
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Returns why the command will have no lasting effect, if the member list shows that.
+async fn warning(client: &Client, name: &str) -> Option<String> {
+    // An overlong name need not make a usable pattern.
+    Name::new(name).ok()?;
+    let request = MembersFilteredRequest {
+        name: regex::escape(name),
+        ..MembersFilteredRequest::default()
+    };
+    let members = client.members_filtered(&request).await.ok()?;
+    let Some(member) = members.first() else {
+        return Some(format!("There is no member '{name}'"));
+    };
+    matches!(member.status.as_str(), "alive" | "leaving").then(|| {
+        format!(
+            "Warning: '{name}' appears to be still running and will come back. Stop its agent first"
+        )
+    })
 }
