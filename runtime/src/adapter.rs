@@ -28,6 +28,7 @@ use crate::handle::{Handle, Shared};
 use crate::keeper::Keeper;
 use crate::options::{Checked, DEFAULT_PORT, Options};
 use crate::recorder::Recorder;
+use crate::reload::StoredKeys;
 
 pub use crate::clock::Clock;
 pub use crate::command::{Command, Commands};
@@ -249,7 +250,7 @@ pub async fn start<R: Runtime>(
     let (keeper, remembered) = Keeper::open(
         options.snapshot.as_deref(),
         options.rejoin_after_leave,
-        keyring_file.map(|path| (path, asker.downgrade())),
+        keyring_file.map(|path| (StoredKeys::new(path, keys.as_ref()), asker.downgrade())),
     )?;
     let recorder = Recorder::open(options.record)?;
     let make = match recorder.records() {

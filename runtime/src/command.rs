@@ -1,11 +1,12 @@
 //! What a handle asks of the driver, and how the answer comes back.
 
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_channel::{Receiver, Sender, WeakSender, bounded};
 use futures_lite::{StreamExt, future};
+use serf_core::keyring::Keyring;
 use serf_core::{
     Coordinate, KeyOperation, LamportTime, Member, NoAnswer, NodeState, Outcome, QueryKey,
     QueryParams, RespondError, Tags,
@@ -14,6 +15,7 @@ use std::net::SocketAddr;
 
 use crate::error::{CallError, Stopped};
 use crate::query::Answers;
+use crate::reload::StoredKeys;
 use crate::state::States;
 use crate::stats::Stats;
 use crate::view::View;
@@ -48,6 +50,9 @@ pub(crate) enum Kind {
     Pause(Duration, Reply<()>),
     /// The keys are saved as they were after so many changes, or why not.
     KeyringSaved(u64, Option<String>),
+    StoredKeys(Reply<Option<Arc<Mutex<StoredKeys>>>>),
+    /// The keyring file was replaced and has these keys.
+    KeyringLoaded(Keyring),
     Shutdown,
 }
 

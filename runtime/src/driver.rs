@@ -249,6 +249,11 @@ impl Driver {
                 let failure = failure.as_deref();
                 self.node.keyring_saved(changes, failure, self.now);
             }
+            Kind::StoredKeys(reply) => reply.send(self.keeper.stored_keys()),
+            Kind::KeyringLoaded(keys) => {
+                self.node.set_keyring(keys, self.now);
+                self.keeper.keyring_loaded(&self.node);
+            }
             Kind::Shutdown => self.stop(),
         }
     }

@@ -4,7 +4,7 @@
 //! thread each time.
 
 use std::convert::Infallible;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
@@ -16,8 +16,8 @@ use serf_core::{Event, Instant, Node, NodeState};
 use tracing::{error, warn};
 
 use crate::command::{Kind, WeakAsker};
-use crate::files::{FileError, SnapshotStatus, SnapshotWriter, StateFile, save_keyring};
-use crate::files::{save_cursors, take_cursors};
+use crate::files::{FileError, SnapshotStatus, SnapshotWriter, StateFile, save_cursors, take_cursors};
+use crate::reload::StoredKeys;
 
 /// How often the clocks are looked at.
 const CLOCKS: Duration = Duration::from_millis(500);
@@ -51,13 +51,14 @@ struct Snapshot {
 
 #[derive(Debug)]
 struct KeyringFile {
-    path: Arc<Path>,
+    /// The last change that came from the file. Writing it back could overwrite a newer edit.
+    loaded: Option<u64>,
     /// Who is told how it went.
     asker: WeakAsker,
     /// What is to be written next, and after how many changes that was.
     latest: Arc<Mutex<Option<(Keyring, u64)>>>,
     /// Held by whoever writes, so that an older ring never comes after a newer one.
-    writing: Arc<Mutex<()>>,
+    writing: Arc<Mutex<StoredKeys>>,
     /// Each thread has a copy for as long as it writes, so that the other end ends with the last.
     writers: Sender<Infallible>,
     written: Receiver<Infallible>,
@@ -69,15 +70,15 @@ impl Keeper {
     pub(crate) fn open(
         snapshot: Option<&Path>,
         rejoin_after_leave: bool,
-        keyring: Option<(PathBuf, WeakAsker)>,
+        keyring: Option<(StoredKeys, WeakAsker)>,
     ) -> Result<(Self, Option<Remembered>), FileError> {
-        let keyring = keyring.map(|(path, asker)| {
+        let keyring = keyring.map(|(stored, asker)| {
             let (writers, written) = async_channel::bounded(1);
             KeyringFile {
-                path: path.into(),
+                loaded: None,
                 asker,
                 latest: Arc::default(),
-                writing: Arc::default(),
+                writing: Arc::new(Mutex::new(stored)),
                 writers,
                 written,
             }
@@ -175,31 +176,45 @@ impl Keeper {
         }
     }
 
+    pub(crate) fn stored_keys(&self) -> Option<Arc<Mutex<StoredKeys>>> {
+        self.keyring.as_ref().map(|file| Arc::clone(&file.writing))
+    }
+
+    /// Records that the node's current keys were read from the file.
+    pub(crate) fn keyring_loaded(&mut self, node: &Node) {
+        if let Some(file) = &mut self.keyring {
+            file.loaded = Some(node.keyring_changes());
+        }
+    }
+
     fn save_keyring(&self, node: &Node) {
         let (Some(file), Some(keys)) = (&self.keyring, node.keyring()) else {
             return;
         };
+        if file.loaded == Some(node.keyring_changes()) {
+            return;
+        }
         // A panic could leave nothing half done here.
         let mut latest = file.latest.lock().unwrap_or_else(PoisonError::into_inner);
         *latest = Some((keys.clone(), node.keyring_changes()));
         drop(latest);
-        let (path, latest) = (Arc::clone(&file.path), Arc::clone(&file.latest));
+        let latest = Arc::clone(&file.latest);
         let (writing, writer) = (Arc::clone(&file.writing), file.writers.clone());
         let asker = file.asker.clone();
         let save = move || {
-            let turn = writing.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut stored = writing.lock().unwrap_or_else(PoisonError::into_inner);
             let next = latest.lock().unwrap_or_else(PoisonError::into_inner).take();
             // Otherwise the thread before has written these keys, too.
             let Some((keys, changes)) = next else {
                 return;
             };
-            let failure = save_keyring(&path, &keys).err().map(|error| {
+            let failure = stored.save(&keys).err().map(|error| {
                 error!(%error, "the keys changed, but not in the file");
                 // The first words are those of the reference system, as scripts may look for them.
                 let FileError { path, reason, .. } = error;
                 format!("Failed to write keyring file: {}: {reason}", path.display())
             });
-            drop((turn, writer));
+            drop((stored, writer));
             asker.tell_blocking(Kind::KeyringSaved(changes, failure));
         };
         let thread = thread::Builder::new().name("serf-keyring".to_owned());
@@ -251,7 +266,7 @@ mod tests {
         let path = place.path().join("keyring.json");
         let keys = Keyring::new(Key::new(&[1; 32]).unwrap());
         let (asker, _commands) = command::channel();
-        let file = Some((path.clone(), asker.downgrade()));
+        let file = Some((StoredKeys::new(path.clone(), None), asker.downgrade()));
         let (mut keeper, _) = Keeper::open(None, false, file).unwrap();
         let node = node(&keys);
         keeper.event(&Event::KeyringChanged, &node);
@@ -267,7 +282,7 @@ mod tests {
         let other = Keyring::new(Key::new(&[2; 32]).unwrap());
         node.set_keyring(other, Instant::ZERO);
         let (asker, mut commands) = command::channel();
-        let file = Some((path, asker.downgrade()));
+        let file = Some((StoredKeys::new(path, None), asker.downgrade()));
         let (mut keeper, _) = Keeper::open(None, false, file).unwrap();
         keeper.event(&Event::KeyringChanged, &node);
         let Some(Command(Kind::KeyringSaved(1, Some(why)))) = block_on(commands.next()) else {

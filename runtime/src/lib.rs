@@ -41,6 +41,7 @@ mod options;
 mod outlet;
 mod query;
 mod recorder;
+mod reload;
 mod sockets;
 mod state;
 mod stats;
@@ -61,6 +62,7 @@ pub use handle::{Handle, Left, Spread};
 pub use join::Joined;
 pub use options::{DEFAULT_PORT, Options};
 pub use query::Answers;
+pub use reload::ReloadError;
 pub use serf_core::keyring::{Key, Keyring, KeyringError};
 pub use serf_core::wire::label::{Label, LabelTooLong};
 pub use serf_core::{
