@@ -11,6 +11,7 @@
 //! - `agent`: the state that its parts share: node, coalesced events, tags, health, member history
 //! - `handler`, `event`, `shell`: commands that run on events: filters, the task that runs them,
 //!   what they are told
+//! - `signing`: signed events and queries
 //! - [`rpc`]: RPC, either side
 //! - `service`: this agent's service instances and their checks
 //! - `catalogue`: indexed snapshots of the cluster, with self-preservation and flap damping
@@ -46,6 +47,7 @@ mod refusal;
 pub mod rpc;
 mod service;
 mod shell;
+mod signing;
 pub mod syslog;
 mod telemetry;
 mod template;

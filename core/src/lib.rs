@@ -153,7 +153,7 @@ pub use serf::event::UserEvent;
 pub use serf::intent::Intent;
 pub use serf::key_report::{KeyOperation, KeyReport};
 pub use serf::limits::SizeError;
-pub use serf::query::{NoAnswer, Query, QueryFlags, QueryKey, QueryParams};
+pub use serf::query::{NoAnswer, Query, QueryFilters, QueryFlags, QueryKey, QueryParams};
 pub use serf::responder::RespondError;
 pub use serf::{coalesce, keyring, pattern, snapshot};
 pub use state::{NodeState, StateValue};

@@ -1,15 +1,17 @@
 //! Takes the node's events: writes them to the log, coalesces them, and passes them on to handlers
 //! and subscribers.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serf_core::coalesce::{MemberBurst, MemberCoalescer, Periods, UserCoalescer};
-use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, NoAnswer, Status};
+use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, NoAnswer, Status, UserEvent};
 use serf_tokio::{Events, Member};
 
 use super::Agent;
 use crate::event::AgentEvent;
+use crate::signing::Signed;
 
 /// How long events of either kind wait for others.
 const PERIODS: Periods = Periods {
@@ -36,10 +38,13 @@ pub(crate) async fn follow(agent: Arc<Agent>, mut events: Events) {
         let ready = tokio::select! {
             event = events.next() => match event {
                 Some(Ok(event)) => {
+                    let Some((event, signed)) = agent.verify(event).await else {
+                        continue;
+                    };
                     log(&event);
                     agent.note(&event);
                     count(&agent, &event);
-                    pipeline.push(event, now())
+                    pipeline.push(event, signed, now())
                 }
                 Some(Err(lagged)) => {
                     tracing::warn!(target: "agent", "{lagged}; resynchronising from the member list");
@@ -50,7 +55,7 @@ pub(crate) async fn follow(agent: Arc<Agent>, mut events: Events) {
                         agent.handlers.set_tags(own.tags());
                     }
                     let known = members.into_iter().map(as_it_is);
-                    known.flat_map(|event| pipeline.push(event, now())).collect()
+                    known.flat_map(|event| pipeline.push(event, None, now())).collect()
                 }
                 None => break,
             },
@@ -65,6 +70,8 @@ pub(crate) async fn follow(agent: Arc<Agent>, mut events: Events) {
 struct Pipeline {
     members: MemberCoalescer,
     users: UserCoalescer,
+    /// The signers of the events in `users`.
+    signers: BTreeMap<UserEvent, Signed>,
 }
 
 impl Pipeline {
@@ -72,6 +79,7 @@ impl Pipeline {
         Self {
             members: MemberCoalescer::new(PERIODS),
             users: UserCoalescer::new(PERIODS),
+            signers: BTreeMap::new(),
         }
     }
 
@@ -81,7 +89,7 @@ impl Pipeline {
     }
 
     /// Answers what is not held back.
-    fn push(&mut self, event: Event, now: Instant) -> Vec<AgentEvent> {
+    fn push(&mut self, event: Event, signed: Option<Signed>, now: Instant) -> Vec<AgentEvent> {
         let at_once = match event {
             Event::Member(event) => {
                 let Some(MemberEvent { kind, member, .. }) = self.members.push(event, now) else {
@@ -95,25 +103,44 @@ impl Pipeline {
                 ready.push(AgentEvent::Member { kind, members });
                 return ready;
             }
-            Event::User(event) => self.users.push(event, now).map(AgentEvent::User),
-            Event::Query(query) => Some(AgentEvent::Query(query)),
+            Event::User(event) => {
+                self.signers
+                    .extend(signed.map(|signed| (event.clone(), signed)));
+                let ready = self.users.push(event, now);
+                return self.with_signers(ready);
+            }
+            Event::Query(query) => Some(AgentEvent::Query(query, signed)),
             _ => None,
         };
         at_once.into_iter().collect()
     }
 
+    /// Attaches the signers to events that leave the coalescer.
+    fn with_signers(&mut self, events: impl IntoIterator<Item = UserEvent>) -> Vec<AgentEvent> {
+        let attach = |event| {
+            let signed = self.signers.remove(&event);
+            AgentEvent::User(event, signed)
+        };
+        let events = events.into_iter().map(attach).collect();
+        if self.users.deadline().is_none() {
+            // The rest belong to superseded events.
+            self.signers.clear();
+        }
+        events
+    }
+
     /// Answers what is due.
     fn flush(&mut self, now: Instant) -> Vec<AgentEvent> {
         let members = self.members.flush(now).into_iter().map(members);
-        let users = self.users.flush(now).into_iter().map(AgentEvent::User);
-        members.chain(users).collect()
+        let users = self.users.flush(now);
+        members.chain(self.with_signers(users)).collect()
     }
 
     /// Answers all that is held back.
     fn drain(&mut self) -> Vec<AgentEvent> {
         let members = self.members.drain().into_iter().map(members);
-        let users = self.users.drain().into_iter().map(AgentEvent::User);
-        members.chain(users).collect()
+        let users = self.users.drain();
+        members.chain(self.with_signers(users)).collect()
     }
 }
 
@@ -154,7 +181,7 @@ async fn publish(agent: &Agent, events: Vec<AgentEvent>) {
         let heard = agent.events.send(Arc::clone(&event)).is_ok();
         if !handled
             && !heard
-            && let AgentEvent::Query(query) = &*event
+            && let AgentEvent::Query(query, _) = &*event
         {
             // Its asker may have gone.
             let _ = agent.handle.decline(query.key, NoAnswer::Nothing).await;

@@ -10,12 +10,13 @@ pub(crate) mod pings;
 pub(crate) mod snapshot;
 pub(crate) mod state;
 pub(crate) mod story;
+mod verified;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use serf_core::{Event, MemberEvent};
+use serf_core::{Event, MemberEvent, UserEvent};
 use serf_tokio::{CallError, Handle, JoinError, Joined, Stats, Stopped};
 use tokio::sync::{Notify, broadcast};
 
@@ -24,6 +25,7 @@ use crate::config::Settings;
 use crate::event::AgentEvent;
 use crate::handler::Handlers;
 use crate::log::Log;
+use crate::signing::Verifier;
 use crate::telemetry::{Reading, Telemetry, of_services};
 use announcer::Announcer;
 use health::{Health, Signs};
@@ -32,6 +34,7 @@ use story::Stories;
 
 pub(crate) use join::describe as describe_join_error;
 pub(crate) use story::tell;
+pub(crate) use verified::VerifiedEvents;
 
 /// Events that a slow subscriber may fall behind before it loses some.
 pub(crate) const EVENTS_KEPT: usize = 512;
@@ -43,6 +46,9 @@ pub(crate) struct Agent {
     pub(crate) log: Log,
     pub(crate) events: broadcast::Sender<Arc<AgentEvent>>,
     pub(crate) handlers: Arc<Handlers>,
+    pub(crate) verifier: Verifier,
+    /// User events that passed the verifier, before coalescing.
+    accepted: broadcast::Sender<UserEvent>,
     /// Token that RPC clients must show; empty for none.
     pub(crate) rpc_auth: String,
     pub(crate) stories: Arc<Stories>,
@@ -72,6 +78,8 @@ impl Agent {
             log,
             events: broadcast::Sender::new(EVENTS_KEPT),
             handlers: Arc::new(handlers),
+            verifier: Verifier::new(snapshot::sibling(settings, ".replay")),
+            accepted: broadcast::Sender::new(EVENTS_KEPT),
             rpc_auth: settings.rpc_auth.clone(),
             stories: Arc::default(),
             telemetry: Arc::default(),
@@ -157,7 +165,7 @@ impl Agent {
             let warning = format!("template: updating {destination} fails; the log has the cause");
             health = health.warning(Some(warning));
         }
-        health.warning(key_age::warning(self.key_age.used(stats)))
+        health.warning(key_age::warning(self.key_age.used(stats))).warning(self.verifier.health_warning())
     }
 
     /// All numbers of the agent and its node.

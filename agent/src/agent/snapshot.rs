@@ -1,11 +1,13 @@
 //! Tells the operator how the writing of the snapshot goes.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serf_tokio::files::SnapshotStatus;
 
 use super::Agent;
+use crate::config::Settings;
 
 /// How often to look. What is told has lasted, and goes on meanwhile.
 const EVERY: Duration = Duration::from_secs(5);
@@ -38,4 +40,11 @@ pub(crate) async fn watch(agent: Arc<Agent>) {
         }
         known = status;
     }
+}
+
+/// Returns the snapshot's path with `suffix` appended. A snapshot such as `/dev/null` has no siblings.
+pub(super) fn sibling(settings: &Settings, suffix: &str) -> Option<PathBuf> {
+    let mut path = settings.snapshot.clone().filter(|path| path.is_file())?;
+    path.as_mut_os_string().push(suffix);
+    Some(path)
 }

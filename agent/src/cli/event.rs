@@ -5,8 +5,10 @@ use std::process::ExitCode;
 use clap::ArgAction;
 
 use super::output::say;
-use super::remote::{Remote, failed, name_and_payload};
+use super::remote::{Remote, name_and_payload};
+use super::sign::Sign;
 use super::{Failure, Run};
+use crate::signing::{Kind, Message};
 
 /// Sends a user event to all members of the cluster.
 #[derive(Debug, clap::Parser)]
@@ -24,6 +26,8 @@ pub(super) struct Event {
     )]
     coalesce: bool,
     #[command(flatten)]
+    sign: Sign,
+    #[command(flatten)]
     remote: Remote,
     /// Event name and optional payload
     #[arg(value_names = ["NAME", "PAYLOAD"], num_args = 0..)]
@@ -34,10 +38,18 @@ impl Run for Event {
     async fn run(self) -> Result<ExitCode, Failure> {
         let (name, payload) = name_and_payload("An event", &self.args)?;
         let client = self.remote.connect().await?;
+        let message = Message {
+            kind: Kind::Event {
+                coalesce: self.coalesce,
+            },
+            name,
+            payload: payload.as_bytes(),
+        };
+        let payload = self.sign.payload(&client, &message).await?;
         client
-            .user_event(name, payload.as_bytes(), self.coalesce)
+            .user_event(name, &payload, self.coalesce)
             .await
-            .map_err(failed("Error sending event"))?;
+            .map_err(self.sign.failed("Error sending event"))?;
         say(format_args!(
             "Event '{name}' dispatched! Coalescing enabled: {}",
             self.coalesce

@@ -20,6 +20,7 @@ mod remote;
 mod render;
 mod rtt;
 mod service;
+mod sign;
 mod state;
 mod tags;
 mod version;

@@ -7,10 +7,12 @@ use serde::Serialize;
 
 use super::output::{Format, complain, say, say_bytes, say_json};
 use super::remote::{Remote, failed, name_and_payload, tags};
+use super::sign::Sign;
 use super::{Failure, Run};
 use crate::duration::GoDuration;
 use crate::rpc::codec::Bytes;
 use crate::rpc::protocol::{QueryRecord, QueryRequest, query};
+use crate::signing::{Kind, Message};
 
 /// Sends a query and prints the responses until all members have answered or it times out. Members
 /// that did not answer are listed on standard error.
@@ -41,6 +43,8 @@ pub(super) struct Query {
     )]
     relay_factor: i64,
     #[command(flatten)]
+    sign: Sign,
+    #[command(flatten)]
     remote: Remote,
     /// Query name and optional payload
     #[arg(value_names = ["NAME", "PAYLOAD"], num_args = 0..)]
@@ -65,6 +69,14 @@ impl Run for Query {
             Format::parse(&self.format).map_err(|_| format!("Invalid format: {}", self.format))?;
         let tags = tags(&self.tag)?;
         let timeout = self.timeout.unwrap_or_default().0.as_nanos();
+        let client = self.remote.connect().await?;
+        let nodes = self.node.iter().map(String::as_str).collect();
+        let message = Message {
+            kind: Kind::Query { nodes, tags: &tags },
+            name,
+            payload: payload.as_bytes(),
+        };
+        let payload = self.sign.payload(&client, &message).await?;
         let request = QueryRequest {
             filter_nodes: (!self.node.is_empty()).then(|| self.node.clone()),
             filter_tags: (!tags.is_empty()).then_some(tags),
@@ -72,11 +84,10 @@ impl Run for Query {
             relay_factor,
             timeout: i64::try_from(timeout).unwrap_or(i64::MAX),
             name: name.to_owned(),
-            payload: Some(Bytes(payload.as_bytes().to_vec())),
+            payload: Some(Bytes(payload)),
         };
-        let client = self.remote.connect().await?;
         let asked = client.query(&request).await;
-        let mut replies = asked.map_err(failed("Error sending query"))?;
+        let mut replies = asked.map_err(self.sign.failed("Error sending query"))?;
         if format == Format::Text {
             say(format_args!("Query '{name}' dispatched"));
         }

@@ -11,6 +11,7 @@ use super::discovery::RawDiscovery;
 use super::handling::Handling;
 use super::object::object;
 use super::raw::{files, read};
+use super::signing::RawSigning;
 use super::state::RawState;
 use super::{ConfigFileError, RawConfig};
 use crate::service;
@@ -24,6 +25,8 @@ pub(crate) struct Document {
     pub(crate) discovery: RawDiscovery,
     #[serde(flatten)]
     pub(crate) handling: Handling,
+    #[serde(flatten)]
+    pub(crate) signing: RawSigning,
     #[serde(flatten)]
     pub(crate) state: RawState,
     /// What was passed over on reading, in words for the operator.
@@ -42,6 +45,7 @@ impl Document {
         Ok(Self {
             discovery: RawDiscovery::take_from(&mut object.given)?,
             handling: Handling::take_from(&mut object.given)?,
+            signing: RawSigning::take_from(&mut object.given)?,
             state: RawState::take_from(&mut object.given)?,
             config: RawConfig::from_object(object.given)?,
             passed_over: object.passed_over,
@@ -100,6 +104,7 @@ impl Document {
             config: self.config.merge(later.config),
             discovery: self.discovery.merge(later.discovery),
             handling: self.handling.merge(later.handling),
+            signing: self.signing.merge(later.signing),
             state: self.state.merge(later.state),
             passed_over: self.passed_over,
         }
@@ -119,6 +124,7 @@ impl Document {
             config: self.config.shown(host_name),
             discovery: self.discovery.shown(),
             handling: self.handling.with_defaults(),
+            signing: self.signing.with_defaults(),
             state: self.state.with_defaults(),
             passed_over: Vec::new(),
         };

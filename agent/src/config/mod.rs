@@ -11,6 +11,7 @@ mod object;
 mod raw;
 mod runtime;
 mod settings;
+mod signing;
 mod state;
 
 pub use crate::handler::{EventScript, InvalidScript};

@@ -145,6 +145,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
         .configure_state(&BTreeMap::new(), &loaded.state)
         .await
         .map_err(|error| format!("Failed to start the Serf agent: state: {error}"))?;
+    agent.verifier.set_policy(loaded.signing.clone()).await;
     let agent = Arc::new(agent);
     let events = tokio::spawn(events::follow(Arc::clone(&agent), node_events));
     Arc::clone(&agent.announcer).start().await;
@@ -389,7 +390,18 @@ impl Started {
         let local = self.agent.handle.local().await;
         let tags_differ = local.is_ok_and(|local| local.tags() != wanted);
         let state_before = self.loaded.state.clone();
-        let changes = self.loaded.replace(new, tags_differ);
+        let mut changes = self.loaded.replace(new, tags_differ);
+        let policy = self.loaded.signing.clone();
+        self.agent.verifier.set_policy(policy).await;
+        changes.extend(self.agent.verifier.health_warning());
+        match self.agent.handle.reload_keyring().await {
+            Ok(true) => changes.push("Reloaded the keyring".to_owned()),
+            Ok(false) => {}
+            Err(error) => changes.push(format!("Keeping the current keys: {error}")),
+        }
+        if changes.is_empty() {
+            changes.push("Nothing has changed".to_owned());
+        }
         let settings = &self.loaded.settings;
         for text in settings.warnings.iter().chain(&changes) {
             self.console.status(text);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use serf_core::Tags;
 use serf_tokio::files::load_tags;
@@ -9,6 +10,7 @@ use serf_tokio::files::load_tags;
 use crate::agent::announcer::OwnTags;
 use crate::config::{Discovery, Document, RawConfig, Settings, check_listener};
 use crate::handler::Patience;
+use crate::signing::Policy;
 
 /// The keys that a running agent takes over.
 const APPLIED_AT_ONCE: &[&str] = &[
@@ -21,6 +23,10 @@ const APPLIED_AT_ONCE: &[&str] = &[
     "templates",
     "handler_wait",
     "handler_timeout",
+    "allowed_signers",
+    "require_signature",
+    "signature_cluster",
+    "signature_max_age",
     "log_level",
     "leave_on_terminate",
     "skip_leave_on_interrupt",
@@ -44,6 +50,7 @@ pub(super) struct Loaded {
     pub(super) configured_tags: Tags,
     pub(super) discovery: Discovery,
     pub(super) patience: Patience,
+    pub(super) signing: Option<Arc<Policy>>,
     /// What the configuration has the node say beyond its tags.
     pub(super) state: BTreeMap<String, String>,
     document: Document,
@@ -84,8 +91,12 @@ impl Loaded {
         if !self.discovery.templates.is_empty() {
             told.push("Templates are read again".to_owned());
         }
-        if told.is_empty() {
-            told.push("Nothing has changed".to_owned());
+        if self
+            .signing
+            .as_ref()
+            .is_some_and(|policy| policy.error().is_none())
+        {
+            told.push("Reloaded the allowed signers".to_owned());
         }
         told
     }
@@ -139,7 +150,13 @@ impl Source {
              the 'role' tag, so it cannot advertise services";
             return Err(text.to_owned());
         }
+        let signing = document.signing.policy(&document.config.label);
+        let signing = signing.map_err(|why| setup(&why))?.map(Arc::new);
+        if let Some(policy) = &signing {
+            settings.warnings.extend_from_slice(&policy.warnings);
+        }
         Ok(Loaded {
+            signing,
             settings,
             configured_tags,
             discovery,
@@ -156,8 +173,12 @@ impl Source {
         let Loaded {
             settings,
             discovery,
+            signing,
             ..
         } = self.read()?;
+        if let Some(error) = signing.as_deref().and_then(Policy::error) {
+            return Err(setup(error));
+        }
         discovery.verify_templates()?;
         if settings.interface.is_some() {
             super::run::bind_addr(&settings)?;
@@ -216,8 +237,7 @@ mod tests {
         // It still runs with what it was started with.
         assert_eq!(agent.replace(loaded(new), false), expected[1..]);
         let as_before = r#"{"log_level": "warn", "tags": {"a": "b"}, "rpc_addr": "127.0.0.1:1"}"#;
-        let nothing = ["Nothing has changed"];
-        assert_eq!(agent.replace(loaded(as_before), false), nothing);
+        assert!(agent.replace(loaded(as_before), false).is_empty());
         // Somebody has set others meanwhile.
         let told = agent.replace(loaded(as_before), true);
         assert_eq!(told, ["Applied: tags"]);

@@ -83,7 +83,7 @@ pub(super) async fn invoke(
 /// Answers with what a handler printed, if the event was a query and if it printed anything. True if
 /// that was too large.
 async fn answer(node: &Handle, event: &AgentEvent, output: &[u8]) -> bool {
-    let AgentEvent::Query(query) = event else {
+    let AgentEvent::Query(query, _) = event else {
         return false;
     };
     if output.is_empty() {

@@ -53,8 +53,10 @@ impl EventFilter {
         match (self, event) {
             (Self::All, _) => true,
             (Self::Member(wanted), AgentEvent::Member { kind, .. }) => wanted == kind,
-            (Self::User(name), AgentEvent::User(event)) => name.is_empty() || **name == *event.name,
-            (Self::Query(name), AgentEvent::Query(query)) => {
+            (Self::User(name), AgentEvent::User(event, _)) => {
+                name.is_empty() || **name == *event.name
+            }
+            (Self::Query(name), AgentEvent::Query(query, _)) => {
                 name.is_empty() || **name == *query.name
             }
             (Self::Member(_) | Self::User(_) | Self::Query(_), _) => false,

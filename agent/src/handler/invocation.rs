@@ -37,14 +37,18 @@ pub(super) fn variables(local: &Local, event: &AgentEvent) -> Vec<(String, Strin
     set("SERF_SELF_ROLE", role);
     match event {
         AgentEvent::Member { .. } => {}
-        AgentEvent::User(event) => {
+        AgentEvent::User(event, _) => {
             set("SERF_USER_EVENT", &event.name);
             set("SERF_USER_LTIME", &event.ltime.to_string());
         }
-        AgentEvent::Query(query) => {
+        AgentEvent::Query(query, _) => {
             set("SERF_QUERY_NAME", &query.name);
             set("SERF_QUERY_LTIME", &query.key.ltime.to_string());
         }
+    }
+    if let Some(signed) = event.signed() {
+        set("SERF_SIGNER", &signed.signer);
+        set("SERF_SIGNED_AT", &signed.time.to_string());
     }
     for (_, value) in &mut variables {
         if value.contains('\0') {
@@ -70,8 +74,8 @@ pub(super) fn input(event: &AgentEvent) -> Vec<u8> {
         AgentEvent::Member { members, .. } => {
             members.iter().map(line).collect::<String>().into_bytes()
         }
-        AgentEvent::User(event) => terminated(&event.payload),
-        AgentEvent::Query(query) => terminated(&query.payload),
+        AgentEvent::User(event, _) => terminated(&event.payload),
+        AgentEvent::Query(query, _) => terminated(&query.payload),
     }
 }
 

@@ -44,7 +44,7 @@ mod fixture {
             payload: payload.as_bytes(),
             coalesce: false,
         };
-        AgentEvent::User((&message).into())
+        AgentEvent::User((&message).into(), None)
     }
 
     pub(super) fn query(name: &str, payload: &str) -> AgentEvent {
@@ -60,6 +60,6 @@ mod fixture {
             name,
             payload: payload.as_bytes(),
         };
-        AgentEvent::Query((&message).into())
+        AgentEvent::Query((&message).into(), None)
     }
 }

@@ -168,7 +168,7 @@ impl Handlers {
                     why = NoAnswer::TooLarge;
                 }
             }
-            if let AgentEvent::Query(query) = &*event
+            if let AgentEvent::Query(query, _) = &*event
                 && lock(&self.late).is_empty()
                 && clients.receiver_count() == 0
             {

@@ -150,7 +150,7 @@ pub(super) async fn publish(server: Arc<Server>) {
 
 async fn publish_events(server: &Server) {
     let node = &server.agent.handle;
-    let mut events = node.events();
+    let mut events = server.agent.verified_events();
     while let Some(event) = events.next().await {
         if let Some(text) = event.ok().and_then(|it| describe(node.name(), &it)) {
             let _ = server.feed.events.send(text.into());

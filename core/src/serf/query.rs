@@ -125,6 +125,36 @@ pub struct Query {
     pub source_name: Option<Name>,
     /// For how long the asker listens, from the arrival of the query on.
     pub timeout: Duration,
+    /// The filters it was sent with, all of which this node passes. Not serialized.
+    #[serde(skip)]
+    pub filters: Arc<QueryFilters>,
+}
+
+/// The filters of a received [`Query`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueryFilters {
+    /// The requester's [`QueryParams::filter_nodes`].
+    pub nodes: Vec<Name>,
+    /// The requester's [`QueryParams::filter_tags`].
+    pub tags: BTreeMap<String, String>,
+}
+
+impl QueryFilters {
+    fn decode(encoded: message::Filters<'_>) -> Self {
+        let mut filters = Self::default();
+        for filter in encoded.iter().map_while(|filter| filter) {
+            match filter {
+                message::Filter::Nodes(names) => {
+                    filters.nodes.extend(names.flat_map(Name::try_from))
+                }
+                message::Filter::Tag { key, pattern } => {
+                    filters.tags.insert(key.into(), pattern.into());
+                }
+            }
+        }
+        filters
+    }
 }
 
 impl Query {
@@ -141,6 +171,7 @@ impl Query {
             source: ([127, 0, 0, 1], 7946).into(),
             source_name: None,
             timeout: Duration::ZERO,
+            filters: Arc::default(),
         }
     }
 }
@@ -154,6 +185,7 @@ impl From<&message::Query<'_>> for Query {
             source: query.source,
             source_name: Name::try_from(query.source_name).ok(),
             timeout: query.timeout,
+            filters: Arc::new(QueryFilters::decode(query.filters)),
         }
     }
 }
@@ -166,6 +198,8 @@ pub enum NoAnswer {
     Nothing,
     /// What it had to say is larger than an answer may be.
     TooLarge,
+    /// It refuses the query, for example because a required signature is missing.
+    Unauthorized,
 }
 
 impl NoAnswer {
@@ -173,6 +207,7 @@ impl NoAnswer {
         match self {
             Self::Nothing => 0,
             Self::TooLarge => 1,
+            Self::Unauthorized => 2,
         }
     }
 
@@ -180,6 +215,7 @@ impl NoAnswer {
     pub(crate) const fn from_byte(byte: Option<u8>) -> Self {
         match byte {
             Some(1) => Self::TooLarge,
+            Some(2) => Self::Unauthorized,
             _ => Self::Nothing,
         }
     }

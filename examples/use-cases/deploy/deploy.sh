@@ -20,16 +20,17 @@ case $version in
     ;;
 esac
 
-# Events of two senders may come in either order, and a replay brings old ones back. The later one
-# counts, on every node the same. Snapshots (see agent.json) keep this time over restarts.
-ltime=${SERF_USER_LTIME:-0}
-last=$(cat "$dir/ltime" 2>/dev/null || echo 0)
-if [ "$ltime" -le "$last" ]; then
-    echo "older than what was deployed: $version at $ltime, not after $last" >&2
+# Events may arrive in any order; the one signed last wins on every node. Unlike SERF_USER_LTIME,
+# this time cannot be changed by a member that relays the event.
+signed_at=${SERF_SIGNED_AT:?the event is not signed: see require_signature in agent.json}
+last=$(cat "$dir/signed_at" 2>/dev/null || echo 0)
+if [ "$signed_at" -le "$last" ]; then
+    echo "older than what was deployed: $version at $signed_at, not after $last" >&2
     exit 0
 fi
-echo "$ltime" >"$dir/ltime.new"
-mv "$dir/ltime.new" "$dir/ltime"
+echo "$signed_at" >"$dir/signed_at.new"
+mv "$dir/signed_at.new" "$dir/signed_at"
+echo "$version requested by $SERF_SIGNER" >>"$dir/history"
 
 failed() {
     echo "$version: $*" | tee "$dir/failure" >&2

@@ -71,6 +71,7 @@ pub(crate) const SILENT: &str = "nothing came in time";
 pub(crate) const fn declined(why: NoAnswer) -> &'static str {
     match why {
         NoAnswer::TooLarge => "it is too large",
+        NoAnswer::Unauthorized => "signature missing or refused (see that agent's log)",
         _ => "no handler said anything",
     }
 }

@@ -16,6 +16,7 @@ pub(super) struct Numbers {
     has_coordinate: bool,
     event_handlers: BTreeMap<String, String>,
     tasks: usize,
+    signature_cluster: Option<String>,
 }
 
 /// Asks the node for its numbers.
@@ -30,6 +31,7 @@ pub(super) async fn collect(agent: &Agent) -> Result<Numbers, Stopped> {
         has_coordinate: coordinate.is_some(),
         event_handlers: agent.handlers.list(),
         tasks: runtime.metrics().num_alive_tasks(),
+        signature_cluster: agent.verifier.policy().map(|policy| policy.cluster.clone()),
     })
 }
 
@@ -70,12 +72,16 @@ impl Numbers {
             let resets = node.coordinate_resets.to_string();
             serf.insert("coordinate_resets".to_owned(), resets);
         }
+        let mut agent = section(&[("name", &local.name())]);
+        if let Some(cluster) = self.signature_cluster {
+            agent.insert("signature_cluster".to_owned(), cluster);
+        }
         let others = self.members.iter();
         let wires = others
             .filter(|member| member.name() != local.name())
             .map(|member| (member.name().to_string(), member.wire().to_string()));
         [
-            ("agent", section(&[("name", &local.name())])),
+            ("agent", agent),
             ("event_handlers", self.event_handlers),
             ("runtime", runtime),
             ("serf", serf),

@@ -103,7 +103,7 @@ pub(super) async fn stream(
                 };
                 output.write(&record).await?;
             }
-            AgentEvent::Query(query) => {
+            AgentEvent::Query(query, _) => {
                 let record = QueryEventRecord {
                     event: event.kind().to_owned(),
                     id: pending.add(query),
@@ -113,7 +113,7 @@ pub(super) async fn stream(
                 };
                 output.send(seq, "", Some(&record)).await?;
             }
-            AgentEvent::User(user) => {
+            AgentEvent::User(user, _) => {
                 let record = UserEventRecord {
                     event: event.kind().to_owned(),
                     ltime: user.ltime.get(),

@@ -1,0 +1,207 @@
+//! Decides which events and queries the agent acts on.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serf_core::{Event, Name};
+use serf_tokio::files::load_text;
+use ssh_key::{Algorithm, Signature, SshSig};
+use tokio::sync::{Mutex, watch};
+
+use super::message::{HASH, Kind, Message, Trailer, key_hint};
+use super::replay::ReplayGuard;
+use super::signers::{self, Patterns, Signer};
+
+/// The origin of a verified message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Signed {
+    /// The first field of the signer's line in `allowed_signers`.
+    pub(crate) signer: String,
+    /// Microseconds since 1970, by the signer's clock.
+    pub(crate) time: i64,
+}
+
+/// Why a message is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error("it is not signed (use -sign KEY)")]
+    Unsigned,
+    #[error("its key is not in allowed_signers")]
+    UnknownKey,
+    #[error("allowed_signers does not allow its key for namespace '{0}' at this time")]
+    NotAllowed(String),
+    #[error("it was altered, or signed for another cluster than '{0}'")]
+    Invalid(String),
+    #[error("its signature has expired: it is {0:.0?} old (see signature_max_age)")]
+    Expired(Duration),
+    #[error("it is dated {0:.1?} in the future: synchronize the clocks")]
+    Future(Duration),
+    #[error("it is a replay")]
+    Replayed,
+    #[error("it may be a replay: it was signed before the period that this agent remembers")]
+    Untracked,
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+/// Which messages need a signature, and whose.
+#[derive(Debug)]
+pub(crate) struct Policy {
+    pub(crate) cluster: String,
+    /// Lines of the signers file that were ignored.
+    pub(crate) warnings: Vec<String>,
+    protected: Patterns,
+    max_age: Duration,
+    signers: Result<Vec<Signer>, String>,
+}
+
+impl Policy {
+    /// Reads the signers file. If it is unreadable, the policy trusts no key.
+    ///
+    /// # Errors
+    /// A pattern in `protected` is too long.
+    pub(crate) fn load(
+        file: &Path,
+        protected: &[&str],
+        cluster: &str,
+        max_age: Duration,
+    ) -> Result<Self, String> {
+        let mut warnings = Vec::new();
+        let signers = load_text("allowed_signers", file).map(|text| {
+            let (signers, skipped) = signers::parse(&text);
+            let warning = |reason| format!("Warning: {}: {reason}", file.display());
+            warnings.extend(skipped.iter().map(warning));
+            signers
+        });
+        Ok(Self {
+            cluster: cluster.to_owned(),
+            warnings,
+            protected: Patterns::new(protected.iter().copied())?,
+            max_age,
+            signers: signers.map_err(|error| error.to_string()),
+        })
+    }
+
+    /// Returns why the signers file could not be read.
+    pub(crate) fn error(&self) -> Option<&String> {
+        self.signers.as_ref().err()
+    }
+
+    fn authenticate(
+        &self,
+        message: &Message<'_>,
+        trailer: &Trailer,
+        now: Timestamp,
+    ) -> Result<&Signer, Refusal> {
+        let signers = self.signers.as_ref();
+        let signers = signers.map_err(|error| Refusal::Unavailable(error.clone()))?;
+        let namespace = message.namespace();
+        let bytes = message.signed_bytes(&self.cluster, trailer.stamp);
+        let verify = |signer: &Signer| {
+            let signature = Signature::new(Algorithm::Ed25519, trailer.signature)?;
+            let signature =
+                SshSig::new(signer.key.key_data().clone(), &namespace, HASH, signature)?;
+            signer.key.verify(&namespace, &bytes, &signature)
+        };
+        // A key may be listed on several lines, with different options.
+        let mut refusal = Refusal::UnknownKey;
+        for signer in signers {
+            if signer.key.key_data().ed25519().map(key_hint) != Some(trailer.key_hint) {
+                continue;
+            }
+            refusal = match verify(signer) {
+                Ok(()) if signer.allows(&namespace, now) => return Ok(signer),
+                Ok(()) => Refusal::NotAllowed(namespace.clone()),
+                Err(_) => Refusal::Invalid(self.cluster.clone()),
+            };
+        }
+        Err(refusal)
+    }
+}
+
+/// Applies the current [`Policy`]. Without one, all messages pass unchanged.
+#[derive(Debug)]
+pub(crate) struct Verifier {
+    policy: watch::Sender<Option<Arc<Policy>>>,
+    replay_file: Option<PathBuf>,
+    /// Opened with the first policy and kept across reloads.
+    replays: Mutex<Option<ReplayGuard>>,
+}
+
+impl Verifier {
+    pub(crate) fn new(replay_file: Option<PathBuf>) -> Self {
+        Self {
+            policy: watch::Sender::new(None),
+            replay_file,
+            replays: Mutex::new(None),
+        }
+    }
+
+    pub(crate) fn policy(&self) -> Option<Arc<Policy>> {
+        self.policy.borrow().clone()
+    }
+
+    pub(crate) async fn set_policy(&self, policy: Option<Arc<Policy>>) {
+        let mut replays = self.replays.lock().await;
+        if policy.is_some() && replays.is_none() {
+            let now = Timestamp::now().as_microsecond();
+            *replays = Some(ReplayGuard::open(self.replay_file.clone(), now).await);
+        }
+        self.policy.send_replace(policy);
+        if let Some(warning) = self.health_warning() {
+            tracing::error!(target: "agent", "{warning}");
+        }
+    }
+
+    pub(crate) fn health_warning(&self) -> Option<String> {
+        let policy = self.policy()?;
+        let error = policy.error()?;
+        Some(format!(
+            "no-signers: refusing all protected events and queries: {error}"
+        ))
+    }
+
+    /// Verifies a user event or query and strips the signature from its payload. Returns `None` for
+    /// an event that neither has nor needs a signature.
+    pub(crate) async fn verify(&self, event: &mut Event) -> Result<Option<Signed>, Refusal> {
+        let Some(policy) = self.policy() else {
+            return Ok(None);
+        };
+        let (kind, name, payload) = match event {
+            Event::User(event) => {
+                let coalesce = event.coalesce;
+                (Kind::Event { coalesce }, &event.name, &mut event.payload)
+            }
+            Event::Query(query) => {
+                let nodes = query.filters.nodes.iter().map(Name::as_str).collect();
+                let tags = &query.filters.tags;
+                (Kind::Query { nodes, tags }, &query.name, &mut query.payload)
+            }
+            _ => return Ok(None),
+        };
+        let mut message = Message {
+            kind,
+            name,
+            payload,
+        };
+        let Some((plain, trailer)) = Trailer::split(message.payload) else {
+            if policy.protected.matches(&message.subject()) {
+                return Err(Refusal::Unsigned);
+            }
+            return Ok(None);
+        };
+        message.payload = plain;
+        let now = Timestamp::now();
+        let signer = policy.authenticate(&message, &trailer, now)?.name.clone();
+        let mut replays = self.replays.lock().await;
+        let replays = replays.as_mut().expect("opened before a policy is set");
+        replays
+            .accept(trailer.stamp, now.as_microsecond(), policy.max_age)
+            .await?;
+        *payload = plain.into();
+        let time = trailer.stamp.time;
+        Ok(Some(Signed { signer, time }))
+    }
+}
