@@ -29,6 +29,7 @@ use crate::keeper::Keeper;
 use crate::options::{Checked, DEFAULT_PORT, Options};
 use crate::recorder::Recorder;
 use crate::reload::StoredKeys;
+use crate::seeds::SeedWatcher;
 
 pub use crate::clock::Clock;
 pub use crate::command::{Command, Commands};
@@ -284,7 +285,9 @@ pub async fn start<R: Runtime>(
     if remembered.is_some() {
         driver.rejoin();
     }
-    let event_loop = EventLoop::new(runtime, driver, commands, sockets)?;
+    let has_admission_rule = driver.admission.is_some();
+    let (seed_names, seeds) = SeedWatcher::new(asker.downgrade(), resolver.clone());
+    let event_loop = EventLoop::new(runtime, driver, commands, seeds, sockets)?;
     let handle = Handle::new(Shared {
         name: options.name,
         bind_addr,
@@ -294,6 +297,8 @@ pub async fn start<R: Runtime>(
         subscriptions,
         end,
         resolver,
+        seed_names,
+        has_admission_rule,
     });
     Ok(Started {
         events: handle.events(),

@@ -22,10 +22,15 @@ impl Address {
     /// Parses a seed: an address that may have the name of the node and a slash in front. The
     /// name is for transports that address nodes by name; over IP it does not matter.
     pub(crate) fn parse_seed(text: &str) -> Result<Self, AddressError> {
-        match text.split_once('/') {
+        let seed: Self = match text.split_once('/') {
             Some(("", _)) => Err(AddressError::EmptyNodeName),
             Some((_name, address)) => address.parse(),
             None => text.parse(),
+        }?;
+        // A URL or a whole list would otherwise be looked up, and retried forever.
+        match &seed.host {
+            Host::Name(name) if name.contains(['/', ',', ' ']) => Err(AddressError::NotHost),
+            _ => Ok(seed),
         }
     }
 
@@ -105,6 +110,8 @@ pub enum AddressError {
     },
     /// A host name was given where an IP address is required.
     NotIp,
+    /// A seed whose host contains a slash, comma or space.
+    NotHost,
 }
 
 impl fmt::Display for AddressError {
@@ -117,6 +124,7 @@ impl fmt::Display for AddressError {
             Self::AfterBracket => f.write_str("after ']' only a colon and a port may follow"),
             Self::Port { text } => write!(f, "invalid port '{text}': expected 0 to 65535"),
             Self::NotIp => f.write_str("not an IP address"),
+            Self::NotHost => f.write_str("expected one host or host:port, not a URL or a list"),
         }
     }
 }
@@ -156,7 +164,7 @@ mod tests {
             ("node/10.0.0.1:80", ip("10.0.0.1", Some(80))),
             ("a:b/[::1]:80", ip("::1", Some(80))),
             ("node/host", name("host", None)),
-            ("node/a/b", name("a/b", None)),
+            ("node/a/b", Err(AddressError::NotHost)),
         ] {
             assert_eq!(Address::parse_seed(text), want, "{text}");
         }

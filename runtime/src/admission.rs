@@ -1,9 +1,11 @@
 //! The rule by which a node says who may be a member.
 
+use std::collections::BTreeMap;
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
-use serf_core::Member;
+use serf_core::{Member, Node};
 
 type Rule = dyn Fn(&Member) -> Result<(), String> + Send + Sync;
 
@@ -36,3 +38,30 @@ impl PartialEq for Admission {
 }
 
 impl Eq for Admission {}
+
+/// Refused newcomers whose reasons are remembered.
+const MAX_REJECTIONS: usize = 1024;
+
+/// Why the rule refused newcomers, by address, for the error of a join that admitted none.
+#[derive(Debug, Default)]
+pub(crate) struct Rejections(BTreeMap<SocketAddr, String>);
+
+impl Rejections {
+    pub(crate) fn record(&mut self, addr: SocketAddr, verdict: Result<(), &str>) {
+        self.0.remove(&addr);
+        if let Err(reason) = verdict {
+            if self.0.len() >= MAX_REJECTIONS {
+                self.0.pop_first();
+            }
+            self.0.insert(addr, reason.to_owned());
+        }
+    }
+
+    /// Returns why a seed that answered a join was refused.
+    pub(crate) fn of_seed(&self, seed: SocketAddr, node: &Node) -> Option<String> {
+        // A seed may advertise another address than the one dialled.
+        let still_alone = node.alive_count() == 1 && seed != node.local().addr();
+        let any = self.0.values().next().filter(|_| still_alone);
+        self.0.get(&seed).or(any).cloned()
+    }
+}

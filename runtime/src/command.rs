@@ -46,6 +46,8 @@ pub(crate) enum Kind {
     States(Reply<States>),
     /// What this peer said when it last refused a stream, if nobody has asked since.
     Refusal(SocketAddr, Reply<Option<String>>),
+    /// Why this node's admission rule refused the seed at this address, if it did.
+    Rejection(SocketAddr, Reply<Option<String>>),
     /// To be answered after a while.
     Pause(Duration, Reply<()>),
     /// The keys are saved as they were after so many changes, or why not.
@@ -144,6 +146,14 @@ impl Asker {
 pub(crate) struct WeakAsker(WeakSender<Command>);
 
 impl WeakAsker {
+    pub(crate) async fn ask<T>(&self, kind: impl FnOnce(Reply<T>) -> Kind) -> Result<T, Stopped> {
+        let (reply, answer) = bounded(1);
+        Asker(self.0.upgrade().ok_or(Stopped)?)
+            .tell(kind(Reply(reply)))
+            .await?;
+        answer.recv().await.map_err(|_| Stopped)
+    }
+
     /// Waits for room. Does nothing if there are no handles any more.
     pub(crate) fn tell_blocking(&self, kind: Kind) {
         if let Some(commands) = self.0.upgrade() {

@@ -16,7 +16,7 @@ use serf_core::{
 };
 use tracing::{Level, enabled};
 
-use crate::admission::Admission;
+use crate::admission::{Admission, Rejections};
 use crate::alarms::Alarms;
 use crate::clock::Clock;
 use crate::command::{self, Call, Command, Kind, Reply};
@@ -105,6 +105,7 @@ pub struct Driver {
     askers: Askers,
     outlet: Outlet,
     pub(crate) admission: Option<Admission>,
+    rejections: Rejections,
     alarms: Alarms,
     publisher: Publisher,
     views: Views,
@@ -141,6 +142,7 @@ impl Driver {
             askers: Askers::default(),
             outlet: Outlet::default(),
             admission: None,
+            rejections: Rejections::default(),
             alarms: Alarms::default(),
             publisher,
             views: Views::default(),
@@ -244,6 +246,7 @@ impl Driver {
             Kind::State(member, reply) => reply.send(self.node.state(&member)),
             Kind::States(reply) => reply.send(self.states.open(&self.node)),
             Kind::Refusal(peer, reply) => reply.send(self.refusals.remove(&peer)),
+            Kind::Rejection(seed, reply) => reply.send(self.rejections.of_seed(seed, &self.node)),
             Kind::Pause(pause, reply) => self.alarms.set(self.now, pause, reply),
             Kind::KeyringSaved(changes, failure) => {
                 let failure = failure.as_deref();
@@ -281,6 +284,7 @@ impl Driver {
                     let rule = self.admission.as_ref();
                     let verdict = rule.map_or(Ok(()), |rule| rule.judge(&member));
                     let verdict = verdict.as_ref().copied().map_err(String::as_str);
+                    self.rejections.record(member.addr(), verdict);
                     self.node.admit(member.name(), verdict, self.now);
                     continue;
                 }

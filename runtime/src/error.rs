@@ -143,6 +143,14 @@ pub enum JoinError {
     Unreachable(Vec<SeedFailure>),
 }
 
+impl JoinError {
+    /// Returns whether the same join may succeed later: at least one well-formed seed failed.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Unreachable(seeds) if !seeds.iter().all(SeedFailure::is_malformed))
+    }
+}
+
 impl From<Stopped> for JoinError {
     fn from(stopped: Stopped) -> Self {
         Self::Call(CallError::Stopped(stopped))
@@ -158,6 +166,12 @@ pub struct SeedFailure {
     pub addr: Option<SocketAddr>,
     /// The cause of the failure.
     pub reason: SeedFailureReason,
+}
+
+impl SeedFailure {
+    pub(crate) const fn is_malformed(&self) -> bool {
+        matches!(self.reason, SeedFailureReason::Malformed(_))
+    }
 }
 
 impl fmt::Display for SeedFailure {
@@ -188,6 +202,10 @@ pub enum SeedFailureReason {
     /// truncated to 200 bytes.
     #[error("it says {0:?}")]
     NotAdmitted(String),
+    /// This node's own [rule](crate::Options::admit) refused it for this reason, and the join added no
+    /// other member either.
+    #[error("this node admits no member there: {0}")]
+    Rejected(String),
     /// The seed was skipped because it is on another host, which cannot reach this node's
     /// advertised address.
     #[error(

@@ -15,6 +15,7 @@ use crate::adapter::{Datagrams, Runtime, Timer};
 use crate::command::{Command, Commands};
 use crate::driver::{Driver, Io};
 use crate::error::BindError;
+use crate::seeds::SeedWatcher;
 use crate::sockets::{Sockets, sendable};
 use crate::streams::{Input, Streams};
 use crate::tasks::Counted;
@@ -42,6 +43,7 @@ pub struct EventLoop<R: Runtime> {
     streams: Streams<R>,
     timer: R::Timer,
     commands: Commands,
+    seeds: SeedWatcher,
     received: Box<[u8]>,
     output: Vec<u8>,
     _counted: Counted,
@@ -62,6 +64,7 @@ impl<R: Runtime> EventLoop<R> {
         runtime: R,
         driver: Driver,
         commands: Commands,
+        seeds: SeedWatcher,
         sockets: Sockets,
     ) -> Result<Self, BindError> {
         let failed = |protocol| {
@@ -81,6 +84,7 @@ impl<R: Runtime> EventLoop<R> {
             timer: runtime.timer(),
             runtime,
             commands,
+            seeds,
             received: vec![0; MAX_DATAGRAM].into(),
             output: Vec::new(),
             _counted: Counted::new(),
@@ -92,7 +96,12 @@ impl<R: Runtime> EventLoop<R> {
     ///
     /// On return, all tasks have ended and all sockets are closed. Dropping the future stops the
     /// node immediately, and its tasks end when next polled.
-    pub async fn run(mut self) {
+    pub async fn run(self) {
+        let seeds = self.seeds.clone();
+        or(self.serve(), seeds.run()).await;
+    }
+
+    async fn serve(mut self) {
         self.streams.listen();
         let mut armed = None;
         let mut taken = 0;

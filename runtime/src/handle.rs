@@ -15,6 +15,7 @@ use crate::end::{End, EndError};
 use crate::error::{AnswerError, CallError, SendError, Stopped};
 use crate::events::{Events, Subscriptions};
 use crate::query::Answers;
+use crate::seeds::SeedNames;
 use crate::state::{StateChanges, States};
 use crate::stats::Stats;
 use crate::view::View;
@@ -42,6 +43,8 @@ pub(crate) struct Shared {
     pub(crate) subscriptions: Subscriptions,
     pub(crate) end: End,
     pub(crate) resolver: Resolver,
+    pub(crate) seed_names: async_channel::Sender<SeedNames>,
+    pub(crate) has_admission_rule: bool,
 }
 
 impl Handle {

@@ -11,6 +11,7 @@ use crate::advertise;
 use crate::command::{Call, Kind, first};
 use crate::error::{CallError, JoinError, SeedFailure, SeedFailureReason, Stopped};
 use crate::handle::Handle;
+use crate::seeds::SeedNames;
 
 impl Handle {
     /// Joins a cluster by running a push/pull with each of `seeds`.
@@ -49,9 +50,12 @@ impl Handle {
     /// Joins like [`join`](Self::join), retrying after `pause` until it succeeds. Each attempt
     /// resolves names again, and each failure logs a warning.
     ///
-    /// Reaching itself counts as success, so all instances can share one seed list and start in any
-    /// order. Drop the future to cancel, or use [`join_while`](Self::join_while) for a custom retry
-    /// policy.
+    /// All instances can have the same seeds: a node that reaches only itself returns, so that the first
+    /// instance can start serving. The node then keeps resolving the seed names of the latest such call
+    /// and joins any new address, so islands merge. The pause between these lookups doubles from one
+    /// second to ten seconds per live member.
+    ///
+    /// Drop the future to give up, or set a limit with [`join_while`](Self::join_while).
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
@@ -61,14 +65,14 @@ impl Handle {
     /// ```
     ///
     /// # Errors
-    /// Fails only on permanent errors, such as an empty seed list or a stopped node.
+    /// Retrying cannot help: there is no well-formed seed, or the node is leaving or has stopped.
     pub async fn join_retrying<S: AsRef<str>>(
         &self,
         seeds: &[S],
         pause: Duration,
     ) -> Result<Joined, JoinError> {
         let again = |error: &JoinError| {
-            matches!(error, JoinError::Unreachable(_)).then(|| {
+            error.is_transient().then(|| {
                 warn!(%error, "no cluster joined, trying again in {pause:?}");
                 pause
             })
@@ -80,7 +84,8 @@ impl Handle {
     ///
     /// After each failure, `again` returns the delay before the next attempt, on the runtime's
     /// clock, or `None` to give up. With `replay`, attempts behave like
-    /// [`join_replaying`](Self::join_replaying).
+    /// [`join_replaying`](Self::join_replaying). After a success, seed
+    /// names are resolved again as described for [`join_retrying`](Self::join_retrying).
     ///
     /// # Errors
     /// Returns the last failure, or an error if the node has stopped.
@@ -92,8 +97,12 @@ impl Handle {
     ) -> Result<Joined, JoinError> {
         loop {
             let error = match self.join_through(seeds, replay).await {
-                Err(error) if !matches!(error, JoinError::Call(CallError::Stopped(_))) => error,
-                ended => return ended,
+                Ok(joined) => {
+                    self.watch_seeds(seeds, replay, &joined);
+                    return Ok(joined);
+                }
+                Err(stopped @ JoinError::Call(CallError::Stopped(_))) => return Err(stopped),
+                Err(error) => error,
             };
             let Some(pause) = again(&error) else {
                 return Err(error);
@@ -110,6 +119,20 @@ impl Handle {
     /// See [`join`](Self::join).
     pub async fn join_replaying<S: AsRef<str>>(&self, seeds: &[S]) -> Result<Joined, JoinError> {
         self.join_through(seeds, true).await
+    }
+
+    fn watch_seeds(&self, seeds: &[impl AsRef<str>], replay: bool, joined: &Joined) {
+        for failure in joined
+            .failed
+            .iter()
+            .filter(|failure| failure.is_malformed())
+        {
+            warn!(%failure, "ignoring a malformed seed");
+        }
+        if let Some(names) = SeedNames::new(seeds, self.bind_addr().port(), replay) {
+            // Fails only if the node has stopped.
+            let _ = self.shared.seed_names.force_send(names);
+        }
     }
 
     async fn join_through<S: AsRef<str>>(
@@ -132,26 +155,47 @@ impl Handle {
             seeds: addrs,
             replay,
         };
+        let admitted = self.admitted().await?;
         let outcome = self.call(call).await?;
         let Outcome::Join {
-            contacted,
+            mut contacted,
             failed: unreached,
         } = outcome
         else {
             unreachable!("a join ends with its own kind of outcome");
         };
-        for (addr, failure) in unreached {
+        let mut fail = |addr: SocketAddr, reason| {
             let seed = targets.iter().find(|(target, _)| *target == addr);
             failed.push(SeedFailure {
                 seed: seed.map_or_else(|| addr.to_string(), |(_, seed)| seed.clone()),
                 addr: Some(addr),
-                reason: self.reason(addr, failure).await?,
+                reason,
             });
+        };
+        for (addr, failure) in unreached {
+            fail(addr, self.reason(addr, failure).await?);
+        }
+        if admitted.is_some() && self.admitted().await? <= admitted {
+            for addr in std::mem::take(&mut contacted) {
+                let rejection = |reply| Kind::Rejection(addr, reply);
+                match self.shared.asker.ask(rejection).await? {
+                    Some(reason) => fail(addr, SeedFailureReason::Rejected(reason)),
+                    None => contacted.push(addr),
+                }
+            }
         }
         if contacted.is_empty() {
             return Err(JoinError::Unreachable(failed));
         }
         Ok(Joined { contacted, failed })
+    }
+
+    /// Returns the number of live members, if the node has an admission rule.
+    async fn admitted(&self) -> Result<Option<usize>, Stopped> {
+        if !self.shared.has_admission_rule {
+            return Ok(None);
+        }
+        Ok(Some(self.stats().await?.alive))
     }
 
     /// Why an exchange failed, in the words of the peer if it does not want this node.

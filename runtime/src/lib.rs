@@ -42,6 +42,7 @@ mod outlet;
 mod query;
 mod recorder;
 mod reload;
+mod seeds;
 mod sockets;
 mod state;
 mod stats;

@@ -17,6 +17,10 @@ pub(crate) async fn retry(agent: Arc<Agent>, join: Join, replay: bool) -> Result
     tracing::info!(target: "agent", "joining: [{list}] replay: {replay}");
     let again = |error: &JoinError| {
         let why = describe_on_a_line(error);
+        if matches!(error, JoinError::Unreachable(_)) && !error.is_transient() {
+            tracing::error!(target: "agent", "retry_join has no valid address, exiting: {why}");
+            return None;
+        }
         if join.max_retries.is_some_and(|max| retries >= max) {
             tracing::error!(target: "agent", "maximum retry join attempts made, exiting: {why}");
             return None;

@@ -10,15 +10,10 @@ pub(super) fn help(name: &str) -> &'static str {
         "agent.ipc.command" => "RPC commands received.",
         "serf.events" => "User events received.",
         "serf.events.by_name" => "User events received, by name.",
-        "agent.invoke" => "How long event handlers took, by command line.",
-        "agent.ipc.accept" => "RPC clients that connected.",
-        "agent.ipc.command" => "Commands of RPC clients.",
         "agent.signature.accepted" => "Events and queries accepted with a valid signature.",
         "agent.signature.refused" => {
             "Events and queries refused for lack of a valid, unused signature."
         }
-        "serf.events" => "User events that came, of any member.",
-        "serf.events.by_name" => "User events that came, by name.",
         "serf.member.failed" => "Members that failed.",
         "serf.member.join" => "Member joins, including rejoins.",
         "serf.member.left" => "Members that left.",

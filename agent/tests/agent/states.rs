@@ -52,7 +52,7 @@ fn a_configuration_reaches_late_joiners_and_their_files() {
     wait_for_state(&late, &["config/"], all);
     assert_eq!(state(&late, &["-node=second"]), "second\tconfig/max\t10\n");
     assert_eq!(state(&late, &["-get", "config/max"]), "a\nb\n");
-    assert!(state(&late, &["-set", "=x"]).contains("accepted is KEY=VALUE"));
+    assert!(state(&late, &["-set", "=x"]).contains("expected KEY=VALUE"));
     let missing = late.run(Which::Ours, "state", &["-get", "none"]);
     assert!(!missing.status.success() && missing.stdout.is_empty());
     assert_eq!(missing.stderr, b"No member has the key 'none'\n");

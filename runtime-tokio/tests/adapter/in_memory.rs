@@ -203,3 +203,54 @@ async fn nodes_find_and_miss_each_other_without_a_socket() {
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(nodes[4].stats().await.unwrap().alive, 4);
 }
+
+/// Starts four instances whose seed name resolves to `early(n)` for five seconds, then to all of them.
+async fn islands_merge(subnet: u8, early: fn(u8) -> [u8; 2]) {
+    let (datagrams, streams) = (Ports::default(), Ports::default());
+    let address = move |n: u8| SocketAddr::from(([127, 88, subnet, n], 7946));
+    let began = tokio::time::Instant::now();
+    let mut nodes = Vec::new();
+    for n in 2..=5 {
+        let resolver = Resolver::new(move |_, _| {
+            let found = match began.elapsed().as_secs() {
+                ..5 => early(n).map(address).to_vec(),
+                _ => (2..=5).map(address).collect(),
+            };
+            Box::pin(async { Ok(found) })
+        });
+        let network = Memory {
+            own: address(n),
+            datagrams: Arc::clone(&datagrams),
+            streams: Arc::clone(&streams),
+        };
+        let options = Options::new(format!("web-{n}")).bind(address(n).to_string());
+        let started = start(network, options, resolver).await.unwrap();
+        let running = tokio::spawn(started.event_loop.run());
+        let node = started.handle;
+        node.join_retrying(&["web.test"], Duration::from_secs(1))
+            .await
+            .unwrap();
+        nodes.push((node, running));
+    }
+    for (seconds, merged) in [(4, false), (6, true)] {
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        for (node, _) in &nodes {
+            assert_eq!(node.stats().await.unwrap().alive == 4, merged);
+        }
+    }
+    // Following the name does not keep a node running.
+    for (node, running) in nodes {
+        drop(node);
+        running.await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn instances_that_found_only_themselves_merge_when_their_name_catches_up() {
+    islands_merge(1, |n| [n, 99]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn pairs_merge_when_their_name_catches_up() {
+    islands_merge(2, |n| [n, n ^ 1]).await;
+}

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 mod in_memory;
+mod joins;
 #[cfg(target_os = "linux")]
 mod partition;
 #[cfg(target_os = "linux")]
