@@ -321,7 +321,9 @@ impl Packer<'_> {
             Fill::Untold => false,
             Fill::Ack | Fill::Not | Fill::Sealed => return,
         };
-        let exposed = self.transport.envelope.exposes;
+        // Gossip and acks also go to failed members and unknown peers, which must not get keys.
+        let exposed = self.transport.envelope.exposes
+            || (self.news.tells_of_keys() && !self.members.is_live_at(to.addr));
         self.news
             .fill(writer, self.members, counts, exposed, self.cx);
     }

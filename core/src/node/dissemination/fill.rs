@@ -40,7 +40,7 @@ impl Dissemination {
     /// Fills a packet up. What applications say gets a quarter of the room at least, intents an eighth
     /// of the rest, and each all that the others leave. Where it does not count, as to somebody who
     /// is dead most likely, each is to be told as often afterwards. `exposed` is true if the packet
-    /// goes out in clear although there are keys.
+    /// must not carry key operations.
     #[inline(never)]
     pub(in crate::node) fn fill(
         &mut self,

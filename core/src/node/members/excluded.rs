@@ -4,11 +4,12 @@
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
+use core::net::SocketAddr;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::Members;
+use super::{Members, same_endpoint};
 use crate::event::{Event, Exclusion};
 use crate::message::Alive;
 use crate::node::cx::Cx;
@@ -40,6 +41,13 @@ impl Excluded {
 }
 
 impl Members {
+    /// Returns whether an alive or suspected member has this address. Scans the whole table.
+    #[cold]
+    pub(in crate::node) fn is_live_at(&self, addr: SocketAddr) -> bool {
+        let mut records = self.table.iter().map(|(_, record)| record);
+        records.any(|record| record.state().is_live() && same_endpoint(record.profile.addr, addr))
+    }
+
     /// Whether this node and the member understand each other.
     pub(in crate::node) fn understands(&self, alive: &Alive<'_>, cx: &Cx) -> bool {
         self.table.get(cx.me).is_some_and(|own| {

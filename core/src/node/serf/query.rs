@@ -134,7 +134,9 @@ impl Serf {
         envelope: &mut Envelope,
         cx: &mut Cx,
     ) -> Option<QueryNews> {
-        if KeyOperation::is_asked_by(query.name) && !self.may_operate_on_keys(envelope) {
+        if KeyOperation::is_asked_by(query.name)
+            && !(self.may_operate_on_keys(envelope) && members.is_live_at(query.source))
+        {
             cx.counters.dropped_key_operations += 1;
             return None;
         }

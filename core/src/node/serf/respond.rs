@@ -189,6 +189,13 @@ impl Serf {
         cx: &mut Cx,
     ) {
         if let Some(response) = relayed(wire, relay.message) {
+            let listing = memberlist::read_key_response(response.payload);
+            if listing.is_ok_and(|listing| listing.keys.count() > 0)
+                && !members.is_live_at(relay.dest)
+            {
+                cx.counters.dropped_key_operations += 1;
+                return;
+            }
             let native = response.flags.contains(QueryFlags::NATIVE);
             cx.counters.relayed += 1;
             cx.push(Output::Forward {
