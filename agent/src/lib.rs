@@ -11,7 +11,7 @@
 //! - `agent`: the state that its parts share: node, coalesced events, tags, health, member history
 //! - `handler`, `event`, `shell`: commands that run on events: filters, the task that runs them,
 //!   what they are told
-//! - `signing`: signed events and queries
+//! - `signing`, `bans`: signed events and queries; the cluster's ban list
 //! - [`rpc`]: RPC, either side
 //! - `service`: this agent's service instances and their checks
 //! - `catalogue`: indexed snapshots of the cluster, with self-preservation and flap damping
@@ -28,6 +28,7 @@
 #![forbid(unsafe_code)]
 
 mod agent;
+mod bans;
 mod catalogue;
 pub mod cli;
 pub mod config;

@@ -249,4 +249,6 @@ pub enum Cause {
     Expired,
     /// The member table was full and the longest gone made room.
     Evicted,
+    /// It was [banned](crate::Node::set_bans).
+    Banned,
 }

@@ -98,7 +98,7 @@ counters! {
     dropped_table_full,
     /// Announcements dropped: versions or metadata out of bounds.
     dropped_invalid_member,
-    /// Members refused by the application, and their announcements that were dropped for that.
+    /// Members refused by the application, and messages dropped because of a refusal or a ban.
     refused_members,
     /// News dropped: an incarnation so far ahead that it must be damaged or forged.
     dropped_implausible,
@@ -122,8 +122,8 @@ counters! {
     dropped_old_queries,
     /// Queries dropped: more of one time than are remembered.
     dropped_flooding_queries,
-    /// Operations on keys dropped, and answers to them: they came without encryption, or before this
-    /// node was in touch with a cluster.
+    /// Key operations and their responses dropped: unencrypted, received before this node joined, or
+    /// not requested by a live member.
     dropped_key_operations,
     /// User events and queries that were accepted, but are too large to be gossiped.
     skipped_too_large,

@@ -8,7 +8,7 @@ use async_channel::{Receiver, Sender, WeakSender, bounded};
 use futures_lite::{StreamExt, future};
 use serf_core::keyring::Keyring;
 use serf_core::{
-    Coordinate, KeyOperation, LamportTime, Member, NoAnswer, NodeState, Outcome, QueryKey,
+    Coordinate, KeyOperation, LamportTime, Member, Name, NoAnswer, NodeState, Outcome, QueryKey,
     QueryParams, RespondError, Tags,
 };
 use std::net::SocketAddr;
@@ -36,6 +36,7 @@ pub(crate) enum Kind {
     Respond(QueryKey, Vec<u8>, Reply<Result<(), RespondError>>),
     Decline(QueryKey, NoAnswer, Reply<Result<(), RespondError>>),
     Coordinate(String, Reply<Option<Coordinate>>),
+    SetBans(Vec<Name>, Reply<()>),
     Members(Reply<Vec<Member>>),
     Local(Reply<Member>),
     Stats(Reply<Stats>),

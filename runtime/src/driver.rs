@@ -230,6 +230,10 @@ impl Driver {
                 reply.send(self.node.decline(query, why, self.now));
             }
             Kind::Coordinate(member, reply) => reply.send(self.node.coordinate(&member)),
+            Kind::SetBans(names, reply) => {
+                self.node.set_bans(&names, self.now);
+                reply.send(());
+            }
             Kind::Members(reply) => reply.send(self.node.members().collect()),
             Kind::Local(reply) => reply.send(self.node.local()),
             Kind::Stats(reply) => reply.send(self.stats()),

@@ -103,6 +103,18 @@ impl Handle {
         self.spread(Call::ForceLeave { name, prune }).await
     }
 
+    /// Replaces the names that this node bans: it removes those members and ignores them, even if they
+    /// are still running. Other nodes are not affected; see [`Node::set_bans`](serf_core::Node::set_bans).
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn set_bans(&self, names: Vec<Name>) -> Result<(), Stopped> {
+        self.shared
+            .asker
+            .ask(|reply| Kind::SetBans(names, reply))
+            .await
+    }
+
     /// Broadcasts a user event and returns its Lamport time, without waiting for delivery.
     ///
     /// Each member, including this one, receives it once as

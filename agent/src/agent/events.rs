@@ -91,6 +91,15 @@ impl Pipeline {
     /// Answers what is not held back.
     fn push(&mut self, event: Event, signed: Option<Signed>, now: Instant) -> Vec<AgentEvent> {
         let at_once = match event {
+            // The reap that follows a ban must not supersede its leave, which handlers rely on.
+            Event::Member(event)
+                if event.cause == Cause::Banned && event.kind == MemberEventKind::Reap =>
+            {
+                let leaves = self.members.drain();
+                let overflow = self.members.push(event, now);
+                debug_assert!(overflow.is_none(), "the coalescer was just emptied");
+                return leaves.into_iter().map(members).collect();
+            }
             Event::Member(event) => {
                 let Some(MemberEvent { kind, member, .. }) = self.members.push(event, now) else {
                     return Vec::new();

@@ -22,6 +22,7 @@ use tokio::sync::{Notify, broadcast};
 
 use crate::catalogue::{Catalogue, STABLE_AFTER};
 use crate::config::Settings;
+use crate::bans::Bans;
 use crate::event::AgentEvent;
 use crate::handler::Handlers;
 use crate::log::Log;
@@ -46,6 +47,7 @@ pub(crate) struct Agent {
     pub(crate) log: Log,
     pub(crate) events: broadcast::Sender<Arc<AgentEvent>>,
     pub(crate) handlers: Arc<Handlers>,
+    pub(crate) bans: Arc<Bans>,
     pub(crate) verifier: Verifier,
     /// User events that passed the verifier, before coalescing.
     accepted: broadcast::Sender<UserEvent>,
@@ -74,6 +76,7 @@ impl Agent {
     ) -> Self {
         Self {
             losses: lossy::LossMonitor::new(handle.name().clone(), &settings.protocol),
+            bans: Bans::new(handle.clone(), snapshot::sibling(settings, ".bans")),
             handle,
             log,
             events: broadcast::Sender::new(EVENTS_KEPT),

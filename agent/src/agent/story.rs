@@ -173,8 +173,11 @@ fn because(cause: &Cause, subject: &Name) -> String {
         Cause::Declared { by } if by == subject => "it announced its departure".to_owned(),
         Cause::Declared { by } => format!("suspicion timed out at {by}"),
         Cause::ForceLeft { by } => format!("an operator at {by} forced it to leave"),
-        Cause::Expired => "it was gone for longer than the retention time".to_owned(),
-        Cause::Evicted => "the member table was full, and it was gone the longest".to_owned(),
+        Cause::Expired => "its retention period expired".to_owned(),
+        Cause::Banned => "it was banned".to_owned(),
+        Cause::Evicted => {
+            "evicted from the full member table as the longest-departed member".to_owned()
+        }
         other => format!("{other:?}"),
     }
 }

@@ -11,7 +11,7 @@ use crate::rpc::Client;
 use crate::rpc::protocol::MembersFilteredRequest;
 
 /// Marks a failed member as left, so that the others stop trying to reach it. A member that is still
-/// running comes back.
+/// running comes back; `serf ban` keeps it out.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf force-leave")]
 pub(super) struct ForceLeave {
@@ -61,7 +61,7 @@ async fn warning(client: &Client, name: &str) -> Option<String> {
     };
     matches!(member.status.as_str(), "alive" | "leaving").then(|| {
         format!(
-            "Warning: '{name}' appears to be still running and will come back. Stop its agent first"
+            "Warning: '{name}' appears to be still running and will come back. Stop it, or use `serf ban`"
         )
     })
 }

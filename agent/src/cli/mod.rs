@@ -1,6 +1,7 @@
 //! The command line: one file per command.
 
 mod agent;
+mod ban;
 mod demo;
 mod event;
 mod flags;
@@ -82,6 +83,7 @@ impl Entry {
 
 const COMMANDS: &[Entry] = &[
     Entry::of::<agent::Agent>("agent", "Runs a Serf agent"),
+    Entry::of::<ban::Ban>("ban", "Bans members, or lists or lifts bans"),
     Entry::of::<demo::Demonstration>("demo", "Runs a small demo cluster with a web page"),
     Entry::of::<event::Event>("event", "Sends a user event to all members"),
     Entry::of::<force_leave::ForceLeave>("force-leave", "Marks a failed member as left"),

@@ -13,7 +13,7 @@ pub(super) struct Sign {
     #[arg(long, value_name = "FILE")]
     sign: Option<PathBuf>,
     /// Cluster in which the signature is valid [default: the agent's signature_cluster]
-    #[arg(long, value_name = "NAME", requires = "sign")]
+    #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
 }
 
@@ -25,6 +25,9 @@ impl Sign {
         message: &Message<'_>,
     ) -> Result<Vec<u8>, Failure> {
         let Some(key) = &self.sign else {
+            if self.cluster.is_some() {
+                return Err(Failure::Usage("-cluster requires -sign".to_owned()));
+            }
             return Ok(message.payload.to_vec());
         };
         let cluster = match &self.cluster {

@@ -145,6 +145,8 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
         .configure_state(&BTreeMap::new(), &loaded.state)
         .await
         .map_err(|error| format!("Failed to start the Serf agent: state: {error}"))?;
+    let bans = agent.bans.start().await;
+    bans.map_err(|error| format!("Failed to start the Serf agent: {error}"))?;
     agent.verifier.set_policy(loaded.signing.clone()).await;
     let agent = Arc::new(agent);
     let events = tokio::spawn(events::follow(Arc::clone(&agent), node_events));

@@ -171,13 +171,14 @@ impl Source {
     /// the operator.
     pub(crate) fn check(&self) -> Result<Checked, String> {
         let Loaded {
-            settings,
+            mut settings,
             discovery,
             signing,
             ..
         } = self.read()?;
         if let Some(error) = signing.as_deref().and_then(Policy::error) {
-            return Err(setup(error));
+            let warning = format!("Warning: all protected names will be refused: {error}");
+            settings.warnings.push(warning);
         }
         discovery.verify_templates()?;
         if settings.interface.is_some() {

@@ -30,6 +30,10 @@ pub mod command {
     pub const EVENT: &str = "event";
     /// Declares a failed member as left.
     pub const FORCE_LEAVE: &str = "force-leave";
+    /// Bans members or lifts their bans. Not supported by HashiCorp Serf.
+    pub const BAN: &str = "ban";
+    /// Lists the bans. Not supported by HashiCorp Serf.
+    pub const BANS: &str = "bans";
     /// Joins a cluster.
     pub const JOIN: &str = "join";
     /// Lists the members.
@@ -192,6 +196,20 @@ records! {
         "Node" => node: String,
         /// Also forget it at once.
         "Prune" => prune: bool,
+    }
+
+    /// Body of `ban`.
+    pub struct BanRequest {
+        /// Names of the members.
+        "Nodes" => nodes: Vec<String>,
+        /// Whether to lift their bans instead.
+        "Lift" => lift: bool,
+    }
+
+    /// Response to `bans`.
+    pub struct BansResponse {
+        /// The banned names, each with the time of its ban in milliseconds since 1970.
+        "Bans" => bans: BTreeMap<String, i64>,
     }
 
     /// Body of `join`.

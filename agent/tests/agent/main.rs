@@ -6,6 +6,7 @@
 
 mod cluster;
 mod command_line;
+mod eviction;
 mod files;
 mod foreign_text;
 mod handler_input;
@@ -38,6 +39,7 @@ mod rpc_oracle;
 mod rpc_server;
 mod rpc_transcripts;
 mod services;
+mod signing;
 mod states;
 mod support;
 mod templates;

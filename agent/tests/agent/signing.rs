@@ -27,7 +27,13 @@ impl Site {
     fn keygen(&self, name: &str, algorithm: &str) -> String {
         let path = self.files.path(name);
         let args = ["-q", "-t", algorithm, "-N", "", "-f", &path];
-        assert!(Command::new("ssh-keygen").args(args).status().unwrap().success());
+        assert!(
+            Command::new("ssh-keygen")
+                .args(args)
+                .status()
+                .unwrap()
+                .success()
+        );
         self.read(&format!("{name}.pub"))
     }
 
@@ -47,7 +53,13 @@ impl Site {
         });
         let config = self.files.write("agent.json", &config.to_string());
         let more = self.files.write("more.json", &more.to_string());
-        let args = ["-config-file", &config, "-config-file", &more, "-tag=role=web"];
+        let args = [
+            "-config-file",
+            &config,
+            "-config-file",
+            &more,
+            "-tag=role=web",
+        ];
         Agent::start_at(Which::Ours, ip, "web", &args)
     }
 
@@ -63,7 +75,11 @@ impl Site {
         let path = self.files.write("captured", "");
         let handler = format!("-event-handler=user,query=cat > {path}");
         let plain = Agent::start(Which::Ours, "web", &[&handler, "-tag=role=web"]);
-        send(&plain, command, &[&["-sign", &self.alice, "-cluster=test"], args].concat());
+        send(
+            &plain,
+            command,
+            &[&["-sign", &self.alice, "-cluster=test"], args].concat(),
+        );
         eventually("the payload", || {
             let text = self.read("captured");
             text.strip_suffix('\n').map(str::to_owned).ok_or(text)
@@ -84,7 +100,11 @@ fn logs(agent: &Agent, text: &str, action: impl FnOnce()) {
     let count = || agent.process.lines().join("\n").matches(text).count();
     let before = count();
     action();
-    eventually(text, || (count() > before).then_some(()).ok_or_else(|| agent.process.lines().join("\n")));
+    eventually(text, || {
+        (count() > before)
+            .then_some(())
+            .ok_or_else(|| agent.process.lines().join("\n"))
+    });
 }
 
 fn refused(agent: &Agent, reason: &str, command: &str, args: &[&str]) {
@@ -94,11 +114,16 @@ fn refused(agent: &Agent, reason: &str, command: &str, args: &[&str]) {
 #[test]
 fn an_unsigned_event_reaches_no_consumer_and_displaces_no_signed_one() {
     let site = Site::new("signing-consumers");
-    let source = site.files.write("template", "{{ events.deploy.payload }} {{ events.note.payload }}");
+    let source = site.files.write(
+        "template",
+        "{{ events.deploy.payload }} {{ events.note.payload }}",
+    );
     let template = json!({ "source": source, "destination": site.files.path("rendered"), "wait": "10ms:20ms" });
     let agent = site.agent(&json!({ "templates": [template] }));
     let peer = Agent::start(Which::Ours, "peer", &["-join", &agent.ip.to_string()]);
-    let curl = |path| Process::of(Command::new("curl").args(["-sN", &format!("http://{}:7374/{path}", agent.ip)]));
+    let curl = |path| {
+        Process::of(Command::new("curl").args(["-sN", &format!("http://{}:7374/{path}", agent.ip)]))
+    };
     let http = curl("v1/changes");
     http.wait_for("event: cluster");
     let rpc = Process::start(Which::Ours, &["monitor", "-rpc-addr", &agent.rpc_addr]);
@@ -113,7 +138,10 @@ fn an_unsigned_event_reaches_no_consumer_and_displaces_no_signed_one() {
     for (stream, plain) in [(http, r#""payload":"v1""#), (rpc, "{0x76, 0x31}")] {
         stream.wait_for(r#""note""#);
         let text = stream.lines().concat();
-        assert!(text.contains(plain) && text.matches(r#""deploy""#).count() == 1, "{text}");
+        assert!(
+            text.contains(plain) && text.matches(r#""deploy""#).count() == 1,
+            "{text}"
+        );
     }
     let metrics = curl("metrics");
     metrics.wait_for("serf_agent_signature_refused_total 1");
@@ -131,14 +159,26 @@ fn the_signature_covers_kind_cluster_name_payload_filters_and_time() {
     altered("query", &["deploy", &event]);
     altered("event", &["-sign", &site.alice, "-cluster=other", "deploy"]);
     altered("event", &[AT_ONCE, "deploy2", &event]);
-    altered("event", &[AT_ONCE, "deploy", &event.replacen("v1", "v0", 1)]);
-    altered("event", &[AT_ONCE, "deploy", &event.replacen("sig1:A", "sig1:B", 1)]);
+    altered(
+        "event",
+        &[AT_ONCE, "deploy", &event.replacen("v1", "v0", 1)],
+    );
+    altered(
+        "event",
+        &[AT_ONCE, "deploy", &event.replacen("sig1:A", "sig1:B", 1)],
+    );
     altered("event", &["deploy", &event]);
     altered("query", &[node, "deploy", &query]);
     altered("query", &[tag, "deploy", &query]);
 
     send(&agent, "event", &[AT_ONCE, "deploy", &event]);
-    let ask = || send(&agent, "query", &["-timeout=60s", node, tag, "deploy", &query]);
+    let ask = || {
+        send(
+            &agent,
+            "query",
+            &["-timeout=60s", node, tag, "deploy", &query],
+        )
+    };
     assert!(ask().contains("Response from 'web': alice:v2\n"));
     assert!(ask().contains("No answer from web: signature missing or refused"));
     site.wait_for("handled", "alice:v1\nalice:v2\n");
@@ -155,12 +195,18 @@ fn a_replay_is_refused_after_a_reload_and_after_a_crash() {
         let event = [AT_ONCE, "deploy", &event];
         send(&agent, "event", &event);
         site.wait_for("handled", "alice:v1\n");
-        logs(&agent, "Reloaded the allowed", || agent.process.signal("HUP"));
+        logs(&agent, "Reloaded the allowed", || {
+            agent.process.signal("HUP")
+        });
         refused(&agent, "it is a replay", "event", &event);
         drop(agent);
         let agent = site.agent(&config);
         refused(&agent, "it may be a replay", "event", &event);
-        send(&agent, "event", &["-sign", &site.alice, AT_ONCE, "deploy", "v2"]);
+        send(
+            &agent,
+            "event",
+            &["-sign", &site.alice, AT_ONCE, "deploy", "v2"],
+        );
         site.wait_for("handled", "alice:v1\nalice:v2\n");
     }
 }
@@ -177,10 +223,21 @@ fn sighup_applies_the_signers_file_and_an_unreadable_one_refuses_everything() {
     site.files.write("signers", &line.replace('\n', "\r\n"));
     reload("Reloaded the allowed");
     send(&agent, "event", &by_bob);
-    refused(&agent, "does not allow", "query", &["-sign", &bob, "deploy"]);
-    refused(&agent, "not in allowed_signers", "event", &["-sign", &site.alice, "deploy"]);
+    refused(
+        &agent,
+        "does not allow",
+        "query",
+        &["-sign", &bob, "deploy"],
+    );
+    refused(
+        &agent,
+        "not in allowed_signers",
+        "event",
+        &["-sign", &site.alice, "deploy"],
+    );
 
-    site.files.write("more.json", r#"{"signature_max_age": "1us"}"#);
+    site.files
+        .write("more.json", r#"{"signature_max_age": "1us"}"#);
     reload("Applied: signature_max_age");
     refused(&agent, "has expired", "event", &by_bob);
     site.wait_for("handled", "bob:v1\n");
@@ -188,7 +245,12 @@ fn sighup_applies_the_signers_file_and_an_unreadable_one_refuses_everything() {
     fs::remove_file(site.files.path("signers")).unwrap();
     reload("==> no-signers");
     for agent in [agent, site.agent(&json!({}))] {
-        refused(&agent, "'deploy': cannot open allowed_signers", "event", &by_bob);
+        refused(
+            &agent,
+            "'deploy': cannot open allowed_signers",
+            "event",
+            &by_bob,
+        );
         refused(&agent, "is not signed", "event", &["deploy"]);
     }
 }
@@ -199,7 +261,13 @@ fn ssh_agent_signs_and_unusable_keys_are_explained() {
     let agent = site.agent(&json!({}));
     let socket = site.files.path("ssh.sock");
     let _ssh_agent = Process::of(Command::new("ssh-agent").args(["-D", "-a", &socket]));
-    let run = |program, args: &[&str]| Command::new(program).args(args).env("SSH_AUTH_SOCK", &socket).output().unwrap();
+    let run = |program, args: &[&str]| {
+        Command::new(program)
+            .args(args)
+            .env("SSH_AUTH_SOCK", &socket)
+            .output()
+            .unwrap()
+    };
     eventually("ssh-agent", || {
         let added = run("ssh-add", &[&site.alice]);
         added.status.success().then_some(()).ok_or(stderr(&added))
@@ -217,7 +285,16 @@ fn ssh_agent_signs_and_unusable_keys_are_explained() {
         ("missing", "", "cannot open signing key"),
     ] {
         let key = site.files.path(key);
-        let args = ["event", "-rpc-addr", &agent.rpc_addr, "-sign", &key, AT_ONCE, "deploy", payload];
+        let args = [
+            "event",
+            "-rpc-addr",
+            &agent.rpc_addr,
+            "-sign",
+            &key,
+            AT_ONCE,
+            "deploy",
+            payload,
+        ];
         let output = run(Which::Ours.program(), &args);
         assert!(stdout(&output).contains(expected), "{output:?}");
     }
@@ -229,10 +306,31 @@ fn ssh_agent_signs_and_unusable_keys_are_explained() {
 fn hashicorps_agent_carries_signed_events_and_queries() {
     let site = Site::new("signing-mixed");
     let agent = site.agent(&json!({}));
-    let theirs = Agent::start(Which::Reference, "theirs", &["-join", &agent.ip.to_string()]);
-    let signed = |command, args: &[&str]| send(&theirs, command, &[&["-sign", &site.alice, "-cluster=test"], args].concat());
+    let theirs = Agent::start(
+        Which::Reference,
+        "theirs",
+        &["-join", &agent.ip.to_string()],
+    );
+    let signed = |command, args: &[&str]| {
+        send(
+            &theirs,
+            command,
+            &[&["-sign", &site.alice, "-cluster=test"], args].concat(),
+        )
+    };
     signed("event", &[AT_ONCE, "deploy", "v1"]);
     site.wait_for("handled", "alice:v1\n");
-    signed("query", &["-timeout=1s", "-node=web", "-node=db", "-tag=role=w.b", "-tag=dc=.*", "restart", "now"]);
+    signed(
+        "query",
+        &[
+            "-timeout=1s",
+            "-node=web",
+            "-node=db",
+            "-tag=role=w.b",
+            "-tag=dc=.*",
+            "restart",
+            "now",
+        ],
+    );
     site.wait_for("handled", "alice:v1\nalice:now\n");
 }

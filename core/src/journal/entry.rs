@@ -266,6 +266,8 @@ pub enum Input<'a> {
     RestoreState(Cow<'a, NodeState>),
     /// [`Node::restore_event_cursors`].
     RestoreEventCursors(Cow<'a, EventCursors>),
+    /// [`Node::set_bans`].
+    SetBans(Cow<'a, [Name]>),
 }
 
 impl<'a> Input<'a> {
@@ -313,7 +315,7 @@ impl<'a> Input<'a> {
             Self::WithKeyring(_) | Self::SetKeyring(_) | Self::WithSavedKeyring => "keyring",
             Self::KeyringSaved { .. } => "keyring saved",
             Self::Send { .. } => "message",
-            Self::AskOfNewcomers | Self::Admit { .. } => "admission",
+            Self::AskOfNewcomers | Self::Admit { .. } | Self::SetBans(_) => "admission",
             Self::InstallKey(_) | Self::UseKey(_) | Self::RemoveKey(_) | Self::ListKeys => {
                 "key operation"
             }
@@ -422,6 +424,7 @@ impl<'a> Input<'a> {
                 node.keyring_saved(*changes, *failure, now);
             }
             Self::AskOfNewcomers => node.ask_of_newcomers(),
+            Self::SetBans(names) => node.set_bans(names, now),
             Self::Admit { member, refusal } => {
                 let verdict = refusal.map_or(Ok(()), Err);
                 node.admit(member, verdict, now);

@@ -222,6 +222,7 @@ impl Node {
     #[inline(never)]
     fn on_newcomer(&mut self, alive: &Alive<'_>) {
         if let Some(name) = self.members.admissible(alive, &mut self.cx)
+            && !self.bans.blocks_name(alive.name, alive.addr, &mut self.cx)
             && self.may_enter(&name, alive)
             && self.make_room()
         {

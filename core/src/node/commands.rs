@@ -10,8 +10,8 @@ use crate::action::CommandId;
 use crate::error::CommandError;
 use crate::event::{Cause, Exclusion, MemberEventKind};
 use crate::journal::{Input, KeyMark};
-use crate::member::Profile;
 use crate::message::{Message, Payload, SerfMessage};
+use crate::member::{Name, Profile};
 use crate::serf::clock::LamportTime;
 use crate::serf::key_report::KeyOperation;
 use crate::serf::keyring::Keyring;
@@ -19,6 +19,7 @@ use crate::serf::query::{NoAnswer, QueryKey, QueryParams};
 use crate::serf::responder::RespondError;
 use crate::state::NodeState;
 use crate::swim::accuser::Accuser;
+use crate::swim::record::State;
 use crate::tags::{self, Tags};
 use crate::time::Instant;
 
@@ -335,10 +336,34 @@ impl Node {
         if let Err(reason) = verdict {
             let why = Exclusion::Refused(reason.to_owned());
             self.members.tell_excluded(&alive, why, &mut self.cx);
-        } else if self.members.table().find(alive.name).is_none() && self.make_room() {
+        } else if self.members.table().find(alive.name).is_none()
+            && !self.bans.contains(alive.name)
+            && self.make_room()
+        {
             let change = self.members.add(&record.profile.name, &alive, &mut self.cx);
             self.changed(change);
         }
+    }
+
+    /// Replaces the names that this node bans. Its own name is ignored.
+    ///
+    /// A banned member is reported as left and then as reaped, with [`Cause::Banned`]. Its
+    /// announcements, datagrams and joins are refused. Bans are neither broadcast nor stored: set them
+    /// on every node, or the others will relay its events.
+    pub fn set_bans(&mut self, names: &[Name], now: Instant) {
+        self.tape
+            .input(Some(now), || Input::SetBans(Cow::Borrowed(names)));
+        self.cx.advance(now);
+        let banned = self.bans.replace(names, &self.members, &self.cx);
+        for record in banned.iter().filter_map(|&slot| self.members.get(slot)) {
+            let mut left = record.clone();
+            left.set_state(State::Left, self.cx.now);
+            if left.status() != record.status() {
+                self.cx
+                    .member_event(&left, MemberEventKind::Leave, Cause::Banned);
+            }
+        }
+        self.forget(&banned, &Cause::Banned);
     }
 
     /// Encrypts everything from now on, and accepts nothing that is not encrypted with one of

@@ -16,6 +16,7 @@
 //! | `state` | the key-value state of all members | what has changed in it, and what a peer lacks |
 //! | `direct` | messages to one member | whether they have arrived |
 //! | `admission` | who waits to be admitted, or was refused | whether somebody may be a member |
+//! | `bans` | banned names and their addresses | whether a message comes from a banned node |
 //! | `transport` | the envelope, streams | bytes in, bytes out |
 //!
 //! A method of a part takes an input and `Cx`, and returns what changed. Its signature names what else
@@ -38,6 +39,7 @@
 mod admission;
 mod anti_entropy;
 mod broadcast;
+mod bans;
 mod changed;
 mod commands;
 mod compat;
@@ -74,6 +76,7 @@ use self::admission::Admission;
 use self::anti_entropy::AntiEntropy;
 use self::broadcast::Broadcast;
 use self::compat::Compat;
+use self::bans::Bans;
 use self::cx::Cx;
 use self::detector::Detector;
 use self::direct::Direct;
@@ -117,6 +120,7 @@ pub struct Node {
     states: States,
     /// None if everybody may be a member.
     admission: Option<Box<Admission>>,
+    bans: Bans,
     cx: Cx,
     detector: Detector,
     members: Members,
@@ -213,6 +217,7 @@ impl Node {
             sync: AntiEntropy::new(&cx.params, seed),
             direct: Direct::new(first_message),
             admission: None,
+            bans: Bans::default(),
             leave: None,
             states: States::default(),
             cx,

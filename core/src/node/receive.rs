@@ -47,6 +47,9 @@ impl Node {
         let Some(bytes) = self.transport.accept_datagram(bytes, &mut self.cx) else {
             return;
         };
+        if self.bans.blocks_datagram(from, &self.members, &mut self.cx) {
+            return;
+        }
         match self.keyring() {
             None => self.read_packet(from, bytes),
             Some(_) => self.receive_sealed(from, bytes),
@@ -198,6 +201,9 @@ impl Node {
         let addressed = ping.target == self.cx.name || ping.target.as_bytes().is_empty();
         if !addressed {
             self.cx.counters.dropped_misdirected += 1;
+            return;
+        }
+        if self.bans.blocks_name(ping.source_name, from, &mut self.cx) {
             return;
         }
         let told = self.thought_gone(ping.source_name);
@@ -375,6 +381,13 @@ impl Node {
         let key = self.transport.envelope.key_in_hand;
         let ended = match (&role, message) {
             (_, Err(fault)) => Err(fault),
+            (_, Ok(message))
+                if self
+                    .bans
+                    .blocks_stream(&message, peer, wire, &self.members, &self.cx) =>
+            {
+                Err(StreamFailure::NotAdmitted)
+            }
             (Role::Inbound, Ok(StreamMessage::Ping(ping))) if ping.target == self.cx.name => {
                 let seq = ping.seq;
                 self.cx.push(Output::WriteAck { id, seq, wire, key });

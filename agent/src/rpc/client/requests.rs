@@ -77,6 +77,37 @@ impl Client {
         Ok(())
     }
 
+    /// Bans members from the cluster. Returns once this agent enforces the ban; the others follow.
+    ///
+    /// # Errors
+    /// A name is invalid or the agent's own, the list is full, or the agent does not support bans.
+    pub async fn ban(&self, names: &[String]) -> Result<(), ClientError> {
+        self.change_bans(names.to_vec(), false).await
+    }
+
+    /// Lifts bans throughout the cluster.
+    ///
+    /// # Errors
+    /// A name is not banned, or the agent does not support bans.
+    pub async fn lift_bans(&self, names: &[String]) -> Result<(), ClientError> {
+        self.change_bans(names.to_vec(), true).await
+    }
+
+    async fn change_bans(&self, nodes: Vec<String>, lift: bool) -> Result<(), ClientError> {
+        let request = msg::BanRequest { nodes, lift };
+        self.call(command::BAN, Some(&request), Body::Never).await?;
+        Ok(())
+    }
+
+    /// Returns the banned names, each with the time of its ban in milliseconds since 1970.
+    ///
+    /// # Errors
+    /// The agent does not support bans.
+    pub async fn bans(&self) -> Result<BTreeMap<String, i64>, ClientError> {
+        let body = self.call(command::BANS, None, Body::OnSuccess).await?;
+        Ok(msg::BansResponse::decode(body)?.bans)
+    }
+
     /// Makes the agent leave its cluster and end.
     ///
     /// # Errors

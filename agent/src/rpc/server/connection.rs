@@ -233,6 +233,8 @@ impl Connection {
             command::JOIN => self.join().await,
             command::LEAVE => self.leave().await,
             command::FORCE_LEAVE => self.force_leave().await,
+            command::BAN => self.ban().await,
+            command::BANS => self.bans().await,
             command::STREAM => self.stream().await,
             command::MONITOR => self.monitor().await,
             command::STOP => self.stop().await,

@@ -10,6 +10,7 @@ mod departures;
 mod digests;
 mod direct;
 mod events;
+mod eviction;
 mod guards;
 mod intents;
 mod keys;

@@ -15,6 +15,7 @@ use crate::action::{StreamFailure, StreamId, StreamInput};
 use crate::event::Event;
 use crate::message::{IndirectPing, StreamMessage};
 use crate::node::admission::NOT_ADMITTED;
+use crate::node::bans::BANNED;
 use crate::node::cx::{Cx, Phase};
 use crate::node::members::Members;
 use crate::wire::memberlist::{self, Unpacker};
@@ -196,6 +197,7 @@ impl Transport {
         let reason = match fault {
             StreamFailure::Undecryptable => Some("cannot decrypt: no key in common"),
             StreamFailure::Incompatible => Some("incompatible protocol versions"),
+            StreamFailure::NotAdmitted => Some(BANNED),
             StreamFailure::Declined => Some("the message is for or from nobody known here"),
             _ => None,
         };

@@ -90,6 +90,17 @@ impl Connection {
         Ok(Then::Close)
     }
 
+    pub(super) async fn ban(&mut self) -> Result<Then, Closed> {
+        let msg::BanRequest { nodes, lift } = self.body().await?;
+        let done = self.agent.bans.change(&nodes, lift).await;
+        self.reply_result(done).await
+    }
+
+    pub(super) async fn bans(&self) -> Result<Then, Closed> {
+        let bans = self.agent.bans.banned().await;
+        self.reply_with("", &msg::BansResponse { bans }).await
+    }
+
     pub(super) async fn force_leave(&mut self) -> Result<Then, Closed> {
         let msg::ForceLeaveRequest { node, prune } = self.body().await?;
         tracing::info!(target: "agent", "Force leaving node: {node}");

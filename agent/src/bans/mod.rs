@@ -1,0 +1,178 @@
+//! Cluster-wide bans. The node enforces them; this module shares and stores the list.
+//!
+//! The list travels as a key in per-node state. Every agent merges all published copies into its own.
+//! Only a few agents publish theirs, and others step in when those are gone.
+
+mod list;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serf_core::{Name, Status};
+use serf_tokio::files::{FileError, load_json, save_json};
+use serf_tokio::{CallError, Handle, States, Stopped};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use list::BanList;
+
+const STATE_KEY: &str = "_serf/bans";
+
+const FILE_KIND: &str = "ban list";
+
+/// Live agents that should publish the list.
+const PUBLISHERS: usize = 2;
+
+/// The shortest time between two scans of the members' state.
+const SCAN_PAUSE: Duration = Duration::from_millis(100);
+
+/// The longest time between two checks, by one agent, of the number of publishers.
+const MAX_CHECK_SECONDS: usize = 60;
+
+#[derive(Debug)]
+pub(crate) struct Bans {
+    node: Handle,
+    file: Option<PathBuf>,
+    list: Mutex<BanList>,
+}
+
+impl Bans {
+    pub(crate) fn new(node: Handle, file: Option<PathBuf>) -> Arc<Self> {
+        Arc::new(Self {
+            node,
+            file,
+            list: Mutex::default(),
+        })
+    }
+
+    /// Enforces the stored bans, then follows the cluster in the background.
+    pub(crate) async fn start(self: &Arc<Self>) -> Result<(), FileError> {
+        if let Some(path) = &self.file
+            && let Some(stored) = load_json(FILE_KIND, path)?
+        {
+            self.adopt(&mut *self.list.lock().await, stored).await;
+        }
+        tokio::spawn(Arc::clone(self).follow());
+        Ok(())
+    }
+
+    /// Returns the banned names, each with the time of its ban in milliseconds since 1970.
+    pub(crate) async fn banned(&self) -> BTreeMap<String, i64> {
+        let list = self.list.lock().await;
+        list.banned()
+            .map(|(name, time)| (name.to_string(), time))
+            .collect()
+    }
+
+    /// Bans all of `names`, or lifts their bans. On an error nothing changes.
+    pub(crate) async fn change(&self, names: &[String], lift: bool) -> Result<(), String> {
+        let mut list = self.list.lock().await;
+        let mut changed = list.clone();
+        for name in names {
+            let name = Name::new(name).map_err(|error| error.to_string())?;
+            if !lift && name == *self.node.name() {
+                return Err(format!(
+                    "'{name}' is this agent: ban it from another member"
+                ));
+            }
+            changed.decide(name, lift, Timestamp::now().as_millisecond())?;
+        }
+        let published = self.node.set_state(STATE_KEY, changed.to_json()).await;
+        published.map_err(|error| format!("cannot publish the ban list: {error}"))?;
+        self.adopt(&mut list, changed).await;
+        Ok(())
+    }
+
+    /// Logs, stores and enforces a new list.
+    async fn adopt(&self, list: &mut BanList, new: BanList) {
+        if *list == new {
+            return;
+        }
+        for (name, _) in new.banned().filter(|(name, _)| !list.is_banned(name)) {
+            tracing::warn!(target: "agent", "'{name}' is banned from the cluster");
+        }
+        for (name, _) in list.banned().filter(|(name, _)| !new.is_banned(name)) {
+            tracing::info!(target: "agent", "The ban of '{name}' is lifted");
+        }
+        list.clone_from(&new);
+        let names = list.banned().map(|(name, _)| name.clone()).collect();
+        // A node that has stopped needs no bans.
+        let _ = self.node.set_bans(names).await;
+        if let Some(path) = self.file.clone() {
+            let save = move || save_json(FILE_KIND, &path, &new);
+            if let Ok(Err(error)) = tokio::task::spawn_blocking(save).await {
+                tracing::error!(target: "agent", "Bans may not survive a restart: {error}");
+            }
+        }
+    }
+
+    async fn follow(self: Arc<Self>) -> Result<(), Stopped> {
+        let mut states = self.node.states().await?;
+        let mut next_check = None;
+        loop {
+            self.merge_published(&states).await;
+            if self.list.lock().await.is_empty() {
+                states.changed().await?;
+            } else {
+                let deadline = match next_check {
+                    Some(deadline) => deadline,
+                    None => *next_check.insert(self.draw_check_time().await?),
+                };
+                if deadline <= Instant::now() {
+                    next_check = None;
+                    if let Err(error) = self.check_publishers(&states).await {
+                        tracing::debug!(target: "agent", "Cannot publish the ban list: {error}");
+                    }
+                } else if let Ok(changed) = timeout_at(deadline, states.changed()).await {
+                    changed?;
+                }
+            }
+            sleep(SCAN_PAUSE).await;
+        }
+    }
+
+    async fn merge_published(&self, states: &States) {
+        let mut list = self.list.lock().await;
+        let (mut merged, known) = (list.clone(), list.to_json());
+        for state in states.all().values() {
+            if let Some(text) = state.get(STATE_KEY).filter(|text| *text != known)
+                && let Ok(theirs) = serde_json::from_str(text)
+            {
+                merged.merge(theirs);
+            }
+        }
+        self.adopt(&mut list, merged).await;
+    }
+
+    /// Spreads the checks of all agents over a second per member, so that few step in at once.
+    async fn draw_check_time(&self) -> Result<Instant, Stopped> {
+        let seconds = self.node.stats().await?.alive.clamp(1, MAX_CHECK_SECONDS) as u64;
+        let millis = getrandom::u64().unwrap_or_default() % (1000 * seconds);
+        Ok(Instant::now() + Duration::from_millis(millis))
+    }
+
+    /// Publishes the list if too few others do, and withdraws it otherwise.
+    async fn check_publishers(&self, states: &States) -> Result<(), CallError> {
+        let list = self.list.lock().await;
+        let members = self.node.members().await?;
+        let (text, states, own_name) = (list.to_json(), states.all(), self.node.name());
+        let copy = |name: &Name| states.get(name).and_then(|state| state.get(STATE_KEY));
+        let publishes = |name: &Name| copy(name) == Some(text.as_str());
+        let publishing = publishes(own_name);
+        // A publisher yields only to lower names, so that not all withdraw at once.
+        let others = members
+            .iter()
+            .filter(|member| member.status() == Status::Alive && publishes(member.name()))
+            .filter(|member| !publishing || member.name() < own_name)
+            .count();
+        if others >= PUBLISHERS {
+            self.node.remove_state(STATE_KEY).await?;
+        } else if !publishing {
+            self.node.set_state(STATE_KEY, text).await?;
+        }
+        Ok(())
+    }
+}
