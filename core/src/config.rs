@@ -77,6 +77,7 @@ impl Lifeguard {
 /// The settings of a node. Start from a profile ([`Config::lan`], [`Config::wan`],
 /// [`Config::local`]), change fields, then check them with [`Params::new`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default = "Config::lan")]
 pub struct Config {
     /// Time between two probes. Lower detects failures sooner and sends more; the suspicion
     /// timeout scales with it.

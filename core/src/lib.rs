@@ -162,3 +162,12 @@ pub use swim::pool::ProfilePool;
 pub use tags::Tags;
 pub use time::Instant;
 pub use wire::{UnknownWires, Wire, Wires};
+
+/// Identifies this build of the protocol: the crate's version, `+`, and a fingerprint of its sources.
+///
+/// A [journal] records it, and is only guaranteed to replay on the same build.
+pub const BUILD: &str = concat!(
+    env!("CARGO_PKG_VERSION"),
+    "+",
+    env!("SERF_CORE_FINGERPRINT")
+);

@@ -46,7 +46,7 @@ use clap::{Parser, Subcommand};
 /// Exit code: 0 on success, 1 if an expectation or invariant failed, 2 on invalid input, 130 if
 /// interrupted before any failure.
 #[derive(Parser)]
-#[command(name = "serf-sim", version)]
+#[command(name = "serf-sim", version, long_version = serf_core::BUILD)]
 struct Cli {
     #[command(subcommand)]
     command: Command,

@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use serf_core::Instant;
-use serf_core::journal::{DamageKind, Reader};
+use serf_core::journal::{DamageKind, HEADER, Reader};
 use serf_core::keyring::Key;
+use serf_core::{BUILD, Instant};
 use serf_sim::replay::{Replay, Step, Stop, describe};
 
 use crate::arguments::time;
@@ -58,6 +58,7 @@ pub(crate) fn replay(args: &Args) -> Result<Verdict, BadInput> {
     let path = args.journal.display();
     let journal = fs::read(&args.journal)
         .map_err(|error| BadInput(format!("cannot read the journal '{path}': {error}")))?;
+    warn_of_other_build(&args.journal, &journal);
     let keys = args.keyring.as_deref().map_or(Ok(Vec::new()), load_keys)?;
     let mut replay = Replay::new(&journal, keys)
         .map_err(|stop| BadInput(format!("cannot replay '{path}': {stop}")))?;
@@ -81,6 +82,18 @@ pub(crate) fn replay(args: &Args) -> Result<Verdict, BadInput> {
                 "cannot replay '{path}' further: {stop}{hint}"
             )))
         }
+    }
+}
+
+fn warn_of_other_build(path: &Path, journal: &[u8]) {
+    let build = Reader::build_of(journal).unwrap_or("unknown");
+    if journal.starts_with(&HEADER) && build != BUILD {
+        errln!(
+            "warning: '{}' was recorded by core {}, but this is core {BUILD}; use a serf-sim built \
+             from the commit that `serf version` prints",
+            path.display(),
+            build.escape_debug()
+        );
     }
 }
 

@@ -2,12 +2,12 @@
 
 use std::process::ExitCode;
 
-use serf_core::Versions;
+use serf_core::{BUILD, Versions};
 
 use super::output::say;
 use super::{Failure, Run};
 
-/// Prints the version of this program and of the protocol it speaks.
+/// Prints the program version, the protocol version and the build.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf version")]
 pub(super) struct Version {
@@ -25,6 +25,10 @@ impl Run for Version {
             "Agent Protocol: {} (Understands back to: {})",
             Versions::CURRENT.delegate_cur,
             Versions::CURRENT.delegate_min
+        ));
+        say(format_args!(
+            "Build: commit {}, core {BUILD}",
+            env!("SERF_COMMIT")
         ));
         Ok(ExitCode::SUCCESS)
     }

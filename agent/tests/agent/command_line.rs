@@ -51,8 +51,10 @@ fn every_name_of_a_flag_is_in_help_manual_and_completions() {
 #[test]
 fn version_is_a_command_and_a_flag() {
     let expected = format!(
-        "{}\nAgent Protocol: 5 (Understands back to: 2)\n",
-        env!("CARGO_PKG_VERSION")
+        "{}\nAgent Protocol: 5 (Understands back to: 2)\nBuild: commit {}, core {}\n",
+        env!("CARGO_PKG_VERSION"),
+        env!("SERF_COMMIT"),
+        serf_core::BUILD
     );
     for args in [
         &["version"][..],

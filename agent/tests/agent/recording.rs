@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 
 use crate::support::{Agent, Scratch, Which, eventually, fresh_ip, run, stderr, stdout};
 use serf_agent::config::Runtime;
+use serf_core::journal::Reader;
 use serf_sim::replay::Replay;
 
 /// True if this machine lets the runtime run; says why if it does not.
@@ -102,6 +103,7 @@ fn files_of_a_journal_are_as_large_and_as_many_as_the_operator_wants() {
     assert!(!std::fs::exists(&journals[2]).unwrap(), "two are kept");
     for path in &journals[..2] {
         let journal = std::fs::read(path).unwrap();
+        assert_eq!(Reader::build_of(&journal), Some(serf_core::BUILD));
         let mut replay = Replay::new(&journal, vec![]).unwrap();
         while replay.step().unwrap().is_some() {}
     }

@@ -8,7 +8,8 @@
 //! have the same hashes.
 //!
 //! ```text
-//! journal = "serfjnl" | version (1) | record*
+//! journal = "serfjnl" | version (1) | build? | record*
+//! build   = a record whose entry is 0xff and the writer's `BUILD`
 //! record  = length of entry (3) | check of length (1) | checksum of entry (4) | entry
 //! ```
 //!
@@ -65,6 +66,16 @@ pub const HEADER: [u8; 8] = *b"serfjnl\x01";
 
 /// Bytes in front of each entry.
 const RECORD_HEADER: usize = 8;
+
+/// The first byte of the record that names the build. No [`Entry`] starts with it.
+const BUILD_TAG: u8 = 0xff;
+
+/// Returns the bytes that precede the first entry: the header and the build record.
+fn preamble() -> alloc::vec::Vec<u8> {
+    let build = [&[BUILD_TAG], crate::BUILD.as_bytes()].concat();
+    let record = record_header(&build).expect("the build id is short");
+    [&HEADER[..], &record, &build].concat()
+}
 
 /// What stands in front of an entry; `None` if it has 16 MiB or more.
 fn record_header(entry: &[u8]) -> Option<[u8; RECORD_HEADER]> {

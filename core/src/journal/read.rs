@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use super::{Entry, HEADER, RECORD_HEADER, checksum, length_check};
+use super::{BUILD_TAG, Entry, HEADER, RECORD_HEADER, checksum, length_check};
 
 /// The entries of a journal, in order.
 ///
@@ -13,6 +13,7 @@ pub struct Reader<'a> {
     rest: &'a [u8],
     offset: usize,
     version: Option<u8>,
+    build: Option<&'a str>,
 }
 
 impl<'a> Reader<'a> {
@@ -23,6 +24,7 @@ impl<'a> Reader<'a> {
             rest: bytes,
             offset: 0,
             version: None,
+            build: None,
         }
     }
 
@@ -53,6 +55,15 @@ impl<'a> Reader<'a> {
         Ok(Some(entry))
     }
 
+    /// Returns the [build](crate::BUILD) that wrote `journal`, even if its entries cannot be decoded.
+    /// Returns `None` if its start is damaged or it predates build ids.
+    #[must_use]
+    pub fn build_of(journal: &'a [u8]) -> Option<&'a str> {
+        let mut reader = Self::new(journal);
+        reader.header().ok()?;
+        reader.build
+    }
+
     fn header(&mut self) -> Result<(), Damage> {
         let (magic, version) = (&HEADER[..HEADER.len() - 1], HEADER[HEADER.len() - 1]);
         match self.rest.split_first_chunk::<{ HEADER.len() }>() {
@@ -60,6 +71,11 @@ impl<'a> Reader<'a> {
                 self.rest = rest;
                 self.offset = HEADER.len();
                 self.version = Some(version);
+                if let Some((Some([BUILD_TAG, build @ ..]), after)) = self.record() {
+                    self.build = core::str::from_utf8(build).ok();
+                    self.offset += self.rest.len() - after.len();
+                    self.rest = after;
+                }
                 Ok(())
             }
             Some((header, _)) if header.starts_with(magic) => {

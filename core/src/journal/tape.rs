@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::{
-    Checkpoint, Entry, HASH_LEN, HEADER, Input, RECORD_HEADER, Start, hash_action, record_header,
+    Checkpoint, Entry, HASH_LEN, Input, RECORD_HEADER, Start, hash_action, preamble, record_header,
 };
 use crate::action::Action;
 use crate::rng::{Purpose, Rng};
@@ -42,7 +42,7 @@ impl Clone for Tape {
 impl Tape {
     pub(crate) fn begin(start: Start) -> Self {
         let mut recording = Recording {
-            written: HEADER.to_vec(),
+            written: preamble(),
             last: start.at(),
             actions: Vec::new(),
             overrun: false,
@@ -63,7 +63,7 @@ impl Tape {
             recording.last = now;
             recording.actions.clear();
             recording.written.clear();
-            recording.written.extend_from_slice(&HEADER);
+            recording.written.extend(preamble());
             recording.append(&Entry::Checkpoint(checkpoint));
         }
     }

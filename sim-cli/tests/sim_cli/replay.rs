@@ -91,6 +91,21 @@ fn a_whole_a_torn_a_damaged_and_a_foreign_journal_have_the_right_exit_codes() {
 }
 
 #[test]
+fn a_journal_without_a_build_id_replays_with_a_warning() {
+    let place = tempfile::tempdir().unwrap();
+    let mut journal = journal(None);
+    // The build record follows the header: eight bytes, a tag and the id.
+    journal.drain(8..17 + serf_core::BUILD.len());
+    fs::write(place.path().join("journal"), journal).unwrap();
+    let (code, _, err) = replay(place.path(), &["journal"]);
+    assert_eq!(code, Some(0), "{err}");
+    assert!(
+        err.contains("core unknown") && err.contains(serf_core::BUILD),
+        "{err}"
+    );
+}
+
+#[test]
 fn the_summary_is_also_json_and_the_steps_can_be_printed() {
     let place = tempfile::tempdir().expect("there is room for temporary files");
     let file = place.path().join("journal");

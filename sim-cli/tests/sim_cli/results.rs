@@ -128,6 +128,13 @@ fn sweeps_and_comparisons_show_the_tail_and_how_often_something_happened() {
 }
 
 #[test]
+fn a_result_of_faf300c_opens() {
+    let run = released("run-faf300c");
+    let same = said(directory().path(), &["compare", &run, &run]);
+    assert!(same.lines().any(|line| line.ends_with(" =")), "{same}");
+}
+
+#[test]
 fn results_of_the_released_version_open_and_compare() {
     let place = directory();
     let at = place.path();
