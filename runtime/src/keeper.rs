@@ -16,7 +16,9 @@ use serf_core::{Event, Instant, Node, NodeState};
 use tracing::{error, warn};
 
 use crate::command::{Kind, WeakAsker};
-use crate::files::{FileError, SnapshotStatus, SnapshotWriter, StateFile, save_cursors, take_cursors};
+use crate::files::{
+    FileError, SnapshotStatus, SnapshotWriter, StateFile, save_cursors, take_cursors,
+};
 use crate::reload::StoredKeys;
 
 /// How often the clocks are looked at.

@@ -20,9 +20,9 @@ use serf_core::{Event, MemberEvent, UserEvent};
 use serf_tokio::{CallError, Handle, JoinError, Joined, Stats, Stopped};
 use tokio::sync::{Notify, broadcast};
 
+use crate::bans::Bans;
 use crate::catalogue::{Catalogue, STABLE_AFTER};
 use crate::config::Settings;
-use crate::bans::Bans;
 use crate::event::AgentEvent;
 use crate::handler::Handlers;
 use crate::log::Log;
@@ -168,7 +168,9 @@ impl Agent {
             let warning = format!("template: updating {destination} fails; the log has the cause");
             health = health.warning(Some(warning));
         }
-        health.warning(key_age::warning(self.key_age.used(stats))).warning(self.verifier.health_warning())
+        health
+            .warning(key_age::warning(self.key_age.used(stats)))
+            .warning(self.verifier.health_warning())
     }
 
     /// All numbers of the agent and its node.

@@ -38,8 +38,8 @@
 
 mod admission;
 mod anti_entropy;
-mod broadcast;
 mod bans;
+mod broadcast;
 mod changed;
 mod commands;
 mod compat;
@@ -74,9 +74,9 @@ use serde::{Deserialize, Serialize};
 
 use self::admission::Admission;
 use self::anti_entropy::AntiEntropy;
+use self::bans::Bans;
 use self::broadcast::Broadcast;
 use self::compat::Compat;
-use self::bans::Bans;
 use self::cx::Cx;
 use self::detector::Detector;
 use self::direct::Direct;
