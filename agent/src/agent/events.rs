@@ -62,6 +62,10 @@ pub(crate) async fn follow(agent: Arc<Agent>, mut events: Events) {
             () = due => pipeline.flush(now()),
         };
         publish(&agent, ready).await;
+        // During a burst, subscribers on this thread need their turn before their queues overflow.
+        if agent.events.len().max(agent.accepted.len()) >= super::EVENTS_KEPT / 8 {
+            tokio::task::yield_now().await;
+        }
     }
     publish(&agent, pipeline.drain()).await;
 }

@@ -40,6 +40,9 @@ pub(crate) use verified::VerifiedEvents;
 /// Events that a slow subscriber may fall behind before it loses some.
 pub(crate) const EVENTS_KEPT: usize = 512;
 
+/// Events by which the agent may fall behind its node. Repair can release a whole history at once.
+pub(crate) const NODE_EVENTS_KEPT: usize = 32_768;
+
 /// What all parts of an agent share.
 #[derive(Debug)]
 pub(crate) struct Agent {

@@ -10,6 +10,7 @@ use serde_json::{Map, Value};
 use super::discovery::RawDiscovery;
 use super::handling::Handling;
 use super::object::object;
+use super::packets::Packets;
 use super::raw::{files, read};
 use super::signing::RawSigning;
 use super::state::RawState;
@@ -25,6 +26,8 @@ pub(crate) struct Document {
     pub(crate) discovery: RawDiscovery,
     #[serde(flatten)]
     pub(crate) handling: Handling,
+    #[serde(flatten)]
+    pub(crate) packets: Packets,
     #[serde(flatten)]
     pub(crate) signing: RawSigning,
     #[serde(flatten)]
@@ -44,6 +47,7 @@ impl Document {
         Self::refuse_unknown(&object.given)?;
         Ok(Self {
             discovery: RawDiscovery::take_from(&mut object.given)?,
+            packets: Packets::take_from(&mut object.given)?,
             handling: Handling::take_from(&mut object.given)?,
             signing: RawSigning::take_from(&mut object.given)?,
             state: RawState::take_from(&mut object.given)?,
@@ -103,6 +107,7 @@ impl Document {
         Self {
             config: self.config.merge(later.config),
             discovery: self.discovery.merge(later.discovery),
+            packets: self.packets.merge(later.packets),
             handling: self.handling.merge(later.handling),
             signing: self.signing.merge(later.signing),
             state: self.state.merge(later.state),
@@ -123,6 +128,7 @@ impl Document {
         let shown = Self {
             config: self.config.shown(host_name),
             discovery: self.discovery.shown(),
+            packets: self.packets.with_defaults(),
             handling: self.handling.with_defaults(),
             signing: self.signing.with_defaults(),
             state: self.state.with_defaults(),

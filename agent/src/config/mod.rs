@@ -8,6 +8,7 @@ mod effective;
 mod handling;
 mod invalid;
 mod object;
+mod packets;
 mod raw;
 mod runtime;
 mod settings;

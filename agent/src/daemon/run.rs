@@ -15,7 +15,7 @@ use super::signals::{Caught, Signals};
 use super::source::{Loaded, Source, host_name};
 use super::{catalogue, network, node, reaper, supervisor};
 use crate::agent::announcer::Announcer;
-use crate::agent::{Agent, EVENTS_KEPT, events, join, key_age, pings, snapshot};
+use crate::agent::{Agent, NODE_EVENTS_KEPT, events, join, key_age, pings, snapshot};
 use crate::config::{Join, Settings, interfaces};
 use crate::demo::Demo;
 use crate::handler::Handlers;
@@ -105,7 +105,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
         .config(settings.protocol.clone())
         .protocol(settings.protocol_version)
         .tags(tags)
-        .event_capacity(EVENTS_KEPT);
+        .event_capacity(NODE_EVENTS_KEPT);
     if let Some(advertise) = &settings.advertise {
         options = options.advertise(resolve("advertise", advertise).await?);
     }

@@ -127,6 +127,7 @@ impl Source {
         settings
             .warnings
             .splice(..0, document.passed_over.iter().cloned());
+        settings.protocol.packet_budget = document.packets.size();
         let limit = document.state.limit();
         settings.protocol.state_size_limit = limit.map_err(|why| setup(&why))?;
         let configured_tags = settings.tags.clone();

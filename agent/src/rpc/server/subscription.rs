@@ -22,6 +22,9 @@ use crate::rpc::stream::Sink;
 /// How long a client may take none of what it is sent.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Bytes of event records that are collected for one write.
+const MAX_BATCH_BYTES: usize = 64 * 1024;
+
 /// Members in an event above which its record is put together on another thread than the node's.
 const MANY: usize = 100;
 
@@ -82,7 +85,15 @@ pub(super) async fn stream(
     mut stop: oneshot::Receiver<()>,
 ) -> io::Result<()> {
     let mut events = Feed::new(events, "event");
-    while let Some(event) = events.next(&mut stop).await {
+    let mut batch = Vec::new();
+    loop {
+        // Records that are ready together share a write.
+        if events.records.is_empty() || batch.len() >= MAX_BATCH_BYTES {
+            output.write(&std::mem::take(&mut batch)).await?;
+        }
+        let Some(event) = events.next(&mut stop).await else {
+            return output.write(&batch).await;
+        };
         if !filters.iter().any(|filter| filter.passes(&event)) {
             continue;
         }
@@ -101,7 +112,7 @@ pub(super) async fn stream(
                     true => spawn_blocking(write).await.map_err(io::Error::other)?,
                     false => write(),
                 };
-                output.write(&record).await?;
+                batch.extend(record);
             }
             AgentEvent::Query(query, _) => {
                 let record = QueryEventRecord {
@@ -111,7 +122,7 @@ pub(super) async fn stream(
                     name: query.name.to_string(),
                     payload: carried(&query.payload),
                 };
-                output.send(seq, "", Some(&record)).await?;
+                batch.extend(response(seq, "", Some(&record)));
             }
             AgentEvent::User(user, _) => {
                 let record = UserEventRecord {
@@ -121,11 +132,10 @@ pub(super) async fn stream(
                     payload: carried(&user.payload),
                     coalesce: user.coalesce,
                 };
-                output.send(seq, "", Some(&record)).await?;
+                batch.extend(response(seq, "", Some(&record)));
             }
         }
     }
-    Ok(())
 }
 
 /// A payload, if it is not empty.
