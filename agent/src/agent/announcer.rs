@@ -11,7 +11,7 @@ use serf_tokio::files::{FileError, save_tags};
 use serf_tokio::{CallError, Handle};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::catalogue::{Instance, RECORD_PREFIX};
 use crate::config::Settings;
@@ -21,7 +21,7 @@ use crate::service::{
     widest_tags,
 };
 
-/// How long a change of tags waits for its broadcast. The tags are set either way.
+/// How long an operator's change of tags waits for its broadcast. The tags are set either way.
 const BROADCAST_WAIT: Duration = Duration::from_secs(2);
 
 /// Check results that follow each other within this time are published together.
@@ -149,7 +149,7 @@ impl Announcer {
             new.current.remove(&instance.tag().0);
         }
         write_tags(&new).await?;
-        if let Err(error) = self.publish(&new.current).await {
+        if let Err(error) = self.publish(&new.current, BROADCAST_WAIT).await {
             new.current.clone_from(&own.current);
             write_tags(&new).await?;
             return Err(error.into());
@@ -206,7 +206,7 @@ impl Announcer {
             reason => reason,
         });
         if self.services.heartbeat(id, failure)? {
-            self.publish(&self.tags.lock().await.current).await?;
+            self.publish_services().await?;
         }
         Ok(())
     }
@@ -227,8 +227,7 @@ impl Announcer {
 
     /// Publishes and saves concurrently, so that a slow or full disk does not hold up a drain.
     async fn sync(&self) -> Result<(), ServiceError> {
-        let publish = async { self.publish(&self.tags.lock().await.current).await };
-        let (published, saved) = tokio::join!(publish, self.services.save());
+        let (published, saved) = tokio::join!(self.publish_services(), self.services.save());
         published?;
         saved
     }
@@ -239,9 +238,30 @@ impl Announcer {
         }
     }
 
+    /// Does not wait for the broadcast, which would delay the next change.
+    async fn publish_services(&self) -> Result<(), CallError> {
+        let own = self.tags.lock().await;
+        self.publish(&own.current, Duration::ZERO).await
+    }
+
+    /// Sets the node's tags, and waits at most `wait` for their broadcast.
+    async fn set_tags(&self, tags: Tags, wait: Duration) -> Result<(), CallError> {
+        // The node handles calls in order, so it has the tags when it answers this one.
+        let applied = async {
+            self.handle.local().await?;
+            sleep(wait).await;
+            Ok(())
+        };
+        tokio::select! {
+            biased;
+            broadcast = self.handle.set_tags(tags) => broadcast.map(drop),
+            applied = applied => applied,
+        }
+    }
+
     /// Sends the node what differs. Records are added before the tags change and removed after, because
     /// a tag without records is read as an instance of its own.
-    async fn publish(&self, own_tags: &Tags) -> Result<(), CallError> {
+    async fn publish(&self, own_tags: &Tags, wait: Duration) -> Result<(), CallError> {
         let Announcement { tags, records, .. } = Announcement::new(&self.instances(), own_tags);
         let state = self
             .handle
@@ -254,10 +274,8 @@ impl Announcer {
                 refused.push((key, value));
             }
         }
-        if self.handle.local().await?.tags() != tags
-            && let Ok(result) = timeout(BROADCAST_WAIT, self.handle.set_tags(tags)).await
-        {
-            result?;
+        if self.handle.local().await?.tags() != tags {
+            self.set_tags(tags, wait).await?;
         }
         for (key, _) in state.iter() {
             if key.starts_with(RECORD_PREFIX) && !records.contains_key(key) {
