@@ -159,13 +159,13 @@ impl RawDiscovery {
         let doubt_below = raw.doubt_below.unwrap_or_default();
         if !(0.0..=1.0).contains(&doubt_below) {
             return Err(format!(
-                "Invalid doubt_below: {doubt_below} (accepted are 0 to 1)"
+                "Invalid doubt_below: {doubt_below} (expected 0 to 1)"
             ));
         }
         let domain = raw.dns_domain.trim_matches('.').to_lowercase();
         if !dns::is_domain(&domain) {
             return Err(format!(
-                "Invalid dns_domain: '{domain}' (accepted are names such as serf and cluster.example)"
+                "Invalid dns_domain: '{domain}' (expected a name such as serf or cluster.example)"
             ));
         }
         let mut templates: Vec<Template> = Vec::new();
@@ -223,13 +223,19 @@ impl RawTemplate {
         }
         let wait = wait(&self.wait).ok_or_else(|| {
             let text = &self.wait;
-            invalid(&format!("wait is '{text}' (accepted are 2s and 2s:10s)"))
+            invalid(&format!(
+                "wait is '{text}' (expected a duration or range, such as 2s or 2s:10s)"
+            ))
         })?;
         let perms = match self.perms.as_str() {
             "" => None,
             text => match u32::from_str_radix(text, 8) {
                 Ok(perms) if perms <= 0o7777 => Some(perms),
-                _ => return Err(invalid(&format!("perms is '{text}' (accepted is 0644)"))),
+                _ => {
+                    return Err(invalid(&format!(
+                        "perms is '{text}' (expected an octal mode, such as 0644)"
+                    )));
+                }
             },
         };
         let given = |text: String| (!text.is_empty()).then_some(text);
@@ -348,10 +354,10 @@ mod tests {
                 r#"{"templates": [{"source": "a"}]}"#.to_owned(),
                 "destination are needed",
             ),
-            (r#"{"doubt_below": 2}"#.to_owned(), "accepted are 0 to 1"),
+            (r#"{"doubt_below": 2}"#.to_owned(), "expected 0 to 1"),
             (
                 r#"{"dns_domain": "a_b"}"#.to_owned(),
-                "'a_b' (accepted are names such as",
+                "'a_b' (expected a name such as",
             ),
         ] {
             let error = read(&text).unwrap_err();

@@ -15,7 +15,7 @@ flock 9
 read -r version || true
 case $version in
 '' | .* | *[!A-Za-z0-9._-]*)
-    echo "not a version: '$version' (accepted are letters, digits, '.', '_' and '-')" >&2
+    echo "not a version: '$version' (expected letters, digits, '.', '_' and '-')" >&2
     exit 1
     ;;
 esac

@@ -13,7 +13,7 @@ case ${1---list} in
     exit 0
     ;;
 *)
-    echo "accepted are --list and --host NAME, not $1" >&2
+    echo "expected --list or --host NAME, not $1" >&2
     exit 1
     ;;
 esac
