@@ -1,4 +1,4 @@
-//! What a [`Node`](crate::Node) asks of its caller, and what it is told about streams.
+//! The actions that a [`Node`](crate::Node) produces, and the stream inputs that it consumes.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -12,72 +12,72 @@ use crate::serf::key_report::KeyReport;
 use crate::serf::query::QueryKey;
 use crate::time::Instant;
 
-/// One thing the caller has to do, as answered by [`Node::poll_action`](crate::Node::poll_action).
+/// An operation for the driver to perform, returned by
+/// [`Node::poll_action`](crate::Node::poll_action).
 ///
-/// Bytes that go with an action have been appended to the buffer given to `poll_action`.
+/// If the action carries data, `poll_action` has appended it to the caller's buffer.
 #[derive(Debug, Clone, PartialEq)]
 #[must_use]
 pub enum Action {
     /// Send the appended bytes as one datagram from the node's gossip socket. Loss is expected
     /// and handled; a send error need not be reported.
     SendDatagram {
-        /// Where to.
+        /// The destination address.
         to: SocketAddr,
     },
     /// Dial `to` and report [`StreamInput::Opened`] or [`StreamInput::Failed`] under this id.
     OpenStream {
-        /// The id under which everything about this stream is reported.
+        /// The id to use for all inputs from this stream.
         id: StreamId,
-        /// Where to.
+        /// The address to connect to.
         to: SocketAddr,
     },
     /// Write the appended bytes to the stream, after what was written before.
     WriteStream {
-        /// Which stream.
+        /// The stream to write to.
         id: StreamId,
     },
-    /// Write out what is still buffered, then close. The id is not used again by the node, and
-    /// inputs for it are ignored from now on.
+    /// Flush and close the stream. The node never reuses the id, and ignores further inputs for it.
     CloseStream {
-        /// Which stream.
+        /// The stream to close.
         id: StreamId,
-        /// True if the exchange failed or took too long: close at once, flush nothing.
+        /// Whether to close without flushing, because the exchange failed or timed out.
         abort: bool,
     },
-    /// Hand this event to the application.
+    /// Deliver this event to the application.
     Event(Event),
-    /// Hand this answer to whoever asked the query.
+    /// Deliver this answer to the caller of [`Node::query`](crate::Node::query).
     Answer {
-        /// Which query.
+        /// The query that was answered.
         query: QueryKey,
-        /// What came back, from whom.
+        /// The answer and its sender.
         answer: Answer,
     },
-    /// A query of this node is over: nothing comes back any more.
+    /// A query sent by this node has ended. No more answers follow.
     QueryEnded {
-        /// Which query.
+        /// The query that ended.
         query: QueryKey,
-        /// What came back in all.
+        /// The totals of its answers.
         summary: QuerySummary,
     },
-    /// A command that was accepted earlier has ended.
+    /// An asynchronous command has completed.
     Done {
         /// The id that the command returned.
         id: CommandId,
-        /// How it ended.
+        /// The result of the command.
         outcome: Outcome,
     },
-    /// Nothing more to do. Call [`Node::handle_tick`](crate::Node::handle_tick) at this instant,
-    /// or feed other inputs before; `None` when the node has stopped and waits for nothing.
+    /// No actions remain. Call [`Node::handle_tick`](crate::Node::handle_tick) at this deadline;
+    /// other inputs may be passed in earlier. `None` means that the node has stopped.
     Wait(Option<Instant>),
 }
 
-/// Names a stream between the node and its caller; never reused within a run.
+/// Identifies a stream. A node never reuses an id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct StreamId(pub(crate) u64);
 
 impl StreamId {
-    /// The number behind the id, for tables and traces.
+    /// Returns the id as an integer.
     #[must_use]
     pub const fn as_u64(self) -> u64 {
         self.0
@@ -90,12 +90,12 @@ impl fmt::Debug for StreamId {
     }
 }
 
-/// Names a command that ends later with [`Action::Done`]; never reused within a run.
+/// Identifies a command that completes with [`Action::Done`]. A node never reuses an id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CommandId(pub(crate) u64);
 
 impl CommandId {
-    /// The number behind the id, for tables and traces.
+    /// Returns the id as an integer.
     #[must_use]
     pub const fn as_u64(self) -> u64 {
         self.0
@@ -108,14 +108,14 @@ impl fmt::Debug for CommandId {
     }
 }
 
-/// What happened on a stream, for [`Node::handle_stream`](crate::Node::handle_stream).
+/// An input for [`Node::handle_stream`](crate::Node::handle_stream).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamInput<'a> {
     /// A stream asked for by [`Action::OpenStream`] is connected.
     Opened,
-    /// Bytes arrived, cut anywhere.
+    /// Data was received. It need not end at a message boundary.
     Data(&'a [u8]),
-    /// The other side closed its direction in an orderly way.
+    /// The peer shut down its write half.
     Finished,
     /// The stream could not be opened or broke.
     Failed(StreamFailure),
@@ -125,17 +125,17 @@ pub enum StreamInput<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum StreamFailure {
-    /// Nobody listens there.
+    /// The connection was refused.
     Refused,
     /// No route to the address.
     Unreachable,
-    /// Not finished within `stream_timeout`.
+    /// The exchange exceeded `stream_timeout`.
     TimedOut,
     /// The other side closed or reset the connection before the exchange was complete.
     Reset,
-    /// The other side answered with something that is not of this protocol.
+    /// The peer's response violates the protocol.
     Protocol,
-    /// The other side sent a message of more than `max_stream_message` bytes, or said that it would.
+    /// The peer sent or announced a message larger than `max_stream_message`.
     TooLarge,
     /// The two sides speak incompatible protocol versions.
     Incompatible,
@@ -143,14 +143,14 @@ pub enum StreamFailure {
     Undecryptable,
     /// The two sides have different cluster labels.
     OtherCluster,
-    /// The other side refused, and said why; see [`Event::Declined`](crate::Event::Declined).
+    /// The peer rejected the exchange. [`Event::Declined`] has the reason.
     Declined,
-    /// Streams together held more unfinished messages than this node has room for.
+    /// Incomplete messages on all streams exceeded this node's buffer limit.
     Busy,
     /// Any other failure of the operating system.
     Other,
-    /// The application of the other side does not want this node, and said why; see
-    /// [`Event::Declined`](crate::Event::Declined).
+    /// The peer's admission control rejected this node. [`Event::Declined`]
+    /// has the reason.
     NotAdmitted,
 }
 
@@ -161,38 +161,41 @@ impl fmt::Display for StreamFailure {
             Self::Unreachable => "address unreachable",
             Self::TimedOut => "timed out",
             Self::Reset => "connection closed before the exchange was complete",
-            Self::Protocol => "the answer is not of this protocol",
-            Self::TooLarge => "the answer is larger than accepted",
+            Self::Protocol => "the response violates the protocol",
+            Self::TooLarge => "the response exceeds the size limit",
             Self::Incompatible => "incompatible protocol versions",
             Self::Undecryptable => {
                 "the two sides have no encryption key in common, or only one of them encrypts"
             }
             Self::OtherCluster => "the other side belongs to another cluster (its label differs)",
             Self::Declined => "the other side refused",
-            Self::Busy => "too many large messages under way at once",
+            Self::Busy => "too many large messages in progress",
             Self::Other => "connection failed",
             Self::NotAdmitted => "the other side does not admit this node",
         })
     }
 }
 
-/// How a command ended.
+/// The result of an asynchronous command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Outcome {
-    /// End of [`Node::join`](crate::Node::join): every address was tried.
+    /// [`Node::join`](crate::Node::join) has tried every address.
     Join {
         /// The addresses with which state was exchanged.
         contacted: Vec<SocketAddr>,
-        /// The others, and why not.
+        /// The addresses that failed, each with its error.
         failed: Vec<(SocketAddr, StreamFailure)>,
     },
-    /// End of a command that spreads a message: leave, force-leave, a change of tags.
+    /// A leave, force-leave or tag update has been broadcast. This does not imply that every member
+    /// has received it.
     Spread {
-        /// True if the message was sent as often as the retransmit limit asks, or if there was
-        /// nobody to tell; false if `broadcast_timeout` passed first.
+        /// Whether the broadcast finished within `broadcast_timeout`.
+        ///
+        /// A tree broadcast finishes when this node's responsive children have acknowledged it. A
+        /// gossiped message finishes at its retransmit limit, or immediately if there are no peers.
         complete: bool,
-        /// In how many packets it has been sent so far.
+        /// The number of copies acknowledged by children, or sent by gossip, so far.
         packets: u32,
     },
     /// End of [`Node::key_operation`](crate::Node::key_operation).

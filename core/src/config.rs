@@ -1,4 +1,4 @@
-//! Settings: what the user chooses ([`Config`]) and what the protocol runs on ([`Params`]).
+//! Node settings ([`Config`]) and their validated form ([`Params`]).
 
 use alloc::sync::Arc;
 use core::fmt;
@@ -14,23 +14,23 @@ use crate::tags::Tags;
 use crate::wire::Wires;
 use crate::wire::label::Label;
 
-/// Who a node is: what it announces about itself.
+/// The identity that a node advertises to the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
     /// Its name, unique in the cluster.
     pub name: Name,
-    /// The address others reach it at, for datagrams and streams alike. Never unspecified.
+    /// The advertised address for datagrams and streams. Must not be unspecified.
     pub addr: SocketAddr,
     /// Its tags.
     pub tags: Tags,
     /// The protocol versions it announces.
     pub versions: Versions,
-    /// The label of its cluster: whoever has another one is not heard. None by default.
+    /// The cluster label. Traffic with a different label is dropped. Empty by default.
     pub label: Label,
 }
 
 impl Identity {
-    /// An identity without tags, speaking the current protocol versions.
+    /// Creates an identity with no tags and the current protocol versions.
     #[must_use]
     pub fn new(name: Name, addr: SocketAddr) -> Self {
         Self {
@@ -54,8 +54,8 @@ pub struct Lifeguard {
     /// of this process do not count, and the node pings a suspect itself before marking it as
     /// failed. Off: the timeout is always the shortest, and dead messages are accepted unverified.
     pub suspicion: bool,
-    /// Buddy system: a probe of a suspected member tells it of the suspicion first of all.
-    /// Off: it learns by ordinary gossip.
+    /// Buddy system: a probe of a suspect carries the suspicion, so that the suspect can refute it
+    /// immediately. If disabled, the suspect learns of it by gossip.
     pub buddy: bool,
 }
 
@@ -79,16 +79,17 @@ impl Lifeguard {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default = "Config::lan")]
 pub struct Config {
-    /// Time between two probes. Lower detects failures sooner and sends more; the suspicion
-    /// timeout scales with it.
+    /// The interval between probes. Lower values detect failures sooner but use more bandwidth. The
+    /// suspicion timeout scales with this value.
     pub probe_interval: Duration,
-    /// How long to wait for a direct ack before asking helpers. Lower reacts sooner but asks
-    /// for help needlessly on slow links; should be the 99th percentile of round-trip time.
+    /// How long to wait for a direct ack before probing indirectly. Set it to about the 99th
+    /// percentile of the round-trip time.
     pub probe_timeout: Duration,
-    /// How many helpers probe indirectly. More mask packet loss better and send more.
+    /// The number of peers asked to probe indirectly. Higher values tolerate more packet loss but
+    /// use more bandwidth.
     pub indirect_checks: u8,
-    /// Also try a stream when a direct probe fails. Off saves connections where datagrams are
-    /// known to work; on keeps members alive whose datagrams are filtered.
+    /// Whether to fall back to a stream when a direct probe fails. This prevents false positives
+    /// where datagrams are filtered, at the cost of extra connections.
     pub stream_ping: bool,
     /// Suspicion timeout, as a multiple of `log10(members) * probe_interval`. Raising it gives
     /// slow members longer to refute and delays detection.
@@ -106,85 +107,91 @@ pub struct Config {
     pub awareness_max: u8,
     /// Which parts of Lifeguard are on.
     pub lifeguard: Lifeguard,
-    /// Time between two rounds of gossip while there is much to say. Lower spreads news faster in
+    /// The interval between gossip rounds under load. Lower values spread updates faster but send
     /// more packets.
     pub gossip_interval: Duration,
-    /// How many rounds of gossip are saved up while there is nothing to say: something new is passed
-    /// on at once, and so often in quick succession. More spreads news faster when there is a little
-    /// all the time; zero has all news wait for the next interval.
+    /// The number of gossip rounds that an idle node may send without waiting for
+    /// `gossip_interval`. At most 64.
+    ///
+    /// Zero makes every update wait for the next interval. The node then also gossips its own
+    /// events, queries and tags instead of using the broadcast tree, so its events are unordered.
     pub gossip_burst: u8,
-    /// How many members each round of gossip is sent to. More spreads faster and sends more.
+    /// The gossip fan-out: the number of peers per round. Higher values spread updates faster but
+    /// use more bandwidth.
     pub gossip_nodes: u8,
-    /// How long after its death a member is still sent gossip, so that it can refute. Raising it
-    /// mends false deaths for longer, and sends more to those that are really gone.
+    /// How long a failed member still receives gossip, so that it can refute a false positive.
     pub gossip_to_dead: Duration,
-    /// How often a message is sent, as a multiple of `log10(members)`. Raising it makes it
-    /// likelier that everybody hears by gossip alone and sends more.
+    /// The retransmit limit for gossip, as a multiple of `log10(members)`. Higher values make
+    /// gossip more reliable but use more bandwidth.
     pub retransmit_mult: u32,
-    /// Time between two full state exchanges with a random member, unless probes show that others hold
-    /// the same; grows with the cluster. Zero turns all of them off but those of joins, also those with
-    /// members that hold something else.
+    /// The base interval between push/pulls (full state exchanges) with a random member. It scales
+    /// with the cluster size, and a push/pull is skipped while checksums on probes match.
+    ///
+    /// Zero disables periodic push/pull and the checksums. Joins still exchange state, and gaps
+    /// that a later broadcast reveals are still repaired.
     pub push_pull_interval: Duration,
-    /// Longest time that each phase of a stream exchange may take: for the one who dials, until there
-    /// is a connection, until the answer begins, and until its last byte; for the other, until all is
-    /// read, and until all is written.
+    /// The timeout for each phase of a stream exchange. For an outbound stream, the phases end with
+    /// the connection, the first byte of the response and its last byte. For an inbound stream,
+    /// they are reading and writing.
     pub stream_timeout: Duration,
-    /// For how long the name of a failed member is kept for its old address. Raising it protects a
-    /// member that stood still from a namesake; lowering it lets the replacement of a machine that
-    /// crashed take part sooner. Zero: it may as soon as the old one is found dead.
+    /// How long a failed member's name stays reserved for its old address. Higher values protect a
+    /// stalled member's name; lower values let a replacement join sooner. Zero releases the name as
+    /// soon as the member has failed.
     pub dead_reclaim: Duration,
-    /// Longest wait for a message to have been spread, in `leave`, `force_leave` and `set_tags`.
+    /// How long `leave`, `force_leave` and `set_tags` wait for their broadcast.
     pub broadcast_timeout: Duration,
-    /// How long to linger after a leave has been spread, so that others can pass it on.
+    /// How long the node keeps running after broadcasting its leave, so that the leave can
+    /// propagate.
     pub leave_propagate_delay: Duration,
-    /// Time between two attempts to reach a random failed member again, or a seed of a former join at
-    /// whose address no member is known. Lower heals partitions sooner and dials dead addresses more
-    /// often; zero turns them off.
+    /// The interval between attempts to reconnect to a random failed member, or to an earlier seed
+    /// that is not a known member. Lower values heal partitions sooner. Zero disables reconnection.
     pub reconnect_interval: Duration,
     /// How long a failed member is remembered and retried. At most 30 days. Raising it lets longer
     /// partitions heal without a seed; lowering it frees memory, and names, sooner.
     pub reconnect_timeout: Duration,
-    /// How long a member that left is remembered, so that stale news cannot revive it. At most
-    /// 30 days.
+    /// How long a member that left is retained, so that stale updates cannot revive it. At most 30
+    /// days.
     pub tombstone_timeout: Duration,
-    /// Time between two searches for members to forget, at most a day. Lower forgets them closer to
-    /// their time and looks at all members more often.
+    /// The interval between scans for expired members. At most one day.
     pub reap_interval: Duration,
-    /// Bytes a user event may have, encoded. Raising it lets applications say more at once, at the
-    /// expense of everything else in the packet; at most 9,216. An event that does not fit in a packet
-    /// is fetched by each member over a stream.
+    /// The maximum encoded size of a user event in bytes, up to 9,216. An event larger than a
+    /// packet is fragmented; legacy members receive it by push/pull.
     pub user_event_size_limit: usize,
-    /// How many times of the event clock are remembered, to deliver each event once and to tell
-    /// newcomers. Raising it bridges longer absences and takes memory.
+    /// The size of the user event history. Higher values let a member recover from a longer outage,
+    /// but use more memory.
+    ///
+    /// The node keeps `event_buffer` × 4 KiB of events for repair, and up to the same amount of
+    /// events that arrived out of order. This is also the window, in Lamport times, for replay on
+    /// join and for deduplicating gossiped events.
     pub event_buffer: u64,
-    /// Bytes a query may have, encoded; at most 9,216. No query that does not fit in a packet is
-    /// accepted.
+    /// The maximum encoded size of a query in bytes, up to 9,216. A query must also fit in one
+    /// packet.
     pub query_size_limit: usize,
-    /// Bytes an answer to a query may have, encoded; at most 9,216. One that passes it only in the
-    /// envelope in which it is relayed is not relayed. Raising it lets answers say more: each goes in
-    /// one datagram then, whatever `packet_budget` is.
+    /// The maximum encoded size of a query response in bytes, up to 9,216. A response is not
+    /// relayed if the relay envelope would exceed this limit. If the limit is raised, a response
+    /// datagram may exceed `packet_budget`.
     pub query_response_size_limit: usize,
-    /// How many times of the query clock are remembered, to deliver each query once.
+    /// The window for deduplicating queries, in Lamport times.
     pub query_buffer: u64,
     /// A member that comes back within this time of having failed counts as flapping.
     pub flap_timeout: Duration,
-    /// Whether members measure how far apart they are: each ack then says where its sender is.
-    /// Off saves some 50 bytes per ack and the arithmetic.
+    /// Whether to maintain network coordinates for round-trip estimates. They add about 50 bytes to
+    /// each ack.
     pub coordinates: bool,
-    /// Of how many members the coordinates are kept, those met last. Raising it takes about 70
-    /// bytes each.
+    /// The maximum number of cached peer coordinates, at about 70 bytes each. The most recent are
+    /// kept.
     pub max_coordinates: u32,
-    /// Which wires the node speaks and understands.
+    /// The wire formats that the node sends and accepts.
     pub wires: Wires,
-    /// Whether to compress packets of the memberlist wire, where that makes them shorter. On saves
-    /// bytes and takes ten times the time. The native wire has no compression.
+    /// Whether to compress memberlist packets when that makes them smaller. Encoding takes about
+    /// ten times as long. The native wire format is never compressed.
     pub compress_packets: bool,
-    /// The same for what goes over streams of the memberlist wire.
+    /// Whether to compress memberlist stream messages.
     pub compress_streams: bool,
-    /// Whether to refuse what is not encrypted, where there are keys. Off is for moving a running
-    /// cluster to encryption, one node at a time: first accept both, then encrypt, then verify.
+    /// Whether to reject plaintext when a keyring is set. Disable it to migrate a running cluster
+    /// to encryption: first accept both, then encrypt, then verify.
     pub verify_incoming: bool,
-    /// Whether to encrypt, where there are keys.
+    /// Whether to encrypt outgoing traffic when a keyring is set.
     pub verify_outgoing: bool,
     /// Bytes that the state of a node may have, that of each other one included: keys, values, and 32 for
     /// each key. The same for all nodes of a cluster, or some refuse what others say. At most 1 MiB, and
@@ -192,29 +199,28 @@ pub struct Config {
     pub state_size_limit: usize,
     /// Bytes that the states of all nodes may have together. What is above is turned away and counted.
     pub state_total_limit: usize,
-    /// Whether to ask the others who keeps the name when two nodes claim this node's, and to stop
-    /// if it is the other one. Off leaves both as they are.
+    /// Whether to hold a vote when another node claims this node's name, and to stop after losing
+    /// it. If disabled, both nodes keep running.
     pub resolve_conflicts: bool,
-    /// Bytes a datagram may have, but for answers to queries. Raising it packs more news in a packet
-    /// and risks fragmentation; 508 to 65,507.
+    /// The maximum datagram size in bytes, from 508 to 65,507. Query responses may exceed it.
+    /// Values above the path MTU minus 48 risk IP fragmentation.
     pub packet_budget: usize,
-    /// Bytes a received stream message may have; larger ones are refused before they are read.
+    /// The maximum size of a received stream message in bytes. Larger messages are rejected unread.
     pub max_stream_message: usize,
-    /// Streams that peers may have open to this node at once; more are refused. What they have
-    /// sent of unfinished messages may take four times `max_stream_message` in all; a stream that
-    /// would take more is given up.
+    /// The maximum number of concurrent inbound streams. Together they may buffer four times
+    /// `max_stream_message`; a stream that would exceed this is closed.
     pub max_inbound_streams: usize,
-    /// Members remembered at once, of any status. When full, those longest gone make room; live
-    /// ones are refused and counted.
+    /// The maximum number of members of any status. A full table evicts the members that have been
+    /// gone longest. If there are none, new members are dropped and counted.
     pub max_members: u32,
-    /// Indirect probes made for others at once; more are refused.
+    /// The maximum number of concurrent indirect probes on behalf of peers.
     pub max_helper_probes: usize,
-    /// Actions that may wait to be polled. A caller that drains as it should never comes near.
+    /// The number of pending actions above which new ones may be dropped.
     pub max_pending_actions: usize,
 }
 
 impl Config {
-    /// For nodes in one data centre.
+    /// Returns the defaults for a single data centre.
     #[must_use]
     pub const fn lan() -> Self {
         Self {
@@ -266,7 +272,7 @@ impl Config {
         }
     }
 
-    /// For nodes in several data centres.
+    /// Returns the defaults for a cluster that spans data centres.
     #[must_use]
     pub const fn wan() -> Self {
         Self {
@@ -282,7 +288,7 @@ impl Config {
         }
     }
 
-    /// For nodes on one machine.
+    /// Returns the defaults for nodes on one host.
     #[must_use]
     pub const fn local() -> Self {
         Self {
@@ -305,7 +311,7 @@ impl Default for Config {
     }
 }
 
-/// Checked settings, shared by clones: ten thousand simulated nodes hold one copy.
+/// A validated [`Config`]. Clones share one allocation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Config", into = "Config")]
 pub struct Params(Arc<Config>);
@@ -325,10 +331,10 @@ impl From<Params> for Config {
 }
 
 impl Params {
-    /// Checks the settings.
+    /// Validates the settings.
     ///
     /// # Errors
-    /// Names the field that is out of bounds, its value and what is accepted.
+    /// Fails if a field is out of range. The error names the field, its value and the valid range.
     pub fn new(config: Config) -> Result<Self, ConfigError> {
         const DAY: Duration = Duration::from_secs(24 * 3600);
         const MONTH: Duration = Duration::from_secs(30 * 24 * 3600);
@@ -440,7 +446,7 @@ pub struct ConfigError {
 }
 
 impl ConfigError {
-    /// The field of [`Config`] that is wrong.
+    /// Returns the name of the invalid [`Config`] field.
     #[must_use]
     pub fn field(&self) -> &'static str {
         self.field

@@ -1,4 +1,4 @@
-//! Why a command was refused. Input from the network never ends up here: it is counted instead.
+//! Command errors. Invalid network input is counted instead of being returned as an error.
 
 use alloc::string::String;
 use core::fmt;
@@ -7,49 +7,49 @@ use core::net::SocketAddr;
 use crate::member::{InvalidName, Name, Status, Versions};
 use crate::serf::limits::SizeError;
 
-/// A command that was not accepted; nothing has changed.
+/// The reason why a command was rejected. A rejected command has no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CommandError {
     /// The node is leaving or has left.
     NotRunning,
-    /// A leave was asked for before.
+    /// A leave is already in progress.
     AlreadyLeaving,
     /// `join` was given no address.
     NoSeeds,
-    /// `join` was given more addresses than it takes at once.
+    /// `join` was given too many addresses.
     TooManySeeds {
-        /// How many.
+        /// The number of addresses.
         count: usize,
-        /// At most how many.
+        /// The maximum number.
         limit: usize,
     },
     /// The encoded tags do not fit in a member's metadata.
     TagsTooLarge {
-        /// Their encoded size in bytes.
+        /// The encoded size in bytes.
         size: usize,
-        /// The most bytes they may take.
+        /// The maximum size in bytes.
         limit: usize,
     },
     /// A user event or a query is too large.
     TooLarge(SizeError),
-    /// A query has more filters than a member would look at.
+    /// A query has too many filters.
     TooManyFilters {
-        /// How many.
+        /// The number of filters.
         count: usize,
-        /// At most how many.
+        /// The maximum number.
         limit: usize,
     },
-    /// A tag filter is not a regular expression, or one that takes too much memory.
+    /// A tag filter is an invalid regular expression, or exceeds the memory limit.
     BadFilter {
         /// The key of the tag.
         key: String,
         /// The expression.
         pattern: String,
     },
-    /// A query, from a node that speaks a Serf protocol without queries.
+    /// The node's Serf protocol version does not support queries.
     NoQueries {
-        /// The version it speaks.
+        /// The version in use.
         spoken: u8,
     },
     /// A message, to a name that no member has here.
@@ -69,9 +69,9 @@ pub enum CommandError {
         /// The member.
         name: Name,
     },
-    /// No member can have the name that was given.
+    /// The member name is invalid.
     InvalidName(InvalidName),
-    /// The advertised address has no IP address or no port that others could reach.
+    /// The advertised address has an unspecified IP address or port.
     UnspecifiedAddress {
         /// The address.
         addr: SocketAddr,
@@ -90,9 +90,9 @@ pub enum CommandError {
         /// At most how many.
         limit: usize,
     },
-    /// Too many commands of this kind are under way.
+    /// Too many commands of this kind are in progress.
     Busy {
-        /// At most how many.
+        /// The maximum number.
         limit: usize,
     },
     /// The node cannot broadcast as fast as it is asked to. Retry once
@@ -109,7 +109,7 @@ impl fmt::Display for CommandError {
             Self::TooManySeeds { count, limit } => {
                 write!(
                     f,
-                    "{count} addresses to join were given, at most {limit} are taken at once"
+                    "cannot join {count} addresses at once; the limit is {limit}"
                 )
             }
             Self::TagsTooLarge { size, limit } => {
@@ -129,10 +129,7 @@ impl fmt::Display for CommandError {
                  release, or its tags take all the room in which it would say so"
             ),
             Self::TooManyFilters { count, limit } => {
-                write!(
-                    f,
-                    "the query has {count} filters, at most {limit} are looked at"
-                )
+                write!(f, "the query has {count} filters; the limit is {limit}")
             }
             Self::BadFilter { key, pattern } => write!(
                 f,
@@ -147,7 +144,7 @@ impl fmt::Display for CommandError {
             Self::UnspecifiedAddress { addr } => {
                 write!(
                     f,
-                    "{addr} cannot be advertised: others need an IP address and a port"
+                    "{addr} cannot be advertised: peers need a specific IP address and a port"
                 )
             }
             Self::BadStateKey { size, limit } => {
@@ -164,7 +161,9 @@ impl fmt::Display for CommandError {
             Self::Overloaded => {
                 f.write_str("the broadcast queue is full; retry later, or send more slowly")
             }
-            Self::Busy { limit } => write!(f, "{limit} such commands are under way already"),
+            Self::Busy { limit } => {
+                write!(f, "{limit} commands of this kind are already in progress")
+            }
         }
     }
 }

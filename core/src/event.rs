@@ -1,4 +1,4 @@
-//! What the application is told: one typed stream, with the cause in it.
+//! The events that a node delivers to the application.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -13,16 +13,16 @@ use crate::serf::clock::LamportTime;
 use crate::serf::event::UserEvent;
 use crate::serf::query::Query;
 
-/// Something the application may want to know.
+/// A notification for the application.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Event {
     /// The membership changed.
     Member(MemberEvent),
-    /// An application on some member, perhaps this one, sent an event to all.
+    /// A member, possibly this node, broadcast a user event.
     User(UserEvent),
-    /// An application on some member, perhaps this one, asks something; answer with
+    /// A member, possibly this node, sent a query. Answer it with
     /// [`Node::respond`](crate::Node::respond).
     Query(Query),
     /// An application on another member, or this one, sent a message to this node alone.
@@ -32,45 +32,43 @@ pub enum Event {
         /// What it says.
         payload: Arc<[u8]>,
     },
-    /// User events of these times are lost to this node: it has received none of them, and would
-    /// refuse them now, as it does not remember so far back. It was away for too long, or they were
-    /// lost on the way or came later than `event_buffer` others.
+    /// At least one user event with a Lamport time in `from..until` was lost.
     ///
-    /// Clocks move on only as events are sent, so that each of these times had one at least, unless
-    /// a clock was forged. Each is named once, the earlier ones first. Not named are:
+    /// Repair could not recover the event, for example because the node was disconnected for longer
+    /// than its peers' history reaches. Losses are tracked per sender, so ranges may overlap or
+    /// arrive out of order, and other senders' events in the range may have been delivered. Events
+    /// that predate the node's join or snapshot are not reported.
     ///
-    /// - a time of which this node had an event, although others of the same time may be lost. Only
-    ///   after it was restored does what it had until it was in touch not count.
-    /// - what was before it was in the cluster: before its first state exchange, before the
-    ///   snapshot that it went on from, or ignored by a join.
+    /// For gossiped events, such as those from HashiCorp's agents, the report is approximate: it
+    /// covers the Lamport times that left the `event_buffer` window without any event.
     EventsMissed {
-        /// The first such time.
+        /// The start of the range, inclusive.
         from: LamportTime,
-        /// The first time after them.
+        /// The end of the range, exclusive.
         until: LamportTime,
     },
     /// A member is suspected of having failed; it has the suspicion timeout to refute that.
     Suspected {
         /// The suspect.
         member: Member,
-        /// Who accuses it: this node's own name if its own probe failed.
+        /// The accuser. This is the local node if its own probe failed.
         by: Name,
     },
-    /// Somebody accused this node of having failed, and it told them otherwise.
+    /// This node refuted a claim that it had failed.
     Refuted {
         /// The accuser, where the message named one.
         accuser: Option<Name>,
         /// The incarnation that the refutation carries.
         incarnation: u32,
     },
-    /// Somebody is left out of the membership, although others may hold it for a member. Said at most
-    /// once an hour of each.
+    /// A node was excluded from the local membership, although peers may accept it. Emitted at most
+    /// once per hour for each node.
     Excluded {
-        /// Its name, in which U+FFFD stands for what is not UTF-8.
+        /// The node's name, with invalid UTF-8 replaced by U+FFFD.
         name: String,
         /// Its address.
         addr: SocketAddr,
-        /// Why.
+        /// The reason for the exclusion.
         why: Exclusion,
     },
     /// The [state](crate::NodeState) of a member has changed, this node's own included; see
@@ -79,9 +77,8 @@ pub enum Event {
         /// The member.
         member: Name,
     },
-    /// Somebody unknown has announced itself, and becomes a member when it is
-    /// [admitted](crate::Node::admit). Only where the node was [told to
-    /// ask](crate::Node::ask_of_newcomers).
+    /// An unknown node is waiting for [`Node::admit`](crate::Node::admit). Emitted only after
+    /// [`Node::ask_of_newcomers`](crate::Node::ask_of_newcomers).
     Newcomer(Member),
     /// Two nodes claim the same name.
     NameConflict {
@@ -90,36 +87,34 @@ pub enum Event {
         /// The address of the other claimant.
         claimant: SocketAddr,
     },
-    /// A vote about this node's name is over, which another node claims, too. After it has lost
-    /// one, the node stops: it cannot be in the cluster.
+    /// A vote on a conflict over this node's name has ended. The node stops if it lost.
     NameVote {
         /// The address of the other claimant.
         rival: SocketAddr,
-        /// Members that know this node by the name.
+        /// The number of votes for this node.
         for_me: usize,
-        /// Members that know the other one.
+        /// The number of votes for the rival.
         for_rival: usize,
-        /// True if those are more than a half and a sixteenth of all.
+        /// Whether the rival received more than 9/16 of the votes.
         lost: bool,
     },
-    /// Something came that no key of this node decrypts. Said at most every 30 seconds.
+    /// A message could not be decrypted with any key. Emitted at most every 30 seconds.
     Undecryptable {
-        /// Where it came from.
+        /// The source address.
         from: SocketAddr,
-        /// True if nothing else could be decrypted of late either: this node is alone although
-        /// there are others.
+        /// Whether all recent traffic failed to decrypt, which means that the node is isolated.
         all: bool,
     },
-    /// After [`Undecryptable`](Self::Undecryptable) with `all`, something could be decrypted again.
+    /// Decryption succeeded again after [`Undecryptable`](Self::Undecryptable) with `all` set.
     Decrypting,
-    /// A key operation was done, or the keys of this node were replaced: save them, see
-    /// [`Node::keyring`](crate::Node::keyring). They may be the same as before.
+    /// A key operation ran, or the keyring was replaced. The application should persist
+    /// [`Node::keyring`](crate::Node::keyring), which may be unchanged.
     KeyringChanged,
     /// A peer refused a stream of this node.
     Declined {
         /// The peer.
         peer: SocketAddr,
-        /// Its words, cut to 200 bytes.
+        /// The peer's reason, truncated to 200 bytes.
         reason: String,
     },
     /// A member answers over streams but not to datagrams: they are being lost or filtered.
@@ -134,14 +129,14 @@ pub enum Event {
     },
 }
 
-/// Why somebody cannot be a member.
+/// The reason why a node is excluded from the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Exclusion {
-    /// It speaks a protocol version that this node does not understand, or the other way round.
+    /// Its protocol versions are incompatible with this node's.
     Versions(Versions),
-    /// Its name cannot be one.
+    /// Its name is invalid.
     Name(InvalidName),
     /// The application has refused it, for this reason.
     Refused(String),
@@ -174,7 +169,7 @@ pub struct MemberEvent {
     pub kind: MemberEventKind,
     /// The member after the change.
     pub member: Member,
-    /// Why.
+    /// The cause of the change.
     pub cause: Cause,
 }
 
@@ -184,7 +179,7 @@ pub enum MemberEventKind {
     /// It joined, or came back.
     #[serde(rename = "member-join")]
     Join,
-    /// It left of its own will, or was declared to have left.
+    /// The member left gracefully, or was forced to leave.
     #[serde(rename = "member-leave")]
     Leave,
     /// It failed.
@@ -193,13 +188,13 @@ pub enum MemberEventKind {
     /// Its tags or its address changed.
     #[serde(rename = "member-update")]
     Update,
-    /// It was failed or gone for so long that it is forgotten.
+    /// The failed or departed member was removed from the member table.
     #[serde(rename = "member-reap")]
     Reap,
 }
 
 impl MemberEventKind {
-    /// The name that event handlers and RPC clients know it by, such as `member-join`.
+    /// Returns the name used by event handlers and RPC clients, such as `member-join`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -225,10 +220,9 @@ impl fmt::Display for MemberEventKind {
 pub enum Cause {
     /// It announced itself, directly or through others.
     Announced,
-    /// It said that it leaves, or an operator somewhere else said so for it.
+    /// The member announced its leave, or an operator forced it on another node.
     Departed,
-    /// It had failed and was taken to have left, but has joined again since that was said, and
-    /// failed after that.
+    /// A failed member was marked as left, but had rejoined after that leave and before it failed.
     LeaveWithdrawn,
     /// It was accused and did not refute within the suspicion timeout of this node.
     SuspicionExpired {
@@ -237,17 +231,17 @@ pub enum Cause {
     },
     /// Another member declared it failed, and it did not answer this node's pings either.
     Declared {
-        /// Who declared it.
+        /// The member that declared the failure.
         by: Name,
     },
-    /// An operator asked for it to be treated as gone.
+    /// An operator forced the member to leave.
     ForceLeft {
         /// The member at which the operator asked.
         by: Name,
     },
     /// It stayed failed or gone past the configured time.
     Expired,
-    /// The member table was full and the longest gone made room.
+    /// The member table was full, and this member had been gone longest.
     Evicted,
     /// It was [banned](crate::Node::set_bans).
     Banned,

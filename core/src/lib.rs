@@ -1,35 +1,34 @@
-//! Serf's gossip protocol as a pure state machine: who is in the cluster, who has failed, who left.
+//! A sans-IO implementation of Serf: cluster membership, failure detection, events and queries.
 //!
-//! [`Node`] is one participant. It reads no clock, opens no socket, draws no randomness of its own
-//! and calls nobody back. Datagrams, stream bytes and the time go in; [`Action`]s come out. Whoever
-//! drives it, an adapter for some runtime or a simulator, keeps these six rules:
+//! A [`Node`] is the state machine of one cluster member. It performs no I/O, reads no clock or
+//! entropy source, and has no callbacks. It consumes datagrams, stream data and the current time,
+//! and produces [`Action`]s. Its driver, such as a runtime adapter or a simulator, follows six
+//! rules:
 //!
-//! 1. **Feed.** Hand in what happened, in any order and as many as there are at once:
-//!    [`handle_datagram`](Node::handle_datagram), [`accept_stream`](Node::accept_stream) and
+//! 1. **Feed.** Pass in any number of inputs, in any order:
+//!    [`handle_datagram`](Node::handle_datagram), [`accept_stream`](Node::accept_stream),
 //!    [`handle_stream`](Node::handle_stream), commands such as [`join`](Node::join), and
-//!    [`handle_tick`](Node::handle_tick) when the time it asked for has come.
-//! 2. **Drain.** Then call [`poll_action`](Node::poll_action) and carry out what it says, until it
-//!    says [`Action::Wait`]. Only then is the deadline known, so it cannot be stale.
-//! 3. **Sleep** until that deadline or the next input, whichever comes first. With `Wait(None)` the
-//!    node has left the cluster and the loop is over.
-//! 4. **Read before you tick.** After a late wake-up, hand in what the sockets hold before the
-//!    tick: the ack that a timer is about to miss is often there already.
-//! 5. **Time** is an [`Instant`], nanoseconds since any start you like, the same for all calls.
-//!    Read the clock once per wake-up. It never needs to be right, only to go forward; if it goes
-//!    back, that is counted and taken as standing still.
-//! 6. **Randomness** is the 32-byte seed given at the start. Draw it from the system's entropy; in
-//!    a test, choose it. The same seed and the same inputs give the same actions, on every
-//!    platform.
+//!    [`handle_tick`](Node::handle_tick) once the deadline has passed.
+//! 2. **Drain.** Call [`poll_action`](Node::poll_action) and perform each action, until it returns
+//!    [`Action::Wait`] with the next deadline.
+//! 3. **Sleep** until that deadline or the next input. `Wait(None)` means that the node has
+//!    stopped.
+//! 4. **Read before you tick.** After a late wake-up, read the sockets first. They often contain
+//!    the ack that is about to time out.
+//! 5. **Time** is an [`Instant`]: nanoseconds since an epoch of your choice. Read a monotonic clock
+//!    once per wake-up. The node counts and ignores a backward step.
+//! 6. **Randomness** comes from a 32-byte seed. Use system entropy in production and a fixed seed
+//!    in tests. The same seed and inputs produce the same actions on every platform.
 //!
-//! Input from the network never causes an error or a panic: what cannot be used is dropped and
-//! counted, see [`Counters`]. Every table and queue is bounded, see [`Config`]. Commands fail with
-//! a [`CommandError`], having changed nothing; those that take time answer with a [`CommandId`]
-//! and end in [`Action::Done`].
+//! Network input never causes an error or a panic. Invalid input is dropped and recorded in
+//! [`Counters`]. All tables and queues are bounded; see [`Config`]. A command that returns a
+//! [`CommandError`] has no effect. Asynchronous commands return a [`CommandId`] and complete with
+//! [`Action::Done`].
 //!
 //! # The loop
 //!
-//! Two nodes and a network of two queues, in full. An adapter has sockets instead of queues and a
-//! timer instead of `now = deadline`; the loop is the same.
+//! This example connects two nodes through an in-memory queue. A runtime adapter runs the same loop
+//! with sockets and a timer.
 //!
 //! ```
 //! use std::collections::VecDeque;
@@ -46,7 +45,7 @@
 //! ];
 //! nodes[1].join(&[addrs[0]], now)?;
 //!
-//! // What is under way: a datagram, or something that happened on a stream.
+//! // A datagram or stream input in flight.
 //! enum Parcel { Datagram(Vec<u8>), Dialled(StreamId), Opened(StreamId), Data(StreamId, Vec<u8>) }
 //! let mut network: VecDeque<(usize, Parcel)> = VecDeque::new();
 //! let mut other_end = std::collections::BTreeMap::new();
@@ -102,7 +101,8 @@
 //!
 //! # The source
 //!
-//! `ARCHITECTURE.md` has the layers and the rules. Here are, from the bottom to the top:
+//! `ARCHITECTURE.md` describes the layers and their invariants. From the bottom up, the modules
+//! are:
 //!
 //! - `action`, `event`, `member`, `name`, `config`, `error`, `stats`, `tags`, `time`, `rng`: the
 //!   vocabulary: what goes in and out, settings, counters, time, randomness

@@ -38,7 +38,7 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// What this implementation speaks.
+    /// The versions of this implementation.
     pub const CURRENT: Self = Self {
         protocol_min: 1,
         protocol_max: 5,
@@ -89,9 +89,10 @@ impl Versions {
     /// The Serf protocol in which queries came: those who speak an older one ask none.
     pub(crate) const QUERIES_SINCE: u8 = 4;
 
-    /// The same, speaking another Serf protocol: 2 to 5, `None` for others. Below 4 a node asks no
-    /// queries, and below 3 it announces none of its tags but `role`; it understands all the same
-    /// whatever others say.
+    /// Returns the current versions with another Serf protocol, or `None` unless it is 2 to 5.
+    ///
+    /// Below 4, a node cannot send queries. Below 3, it advertises only the `role` tag. It still
+    /// accepts all messages.
     #[must_use]
     pub fn speaking(protocol: u8) -> Option<Self> {
         let current = Self::CURRENT;
@@ -104,7 +105,8 @@ impl Versions {
     }
 }
 
-/// What a set of members speaks and understands (wire-protocol reference, section 5).
+/// The protocol versions that a set of members uses and supports (wire-protocol reference, section
+/// 5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionRange {
     /// Largest minimum and smallest maximum among the alive.
@@ -116,7 +118,7 @@ pub struct VersionRange {
 }
 
 impl VersionRange {
-    /// That of no members.
+    /// The range of an empty set.
     pub const EMPTY: Self = Self {
         protocol: (0, u8::MAX),
         delegate: (0, u8::MAX),
@@ -124,7 +126,7 @@ impl VersionRange {
         delegate_spoken: (u8::MAX, 0),
     };
 
-    /// Widens it by one member.
+    /// Adds a member's versions.
     pub fn add(&mut self, v: Versions, alive: bool) {
         if alive {
             let (min, max) = self.protocol;
@@ -138,7 +140,7 @@ impl VersionRange {
         self.delegate_spoken = (min.min(v.delegate_cur), max.max(v.delegate_cur));
     }
 
-    /// Widens it by the members of another.
+    /// Adds the members of another range.
     pub fn merge(&mut self, other: Self) {
         let narrow = |a: (u8, u8), b: (u8, u8)| (a.0.max(b.0), a.1.min(b.1));
         let widen = |a: (u8, u8), b: (u8, u8)| (a.0.min(b.0), a.1.max(b.1));
@@ -148,7 +150,7 @@ impl VersionRange {
         self.delegate_spoken = widen(self.delegate_spoken, other.delegate_spoken);
     }
 
-    /// True if everyone understands what anyone speaks.
+    /// Returns `true` if every live member supports every version in use.
     #[must_use]
     pub const fn is_compatible(&self) -> bool {
         self.protocol.0 <= self.protocol_spoken.0
@@ -158,7 +160,7 @@ impl VersionRange {
     }
 }
 
-/// What a member announces about itself. Rarely changes, so it is shared, never edited.
+/// The immutable, shared data that a member advertises.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "ProfileParts", into = "ProfileParts")]
 // Keeps the count of its `Arc`, which each event changes, out of the cache lines that other cores read:
@@ -167,8 +169,8 @@ impl VersionRange {
 pub struct Profile {
     /// Its name.
     pub name: Name,
-    /// Its advertised address, in the byte form in which it was announced (an IPv4 address may
-    /// come as IPv4-mapped IPv6, and peers of the reference system insist on that form).
+    /// The address exactly as advertised. HashiCorp's agents require that an IPv4-mapped IPv6
+    /// address keeps that form.
     pub addr: SocketAddr,
     /// Its protocol versions.
     pub versions: Versions,
@@ -202,7 +204,7 @@ impl Profile {
         }
     }
 
-    /// Its metadata: the encoded tags, and whether it understands the native wire.
+    /// Returns the metadata: the encoded tags and the native wire format marker.
     #[must_use]
     pub fn meta(&self) -> &[u8] {
         self.announced.meta()
@@ -240,18 +242,18 @@ impl fmt::Debug for Profile {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
-    /// Takes part (perhaps under suspicion, see [`Member::suspected`]).
+    /// The member is alive, but may be [suspected](Member::suspected).
     Alive,
-    /// Has said that it is about to leave.
+    /// The member has announced its intent to leave.
     Leaving,
-    /// Left of its own will, or was told to have left by an operator.
+    /// The member left gracefully, or was forced to leave.
     Left,
-    /// Stopped answering.
+    /// The member stopped responding.
     Failed,
 }
 
 impl Status {
-    /// The word for it in command output and RPC.
+    /// Returns the name used in command output and RPC.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -269,10 +271,10 @@ impl fmt::Display for Status {
     }
 }
 
-/// A member at the moment of asking; a cheap copy that does not change afterwards.
+/// An immutable snapshot of a member. Cheap to clone.
 ///
-/// Serialised, it is what its methods answer: name, address, status, tags and so on. Of these only name
-/// and address have to be there to read one back.
+/// It serialises as the values of its accessors. Only the name and address are required to
+/// deserialise it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Description", into = "Description")]
 pub struct Member {
@@ -285,13 +287,13 @@ pub struct Member {
 }
 
 impl Member {
-    /// Its name.
+    /// Returns the member's name.
     #[must_use]
     pub fn name(&self) -> &Name {
         &self.profile.name
     }
 
-    /// Its advertised address, with IPv4-mapped IPv6 shown as IPv4.
+    /// Returns the advertised address, with IPv4-mapped IPv6 converted to IPv4.
     #[must_use]
     pub fn addr(&self) -> SocketAddr {
         SocketAddr::new(
@@ -300,56 +302,56 @@ impl Member {
         )
     }
 
-    /// Its tags, decoded from the metadata.
+    /// Decodes and returns the member's tags.
     #[must_use]
     pub fn tags(&self) -> Tags {
         crate::tags::decode(self.profile.meta())
     }
 
-    /// The value of one of its tags.
+    /// Returns the value of a tag.
     #[must_use]
     pub fn tag(&self, key: &str) -> Option<String> {
         self.tags().remove(key)
     }
 
-    /// Its protocol versions.
+    /// Returns the member's protocol versions.
     #[must_use]
     pub fn versions(&self) -> Versions {
         self.profile.versions
     }
 
-    /// Everything it announced about itself.
+    /// Returns the data that the member advertises.
     #[must_use]
     pub fn profile(&self) -> &Arc<Profile> {
         &self.profile
     }
 
-    /// Its status.
+    /// Returns the member's status.
     #[must_use]
     pub fn status(&self) -> Status {
         self.status
     }
 
-    /// How often it has renewed its announcement; grows with each refutation and change of tags.
+    /// Returns the incarnation number, which increases with each refutation and tag update.
     #[must_use]
     pub fn incarnation(&self) -> u32 {
         self.incarnation
     }
 
-    /// The latest word on whether it stays, and its time by the member clock.
+    /// Returns the member's latest join or leave intent.
     #[must_use]
     pub fn intent(&self) -> Intent {
         self.intent
     }
 
-    /// The wire that this node speaks to it: the best that both understand. For the node itself it
-    /// is the one that it prefers.
+    /// Returns the wire format used for this member. For the local node, returns its preferred
+    /// format.
     #[must_use]
     pub fn wire(&self) -> Wire {
         self.wire
     }
 
-    /// True if it is accused of having failed and has not refuted that yet.
+    /// Returns `true` if the member is suspected of having failed.
     #[must_use]
     pub fn suspected(&self) -> bool {
         self.suspected

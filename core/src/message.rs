@@ -26,22 +26,20 @@ pub use serf::{
 };
 pub use state::{StateChange, StateDelta, StateDigest, StateVersion};
 
-/// A member's name as it came over the network: any bytes at all.
-///
-/// It is only compared, until it has to be kept: then [`Name::try_from`] checks it.
+/// An unvalidated member name from the network. Use [`Name::try_from`] to validate it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RawName<'a>(
     #[serde(borrow, serialize_with = "crate::wire::native::field::bytes")] &'a [u8],
 );
 
 impl<'a> RawName<'a> {
-    /// These bytes, as a name.
+    /// Wraps bytes without validating them.
     #[must_use]
     pub const fn new(bytes: &'a [u8]) -> Self {
         Self(bytes)
     }
 
-    /// Its bytes.
+    /// Returns the raw bytes.
     #[must_use]
     pub const fn as_bytes(self) -> &'a [u8] {
         self.0
@@ -76,23 +74,24 @@ impl fmt::Debug for RawName<'_> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Message<'a> {
-    /// Are you there?
+    /// A direct probe.
     Ping(Ping<'a>),
-    /// Ask somebody else whether they are there.
+    /// A request to probe another member.
     IndirectPing(IndirectPing<'a>),
-    /// I am here, or the one you asked me about is.
+    /// Reports that a direct or indirect probe succeeded.
     Ack(Ack<'a>),
-    /// I am here, but the one you asked me about did not answer me either.
+    /// Reports that an indirect probe timed out.
     Nack(Nack),
-    /// This member seems to have failed.
+    /// A member is suspected of having failed.
     Suspect(Accusation<'a>),
-    /// This member is here.
+    /// A member is alive.
     Alive(Alive<'a>),
-    /// This member has failed, or, when it says so itself, leaves.
+    /// A member has failed or, if it is the sender, has left.
     Dead(Accusation<'a>),
-    /// What Serf adds to the membership.
+    /// A message of the Serf layer.
     Serf(SerfMessage<'a>),
-    /// What the sender holds; on the native wire only.
+    /// A digest from an older release, superseded by [`Checksums`](Self::Checksums). Native wire
+    /// format only.
     Digest(Digest),
     /// What an application says to this member alone; on the native wire only.
     Direct(Direct<'a>),
@@ -102,9 +101,9 @@ pub enum Message<'a> {
     StateDigest(StateDigest<'a>),
     /// What has changed in the state of a member; on the native wire only.
     State(StateDelta<'a>),
-    /// Nobody listens where this member should be: dial it, too. On the native wire only.
+    /// A request to confirm that a member refuses connections. Native wire format only.
     IndirectDial(IndirectPing<'a>),
-    /// The one you asked me to dial refuses connections. On the native wire only.
+    /// Confirms that a member refuses connections. Native wire format only.
     Refused(Nack),
     /// This member, the sender, has more news of members than packets hold. On the native wire only.
     BatchOffer(RawName<'a>),
@@ -116,20 +115,19 @@ pub enum Message<'a> {
     Checksums(Checksums),
 }
 
-/// What the sender of a ping or an ack holds, in a few bytes: it stands before either in the packet.
-/// Whoever holds something else exchanges state with it.
+/// Hashes of the sender's members and events, which older releases piggyback on probes. A mismatch
+/// triggers a push/pull. Superseded by [`Message::Checksums`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Digest {
-    /// Of the live members, their incarnations, and the clock of their intents. Zero if any of that
-    /// was new a moment ago, so that others may not know it yet.
+    /// A hash of the live members, their incarnations and the member clock. Zero after a recent
+    /// change.
     pub members: u32,
-    /// Of the user events from `since` on, and before `until`.
+    /// A hash of the user events in `since..until`.
     pub events: u32,
-    /// The first time of which the sender would know an event.
+    /// The start of the event range, inclusive.
     pub since: LamportTime,
-    /// The first time of which others may not know the events yet. Less than `since` if the sender says
-    /// nothing of events.
+    /// The end of the event range, exclusive. Less than `since` if the digest omits events.
     pub until: LamportTime,
 }
 
@@ -159,9 +157,9 @@ pub struct Direct<'a> {
 /// A probe of one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ping<'a> {
-    /// Comes back in the ack.
+    /// The sequence number, echoed in the ack.
     pub seq: u32,
-    /// Who is meant; anyone else at that address stays silent.
+    /// The target's name. A node with another name ignores the ping.
     #[serde(borrow)]
     pub target: RawName<'a>,
     /// Where the ack goes: the prober's advertised address.
@@ -176,15 +174,15 @@ pub struct Ping<'a> {
 /// dial it ([`Message::IndirectDial`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndirectPing<'a> {
-    /// The requester's number; comes back in the ack or nack.
+    /// The requester's sequence number, echoed in the ack or nack.
     pub seq: u32,
-    /// Who is to be probed.
+    /// The target's name.
     #[serde(borrow)]
     pub target: RawName<'a>,
-    /// Where it is.
+    /// The target's address.
     #[serde(with = "crate::wire::native::field::addr")]
     pub target_addr: SocketAddr,
-    /// True if the requester of a ping wants to hear of a failure, too.
+    /// Whether to send a nack if the ping times out.
     pub nack: bool,
     /// Where the ack or nack goes: the requester's advertised address.
     #[serde(with = "crate::wire::native::field::addr")]
@@ -197,9 +195,9 @@ pub struct IndirectPing<'a> {
 /// The answer to a ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ack<'a> {
-    /// The number of the ping.
+    /// The sequence number of the ping.
     pub seq: u32,
-    /// What the layer above adds (Serf: its coordinate); empty when forwarded.
+    /// The responder's encoded coordinate. Empty in a forwarded ack.
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub payload: &'a [u8],
 }
@@ -207,19 +205,19 @@ pub struct Ack<'a> {
 /// The helper's answer when the target did not ack in time, or refused the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Nack {
-    /// The number of the indirect ping.
+    /// The sequence number of the indirect ping.
     pub seq: u32,
 }
 
 /// A claim that a member failed ([`Message::Suspect`]), or is dead or leaves ([`Message::Dead`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Accusation<'a> {
-    /// The incarnation of the member that is meant.
+    /// The incarnation of the accused member.
     pub incarnation: u32,
     /// The member.
     #[serde(borrow)]
     pub name: RawName<'a>,
-    /// Who says so. In a dead message, a member's own name means that it leaves.
+    /// The accuser. In a dead message, the member's own name indicates a graceful leave.
     #[serde(borrow)]
     pub from: RawName<'a>,
 }
@@ -227,7 +225,7 @@ pub struct Accusation<'a> {
 /// A member's announcement of itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alive<'a> {
-    /// Grows with every renewal; at least 1.
+    /// The incarnation number, at least 1.
     pub incarnation: u32,
     /// Its name.
     #[serde(borrow)]
@@ -248,18 +246,19 @@ pub struct Alive<'a> {
 pub enum StreamMessage<'a> {
     /// A probe over a stream, tried when datagrams get no answer.
     Ping(Ping<'a>),
-    /// Its answer.
+    /// The response to a ping.
     Ack(Ack<'a>),
-    /// Everything the sender knows; the receiver answers with the same.
+    /// A push/pull request or response, with the sender's full state.
     Sync(Sync<'a>),
-    /// What Serf adds to the membership. Nobody sends that over a stream of their own accord, but
-    /// applications of the reference system's library can.
+    /// A message of the Serf layer. Applications of HashiCorp's library can send these on a stream.
     Serf(SerfMessage<'a>),
-    /// The receiver of a stream will not answer it; why, in words for people.
+    /// Rejects the stream, with a human-readable reason.
     Refusal(&'a str),
-    /// Which news of members the sender has heard of late, as a Bloom filter. It wants the rest.
+    /// Requests the membership updates that are absent from a Bloom filter. Superseded by repair
+    /// over [`Message::Hop`].
     BatchRequest(&'a [u8]),
-    /// The answer: news of members, as a packet of any length.
+    /// The response to [`BatchRequest`](Self::BatchRequest): membership updates, as a packet of any
+    /// length.
     Batch(&'a [u8]),
     /// What an application says to this member alone. It is answered by an ack, whose number is the
     /// lower half of the id.
@@ -275,23 +274,23 @@ pub enum StreamMessage<'a> {
 pub struct Sync<'a> {
     /// True if the exchange is a join: a new connection between clusters.
     pub join: bool,
-    /// The versions of all members that the sender knows, its own included, so that the receiver
-    /// can refuse before it takes over the first of them.
+    /// The versions of all members known to the sender, so that the receiver can check
+    /// compatibility before it merges.
     pub versions: VersionRange,
-    /// How many entries there are.
+    /// The number of entries.
     pub count: u32,
     /// The encoded entries; `SyncEntries` of the wire on which they came iterates over them.
     pub entries: &'a [u8],
-    /// What the layer above adds.
+    /// The encoded state of the Serf layer.
     pub user_state: &'a [u8],
 }
 
 /// One member in a state exchange.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SyncEntry<'a> {
-    /// What the sender thinks of it.
+    /// The member's state at the sender.
     pub state: SyncState,
-    /// The latest word on whether it stays.
+    /// The member's latest join or leave intent.
     pub intent: Intent,
     /// Its announcement as the sender knows it.
     #[serde(borrow)]
@@ -301,9 +300,9 @@ pub struct SyncEntry<'a> {
 /// A member's state in a state exchange.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SyncState {
-    /// Takes part.
+    /// The member is alive.
     Alive,
-    /// Is suspected.
+    /// The member is suspected.
     Suspect,
     /// Failed.
     Dead,

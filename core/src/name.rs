@@ -30,14 +30,13 @@ use crate::message::RawName;
 pub struct Name(SmolStr);
 
 impl Name {
-    /// The longest name accepted, in bytes. The reference system has no limit of its own, but a
-    /// name that leaves no room for tags in a packet could never be announced.
+    /// The maximum length in bytes. It leaves room for tags in a packet.
     pub const MAX_LEN: usize = 255;
 
-    /// Checks and takes a name.
+    /// Creates a name.
     ///
     /// # Errors
-    /// Empty, or longer than [`Name::MAX_LEN`].
+    /// Fails if `name` is empty or longer than [`Name::MAX_LEN`].
     pub fn new(name: &str) -> Result<Self, InvalidName> {
         match name.len() {
             0 => Err(InvalidName::Empty),
@@ -46,7 +45,7 @@ impl Name {
         }
     }
 
-    /// The name as a string.
+    /// Returns the name as a string slice.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -157,7 +156,7 @@ pub enum InvalidName {
     NotUtf8,
     /// More than [`Name::MAX_LEN`] bytes.
     TooLong {
-        /// How many bytes it has.
+        /// The length in bytes.
         len: usize,
     },
 }

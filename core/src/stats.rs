@@ -1,4 +1,4 @@
-//! Counters: what a node did, and what it dropped and why; and how its queues are doing.
+//! Counters and queue statistics.
 
 use core::time::Duration;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 macro_rules! counters {
     ($($(#[doc = $doc:literal])* $name:ident),* $(,)?) => {
-        /// Counts since the start of a node. Each only grows.
+        /// Monotonic counters since the node was created.
         // In memory as declared: what a node at rest counts shares a cache line.
         #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[non_exhaustive]
@@ -16,12 +16,12 @@ macro_rules! counters {
         }
 
         impl Counters {
-            /// Every counter with its name, in declaration order.
+            /// Returns the name and value of each counter, in declaration order.
             pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> {
                 [$((stringify!($name), self.$name)),*].into_iter()
             }
 
-            /// What the counter of this name counts, as documented here; `None` if there is none.
+            /// Returns the description of a counter, or `None` if the name is unknown.
             #[must_use]
             pub fn describe(name: &str) -> Option<&'static str> {
                 match name {
@@ -34,65 +34,62 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Datagrams handed to the caller.
+    /// Datagrams sent.
     datagrams_sent,
-    /// Bytes in the datagrams handed to the caller.
+    /// Bytes sent in datagrams.
     datagram_bytes_sent,
-    /// Datagrams handed in by the caller.
+    /// Datagrams received.
     datagrams_received,
-    /// Bytes in the datagrams handed in by the caller.
+    /// Bytes received in datagrams.
     datagram_bytes_received,
     /// Probes started.
     probes,
-    /// Bytes handed to the caller for streams.
+    /// Bytes sent on streams.
     stream_bytes_sent,
-    /// Bytes handed in from streams.
+    /// Bytes received on streams.
     stream_bytes_received,
-    /// Of the datagrams sent, those of the memberlist wire; the others are native.
+    /// Datagrams sent in the memberlist format.
     memberlist_datagrams_sent,
-    /// Bytes in the datagrams sent of the memberlist wire.
+    /// Bytes sent in memberlist datagrams.
     memberlist_datagram_bytes_sent,
-    /// Of the datagrams received, those of the memberlist wire.
+    /// Datagrams received in the memberlist format.
     memberlist_datagrams_received,
-    /// Bytes in the datagrams received of the memberlist wire, label and seal removed.
+    /// Bytes received in memberlist datagrams, excluding label and encryption overhead.
     memberlist_datagram_bytes_received,
-    /// Of the bytes sent over streams, those of the memberlist wire.
+    /// Bytes sent on memberlist streams.
     memberlist_stream_bytes_sent,
-    /// Of the bytes received from streams, those in messages of the memberlist wire, seal removed.
+    /// Bytes received on memberlist streams, excluding encryption overhead.
     memberlist_stream_bytes_received,
-    /// Streams that were dialled anew in memberlist's wire, as the peer did not take the native one.
+    /// Streams retried in the memberlist format because the peer rejected the native format.
     redials,
-    /// Datagrams dropped: not of this protocol, or a version of it that is not understood.
+    /// Datagrams dropped: unknown protocol or version.
     dropped_foreign,
     /// Datagrams dropped: no key decrypts them.
     dropped_undecryptable,
-    /// Datagrams dropped: the label of the cluster is missing, or another one.
+    /// Datagrams dropped: missing or different cluster label.
     dropped_other_cluster,
     /// Datagrams dropped: the checksum does not match.
     dropped_corrupt,
-    /// Packets and messages dropped: with nothing in them.
+    /// Packets and messages dropped: empty.
     dropped_empty,
-    /// Messages dropped: cut short, or with a length inside that runs past their end. (On the native
-    /// wire these are malformed.)
+    /// Memberlist messages dropped: truncated. Truncated native messages count as malformed.
     dropped_truncated,
-    /// Bytes behind a message or behind the last of several, or behind what a stream is for, that
-    /// belong to nothing and are dropped: how often there were such. (On the native wire, what stands
-    /// behind the fields of a message is a later version's, and not counted.)
+    /// Times that trailing bytes were discarded from a packet or stream. Extension fields of native
+    /// messages do not count.
     dropped_trailing,
     /// Messages dropped: malformed inside an intact packet.
     dropped_malformed,
-    /// Packets and messages dropped: compressed, and cannot be decompressed, or are too large then.
+    /// Packets and messages dropped: decompression failed or exceeded the size limit.
     dropped_compressed,
-    /// Messages dropped: containers in containers deeper, or with more in them, than accepted.
+    /// Messages dropped: containers nested too deeply, or with too many elements.
     dropped_nested,
-    /// Messages skipped: of a kind that a newer version may know.
+    /// Messages skipped: unknown kind, possibly from a newer version.
     skipped_unknown,
     /// Pings dropped: meant for another name (an address was reused).
     dropped_misdirected,
-    /// Acks and nacks dropped: nothing waits for them any more.
+    /// Acks and nacks dropped: no longer expected.
     dropped_stale_acks,
-    /// News dropped: about a member that is not known; or by an accuser that is not, when there are more
-    /// such than are remembered.
+    /// Messages dropped: unknown member, or too many unknown accusers.
     dropped_unknown_member,
     /// Announcements dropped: no room in the member table.
     dropped_table_full,
@@ -100,13 +97,13 @@ counters! {
     dropped_invalid_member,
     /// Members refused by the application, and messages dropped because of a refusal or a ban.
     refused_members,
-    /// News dropped: an incarnation so far ahead that it must be damaged or forged.
+    /// Messages dropped: implausible incarnation or Lamport time.
     dropped_implausible,
     /// User events delivered, this node's own included.
     user_events,
-    /// User events that were known already.
+    /// Duplicate user events received.
     duplicate_events,
-    /// User events dropped: older than what is remembered, or from before the join.
+    /// Gossiped user events dropped: older than the event buffer or the join.
     dropped_old_events,
     /// User events dropped: more of one time than are remembered.
     dropped_flooding_events,
@@ -116,9 +113,9 @@ counters! {
     differences,
     /// Queries received that were meant for this node, its own included.
     queries,
-    /// Queries that were known already.
+    /// Duplicate queries received.
     duplicate_queries,
-    /// Queries dropped: older than what is remembered.
+    /// Queries dropped: older than the query buffer.
     dropped_old_queries,
     /// Queries dropped: more of one time than are remembered.
     dropped_flooding_queries,
@@ -127,19 +124,19 @@ counters! {
     dropped_key_operations,
     /// User events and queries that were accepted, but are too large to be gossiped.
     skipped_too_large,
-    /// Acks of queries that this node asked.
+    /// Acks received for this node's queries.
     query_acks,
-    /// Members asked by themselves, as they had not heard a query of this node.
+    /// Queries resent directly to a member that had not answered.
     reminders,
-    /// Responses to queries that this node asked.
+    /// Responses received for this node's queries.
     query_responses,
-    /// Acks and responses that were known already, as relayed ones are.
+    /// Duplicate query acks and responses, including relayed copies.
     duplicate_responses,
     /// Acks and responses dropped: more than there are members.
     dropped_responses,
-    /// Acks and responses dropped: the query is over, or there never was one.
+    /// Acks and responses dropped: the query has ended or is unknown.
     dropped_late_responses,
-    /// Acks and responses passed on for others.
+    /// Query acks and responses relayed for peers.
     relayed,
     /// Messages to one member that were to be sent.
     messages_sent,
@@ -153,41 +150,41 @@ counters! {
     duplicate_messages,
     /// Coordinates of peers refused: damaged, not finite, absurd, or after too long a round trip.
     dropped_coordinates,
-    /// Round trips of probes that were answered directly, if coordinates are on.
+    /// Round-trip samples from direct probes, if coordinates are enabled.
     round_trips,
-    /// Microseconds that they took, all together.
+    /// Sum of the round-trip samples, in microseconds.
     round_trip_micros,
-    /// Round trips of no time at all: a sign of a clock that is too coarse.
+    /// Round-trip samples of zero, which indicate a coarse clock.
     zero_round_trips,
     /// Members that came back within `flap_timeout` of having failed.
     flaps,
     /// Claims of a name that another member holds.
     name_conflicts,
-    /// Requests to probe for somebody else that were refused, as too many were under way.
+    /// Indirect probe requests rejected: too many in progress.
     refused_helper_probes,
-    /// Streams refused, as too many were open, or given up, as they held too much in all.
+    /// Streams rejected or closed: connection or buffer limit reached.
     refused_streams,
     /// Streams closed: malformed, or not of this protocol.
     failed_streams,
-    /// Streams closed: with a message that is larger than accepted, or says that it will be.
+    /// Streams closed: a message exceeded the size limit.
     oversized_streams,
-    /// Streams closed: not finished in time.
+    /// Streams closed: timed out.
     timed_out_streams,
     /// State exchanges refused: incompatible protocol versions.
     refused_incompatible,
     /// Actions dropped: the caller did not drain.
     dropped_actions,
-    /// Announcements of others that were news, and taken.
+    /// Alive messages that updated the member table.
     announcements,
-    /// Members that were taken for dead or left, by this node or by its belief in others.
+    /// Members marked as failed or left.
     burials,
-    /// Probes that nobody answered in time.
+    /// Probes that timed out.
     failed_probes,
     /// Of the failed probes, those in which the member's machine refused connections, also to others.
     refused_probes,
     /// Batches of membership updates received during bursts.
     batches,
-    /// Probes answered only through helpers.
+    /// Probes that succeeded only indirectly.
     probes_saved_by_helpers,
     /// Probes answered only over a stream.
     probes_saved_by_stream,
@@ -199,13 +196,13 @@ counters! {
     refutations,
     /// Refutations sent directly to a member that accused this node.
     corrections,
-    /// Rounds of gossip that had something to say.
+    /// Gossip rounds that sent at least one message.
     gossip_rounds,
-    /// State exchanges begun by this node.
+    /// Push/pulls started by this node.
     syncs_started,
-    /// Members left out of state exchanges, as the message had its full size.
+    /// Members omitted from a push/pull because of its size limit.
     sync_entries_left_out,
-    /// State exchanges answered for others.
+    /// Push/pulls answered by this node.
     syncs_answered,
     /// Changes taken over in the states of other members.
     state_changes,
@@ -235,15 +232,15 @@ counters! {
     verification_acks,
 }
 
-/// How a queue is doing.
+/// Statistics of one broadcast queue.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct QueueStats {
-    /// Messages that wait.
+    /// The number of queued messages.
     pub depth: usize,
-    /// For how long the one has waited that has waited longest, to 17 ms and up to 39 hours: after
-    /// these it begins again at none.
+    /// The age of the oldest message. For gossip, it has a resolution of 17 ms and wraps after 39
+    /// hours.
     pub age: Duration,
-    /// Messages, since the start, that made room for others before everybody had been told.
+    /// The total number of messages evicted before they reached their retransmit limit.
     pub displaced: u64,
 }
 
@@ -258,12 +255,11 @@ impl QueueStats {
     }
 }
 
-/// How the queues are doing of what is to be spread.
+/// Statistics of a node's broadcast queues.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QueueReport {
-    /// News about members. A later one about a member takes the place of the earlier, so nothing is
-    /// ever displaced.
+    /// Membership updates. Each replaces the previous update for its member, so none is displaced.
     pub members: QueueStats,
     /// Join and leave intents.
     pub intents: QueueStats,

@@ -13,7 +13,7 @@ use crate::wire::{Wire, Wires, append_spoken};
 /// Key-value pairs that a member announces about itself.
 pub type Tags = BTreeMap<String, String>;
 
-/// Tags from pairs of texts.
+/// Creates tags from key-value pairs.
 ///
 /// ```
 /// let tags = serf_core::tags::of([("role", "web"), ("zone", "a")]);
@@ -26,7 +26,7 @@ pub fn of<K: Into<String>, V: Into<String>>(pairs: impl IntoIterator<Item = (K, 
         .collect()
 }
 
-/// The most bytes that encoded tags may take.
+/// The maximum size of encoded tags, in bytes.
 pub const META_LIMIT: usize = 512;
 
 /// First byte of metadata that holds tags; anything else is a bare role of the oldest protocol.
@@ -64,12 +64,13 @@ pub(crate) fn append_tags(out: &mut Vec<u8>, tags: &Tags) {
     }
 }
 
-/// Encodes tags as a node announces them that speaks these versions and wires: in the oldest
-/// version the role alone. If one of the wires is the native one, and there is room, it says so
-/// after the tags; after a role alone it cannot.
+/// Encodes the metadata that a node with these versions and wire formats advertises.
+///
+/// The oldest protocol version carries only the role. Otherwise, a marker for the native wire
+/// format follows the tags if that format is enabled and the marker fits.
 ///
 /// # Errors
-/// As for [`encode`].
+/// Fails for the same reason as [`encode`].
 pub fn announce(tags: &Tags, versions: Versions, wires: Wires) -> Result<Vec<u8>, CommandError> {
     if versions.delegate_cur < Versions::TAGS_SINCE {
         let role = tags.get(ROLE).map(|role| role.as_bytes().to_vec());
@@ -82,11 +83,10 @@ pub fn announce(tags: &Tags, versions: Versions, wires: Wires) -> Result<Vec<u8>
     Ok(meta)
 }
 
-/// Decodes metadata. What cannot be read is left out: metadata is data of another node, and
-/// never an error of this one.
+/// Decodes tags from a peer's metadata, skipping invalid data.
 ///
-/// Where the map breaks off, the tags before that point remain. Bytes after the map are ignored.
-/// Text that is not UTF-8 has the bad parts replaced.
+/// A truncated map yields its complete entries. Trailing bytes are ignored, and invalid UTF-8 is
+/// replaced.
 #[must_use]
 pub fn decode(meta: &[u8]) -> Tags {
     match meta.split_first() {

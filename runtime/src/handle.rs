@@ -117,10 +117,8 @@ impl Handle {
 
     /// Broadcasts a user event and returns its Lamport time, without waiting for delivery.
     ///
-    /// Each member, including this one, receives it once as
-    /// [`Event::User`](serf_core::Event::User). The time, name and payload identify the event. With
-    /// `coalesce`, receivers may deliver only the latest of several events with this name that
-    /// arrive close together.
+    /// Each member, including this one, receives it as [`Event::User`](serf_core::Event::User).
+    /// With `coalesce`, receivers may deliver only the latest of a burst of events with this name.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
@@ -128,12 +126,12 @@ impl Handle {
     /// # Ok(()) }
     /// ```
     ///
-    /// Members reject events older than [`event_buffer`](serf_core::Config::event_buffer) Lamport
-    /// times. This method therefore applies backpressure while an unsent event is older than half
-    /// of that window. Dropping the future while it waits cancels the event.
+    /// Waits while the node is [congested](serf_core::Node::is_congested). Dropping the future
+    /// while it waits cancels the event.
     ///
-    /// Anti-entropy repairs events that a member missed. If they are no longer retained, the member
-    /// emits [`EventsMissed`](serf_core::Event::EventsMissed).
+    /// Members deliver this node's events in order and at most once; [`serf_core::UserEvent`] lists
+    /// the exceptions. A member that cannot recover a lost event by repair emits
+    /// [`EventsMissed`](serf_core::Event::EventsMissed).
     ///
     /// # Errors
     /// Fails if the event exceeds
@@ -282,6 +280,9 @@ impl Handle {
     }
 
     /// Replaces all of the node's tags and broadcasts the change.
+    ///
+    /// Returns once this node has [finished its part](serf_core::Outcome::Spread) of the broadcast.
+    /// Other members may receive the change later.
     ///
     /// # Errors
     /// Fails if the tags are too large, or the node is leaving or has stopped.

@@ -31,19 +31,19 @@ use super::Checkpoint;
 /// One entry of a journal.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Entry<'a> {
-    /// How the node was made; the first entry, and no other.
+    /// The node's construction parameters. Valid only as the first entry.
     Start(Box<Start>),
-    /// The node as it was when the journal before this one was full; the first entry, and no other.
+    /// The node's state at a rotation. Valid only as the first entry.
     Checkpoint(#[serde(borrow)] Checkpoint<'a>),
-    /// Something went in, so many nanoseconds after what went in before. The first is measured
-    /// from the start; negative if the caller's clock went back.
+    /// An input, with the nanoseconds since the previous input or the start. The offset is negative
+    /// if the clock went backwards.
     Input(i64, #[serde(borrow)] Input<'a>),
     /// The actions that were polled since the last input, a hash of [`HASH_LEN`](super::HASH_LEN)
     /// bytes each.
     Actions(#[serde(borrow)] &'a [u8]),
 }
 
-/// How a node was made: the arguments of [`Node::new`].
+/// The arguments of [`Node::new`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Start {
     /// Its name.
@@ -60,7 +60,7 @@ pub struct Start {
     pub config: Config,
     /// The seed of its randomness.
     pub seed: [u8; 32],
-    /// When it was made, in nanoseconds of its own time.
+    /// The creation time in nanoseconds, on the node's clock.
     pub at: u64,
 }
 
@@ -78,10 +78,10 @@ impl Start {
         }
     }
 
-    /// Makes such a node again. It records nothing.
+    /// Recreates the node, with recording disabled.
     ///
     /// # Errors
-    /// No node can be made like that, so that the journal was not written by one.
+    /// Fails if the recorded parameters are invalid.
     pub fn build(&self) -> Result<Node, StartError> {
         let identity = Identity {
             name: Name::new(&self.name).map_err(StartError::Name)?,
@@ -94,23 +94,23 @@ impl Start {
         Node::new(identity, params, self.seed, self.at()).map_err(StartError::Refused)
     }
 
-    /// When it was made.
+    /// Returns the creation time.
     #[must_use]
     pub const fn at(&self) -> Instant {
         Instant::from_nanos(self.at)
     }
 }
 
-/// Why a node cannot be made as a journal says.
+/// The reason why a node cannot be recreated from a journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StartError {
-    /// Its name is none.
+    /// The name is invalid.
     Name(InvalidName),
-    /// Its label is none.
+    /// The label is too long.
     Label(LabelTooLong),
     /// A setting is out of bounds.
     Config(ConfigError),
-    /// The tags do not fit, or nobody could reach the address.
+    /// The tags are too large, or the address is unspecified.
     Refused(CommandError),
 }
 
@@ -127,22 +127,22 @@ impl fmt::Display for StartError {
 
 impl core::error::Error for StartError {}
 
-/// Something that went into a node: one variant for each way in.
+/// A recorded call to one of the node's input methods.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Input<'a> {
     /// [`Node::handle_datagram`].
     Datagram {
-        /// Where it came from.
+        /// The source address.
         from: SocketAddr,
-        /// As it came, in its envelope.
+        /// The datagram as received, before decryption.
         bytes: &'a [u8],
     },
     /// [`Node::handle_tick`].
     Tick,
     /// [`Node::accept_stream`].
     Accept {
-        /// Where the stream came from.
+        /// The peer's address.
         from: SocketAddr,
     },
     /// [`Node::handle_stream`] with [`StreamInput::Opened`].
@@ -155,9 +155,9 @@ pub enum Input<'a> {
     Failed(u64, StreamFailure),
     /// [`Node::join`], or [`Node::join_replaying`].
     Join {
-        /// Whom to ask.
+        /// The seed addresses.
         seeds: Cow<'a, [SocketAddr]>,
-        /// Whether the events of the past are delivered.
+        /// Whether past events are delivered.
         replay: bool,
     },
     /// [`Node::rejoin`].
@@ -190,7 +190,7 @@ pub enum Input<'a> {
         name: &'a str,
         /// Its payload.
         payload: &'a [u8],
-        /// How it is asked.
+        /// The query's options.
         params: Cow<'a, QueryParams>,
     },
     /// [`Node::end_query`].
@@ -199,7 +199,7 @@ pub enum Input<'a> {
     Decline {
         /// The query that is not answered.
         query: QueryKey,
-        /// Why.
+        /// The reason.
         why: NoAnswer,
     },
     /// [`Node::respond`].
@@ -225,9 +225,9 @@ pub enum Input<'a> {
     WithSavedKeyring,
     /// [`Node::keyring_saved`].
     KeyringSaved {
-        /// After how many changes.
+        /// The number of changes that the save covers.
         changes: u64,
-        /// Why not.
+        /// The error, if saving failed.
         #[serde(borrow)]
         failure: Option<&'a str>,
     },
@@ -235,9 +235,9 @@ pub enum Input<'a> {
     AskOfNewcomers,
     /// [`Node::admit`].
     Admit {
-        /// Whom.
+        /// The member's name.
         member: &'a str,
-        /// Why not.
+        /// The reason, if the member was rejected.
         #[serde(borrow)]
         refusal: Option<&'a str>,
     },
@@ -289,7 +289,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// A word for the kind of input, such as `datagram`.
+    /// Returns the name of the input's kind, such as `datagram`.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
@@ -322,11 +322,10 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// Hands the input to a node. What it answers is left aside: it follows from the same as its
-    /// actions do.
+    /// Applies the input to a node, discarding the call's return value.
     ///
     /// # Errors
-    /// None of `keys` has the mark of one that is needed. Nothing has happened then.
+    /// Fails without effect if a required key is not in `keys`.
     pub fn apply(&self, node: &mut Node, now: Instant, keys: &[Key]) -> Result<(), MissingKey> {
         let ring = |marks: &[KeyMark]| -> Result<Option<Keyring>, MissingKey> {
             let found: Result<Vec<Key>, _> = marks.iter().map(|mark| mark.find(keys)).collect();
@@ -437,13 +436,12 @@ impl<'a> Input<'a> {
     }
 }
 
-/// What stands in a journal for a key: enough to recognise it, too little to make it easier to
-/// guess. Four bytes of what the key encrypts to, which says nothing about the key itself.
+/// A key's fingerprint: four bytes of ciphertext that identify the key without revealing it.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyMark([u8; 4]);
 
 impl KeyMark {
-    /// The mark of a key.
+    /// Returns the fingerprint of a key.
     #[must_use]
     pub fn of(key: &Key) -> Self {
         Self(seal::key_check_value(key))
@@ -466,7 +464,7 @@ impl fmt::Debug for KeyMark {
     }
 }
 
-/// A key that the node had, and that whoever replays its journal has not.
+/// A key that replay requires was not supplied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MissingKey(pub KeyMark);
 

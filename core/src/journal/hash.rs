@@ -11,7 +11,7 @@ use crate::event::Event;
 /// Bytes of the hash of an action.
 pub const HASH_LEN: usize = 4;
 
-/// The hash of an action and of the bytes that go with it. It says nothing about keys.
+/// Hashes an action and its data. Keys are excluded.
 #[must_use]
 pub fn hash_action(action: &Action, bytes: &[u8]) -> [u8; HASH_LEN] {
     let head = match action {

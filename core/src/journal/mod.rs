@@ -1,11 +1,10 @@
-//! The flight recorder: everything that went into a node, and a hash of everything that came out.
+//! A flight recorder for a node's inputs and the hashes of its actions.
 //!
-//! A node made by [`Node::recorded`](crate::Node::recorded) writes down each input before it takes
-//! it in, and a hash of each action when it is polled. Whoever drives it collects the bytes with
-//! [`Node::take_journal`](crate::Node::take_journal) and keeps them somewhere. Since a node does
-//! nothing but what its inputs make it do, they are enough to have it do all of it again:
-//! [`Input::apply`] the inputs to a node [built](Start::build) as that one was, and its actions
-//! have the same hashes.
+//! A node created by [`Node::recorded`](crate::Node::recorded) records each input before processing
+//! it, and a hash of each action when it is polled. The driver collects the data with
+//! [`Node::take_journal`](crate::Node::take_journal). Nodes are deterministic, so
+//! [applying](Input::apply) the inputs to a [rebuilt](Start::build) node reproduces the same
+//! actions.
 //!
 //! ```text
 //! journal = "serfjnl" | version (1) | build? | record*
@@ -13,39 +12,33 @@
 //! record  = length of entry (3) | check of length (1) | checksum of entry (4) | entry
 //! ```
 //!
-//! Numbers are little-endian. The check is the complement of the three bytes before it, combined by
-//! exclusive or, so that a length that was changed is not taken for a journal that breaks off; the
-//! checksum is the lower half of the 64-bit XXH3 hash; an [`Entry`] is written as postcard does. The first one is [`Entry::Start`], or, in
-//! a journal that goes on from an earlier one, [`Entry::Checkpoint`]. Records stand for themselves: if
-//! a journal breaks off, all of it up to there can be read.
+//! Integers are little-endian. The check is the complement of the XOR of the three length bytes,
+//! and distinguishes a corrupt length from truncation. The checksum is the lower half of the 64-bit
+//! XXH3 hash. Each [`Entry`] is encoded with postcard. The first is [`Entry::Start`], or
+//! [`Entry::Checkpoint`] after a rotation. A truncated journal is readable up to its last complete
+//! record.
 //!
-//! Keys are never written down: what is encrypted is journalled as it came, and to replay it one
-//! needs the keys, of which the journal has [marks](KeyMark). What comes in clear, from the network
-//! or the application, stands there in clear.
+//! # Secrets
 //!
-//! # Where it is kept, and what limits it
+//! Keys are recorded only as [fingerprints](KeyMark), and are omitted from the hash of a key
+//! report. Encrypted traffic is recorded as ciphertext, so replay needs the keys. Plaintext input,
+//! from the network or the application, is recorded as plaintext.
 //!
-//! `tape` writes a journal and `read` reads one; `entry` and `checkpoint` are what stands in it,
-//! `hash` is for actions.
+//! # Storage and limits
 //!
-//! Journals begin in the core because every way into a node is known here: no adapter, driver or
-//! simulator can forget one, or has to know what is recorded. A node that does not record pays one
-//! branch per input.
+//! Recording is part of the core so that no driver can miss an input. When it is disabled, it costs
+//! one branch per input. The runtimes write journals on a separate thread, the simulator keeps them
+//! in memory, and `serf-sim replay` verifies them.
 //!
-//! - **Writing**: the runtimes take the bytes after a drain and hand them to a thread
-//!   (`runtime/src/recorder.rs`, `runtime/src/files/journal.rs`). A simulated node keeps them in
-//!   memory (`World::record`).
-//! - **Rotation**: a full file is followed by one that begins with a [`Checkpoint`]: the node's
-//!   whole state but for its keys. What waits in a node may be secret, for example a new key on its
-//!   way to others, so an encrypted node seals the checkpoint with its primary key.
-//! - **Reading**: `sim/src/replay.rs` makes the node as [`Start`] or [`Checkpoint`] says, applies
-//!   the inputs, and compares each action. `serf-sim replay` prints what it finds.
-//! - **Secrets**: what was in an envelope is not recorded, as keys travel in queries and are listed
-//!   in answers. The hash of a key report leaves the keys out.
-//! - **Bounds**: the size and number of files, the queue to the thread, and what waits in the node.
-//!   If one of the last two is full, the journal ends and the node goes on.
-//! - **Versions**: hashes of events and outcomes are those of their text, so a journal is for the
-//!   version that wrote it. The format has a version of its own.
+//! When a file is full, the next one starts with a [`Checkpoint`] of the node's state without its
+//! keyring. Queued messages may contain secrets, so the checkpoint is encrypted with the primary
+//! key, if there is one.
+//!
+//! The size and number of files are bounded. If the writer's queue or the node's buffer overflows,
+//! recording stops and the node keeps running.
+//!
+//! Events and outcomes are hashed as text, so replay needs the release that wrote the journal. The
+//! format has its own version number.
 
 mod checkpoint;
 mod entry;
@@ -61,7 +54,7 @@ pub use hash::{HASH_LEN, hash_action};
 pub use read::{Damage, DamageKind, Reader};
 pub(crate) use tape::Tape;
 
-/// What a journal begins with; the last byte is the version of the format.
+/// The file header. Its last byte is the format version.
 pub const HEADER: [u8; 8] = *b"serfjnl\x01";
 
 /// Bytes in front of each entry.

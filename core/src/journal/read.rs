@@ -4,10 +4,8 @@ use core::fmt;
 
 use super::{BUILD_TAG, Entry, HEADER, RECORD_HEADER, checksum, length_check};
 
-/// The entries of a journal, in order.
-///
-/// It ends at the end of the bytes, or at the first record that is damaged: what comes after that
-/// cannot be trusted, since inputs are missing.
+/// Reads a journal's entries in order. It stops at the first damaged record, because replay cannot
+/// skip inputs.
 #[derive(Debug, Clone)]
 pub struct Reader<'a> {
     rest: &'a [u8],
@@ -17,7 +15,7 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// A reader of what a file holds.
+    /// Creates a reader over the contents of a journal file.
     #[must_use]
     pub const fn new(bytes: &'a [u8]) -> Self {
         Self {
@@ -28,16 +26,16 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// How many bytes have been read.
+    /// Returns the number of bytes read.
     #[must_use]
     pub const fn offset(&self) -> usize {
         self.offset
     }
 
-    /// The next entry; `None` at the end.
+    /// Returns the next entry, or `None` at the end.
     ///
     /// # Errors
-    /// What is wrong and where. From then on every answer is the same.
+    /// Returns the position and kind of any damage. Later calls return the same error.
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Result<Option<Entry<'a>>, Damage> {
         if self.version.is_none() {
@@ -107,12 +105,12 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Where a journal cannot be read any further, and why.
+/// An error in a journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Damage {
-    /// Bytes before it, all of which were good.
+    /// The length of the valid prefix, in bytes.
     pub offset: usize,
-    /// What is wrong.
+    /// The kind of error.
     pub kind: DamageKind,
 }
 
@@ -120,15 +118,15 @@ pub struct Damage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DamageKind {
-    /// It is no journal.
+    /// The data is not a journal.
     Foreign,
-    /// It has another version of the format.
+    /// The format version is unsupported.
     Version(u8),
-    /// It breaks off in the middle of a record, as after a crash.
+    /// The last record is incomplete, as after a crash.
     Truncated,
     /// A record was changed after it was written.
     Checksum,
-    /// A record is none that this version knows.
+    /// A record cannot be decoded.
     Malformed,
 }
 
@@ -141,7 +139,7 @@ impl fmt::Display for Damage {
                 let known = HEADER[HEADER.len() - 1];
                 write!(
                     f,
-                    "its format has version {version}, accepted is version {known}"
+                    "its format has version {version}, expected version {known}"
                 )
             }
             DamageKind::Truncated => write!(f, "it breaks off after byte {offset}"),

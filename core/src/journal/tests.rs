@@ -201,7 +201,7 @@ fn the_first_bytes_say_what_it_is_and_in_which_version() {
     journal[7] = 2;
     let damage = Reader::new(&journal).next().unwrap_err();
     assert_eq!(damage.kind, DamageKind::Version(2));
-    assert!(alloc::format!("{damage}").contains("version 2, accepted is version 1"));
+    assert!(alloc::format!("{damage}").contains("version 2, expected version 1"));
     let damage = Reader::new(b"{\"not\": \"a journal\"}").next().unwrap_err();
     assert_eq!(damage.kind, DamageKind::Foreign);
 }

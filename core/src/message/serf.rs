@@ -16,111 +16,114 @@ use crate::wire::{memberlist, native};
 pub enum SerfMessage<'a> {
     /// A member is about to leave, or is to be treated as having left.
     LeaveIntent(LeaveIntent<'a>),
-    /// A member has joined, or has come to stay after all.
+    /// A member has joined, or refutes a leave intent.
     JoinIntent(JoinIntent<'a>),
-    /// An event of an application, for everybody.
+    /// A gossiped user event.
     UserEvent(UserEvent<'a>),
-    /// A question of an application, for everybody or for some.
+    /// A query.
     Query(Query<'a>),
     /// An answer to a query, or an acknowledgement that the query was received.
     QueryResponse(QueryResponse<'a>),
-    /// A message to be passed on to somebody else.
+    /// A message to relay to another member.
     Relay(Relay<'a>),
-    /// The sender has an event that is too large for a packet; on the native wire only.
+    /// An older release's offer of an event larger than a packet. It triggers a push/pull.
+    /// Superseded by fragmentation; native wire format only.
     EventOffer(EventOffer<'a>),
-    /// A request for such an event; on streams of the native wire only. The answer is the event.
+    /// An older release's stream request for an offered event. Superseded by fragmentation; native
+    /// wire format only.
     EventRequest(EventId),
 }
 
-/// The news that a member leaves: says the member itself, or an operator for it.
+/// A leave intent, from the member itself or from a force-leave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaveIntent<'a> {
-    /// When, by the member clock.
+    /// The Lamport time on the member clock.
     pub ltime: LamportTime,
-    /// Who.
+    /// The member's name.
     #[serde(borrow)]
     pub node: RawName<'a>,
-    /// True if it is to be forgotten at once, and not only after the tombstone timeout.
+    /// Whether to remove the member without waiting for the tombstone timeout.
     pub prune: bool,
 }
 
-/// The news that a member is there to stay.
+/// A join intent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinIntent<'a> {
-    /// When, by the member clock.
+    /// The Lamport time on the member clock.
     pub ltime: LamportTime,
-    /// Who.
+    /// The member's name.
     #[serde(borrow)]
     pub node: RawName<'a>,
 }
 
-/// An event of an application.
+/// An application event.
 ///
-/// Time, name and payload together are its identity: a second one like it is the same event.
+/// A gossiped event is identified by its time, name and payload. The broadcast tree identifies an
+/// event by its origin and time instead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserEvent<'a> {
-    /// When, by the event clock.
+    /// The Lamport time on the event clock.
     pub ltime: LamportTime,
     /// Its name.
     pub name: &'a str,
-    /// What the application says with it.
+    /// The application's payload.
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub payload: &'a [u8],
-    /// True if of several events of this name in quick succession only the latest matters.
+    /// Whether a newer event with the same name may supersede this one.
     pub coalesce: bool,
 }
 
-/// What tells an event apart from others, in a few bytes.
+/// A compact identifier of a gossiped event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventId {
-    /// When, by the event clock.
+    /// The Lamport time on the event clock.
     pub ltime: LamportTime,
     /// A hash of its time, name and payload.
     pub hash: u64,
 }
 
-/// The news that somebody has an event.
+/// Advertises an event that is too large for a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventOffer<'a> {
-    /// Which event.
+    /// The offered event.
     pub event: EventId,
-    /// Who has it, and is to be asked for it.
+    /// The member from which to fetch it.
     #[serde(borrow)]
     pub from: RawName<'a>,
 }
 
-/// A question to the members that pass its filters.
+/// A query for the members that match its filters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Query<'a> {
-    /// When, by the query clock.
+    /// The Lamport time on the query clock.
     pub ltime: LamportTime,
-    /// Tells queries of the same time apart.
+    /// Distinguishes queries with the same Lamport time.
     pub id: u32,
-    /// Where acks and responses go: the asker's advertised address.
+    /// The sender's advertised address, for acks and responses.
     #[serde(with = "crate::wire::native::field::addr")]
     pub source: SocketAddr,
-    /// The asker's name; empty from askers that are too old to tell it.
+    /// The sender's name. Older versions leave it empty.
     #[serde(borrow)]
     pub source_name: RawName<'a>,
-    /// Who is asked.
+    /// The filters that select the targets.
     #[serde(borrow, with = "crate::wire::native::field::filters")]
     pub filters: Filters<'a>,
     /// Whether acks are wanted, and whether the query is passed on.
     pub flags: QueryFlags,
-    /// Through how many other members each ack and each response also travels.
+    /// The number of members that relay a copy of each ack and response.
     pub relay_factor: u8,
-    /// For how long the asker listens.
+    /// How long the sender collects answers.
     #[serde(with = "crate::wire::native::field::nanos")]
     pub timeout: Duration,
     /// Its name.
     pub name: &'a str,
-    /// What the application asks.
+    /// The application's payload.
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub payload: &'a [u8],
 }
 
 impl Query<'_> {
-    /// What tells it apart from other queries.
+    /// Returns the key that identifies the query.
     #[must_use]
     pub const fn key(&self) -> QueryKey {
         QueryKey {
@@ -130,9 +133,9 @@ impl Query<'_> {
     }
 }
 
-/// The filters of a query in encoded form. All of them must pass; none means everybody.
+/// The encoded filters of a query. A member must match all of them.
 ///
-/// They stay in the form of the wire on which they came, and each wire writes both forms.
+/// Filters keep the format in which they were received; both encoders accept either.
 /// [`append_node_filter`](crate::wire::native::append_node_filter) and
 /// [`append_tag_filter`](crate::wire::native::append_tag_filter) build the native form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -150,8 +153,8 @@ impl Default for Filters<'_> {
 }
 
 impl<'a> Filters<'a> {
-    /// The filters one by one. `None` stands for one that cannot be read or is of an unknown
-    /// kind; nobody passes that. There are never more items than bytes.
+    /// Returns an iterator over the filters, with at most one item per byte. A malformed or unknown
+    /// filter yields `None` and matches no member.
     pub fn iter(self) -> impl Iterator<Item = Option<Filter<'a>>> + Clone {
         let (native, memberlist) = match self {
             Self::Native(bytes) => (bytes, &[][..]),
@@ -208,7 +211,7 @@ pub struct QueryResponse<'a> {
     pub ltime: LamportTime,
     /// The id of the query.
     pub id: u32,
-    /// Who answers.
+    /// The responder's name.
     #[serde(borrow)]
     pub from: RawName<'a>,
     /// Whether it is an ack, and whether the asker understands the native wire.
@@ -219,7 +222,7 @@ pub struct QueryResponse<'a> {
 }
 
 impl QueryResponse<'_> {
-    /// The query that it answers.
+    /// Returns the key of the query.
     #[must_use]
     pub const fn key(&self) -> QueryKey {
         QueryKey {
@@ -228,31 +231,29 @@ impl QueryResponse<'_> {
         }
     }
 
-    /// True if this only says that the query was received.
+    /// Returns `true` if this is an ack.
     #[must_use]
     pub const fn is_ack(&self) -> bool {
         self.flags.contains(QueryFlags::ACK)
     }
 }
 
-/// A message in an envelope, to be passed on to somebody else.
+/// An envelope for a message that is relayed to another member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Relay<'a> {
-    /// Where it is to be sent.
+    /// The destination address.
     #[serde(with = "crate::wire::native::field::addr")]
     pub dest: SocketAddr,
-    /// Who is there; empty from senders that are too old to tell it.
+    /// The destination's name. Older versions leave it empty.
     #[serde(borrow)]
     pub dest_name: RawName<'a>,
-    /// The encoded message, in the form of the wire on which the envelope travels. A [`Node`]
-    /// reads it, and writes it anew in the wire of whoever it is for.
-    ///
-    /// [`Node`]: crate::Node
+    /// The message, in the envelope's wire format. A [`Node`](crate::Node) re-encodes it for the
+    /// destination.
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub message: &'a [u8],
 }
 
-/// One thing that Serf adds to a state exchange.
+/// An entry of the Serf layer's push/pull state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StateEntry<'a> {

@@ -27,12 +27,21 @@ use crate::time::Instant;
 pub(super) const MAX_COMMANDS: usize = 256;
 
 impl Node {
-    /// Replaces this node's tags and tells everybody. Ends with
+    /// Replaces this node's tags and broadcasts the change. Completes with
     /// [`Outcome::Spread`](crate::Outcome::Spread).
     ///
     /// # Errors
-    /// The encoded tags are too large; the node is leaving; more than 256 commands wait to be
-    /// spread.
+    /// Fails if the encoded tags are too large, the node is leaving, or 256 commands are already
+    /// waiting for their broadcast.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use serf_core::*;
+    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.set_tags(&tags::of([("role", "web"), ("region", "eu")]), now)?;
+    /// # Ok(()) }
+    /// ```
     pub fn set_tags(&mut self, tags: &Tags, now: Instant) -> Result<CommandId, CommandError> {
         self.tape
             .input(Some(now), || Input::SetTags(Cow::Borrowed(tags)));
@@ -81,14 +90,26 @@ impl Node {
         self.cx.now + self.cx.params.broadcast_timeout
     }
 
-    /// Sends an event to all members, this one included. Returns its time; with its name and
-    /// payload that is its identity. It needs no answer, and is not waited for.
+    /// Broadcasts an event to all members, including this node, and returns its Lamport time. See
+    /// [`UserEvent`](crate::UserEvent) for the delivery guarantees.
     ///
-    /// With `coalesce`, receivers may deliver only the latest of several events of this name that
-    /// come in quick succession.
+    /// With `coalesce`, receivers may deliver only the latest of a burst of events with this name.
     ///
     /// # Errors
-    /// The node is leaving; the event is larger than `user_event_size_limit`.
+    /// Fails if the node is leaving or the event exceeds `user_event_size_limit`. Returns
+    /// [`CommandError::Overloaded`] if the broadcast queues are full; wait while
+    /// [`is_congested`](Self::is_congested) to avoid this.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use serf_core::*;
+    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
+    /// if !node.is_congested() {
+    ///     node.user_event("deploy", b"v1.4.2", false, now)?;
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn user_event(
         &mut self,
         name: &str,
@@ -117,16 +138,32 @@ impl Node {
         Ok(event.ltime)
     }
 
-    /// Asks all members, or those that pass the filters, this one included. Each ack and response
-    /// comes as [`Action::Answer`](crate::Action::Answer), one of each from a member at most; when
-    /// everybody has answered, or said that they [have no answer](Self::decline), or the time is over,
-    /// [`Action::QueryEnded`](crate::Action::QueryEnded). Who was asked and said nothing until then is
-    /// named before that.
+    /// Sends a query to all members that match its filters, including this node.
+    ///
+    /// Each member's ack and response arrive at most once, as
+    /// [`Action::Answer`](crate::Action::Answer). [`Action::QueryEnded`](crate::Action::QueryEnded)
+    /// follows when every target has responded or [declined](Self::decline), or at the timeout.
+    /// [`Answer::Silent`](crate::Answer::Silent) first lists the targets that did not answer.
     ///
     /// # Errors
-    /// The node is leaving, or speaks a Serf protocol below 4; the query is larger than `query_size_limit`, or than fits in a packet;
-    /// a filter is not a regular expression that this node would run, or there are more than 16;
-    /// more than 1,024 queries are under way.
+    /// Fails if:
+    ///
+    /// - the node is leaving, or uses a Serf protocol below 4;
+    /// - the query exceeds `query_size_limit` or does not fit in a packet;
+    /// - a filter is invalid, or there are more than 16;
+    /// - 1,024 queries are already in progress;
+    /// - the broadcast queues are full ([`CommandError::Overloaded`]).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use serf_core::*;
+    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut params = QueryParams::default();
+    /// params.filter_tags.insert("role".into(), "^web$".into());
+    /// let key = node.query("load", b"", &params, now)?;
+    /// # Ok(()) }
+    /// ```
     pub fn query(
         &mut self,
         name: &str,
@@ -162,22 +199,20 @@ impl Node {
         Ok(key)
     }
 
-    /// Stops listening for answers to a query of this node; [`QueryEnded`] follows. Nothing
-    /// happens if it has ended.
-    ///
-    /// [`QueryEnded`]: crate::Action::QueryEnded
+    /// Stops collecting answers to a query; [`Action::QueryEnded`](crate::Action::QueryEnded)
+    /// follows. Does nothing if the query has already ended.
     pub fn end_query(&mut self, query: QueryKey, now: Instant) {
         self.tape.input(Some(now), || Input::EndQuery(query));
         self.cx.advance(now);
         self.serf.end_query(query, &mut self.cx);
     }
 
-    /// Answers a query that came as [`Event::Query`](crate::Event::Query), once.
+    /// Responds to a query received as [`Event::Query`](crate::Event::Query).
     ///
     /// # Errors
-    /// It was answered before; the asker no longer listens; the answer is larger than
-    /// `query_response_size_limit`, or, where that is not raised, than fits in a packet. Of these only
-    /// the last leaves another try.
+    /// Fails if the query was already answered or has expired. Also fails if the response exceeds
+    /// `query_response_size_limit` or, unless that limit was raised, a packet; a smaller response
+    /// can then still be sent.
     pub fn respond(
         &mut self,
         query: QueryKey,
@@ -192,11 +227,11 @@ impl Node {
         self.serf.respond(query, payload, members, envelope, cx)
     }
 
-    /// Tells the asker of a query that this node has no answer to it, so that it need not wait for one
-    /// until its time is over. Askers of the reference system, and of the first release, do not care.
+    /// Declines a query, so that its sender need not wait for the timeout. HashiCorp's agents and
+    /// the first release ignore this.
     ///
     /// # Errors
-    /// It was answered before, or the asker no longer listens.
+    /// Fails if the query was already answered or has expired.
     pub fn decline(
         &mut self,
         query: QueryKey,
@@ -304,23 +339,21 @@ impl Node {
         Ok(())
     }
 
-    /// Has the node ask of each newcomer, by [`Event::Newcomer`], from now on. None is a member here
-    /// before it was [admitted](Self::admit).
-    ///
-    /// [`Event::Newcomer`]: crate::Event::Newcomer
+    /// Enables admission control. Each unknown node is then reported as
+    /// [`Event::Newcomer`](crate::Event::Newcomer), and becomes a member only once it is
+    /// [admitted](Self::admit).
     pub fn ask_of_newcomers(&mut self) {
         self.tape.input(None, || Input::AskOfNewcomers);
         self.admission.get_or_insert_default();
     }
 
-    /// Answers [`Event::Newcomer`](crate::Event::Newcomer): takes the newcomer in, or refuses it,
-    /// for a reason that is told to it if it joins here, and to the application once an hour as
-    /// [`Event::Excluded`]. Does nothing if there is no such question.
+    /// Admits or rejects a node reported as [`Event::Newcomer`](crate::Event::Newcomer). Does
+    /// nothing if no decision is pending for it.
     ///
-    /// Somebody who is refused is asked of again after a minute, or when it announces something else. A
-    /// join that brings nobody but those who were refused is declined, if the answer is given before the
-    /// next action is polled.
-    /// [`Event::Excluded`]: crate::Event::Excluded
+    /// The reason for a rejection is sent to the node if it joins through this one, and reported
+    /// hourly as [`Event::Excluded`](crate::Event::Excluded). A rejected node is reported again
+    /// after one minute, or when its announcement changes. A join that contains only rejected nodes
+    /// is declined, provided that this is called before the next action is polled.
     pub fn admit(&mut self, member: &str, verdict: Result<(), &str>, now: Instant) {
         let refusal = verdict.err();
         self.tape
@@ -380,7 +413,7 @@ impl Node {
         self.transport.envelope.set_keys(keys);
     }
 
-    /// Replaces the keys of this node alone, where the cluster cannot be asked.
+    /// Replaces the local keyring without contacting the cluster.
     pub fn set_keyring(&mut self, keys: Keyring, now: Instant) {
         self.tape
             .input(Some(now), || Input::SetKeyring(KeyMark::all(&keys)));
@@ -389,16 +422,15 @@ impl Node {
         self.serf.keys_to_save(&mut self.cx);
     }
 
-    /// Has every member, this one included, do something with a key. Ends with
-    /// [`Outcome::Keys`] when all have answered, or when the time is over.
+    /// Runs a key operation on every member, including this node. Completes with
+    /// [`Outcome::Keys`](crate::Outcome::Keys) when all have responded, or at the timeout.
     ///
-    /// To rotate: install the new key, use it, remove the old one, each when the step before is
-    /// complete. A member that was down meanwhile has to be given the new key by hand.
+    /// To rotate keys, install the new key, use it, and remove the old one, waiting for each step
+    /// to complete. A member that was down during the rotation needs the new key installed
+    /// manually.
     ///
     /// # Errors
-    /// Those of [`query`](Self::query).
-    ///
-    /// [`Outcome::Keys`]: crate::Outcome::Keys
+    /// Fails if the underlying [`query`](Self::query) is rejected.
     pub fn key_operation(
         &mut self,
         operation: &KeyOperation,
@@ -414,11 +446,11 @@ impl Node {
         Ok(id)
     }
 
-    /// Has this node say that it did a key operation only once its keys are saved. Whenever
-    /// [`Event::KeyringChanged`] comes, note [`keyring_changes`](Self::keyring_changes), save the
-    /// [`keyring`](Self::keyring), and call [`keyring_saved`](Self::keyring_saved).
+    /// Delays the response to each key operation until the keyring has been persisted.
     ///
-    /// [`Event::KeyringChanged`]: crate::Event::KeyringChanged
+    /// On each [`Event::KeyringChanged`](crate::Event::KeyringChanged), read
+    /// [`keyring_changes`](Self::keyring_changes), save the [`keyring`](Self::keyring), and call
+    /// [`keyring_saved`](Self::keyring_saved).
     #[must_use]
     pub fn with_saved_keyring(mut self) -> Self {
         self.tape.input(None, || Input::WithSavedKeyring);
@@ -430,8 +462,8 @@ impl Node {
         self.serf.await_saving();
     }
 
-    /// The keys are saved as they were after so many changes, or could not be: then `failure` says
-    /// why, and whoever asked for one of these changes is told so.
+    /// Reports the result of saving the keyring as of `changes` changes. A `failure` is sent to the
+    /// members that requested those changes.
     pub fn keyring_saved(&mut self, changes: u64, failure: Option<&str>, now: Instant) {
         self.tape
             .input(Some(now), || Input::KeyringSaved { changes, failure });

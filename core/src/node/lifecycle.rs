@@ -49,24 +49,35 @@ pub(super) struct Leave {
 }
 
 impl Node {
-    /// Exchanges state with each of `seeds`, which merges the clusters. Ends with
-    /// [`Outcome::Join`]; the node has joined if at least one was contacted. Then the seeds are
-    /// kept, the last sixteen of all joins: where no member is known at one of them, some one
-    /// member of the cluster dials such a seed again in each
-    /// [`reconnect_interval`](crate::Config::reconnect_interval).
+    /// Joins a cluster by exchanging state with each of `seeds`. Completes with [`Outcome::Join`],
+    /// and has succeeded if at least one seed was contacted.
+    ///
+    /// The node remembers the last 16 seeds of successful joins. While no member is known at such
+    /// an address, one member of the cluster retries it every
+    /// [`Config::reconnect_interval`](crate::Config::reconnect_interval).
     ///
     /// # Errors
-    /// The node is leaving; no seeds, or more than 1,024; more than 256 joins under way.
+    /// Fails if the node is leaving, `seeds` is empty or has more than 1,024 addresses, or 256
+    /// joins are already in progress.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use serf_core::*;
+    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
+    /// let command = node.join(&["10.0.0.2:7946".parse()?], now)?;
+    /// // `poll_action` later returns `Action::Done` with this id.
+    /// # Ok(()) }
+    /// ```
     pub fn join(&mut self, seeds: &[SocketAddr], now: Instant) -> Result<CommandId, CommandError> {
         self.record_join(seeds, false, now);
         self.begin_join(seeds, false, false, now)
     }
 
-    /// Like [`join`](Self::join), and delivers the recent user events of the cluster that is
-    /// joined as if they happened now. A plain join ignores what happened before it.
+    /// Joins like [`join`](Self::join), and also delivers the cluster's recent user events.
     ///
     /// # Errors
-    /// As for `join`.
+    /// Fails for the same reasons as `join`.
     pub fn join_replaying(
         &mut self,
         seeds: &[SocketAddr],
@@ -125,12 +136,14 @@ impl Node {
         self.cx.done(join.id, join.outcome());
     }
 
-    /// Tells everybody to treat a member as having left, so that nobody tries to reach it any
-    /// more; with `prune` it is also forgotten. A member that is in fact alive says so, and stays.
-    /// Unknown names succeed. Ends with [`Outcome::Spread`].
+    /// Marks a member as left throughout the cluster, which stops reconnection attempts. With
+    /// `prune`, the member is also removed. Completes with [`Outcome::Spread`].
+    ///
+    /// A live member refutes this and stays. An unknown name is not an error.
     ///
     /// # Errors
-    /// The node is leaving; no member can have that name; more than 256 commands wait to be spread.
+    /// Fails if the node is leaving, the name is invalid, or 256 commands are already waiting for
+    /// their broadcast.
     pub fn force_leave(
         &mut self,
         name: &str,
@@ -148,12 +161,12 @@ impl Node {
         Ok(id)
     }
 
-    /// Takes up what an earlier run of this node knew. To be called once, before any input.
+    /// Restores a snapshot of an earlier run. Call this once, before any input, and then call
+    /// [`rejoin`](Self::rejoin).
     ///
-    /// The clocks go on from where they stood, so that events and queries from before are not
-    /// delivered again, and those missed since then are. All members that the snapshot knows
-    /// count as failed until they are heard of: those that went down together with this node are
-    /// seen to be missing, and are retried. Follow it with [`rejoin`](Self::rejoin).
+    /// The Lamport clocks resume from the snapshot, so that only later events and queries are
+    /// delivered. Members in the snapshot count as failed, and are retried, until they are known to
+    /// be alive.
     pub fn restore(&mut self, snapshot: &Snapshot) {
         self.tape
             .input(None, || Input::Restore(Cow::Borrowed(snapshot)));
@@ -180,12 +193,11 @@ impl Node {
         self.serf.log.restore(cursors, self.cx.now);
     }
 
-    /// Dials the failed members in random order until one answers, and exchanges state with it.
-    /// Events that were missed are delivered. Ends with [`Outcome::Join`],
-    /// in which at most eight addresses were contacted.
+    /// Tries the failed members in random order until a state exchange succeeds, and delivers
+    /// missed events. Completes with [`Outcome::Join`], with at most eight contacted addresses.
     ///
     /// # Errors
-    /// As for [`join`](Self::join): no members have failed, among others.
+    /// Fails if there are no failed members, or for the same reasons as [`join`](Self::join).
     pub fn rejoin(&mut self, now: Instant) -> Result<CommandId, CommandError> {
         self.tape.input(Some(now), || Input::Rejoin);
         self.cx.advance(now);
@@ -202,12 +214,21 @@ impl Node {
         self.begin_join(&failed, true, true, now)
     }
 
-    /// Tells everybody that this node leaves, lingers so that they can pass it on, and stops.
-    /// Ends with [`Outcome::Spread`]; whether or not everybody could be told, the node has left
-    /// and is stopped then.
+    /// Leaves the cluster gracefully: broadcasts the leave, waits for it to propagate, and stops.
+    /// Completes with [`Outcome::Spread`]. The node stops even if the broadcast times out.
     ///
     /// # Errors
-    /// The node is leaving already, or has left.
+    /// Fails if the node is already leaving or has left.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use serf_core::*;
+    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.leave(now)?;
+    /// // Keep driving the node until `poll_action` returns `Action::Wait(None)`.
+    /// # Ok(()) }
+    /// ```
     pub fn leave(&mut self, now: Instant) -> Result<CommandId, CommandError> {
         self.tape.input(Some(now), || Input::Leave);
         self.cx.advance(now);

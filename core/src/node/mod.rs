@@ -104,14 +104,13 @@ use crate::time::{Instant, nanos};
 use crate::wire::Wires;
 use crate::wire::seal::PACKET_OVERHEAD;
 
-/// One participant of the cluster. See the [crate documentation](crate) for how to drive it.
+/// The protocol state machine of one cluster member. See the [crate documentation](crate) for how
+/// to drive it.
 ///
-/// A clone is an independent copy that goes on from the same state; it shares the member table's
-/// pages until one of the two writes to them.
+/// A clone continues independently from the same state. The member table is copy-on-write.
 ///
-/// The parts stand in this order in memory. What every input touches comes first and together, in each
-/// part, too, which begins with a cache line of its own: in a world of ten thousand nodes one that is not
-/// there costs more than the work.
+/// Fields are laid out so that frequently used state shares cache lines, because cache misses
+/// dominate in simulations of thousands of nodes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub struct Node {
@@ -136,14 +135,26 @@ pub struct Node {
 }
 
 impl Node {
-    /// A node that knows only itself. It asks to be ticked from now on.
+    /// Creates a node that is the only member of its cluster.
     ///
-    /// `seed` decides every random choice: give each node of a cluster another one, and a node
-    /// the same one only to repeat a run.
+    /// `seed` determines every random choice. Use a different seed for each node, and reuse one
+    /// only to reproduce a run.
     ///
     /// # Errors
-    /// [`CommandError::TagsTooLarge`]; [`CommandError::UnspecifiedAddress`] if others could not
-    /// reach the address.
+    /// Returns [`CommandError::TagsTooLarge`] or [`CommandError::UnspecifiedAddress`] if the
+    /// identity cannot be advertised.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use serf_core::{Config, Identity, Instant, Name, Node, Params};
+    ///
+    /// let identity = Identity::new(Name::new("web-1")?, "10.0.0.1:7946".parse()?);
+    /// let seed = [7; 32]; // Use system entropy in production.
+    /// let node = Node::new(identity, Params::new(Config::lan())?, seed, Instant::ZERO)?;
+    /// assert_eq!(node.alive_count(), 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn new(
         identity: Identity,
         params: Params,
@@ -224,20 +235,21 @@ impl Node {
         })
     }
 
-    /// Draws member profiles from `pool` from now on, so that nodes in one process share them.
+    /// Interns member profiles in `pool`, so that nodes in one process share them.
     #[must_use]
     pub fn with_pool(mut self, pool: ProfilePool) -> Self {
         self.members.share(pool);
         self
     }
 
-    /// Takes a member that speaks these wires for alive as if it had announced itself long ago:
-    /// under incarnation 1, without telling anybody or reporting an event. One that is known
-    /// already is left as it is, and so is the table when it is full. Meant for simulations and
-    /// tests; a journal does not record it. See [`twin`](Self::twin).
+    /// Adds a live member at incarnation 1, without a broadcast or an event. Does nothing if the
+    /// member is known or the table is full.
+    ///
+    /// Intended for simulations and tests; journals do not record it. See also
+    /// [`twin`](Self::twin).
     ///
     /// # Errors
-    /// As for [`new`](Self::new): its tags are too large, or its address cannot be reached.
+    /// Fails for the same reasons as [`new`](Self::new).
     pub fn acquaint(&mut self, member: &Identity, wires: Wires) -> Result<(), CommandError> {
         let Identity { name, addr, .. } = member;
         if addr.ip().is_unspecified() || addr.port() == 0 {
@@ -254,14 +266,12 @@ impl Node {
         Ok(())
     }
 
-    /// Another member as it would be if it knew just what this node knows of members, clocks,
-    /// events and queries, and had this node's settings, label and keys. The two share the pages
-    /// of the member table until one of them writes, so that a cluster of nodes which all know
-    /// each other takes hardly more memory than one of them.
+    /// Creates the node of member `name` from this node's members, clocks, events, queries,
+    /// settings, label and keys. The member table is copy-on-write, so a converged cluster takes
+    /// little more memory than one node.
     ///
-    /// Nothing is in progress at it, it has nothing to tell and its application has heard of
-    /// nobody. `seed` and `now` as for [`new`](Self::new). `None` if this node does not hold the
-    /// member as alive; its own name is as good as any other.
+    /// The new node has no pending operations, broadcasts or events. `seed` and `now` are as for
+    /// [`new`](Self::new). Returns `None` unless `name` is a live member, which may be this node.
     #[must_use]
     pub fn twin(&self, name: &str, seed: [u8; 32], now: Instant) -> Option<Self> {
         let me = self.members.table().find(name.into())?;
@@ -289,12 +299,11 @@ impl Node {
         }
     }
 
-    /// A node as [`new`](Self::new) makes it that keeps a [journal](crate::journal) of all that
-    /// goes in and comes out. Whoever drives it owes it a [`take_journal`](Self::take_journal) after
-    /// each drain. A clone of it keeps none.
+    /// Creates a node that records its inputs and outputs in a [journal](crate::journal). Call
+    /// [`take_journal`](Self::take_journal) after each drain. Clones do not record.
     ///
     /// # Errors
-    /// As [`new`](Self::new).
+    /// Fails for the same reasons as [`new`](Self::new).
     pub fn recorded(
         identity: Identity,
         params: Params,
@@ -307,17 +316,19 @@ impl Node {
         Ok(node)
     }
 
-    /// Appends to `out` what was journalled since the last time; nothing, unless the node was made
-    /// by [`recorded`](Self::recorded). Answers false if nothing is recorded, or not any more, which
-    /// happens when 64 MiB have not been taken.
+    /// Appends the journal data recorded since the last call to `out`.
+    ///
+    /// Returns `false` if the node is not [recording](Self::recorded). Recording stops once 64 MiB
+    /// are pending.
     pub fn take_journal(&mut self, out: &mut Vec<u8>) -> bool {
         self.tape.take(out)
     }
 
-    /// Begins another journal with the node as it is now, to be called when the node has been drained
-    /// and [`take_journal`](Self::take_journal) has taken what there is: so a journal need not grow
-    /// for ever. Its beginning is with what is taken next. False if nothing is recorded, or actions
-    /// wait to be polled.
+    /// Starts a new journal from a checkpoint of the current state, for log rotation.
+    ///
+    /// Drain the node and call [`take_journal`](Self::take_journal) first; the next call then
+    /// yields the start of the new journal. Returns `false` if the node is not recording or has
+    /// pending actions.
     pub fn restart_journal(&mut self) -> bool {
         if !self.cx.outbox.is_empty() || !self.tape.records() {
             return false;
@@ -329,12 +340,13 @@ impl Node {
         true
     }
 
-    /// Ends the journal; nothing is recorded any more.
+    /// Stops recording.
     pub fn end_journal(&mut self) {
         self.tape = Tape::default();
     }
 
-    /// How many bytes [`take_journal`](Self::take_journal) would append, or a few less.
+    /// Returns a close lower bound on the bytes that [`take_journal`](Self::take_journal) would
+    /// append.
     #[must_use]
     pub fn journal_len(&self) -> usize {
         self.tape.waiting()
@@ -367,9 +379,9 @@ impl Node {
         Some(node)
     }
 
-    /// Has the processor fetch what most inputs need of this node, for a program that drives
-    /// thousands of them and has more memory in use than fits in its caches: called before an
-    /// input, it makes up one wait for memory of about eight. Changes nothing.
+    /// Prefetches the node's frequently used state into the CPU cache. A program that drives
+    /// thousands of nodes can call this before an input to overlap cache misses. It does not affect
+    /// behaviour.
     #[inline]
     pub fn prefetch(&self) {
         let Self {

@@ -26,10 +26,29 @@ use crate::time::Instant;
 use crate::wire::{Wire, memberlist, native};
 
 impl Node {
-    /// The next thing to do. Bytes that go with it are appended to `buf`, which is never cleared
-    /// here: a caller may collect several datagrams in one buffer.
+    /// Returns the next action, and appends its data to `buf`. The buffer is never cleared, so it
+    /// can collect several datagrams.
     ///
-    /// Call it after every input or batch of inputs, until it answers [`Action::Wait`].
+    /// After each input or batch of inputs, call this until it returns [`Action::Wait`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use serf_core::*;
+    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
+    /// # let socket = std::net::UdpSocket::bind("127.0.0.1:0")?;
+    /// let mut buf = Vec::new();
+    /// let deadline = loop {
+    ///     buf.clear();
+    ///     match node.poll_action(&mut buf) {
+    ///         Action::SendDatagram { to } => drop(socket.send_to(&buf, to)),
+    ///         Action::Wait(deadline) => break deadline,
+    ///         // The crate documentation shows how to handle streams.
+    ///         other => println!("{other:?}"),
+    ///     }
+    /// };
+    /// # Ok(()) }
+    /// ```
     // A simulator asks this several times for each input, mostly to hear that it has to wait.
     #[inline(always)]
     pub fn poll_action(&mut self, buf: &mut Vec<u8>) -> Action {

@@ -26,8 +26,20 @@ use crate::wire::memberlist::{self, Unpacker};
 use crate::wire::native::{self, MessageError, read_message, read_packet};
 
 impl Node {
-    /// Takes in a datagram that came from `from`. Whatever is wrong with it is counted, see
+    /// Processes a datagram received from `from`. Invalid input is dropped and recorded in
     /// [`Counters`](crate::Counters). Never fires a timer.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use serf_core::*;
+    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
+    /// # let socket = std::net::UdpSocket::bind("127.0.0.1:0")?;
+    /// let mut buf = [0; 65_536];
+    /// let (len, from) = socket.recv_from(&mut buf)?;
+    /// node.handle_datagram(from, &buf[..len], now);
+    /// # Ok(()) }
+    /// ```
     #[inline]
     pub fn handle_datagram(&mut self, from: SocketAddr, bytes: &[u8], now: Instant) {
         self.tape
@@ -305,12 +317,11 @@ impl Node {
         self.detector.adjust_health(-1, &mut self.cx);
     }
 
-    /// Takes in a connection that a peer made. `None` means that it is refused: close it. Where there
-    /// are as many as accepted, one makes room that has not said for a second what it wants.
+    /// Registers an inbound connection. Use the returned id for its inputs until
+    /// [`Action::CloseStream`](crate::Action::CloseStream).
     ///
-    /// Otherwise report what happens on it under the id, until [`CloseStream`] is polled for it.
-    ///
-    /// [`CloseStream`]: crate::Action::CloseStream
+    /// At the connection limit, a stream that has sent no request for one second is evicted.
+    /// Returns `None` if the connection is rejected; the caller must then close it.
     pub fn accept_stream(&mut self, from: SocketAddr, now: Instant) -> Option<StreamId> {
         self.tape.input(Some(now), || Input::Accept { from });
         self.cx.advance(now);
@@ -329,8 +340,7 @@ impl Node {
         Some(self.transport.streams.accept(from, &mut self.cx))
     }
 
-    /// Takes in what happened on a stream. Inputs for a stream that is closed are ignored. Never
-    /// fires a timer.
+    /// Processes a stream input. Inputs for closed streams are ignored. Never fires a timer.
     pub fn handle_stream(&mut self, id: StreamId, input: StreamInput<'_>, now: Instant) {
         self.tape.input(Some(now), || Input::stream(id, input));
         self.cx.advance(now);

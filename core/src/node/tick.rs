@@ -14,9 +14,11 @@ use crate::time::Instant;
 use crate::wire::Wire;
 
 impl Node {
-    /// Does what is due at `now`. Call it at the deadline of [`Action::Wait`](crate::Action), or
-    /// at any time; hand in what the sockets hold *before*, so that a late wake-up is not
-    /// mistaken for silence of the others.
+    /// Fires the timers that are due at `now`.
+    ///
+    /// Call this at the deadline from [`Action::Wait`](crate::Action::Wait); extra calls are
+    /// harmless. Pass in pending socket data first, so that a late wake-up does not cause false
+    /// timeouts.
     #[inline]
     pub fn handle_tick(&mut self, now: Instant) {
         self.tape.input(Some(now), || Input::Tick);

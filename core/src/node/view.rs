@@ -17,15 +17,26 @@ use crate::stats::{Counters, QueueReport};
 use crate::swim::record::Record;
 
 impl Node {
-    /// Every known member of any status, this node included. The order means nothing, but is the
-    /// same for the same history.
+    /// Returns all known members of any status, including this node. The order is unspecified but
+    /// deterministic.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use serf_core::*;
+    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
+    /// for member in node.members().filter(|m| m.status() == Status::Alive) {
+    ///     println!("{} at {}", member.name(), member.addr());
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn members(&self) -> impl Iterator<Item = Member> + '_ {
         let wires = self.cx.params.wires;
         let records = self.members.table().iter();
         records.map(move |(_, record)| record.to_member(wires))
     }
 
-    /// The member called `name`.
+    /// Returns the member with this name, if it is known.
     #[must_use]
     pub fn member(&self, name: &str) -> Option<Member> {
         let slot = self.members.table().find(name.into())?;
@@ -33,86 +44,86 @@ impl Node {
         Some(record.to_member(self.cx.params.wires))
     }
 
-    /// This node as a member.
+    /// Returns this node as a member.
     #[must_use]
     pub fn local(&self) -> Member {
         self.own_record().to_member(self.cx.params.wires)
     }
 
-    /// The incarnation of this node.
+    /// Returns this node's incarnation number.
     #[must_use]
     pub fn incarnation(&self) -> u32 {
         self.own_record().incarnation
     }
 
-    /// How many members take part (suspected ones included), this node included.
+    /// Returns the number of live members, including suspects and this node.
     #[must_use]
     pub fn alive_count(&self) -> usize {
         self.members.table().live()
     }
 
-    /// How many members are known, of any status, this node included.
+    /// Returns the number of known members of any status, including this node.
     #[must_use]
     pub fn member_count(&self) -> usize {
         self.members.table().len()
     }
 
-    /// A number that is the same at all nodes which hold the same members, at the same addresses, for
-    /// alive; at others it is another one but for a chance of 2^-64. It is always at hand: to compare
-    /// views is to compare two numbers.
+    /// Returns a hash of the live members' names and addresses, in constant time. Different views
+    /// collide with a probability of 2^-64.
     #[must_use]
     pub fn view_digest(&self) -> u64 {
         self.members.table().digest()
     }
 
-    /// Like [`view_digest`](Self::view_digest), and of more: it is the same at all nodes which hold the same
-    /// live members under the same incarnations, and for the same of them that they are about to leave. So
-    /// tags are the same, too.
+    /// Returns a hash like [`view_digest`](Self::view_digest) that also covers incarnations and
+    /// leave intents. Equal hashes therefore imply equal tags.
     #[must_use]
     pub fn members_digest(&self) -> u64 {
         self.members.table().live_digest()
     }
 
-    /// Lifeguard's local health score: 0 is healthy, up to `awareness_max - 1`.
+    /// Returns Lifeguard's local health score, from 0 (healthy) to `awareness_max - 1`.
     #[must_use]
     pub fn health_score(&self) -> u8 {
         self.detector.health()
     }
 
-    /// What the node did, and what it dropped and why.
+    /// Returns the node's counters.
     #[must_use]
     pub fn counters(&self) -> &Counters {
         &self.cx.counters
     }
 
-    /// The settings it runs on.
+    /// Returns the node's settings.
     #[must_use]
     pub fn params(&self) -> &Params {
         &self.cx.params
     }
 
-    /// How many updates about members wait to be spread; never more than members are known.
+    /// Returns the number of membership updates queued for gossip: at most one per member.
     #[must_use]
     pub fn queued_broadcasts(&self) -> usize {
         self.news.updates()
     }
 
-    /// How many intents, queries and user events wait to be spread; at most 4,096 of each.
+    /// Returns the numbers of intents, queries and user events queued for gossip: at most 4,096
+    /// each. Use [`queues`](Self::queues) to include tree broadcasts.
     #[must_use]
     pub fn queued_messages(&self) -> [usize; 3] {
         self.news.messages()
     }
 
-    /// The time of the oldest user event that waits to be spread. Looks at every event that does.
+    /// Returns the Lamport time of the oldest user event queued for gossip, in linear time.
     ///
-    /// Others refuse an event once [`event_buffer`](crate::Config::event_buffer) later times have
-    /// passed. Who sends many can wait for this one to go out before it comes so far.
+    /// Tree broadcasts are not included. For backpressure, use
+    /// [`is_congested`](Self::is_congested).
     #[must_use]
     pub fn oldest_queued_event(&self) -> Option<LamportTime> {
         self.news.oldest_event()
     }
 
-    /// How the queues of what is to be spread are doing. Looks at every message in them.
+    /// Returns statistics of the gossip queues, combined with those of the longest queue to a peer
+    /// in the broadcast tree. Takes time linear in the number of queued messages.
     #[must_use]
     pub fn queues(&self) -> QueueReport {
         let mut report = self.news.report(self.cx.now);
@@ -142,14 +153,14 @@ impl Node {
                 && self.news.oldest_event().is_some_and(lags)
     }
 
-    /// True once the node has left and waits for nothing any more.
+    /// Returns `true` once the node has stopped.
     #[must_use]
     pub fn is_stopped(&self) -> bool {
         self.cx.phase == Phase::Stopped
     }
 
-    /// True if this node is encrypted and whatever came in lately could not be decrypted: it is
-    /// alone although there are others.
+    /// Returns `true` if all recent traffic failed to decrypt, which means that the node is
+    /// isolated.
     #[must_use]
     pub fn cannot_decrypt(&self) -> bool {
         self.transport.envelope.is_deaf()
@@ -170,52 +181,52 @@ impl Node {
         self.transport.envelope.room(self.cx.params.packet_budget)
     }
 
-    /// The time that the next join or leave will have.
+    /// Returns the Lamport time of the next join or leave.
     #[must_use]
     pub fn member_time(&self) -> LamportTime {
         self.serf.clocks.member.time()
     }
 
-    /// The time that the next user event will have.
+    /// Returns the Lamport time of the next user event.
     #[must_use]
     pub fn event_time(&self) -> LamportTime {
         self.serf.clocks.event.time()
     }
 
-    /// The time that the next query will have.
+    /// Returns the Lamport time of the next query.
     #[must_use]
     pub fn query_time(&self) -> LamportTime {
         self.serf.clocks.query.time()
     }
 
-    /// Where a member is, this node included; `None` if it is not known, has not been heard of
-    /// yet or for long, or if coordinates are off.
+    /// Returns the network coordinate of a member or of this node. Returns `None` if none is cached
+    /// or coordinates are disabled.
     #[must_use]
     pub fn coordinate(&self, name: &str) -> Option<Coordinate> {
         self.serf.coordinate_of(name, &self.members, &self.cx)
     }
 
-    /// The estimated round trip between two members. `None` if the coordinate of either is not
-    /// known.
+    /// Estimates the round-trip time between two members. Returns `None` if either coordinate is
+    /// unknown.
     #[must_use]
     pub fn rtt(&self, one: &str, other: &str) -> Option<Duration> {
         Some(self.coordinate(one)?.distance_to(&self.coordinate(other)?))
     }
 
-    /// How often this node's own coordinate became invalid and started over from the origin.
+    /// Returns how often this node's coordinate became invalid and was reset.
     #[must_use]
     pub fn coordinate_resets(&self) -> u32 {
         self.serf.coordinate_resets()
     }
 
-    /// The keys, if the cluster is encrypted. Whenever
-    /// [`Event::KeyringChanged`](crate::Event::KeyringChanged) comes, they are to be saved.
+    /// Returns the keyring, if encryption is enabled. Persist it on each
+    /// [`Event::KeyringChanged`](crate::Event::KeyringChanged).
     #[must_use]
     pub fn keyring(&self) -> Option<&Keyring> {
         self.transport.envelope.keys()
     }
 
-    /// How often there were keys to save. Zero without
+    /// Returns the number of keyring changes. Always zero without
     /// [`with_saved_keyring`](Self::with_saved_keyring).
     #[must_use]
     pub fn keyring_changes(&self) -> u64 {

@@ -10,35 +10,35 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A time on a Lamport clock: says what came before what, and nothing about how long.
+/// A logical timestamp. It orders messages but does not measure elapsed time.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct LamportTime(u64);
 
 impl LamportTime {
-    /// The time of nothing: before everything that happens.
+    /// The time before any message.
     pub const ZERO: Self = Self(0);
 
-    /// The time of this number.
+    /// Creates a timestamp from an integer.
     #[must_use]
     pub const fn new(time: u64) -> Self {
         Self(time)
     }
 
-    /// Its number.
+    /// Returns the timestamp as an integer.
     #[must_use]
     pub const fn get(self) -> u64 {
         self.0
     }
 
-    /// The time `n` later; the last there is, if that is passed.
+    /// Adds `n`, saturating at the maximum.
     #[must_use]
     pub const fn after(self, n: u64) -> Self {
         Self(self.0.saturating_add(n))
     }
 
-    /// The time `n` earlier; [`ZERO`](Self::ZERO), if that is passed.
+    /// Subtracts `n`, saturating at [`ZERO`](Self::ZERO).
     #[must_use]
     pub const fn before(self, n: u64) -> Self {
         Self(self.0.saturating_sub(n))

@@ -1,9 +1,8 @@
-//! Coalescing: a burst of events is one event to the application (wire-protocol reference,
-//! section 8.11).
+//! Coalesces bursts of events (wire-protocol reference, section 8.11).
 //!
-//! Events wait until none has come for the quiescent period, but no longer than the coalescing
-//! period. Then each member's, or each name's, latest is handed out. With a period of zero nothing
-//! waits.
+//! Events are buffered until none has arrived for the quiescent period, or the coalescing period
+//! ends. The latest event for each member or name is then emitted. A zero period disables
+//! buffering.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -16,20 +15,20 @@ use crate::serf::clock::LamportTime;
 use crate::serf::event::UserEvent;
 use crate::time::Instant;
 
-/// Members, or user events, that may wait. Further ones are handed out at once.
+/// The maximum number of buffered members or user events. Further events are emitted immediately.
 pub const MAX_WAITING: usize = 1 << 14;
 
-/// How long events wait for others.
+/// The timing of a coalescer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Periods {
-    /// The longest that an event waits.
+    /// The maximum time for which an event is buffered.
     pub coalesce: Duration,
-    /// How long nothing must happen for those that wait to be handed out.
+    /// The idle time after which buffered events are emitted.
     pub quiescent: Duration,
 }
 
 impl Periods {
-    /// Nothing waits.
+    /// Disables buffering.
     pub const OFF: Self = Self {
         coalesce: Duration::ZERO,
         quiescent: Duration::ZERO,
@@ -76,17 +75,17 @@ impl Burst {
     }
 }
 
-/// Member events of one kind, each of another member, in the order of their names.
+/// Events of one kind for distinct members, sorted by name.
 #[derive(Debug, Clone, PartialEq)]
 pub struct MemberBurst {
     /// What happened to the members.
     pub kind: MemberEventKind,
-    /// To whom and why; at least one.
+    /// The events. Never empty.
     pub events: Vec<MemberEvent>,
 }
 
-/// Coalesces member events: of each member the latest counts, and only if it is of another kind
-/// than the one that was last handed out about it, or an update.
+/// Coalesces member events. A member's latest event is emitted if it is an update, or differs in
+/// kind from the last one emitted.
 #[derive(Debug, Clone)]
 pub struct MemberCoalescer {
     burst: Burst,
@@ -97,7 +96,7 @@ pub struct MemberCoalescer {
 }
 
 impl MemberCoalescer {
-    /// One with which nothing waits yet.
+    /// Creates an empty coalescer.
     #[must_use]
     pub const fn new(periods: Periods) -> Self {
         Self {
@@ -123,13 +122,13 @@ impl MemberCoalescer {
         None
     }
 
-    /// When to [`flush`](Self::flush), if anything waits.
+    /// Returns when to call [`flush`](Self::flush), or `None` if nothing is buffered.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         self.burst.deadline()
     }
 
-    /// Hands out what waits, if that is due: a burst for each kind.
+    /// Returns the buffered events if they are due, as one burst per kind.
     pub fn flush(&mut self, now: Instant) -> Vec<MemberBurst> {
         if self.burst.end(now) {
             self.drain()
@@ -138,7 +137,7 @@ impl MemberCoalescer {
         }
     }
 
-    /// Hands out what waits, due or not; for when the node stops.
+    /// Returns all buffered events immediately, for use at shutdown.
     pub fn drain(&mut self) -> Vec<MemberBurst> {
         self.burst.times = None;
         let mut kinds: BTreeMap<MemberEventKind, Vec<MemberEvent>> = BTreeMap::new();
@@ -163,7 +162,7 @@ impl MemberCoalescer {
     }
 }
 
-/// Coalesces user events that allow it: of each name those of the latest time count.
+/// Coalesces user events that allow it, keeping those with the latest Lamport time for each name.
 #[derive(Debug, Clone)]
 pub struct UserCoalescer {
     burst: Burst,
@@ -175,7 +174,7 @@ pub struct UserCoalescer {
 }
 
 impl UserCoalescer {
-    /// One with which nothing waits yet.
+    /// Creates an empty coalescer.
     #[must_use]
     pub const fn new(periods: Periods) -> Self {
         Self {
@@ -210,13 +209,13 @@ impl UserCoalescer {
         None
     }
 
-    /// When to [`flush`](Self::flush), if anything waits.
+    /// Returns when to call [`flush`](Self::flush), or `None` if nothing is buffered.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         self.burst.deadline()
     }
 
-    /// Hands out what waits, if that is due, in the order of the names.
+    /// Returns the buffered events if they are due, sorted by name.
     pub fn flush(&mut self, now: Instant) -> Vec<UserEvent> {
         if self.burst.end(now) {
             self.drain()
@@ -225,7 +224,7 @@ impl UserCoalescer {
         }
     }
 
-    /// Hands out what waits, due or not; for when the node stops.
+    /// Returns all buffered events immediately, for use at shutdown.
     pub fn drain(&mut self) -> Vec<UserEvent> {
         self.burst.times = None;
         self.count = 0;

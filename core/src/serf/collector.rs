@@ -19,38 +19,38 @@ use crate::time::Instant;
 /// Queries of this node that may be under way at once.
 pub(crate) const MAX_OPEN: usize = 1024;
 
-/// What came back from one member.
+/// An answer to a query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Answer {
-    /// It received the query and passes the filters.
+    /// A matching member acknowledged the query.
     Ack {
-        /// Who.
+        /// The member's name.
         from: Name,
     },
-    /// Its answer.
+    /// A member responded.
     Response {
-        /// Who.
+        /// The member's name.
         from: Name,
-        /// What it says.
+        /// The response payload.
         payload: Arc<[u8]>,
     },
-    /// It received the query, and has no answer.
+    /// A member declined to respond.
     Declined {
-        /// Who.
+        /// The member's name.
         from: Name,
-        /// Why.
+        /// The reason.
         why: NoAnswer,
     },
-    /// The time is over, and these members were asked and said nothing: the query or the answer got
-    /// lost, they are busy, or they are of a version that does not say that it has no answer.
+    /// The query timed out before these targets answered. A packet was lost, or they are busy, or
+    /// their version cannot decline.
     Silent {
-        /// Who, in order.
+        /// The members' names, sorted.
         members: Vec<Name>,
     },
 }
 
-/// What became of a query.
+/// The totals of a finished query.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct QuerySummary {
@@ -58,10 +58,10 @@ pub struct QuerySummary {
     pub acks: usize,
     /// Members that answered it.
     pub responses: usize,
-    /// Acks and responses that came more than once, as relayed ones do.
+    /// Duplicate acks and responses, including relayed copies.
     pub duplicates: u64,
-    /// Acks and responses dropped, because there were more than there are members, or
-    /// more bytes than so many may send.
+    /// Acks and responses dropped because their number or size exceeded the limit for this cluster
+    /// size.
     pub dropped: u64,
 }
 

@@ -22,16 +22,17 @@ const MIN_HEIGHT: f64 = 1e-5;
 /// The largest error that a node admits to; also where it starts.
 const MAX_ERROR: f64 = 1.5;
 
-/// Where a node is in the space of round trips. All fields but `error` are in seconds.
+/// A Vivaldi network coordinate, for estimating round-trip times. All fields except `error` are in
+/// seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Coordinate {
-    /// The position among well-connected nodes.
+    /// The Euclidean component.
     pub vec: [f64; Self::DIMENSIONS],
-    /// How far the node trusts its coordinate: 0 is certain, 1.5 is where it starts.
+    /// The error estimate. It starts at 1.5, and 0 means certain.
     pub error: f64,
-    /// A correction of distances by what the model could not explain.
+    /// An offset that corrects the model's residual error.
     pub adjustment: f64,
-    /// The way from the node to where `vec` is: its access link.
+    /// The latency of the node's access link.
     pub height: f64,
 }
 
@@ -39,11 +40,10 @@ impl Coordinate {
     /// Dimensions of the position.
     pub const DIMENSIONS: usize = 8;
 
-    /// No number in a valid coordinate is further from zero than this: ten times the longest round
-    /// trip that counts.
+    /// The maximum magnitude of any component: ten times the longest accepted round-trip time.
     pub const LIMIT: f64 = 100.0;
 
-    /// Where every node starts.
+    /// The initial coordinate.
     pub const ORIGIN: Self = Self {
         vec: [0.0; Self::DIMENSIONS],
         error: MAX_ERROR,
@@ -51,8 +51,8 @@ impl Coordinate {
         height: MIN_HEIGHT,
     };
 
-    /// True if no number is NaN, infinite or beyond [`LIMIT`](Self::LIMIT), and neither the error
-    /// nor the height is negative.
+    /// Returns `true` if all components are finite and within [`LIMIT`](Self::LIMIT), and the error
+    /// and height are not negative.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         // A range does not contain NaN.
@@ -64,8 +64,8 @@ impl Coordinate {
             && unsigned.contains(&self.height)
     }
 
-    /// The estimated round trip between two nodes, in whole nanoseconds. The same in both
-    /// directions up to rounding; zero if a coordinate has a NaN.
+    /// Estimates the round-trip time to `other`. The result is symmetric up to rounding, and zero
+    /// if either coordinate contains a NaN.
     #[must_use]
     pub fn distance_to(&self, other: &Self) -> Duration {
         let raw = self.raw_distance_to(other);

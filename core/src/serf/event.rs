@@ -8,25 +8,32 @@ use crate::message;
 use crate::serf::clock::LamportTime;
 use crate::swim::broadcasts::Broadcast;
 
-/// An event that an application on some member sent to all members; cheap to clone.
+/// An application event that is broadcast to all members. Cheap to clone.
 ///
-/// Events are ordered by time, name and payload, which together are an event's identity: each is
-/// delivered once. All members agree on this order, but not on the order of delivery.
+/// Events from one run of one sender are delivered in order and at most once, and losses are
+/// reported as [`Event::EventsMissed`](crate::Event::EventsMissed). There is no order between
+/// senders. Equal events from different senders are delivered separately, so the fields do not
+/// identify an event.
+///
+/// Gossiped events, such as those from HashiCorp's agents, are unordered, and are deduplicated by
+/// time, name and payload. In a mixed cluster, a gossiped copy can overtake an earlier event.
+///
+/// `Ord` compares by time, name and payload. This is not the delivery order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct UserEvent {
-    /// When it was sent, by the event clock of the cluster.
+    /// The Lamport time at which the event was sent.
     pub ltime: LamportTime,
     /// Its name.
     pub name: Arc<str>,
-    /// What the application says with it.
+    /// The application's payload.
     pub payload: Arc<[u8]>,
-    /// True if of several events of this name in quick succession only the latest matters.
+    /// Whether a newer event with the same name may supersede this one.
     pub coalesce: bool,
 }
 
 impl UserEvent {
-    /// An event that nobody sent, for tests of code that is given events. Its time is zero.
+    /// Creates an event with Lamport time zero, for testing event handlers.
     #[must_use]
     pub fn new(name: &str, payload: &[u8]) -> Self {
         Self {
@@ -37,7 +44,7 @@ impl UserEvent {
         }
     }
 
-    /// The event as a message.
+    /// Returns the event as a protocol message.
     #[must_use]
     pub fn message(&self) -> message::UserEvent<'_> {
         message::UserEvent {

@@ -7,27 +7,25 @@ use serde::{Deserialize, Serialize};
 use crate::member::Name;
 use crate::serf::clock::{CEILING, LamportTime};
 
-/// The word that a member joined, or that it leaves, with the time of that on the member clock.
+/// A member's intent to join or leave, with its Lamport time.
 ///
-/// Intents are totally ordered, and of two about the same member the larger counts: the later one,
-/// and of two of the same time the one to stay. So every node that has heard the same intents, in
-/// whatever order and however often, holds the same one. (The reference system lets the first of
-/// one time win, and its nodes may disagree for good.)
+/// Intents are totally ordered: the later one wins, and a join wins a tie. Nodes therefore converge
+/// regardless of delivery order and duplicates. In HashiCorp's Serf the first to arrive wins a tie,
+/// so nodes can disagree permanently.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Intent(u64);
 
 impl Intent {
-    /// Nothing is known; any other one counts more.
+    /// No known intent. Less than every other intent.
     pub const NONE: Self = Self(0);
 
-    /// It joined, or means to stay.
+    /// Creates a join intent.
     #[must_use]
     pub const fn join(ltime: LamportTime) -> Self {
         Self::leave(ltime).withdrawn()
     }
 
-    /// It leaves, or is to be treated as having left. At time zero nothing ever happens: that is
-    /// [`NONE`](Self::NONE).
+    /// Creates a leave intent. Returns [`NONE`](Self::NONE) for time zero.
     #[must_use]
     pub const fn leave(ltime: LamportTime) -> Self {
         // What is not a possible time is refused wherever it is read; see `LamportClock`.
@@ -44,19 +42,19 @@ impl Intent {
         self.0
     }
 
-    /// When, by the member clock; zero for [`NONE`](Self::NONE).
+    /// Returns the Lamport time, which is zero for [`NONE`](Self::NONE).
     #[must_use]
     pub const fn ltime(self) -> LamportTime {
         LamportTime::new(self.0 >> 1)
     }
 
-    /// True if it is to leave.
+    /// Returns `true` for a leave intent.
     #[must_use]
     pub const fn is_leave(self) -> bool {
         self.0 & 1 == 0 && self.0 != 0
     }
 
-    /// The same without the leave: what a member's return makes of its last intent.
+    /// Returns this intent with its leave withdrawn, for a member that has returned.
     #[must_use]
     pub const fn withdrawn(self) -> Self {
         Self(self.0 | 1)

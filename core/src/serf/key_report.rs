@@ -9,16 +9,16 @@ use zeroize::Zeroize as _;
 
 use crate::member::Name;
 
-/// Something to be done with a key by every member.
+/// A cluster-wide keyring operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KeyOperation {
-    /// Add it, so that what is encrypted with it can be read.
+    /// Adds a key for decryption.
     Install(super::keyring::Key),
-    /// Encrypt with it from now on. It has to be installed.
+    /// Makes an installed key the primary key.
     Use(super::keyring::Key),
-    /// Forget it. It must not be the one in use.
+    /// Removes a key other than the primary key.
     Remove(super::keyring::Key),
-    /// Say which keys there are.
+    /// Lists the installed keys.
     List,
 }
 
@@ -51,31 +51,31 @@ impl KeyOperation {
     }
 }
 
-/// Who did what was asked for, who could not, and who never said.
+/// The result of a cluster-wide keyring operation.
 ///
-/// It holds keys in base64 after [`KeyOperation::List`]; do not log it. They are overwritten in memory
-/// when it is dropped; what is taken out of it is up to whoever takes it.
+/// After [`KeyOperation::List`] it contains keys in base64, so do not log it. The keys are zeroised
+/// on drop, unless they have been moved out.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct KeyReport {
-    /// Members that were expected to answer: those alive, suspected ones and the asker included.
+    /// The number of live members, including suspects and this node.
     pub expected: usize,
     /// Members that answered.
     pub responses: usize,
-    /// Members that could not do it, and what they said.
+    /// The error message of each member at which the operation failed.
     pub failed: BTreeMap<Name, String>,
-    /// What members that did it had to say besides, such as that their list was cut.
+    /// Warnings from members at which it succeeded, such as a truncated key list.
     pub messages: BTreeMap<Name, String>,
     /// Members that were alive when the operation began and did not answer in time.
     pub silent: Vec<Name>,
-    /// The keys that are installed, in base64, and at how many members.
+    /// The number of members that have each key, by its base64 encoding.
     pub keys: BTreeMap<String, usize>,
-    /// The keys that encrypt, in base64, and at how many members.
+    /// The number of members that use each primary key, by its base64 encoding.
     pub primary_keys: BTreeMap<String, usize>,
 }
 
 impl KeyReport {
-    /// True if every member that was alive did it.
+    /// Returns `true` if the operation succeeded on every live member.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.failed.is_empty() && self.responses >= self.expected

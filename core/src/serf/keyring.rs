@@ -38,11 +38,10 @@ impl Key {
         }
     }
 
-    /// Reads a key from standard base64 with padding. Line breaks in it do not count: files end with
-    /// one.
+    /// Parses a key from padded standard base64, ignoring line breaks.
     ///
     /// # Errors
-    /// [`KeyringError::Base64`] or [`KeyringError::KeySize`].
+    /// Returns [`KeyringError::Base64`] or [`KeyringError::KeySize`].
     pub fn from_base64(text: &str) -> Result<Self, KeyringError> {
         // Room for a few bytes more than the longest key: what is longer is refused, and nothing is
         // allocated for it.
@@ -61,13 +60,13 @@ impl Key {
         Self::new(&bytes[..len.map_err(|_| KeyringError::Base64)?])
     }
 
-    /// The key in standard base64 with padding; overwritten when dropped.
+    /// Returns the key in padded standard base64. The string is zeroised on drop.
     #[must_use]
     pub fn to_base64(&self) -> Zeroizing<alloc::string::String> {
         Zeroizing::new(BASE64.encode(self.as_bytes()))
     }
 
-    /// The secret itself.
+    /// Returns the secret bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
@@ -87,20 +86,19 @@ impl fmt::Debug for Key {
 pub struct Keyring(Vec<Key>);
 
 impl Keyring {
-    /// The most keys in a ring. A list of 40 keys is what fits in one answer of the reference
-    /// system; during a rotation there are two.
+    /// The maximum number of keys. A rotation needs two, and HashiCorp's agents can list about 40.
     pub const MAX_KEYS: usize = 64;
 
-    /// A ring of one key.
+    /// Creates a keyring with one key.
     #[must_use]
     pub fn new(primary: Key) -> Self {
         Self(alloc::vec![primary])
     }
 
-    /// A ring of these keys, of which the first is the primary. Repeated keys count once.
+    /// Creates a keyring whose first key is the primary key. Duplicates are ignored.
     ///
     /// # Errors
-    /// [`KeyringError::NoKeys`] or [`KeyringError::Full`].
+    /// Returns [`KeyringError::NoKeys`] or [`KeyringError::Full`].
     pub fn from_keys(keys: impl IntoIterator<Item = Key>) -> Result<Self, KeyringError> {
         let mut keys = keys.into_iter();
         let mut ring = Self::new(keys.next().ok_or(KeyringError::NoKeys)?);
@@ -110,13 +108,13 @@ impl Keyring {
         Ok(ring)
     }
 
-    /// The key that encrypts.
+    /// Returns the primary key, which is used for encryption.
     #[must_use]
     pub fn primary(&self) -> &Key {
         &self.0[0]
     }
 
-    /// All keys, the primary first.
+    /// Returns all keys, starting with the primary key.
     #[must_use]
     pub fn keys(&self) -> &[Key] {
         &self.0
@@ -140,11 +138,11 @@ impl Keyring {
         Ok(position != 0)
     }
 
-    /// Removes a key. Returns false if there was no such key, which is not an error: whoever
-    /// removes a key everywhere wants it gone.
+    /// Removes a key. Returns `false` if it was not installed.
     ///
     /// # Errors
-    /// [`KeyringError::RemovePrimary`]; nothing has changed.
+    /// Returns [`KeyringError::RemovePrimary`] for the primary key, and leaves the keyring
+    /// unchanged.
     pub fn remove(&mut self, key: &[u8]) -> Result<bool, KeyringError> {
         match self.position(key) {
             None => Ok(false),
@@ -172,12 +170,12 @@ impl Keyring {
     }
 }
 
-/// A key operation that was refused. The texts are those that scripts know.
+/// A keyring error. Its messages are stable, because scripts match them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyringError {
-    /// A key of a length that AES does not have.
+    /// The key is not 16, 24 or 32 bytes long.
     KeySize {
-        /// Its length in bytes; if it came as overlong text, roughly.
+        /// The length in bytes; approximate for overlong base64 input.
         len: usize,
     },
     /// Text that is not base64.

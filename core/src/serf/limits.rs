@@ -31,39 +31,39 @@ pub(crate) const RESPONSE_PACKET: usize = MAX_QUERY_RESPONSE + 512;
 /// Bytes that a message to one member may have: a journal has to take it in one piece.
 pub(crate) const MAX_MESSAGE: usize = 8 * 1024 * 1024;
 
-/// Something to be sent that is larger than allowed. All sizes and limits are in bytes.
+/// An outgoing message exceeds a size limit. All sizes are in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SizeError {
-    /// Name and payload of a user event together pass the configured limit.
+    /// A user event's name and payload exceed the configured limit.
     UserEvent {
         /// Their size.
         size: usize,
         /// The limit.
         limit: usize,
     },
-    /// Name and payload of a user event together pass what no configuration can allow.
+    /// A user event's name and payload exceed the largest configurable limit.
     InsaneUserEvent {
         /// Their size.
         size: usize,
         /// The limit.
         limit: usize,
     },
-    /// The encoded user event passes the configured limit.
+    /// The encoded user event exceeds the configured limit.
     EncodedUserEvent {
         /// Its size.
         size: usize,
         /// The limit.
         limit: usize,
     },
-    /// The encoded query passes the limit.
+    /// The encoded query exceeds the limit.
     Query {
         /// Its size.
         size: usize,
         /// The limit.
         limit: usize,
     },
-    /// The encoded response passes the limit.
+    /// The encoded response exceeds the limit.
     Response {
         /// Its size.
         size: usize,

@@ -1,13 +1,11 @@
-//! Regular expressions as the reference system understands them (RE2, as Go has it).
+//! Regular expressions in Go's RE2 syntax, as used by HashiCorp's Serf.
 //!
-//! The `regex` crate is close to that, with four differences that ordinary expressions run into:
-//! it takes `\d`, `\s`, `\w` and `\b` for Unicode, which RE2 does not, and which makes them large;
-//! it has no `\Q...\E`; a brace that is no repetition is an error to it; and it has operators on
-//! character classes. So expressions are rewritten in these points.
+//! Patterns are rewritten for the `regex` crate, which differs in four ways: `\d`, `\s`, `\w` and
+//! `\b` match Unicode, `\Q...\E` is unsupported, literal braces must be escaped, and character
+//! classes have set operators.
 //!
-//! Expressions come from peers, and one of a few bytes can stand for a very large machine. So
-//! their length and the size of what they are compiled to are bounded. The time that it takes to
-//! match is at most the product of that size and the length of the text, whatever the expression.
+//! Patterns come from peers, so their length and compiled size are limited. Matching time is
+//! bounded by the compiled size times the length of the text.
 
 use alloc::string::String;
 
@@ -40,7 +38,7 @@ pub(crate) fn compile(pattern: &str, filters: usize) -> Option<Regex> {
         .ok()
 }
 
-/// The same expression for the `regex` crate. What is invalid stays so.
+/// Translates an RE2 pattern for the `regex` crate. An invalid pattern stays invalid.
 #[must_use]
 pub fn rewrite(pattern: &str) -> String {
     let mut out = String::new();

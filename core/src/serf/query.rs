@@ -15,47 +15,45 @@ use crate::message;
 use crate::serf::clock::LamportTime;
 use crate::wire::native::{append_node_filter, append_tag_filter};
 
-/// What tells queries apart.
+/// Identifies a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct QueryKey {
-    /// When it was asked, by the query clock of the cluster.
+    /// The Lamport time at which the query was sent.
     pub ltime: LamportTime,
-    /// Drawn by the asker.
+    /// A random id chosen by the sender.
     pub id: u32,
 }
 
-/// What an asker wishes, or what is said of a response. Bits that are not known travel along.
+/// The flags of a query or response. Unknown bits are preserved.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct QueryFlags(u32);
 
 impl QueryFlags {
-    /// Everybody who receives the query and passes its filters is to say so at once; on a response,
-    /// that it says just this.
+    /// On a query, requests an ack from each matching member. On a response, marks it as an ack.
     pub const ACK: Self = Self(1);
-    /// The query is not to be passed on.
+    /// The query must not be rebroadcast.
     pub const NO_BROADCAST: Self = Self(2);
-    /// The asker understands the native wire, for those who do not know it: there is a checksum on
-    /// that one. On a response it is for those who pass that on. The reference system takes no notice
-    /// of it, and passes it on.
+    /// The query's sender supports the checksummed native wire format, so responders and relays can
+    /// use it without knowing the sender. HashiCorp's agents ignore and preserve this flag.
     pub const NATIVE: Self = Self(1 << 6);
 
-    /// Whoever receives the query, passes its filters and has no answer is to say that; on a response,
-    /// that this is all it says. The reference system takes no notice of it, and passes it on.
+    /// On a query, asks matching members without a response to decline. On a response, marks it as
+    /// a decline. HashiCorp's agents ignore and preserve this flag.
     pub const NO_ANSWER: Self = Self(1 << 5);
 
-    /// The flags that these bits are.
+    /// Creates flags from raw bits.
     #[must_use]
     pub const fn from_bits(bits: u32) -> Self {
         Self(bits)
     }
 
-    /// Their bits.
+    /// Returns the raw bits.
     #[must_use]
     pub const fn bits(self) -> u32 {
         self.0
     }
 
-    /// True if all of `flags` are set.
+    /// Returns `true` if all of `flags` are set.
     #[must_use]
     pub const fn contains(self, flags: Self) -> bool {
         self.0 & flags.0 == flags.0
@@ -70,21 +68,20 @@ impl BitOr for QueryFlags {
     }
 }
 
-/// How a query is to be asked. The default: everybody, no acks, no relays, the default timeout.
+/// Options for a query. By default it targets all members, without acks or relays.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueryParams {
-    /// The members asked, by name; empty for all.
+    /// The names of the target members. Empty means all members.
     pub filter_nodes: Vec<Name>,
-    /// Only members are asked whose tag of this key has a value that this regular expression
-    /// matches, for each of these. It need not match the whole value; a member without the tag
-    /// counts as having it with an empty value.
+    /// Regular expressions by tag key, all of which must match. They are not anchored, and a
+    /// missing tag counts as empty.
     pub filter_tags: BTreeMap<String, String>,
-    /// Whether those who receive the query are to say so at once.
+    /// Whether matching members acknowledge receipt.
     pub request_ack: bool,
-    /// Through how many other members each ack and each response also travels: raising it makes
-    /// it likelier that they arrive where direct packets are lost, and sends more.
+    /// The number of members that relay a copy of each ack and response. Higher values tolerate
+    /// more packet loss but use more bandwidth.
     pub relay_factor: u8,
-    /// For how long to listen; `None` for a time that grows with the cluster.
+    /// How long to collect answers. `None` selects a timeout that scales with the cluster size.
     pub timeout: Option<Duration>,
 }
 
@@ -108,18 +105,17 @@ impl QueryParams {
     }
 }
 
-/// A question that an application on some member asked, as those who are asked see it; cheap to
-/// clone.
+/// A query received from a member. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Query {
-    /// What tells it apart; to be given with the answer.
+    /// The key to pass to [`Node::respond`](crate::Node::respond).
     pub key: QueryKey,
     /// Its name.
     pub name: Arc<str>,
-    /// What the application asks.
+    /// The application's payload.
     pub payload: Arc<[u8]>,
-    /// Where the answer goes.
+    /// The address to which responses are sent.
     pub source: SocketAddr,
     /// Who asks; `None` if the asker is too old to tell.
     pub source_name: Option<Name>,
@@ -158,7 +154,7 @@ impl QueryFilters {
 }
 
 impl Query {
-    /// A query that nobody asked, for tests of code that is given queries.
+    /// Creates a query for testing query handlers.
     #[must_use]
     pub fn new(name: &str, payload: &[u8]) -> Self {
         Self {
@@ -194,9 +190,9 @@ impl From<&message::Query<'_>> for Query {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum NoAnswer {
-    /// It has nothing to say to it.
+    /// The member has no response.
     Nothing,
-    /// What it had to say is larger than an answer may be.
+    /// The response exceeded the size limit.
     TooLarge,
     /// It refuses the query, for example because a required signature is missing.
     Unauthorized,

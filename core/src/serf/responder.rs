@@ -34,9 +34,9 @@ pub(crate) struct ReplyTo {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RespondError {
-    /// It was answered before.
+    /// The query was already answered.
     AlreadySent,
-    /// The asker no longer listens, or there never was such a query.
+    /// The query has expired or is unknown.
     PastDeadline,
     /// The answer is too large.
     TooLarge(SizeError),

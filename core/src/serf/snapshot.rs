@@ -1,9 +1,9 @@
-//! What a node remembers across restarts, as lines of text (wire-protocol reference, section 10.1).
+//! The snapshot format, which persists a node's state across restarts (wire-protocol reference,
+//! section 10.1).
 //!
-//! A snapshot is a log of [`Record`]s, one per line, that only grows. Reading it from the start
-//! gives a [`State`]; a log grown long is replaced by the records of its state. Files are the
-//! adapters' business. The format is that of the reference system, so that either can take over
-//! the other's file; what we add is a comment to it.
+//! A snapshot is an append-only log with one [`Record`] per line. Replaying it yields a [`State`],
+//! whose records replace the log on compaction. The runtime adapters do the file I/O. Files are
+//! interchangeable with those of HashiCorp's Serf, which reads our extensions as comments.
 
 mod cursors;
 mod recorder;
@@ -37,8 +37,8 @@ pub enum Record {
         /// Its name.
         name: Name,
     },
-    /// A member failed, and may be reached again. Written after [`NotAlive`](Self::NotAlive), for
-    /// the reference system takes this line for a comment; see [`Record::failure`].
+    /// A member failed and should be retried. This follows [`NotAlive`](Self::NotAlive), because
+    /// HashiCorp's Serf reads it as a comment; see [`Record::failure`].
     Failed {
         /// Its name.
         name: Name,
@@ -51,7 +51,7 @@ pub enum Record {
     EventClock(u64),
     /// The Lamport time of the last query seen.
     QueryClock(u64),
-    /// The node left of its own will.
+    /// The node left gracefully.
     Leave,
 }
 
@@ -68,7 +68,7 @@ impl Record {
     /// The longest line, in bytes, with its newline.
     pub const MAX_LINE: usize = NOT_ALIVE.len() + Name::MAX_LEN + 64;
 
-    /// What to write when a member fails.
+    /// Returns the records to write when a member fails.
     #[must_use]
     pub fn failure(name: Name, addr: SocketAddr) -> [Self; 2] {
         [
@@ -77,11 +77,11 @@ impl Record {
         ]
     }
 
-    /// Writes the line, newline included. Returns false, and writes nothing, if there is no line
-    /// for it: a name that has a line break or a NUL in it would read as something else.
+    /// Writes the record and a newline. Returns `false` and writes nothing if the name contains a
+    /// line break or NUL.
     ///
     /// # Errors
-    /// Only those of `out`.
+    /// Returns any error from `out`.
     pub fn write_line(&self, out: &mut impl fmt::Write) -> Result<bool, fmt::Error> {
         if self.name().is_some_and(|name| !is_writable(name)) {
             return Ok(false);
@@ -175,24 +175,23 @@ fn parse_time(text: &str) -> Result<u64, SkipReason> {
     }
 }
 
-/// Why a line does not count.
+/// The reason why a line was skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SkipReason {
-    /// The last line has no end: the writer was interrupted.
+    /// The last line is incomplete because a write was interrupted.
     Unfinished,
-    /// It has NUL bytes: the machine went down before the file system had written the content.
-    /// What else is in such a line may be the rest of any other.
+    /// The line contains NUL bytes, as after a crash before the file system flushed it.
     Nul,
     /// It is longer than any record.
     TooLong,
     /// It is not UTF-8.
     NotUtf8,
-    /// It begins like no record.
+    /// The record type is unknown.
     Unknown,
     /// The address is missing or cannot be read.
     Address,
-    /// The name cannot be that of a member.
+    /// The member name is invalid.
     Name,
     /// The clock is not a number that fits in 64 bits.
     Time,

@@ -12,12 +12,11 @@ use crate::member::{Name, Profile};
 use crate::message::Alive;
 use crate::serf::intent::IntentNews;
 
-/// A set of member profiles that several nodes draw from.
+/// Interns member profiles and queued updates for the nodes of one process.
 ///
-/// A process that runs many nodes of one cluster, as a simulation does, would otherwise hold each
-/// member's name, address and tags once per node, and while many join or leave what is to be told
-/// of that, too. Equal content gives the same copy, so sharing a pool changes no behaviour. Clones
-/// are handles to the same pool. What nobody uses any more is dropped whenever the pool has doubled.
+/// Without a pool, each node of a simulation stores every member's name, address and tags. Sharing
+/// a pool does not affect behaviour. Clones refer to the same pool, and unused entries are freed
+/// whenever it has doubled in size.
 #[derive(Debug, Clone, Default)]
 pub struct ProfilePool(Arc<Sets>);
 
@@ -28,7 +27,7 @@ struct Sets {
 }
 
 impl ProfilePool {
-    /// An empty pool.
+    /// Creates an empty pool.
     #[must_use]
     pub fn new() -> Self {
         Self::default()

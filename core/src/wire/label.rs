@@ -1,7 +1,7 @@
-//! The label of a cluster, in front of packets and streams (wire-protocol reference, section 2.3).
+//! The cluster label that prefixes packets and streams (wire-protocol reference, section 2.3).
 //!
-//! It keeps clusters apart that can reach each other by mistake; it is no secret. Where packets and
-//! streams are sealed, the label is sealed with them, so that nobody can change it.
+//! A label prevents clusters from merging by accident. It is not secret, but encryption
+//! authenticates it.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -17,19 +17,19 @@ pub const FIRST_BYTE: u8 = 244;
 pub struct Label(Box<[u8]>);
 
 impl Label {
-    /// The most bytes that one has.
+    /// The maximum length in bytes.
     pub const MAX_LEN: usize = 255;
 
-    /// No label: packets and streams are as they are.
+    /// Returns the empty label, which adds no header.
     #[must_use]
     pub fn none() -> Self {
         Self::default()
     }
 
-    /// Takes a label; without any bytes it is none.
+    /// Creates a label. An empty string means no label.
     ///
     /// # Errors
-    /// It is longer than [`MAX_LEN`](Self::MAX_LEN).
+    /// Fails if `label` is longer than [`MAX_LEN`](Self::MAX_LEN).
     pub fn new(label: &str) -> Result<Self, LabelTooLong> {
         match label.len() {
             0..=Self::MAX_LEN => Ok(Self(label.as_bytes().into())),
@@ -37,13 +37,13 @@ impl Label {
         }
     }
 
-    /// Its bytes.
+    /// Returns the label's bytes.
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// How many bytes it takes in a packet.
+    /// Returns the length of the label header in bytes.
     #[must_use]
     pub const fn header_len(&self) -> usize {
         match self.0.len() {
@@ -52,7 +52,7 @@ impl Label {
         }
     }
 
-    /// Appends the header that goes in front of a packet, and of a stream by the side that dialled.
+    /// Appends the header for a packet or an outbound stream.
     pub fn append_header(&self, out: &mut Vec<u8>) {
         if let Ok(len @ 1..) = u8::try_from(self.0.len()) {
             out.extend_from_slice(&[FIRST_BYTE, len]);
@@ -60,11 +60,10 @@ impl Label {
         }
     }
 
-    /// Looks whether a packet has this label, and gives how many bytes its header takes.
+    /// Verifies a packet's label and returns the length of its header.
     ///
     /// # Errors
-    /// See [`LabelError`]; a packet that is cut short in the label is
-    /// [`Partial`](LabelError::Partial).
+    /// Fails if the label differs, or with [`LabelError::Partial`] if the header is truncated.
     pub fn check(&self, packet: &[u8]) -> Result<usize, LabelError> {
         let found = match packet {
             [] if !self.0.is_empty() => return Err(LabelError::Partial),
@@ -109,9 +108,9 @@ impl core::error::Error for LabelTooLong {}
 /// A packet or stream that is not for this cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LabelError {
-    /// It ends in the header of the label. On a stream there may be more to come.
+    /// The header is incomplete. On a stream, wait for more data.
     Partial,
-    /// The header says that there is a label, but it has no bytes.
+    /// The header contains an empty label.
     Empty,
     /// There is no label where there should be one.
     Absent,

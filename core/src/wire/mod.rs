@@ -1,16 +1,15 @@
-//! Bytes: how messages look on the network.
+//! Wire formats.
 //!
-//! [`native`] is what our nodes speak to each other, [`memberlist`] what the reference system
-//! speaks. Both read and write the same [messages](crate::message), and no first byte of one is one
-//! of the other, so that a receiver tells them apart. [`seal`] and [`label`] are envelopes around
-//! either. Records of memberlist, and tags, are in `msgpack`.
+//! [`native`] is this implementation's format, and [`memberlist`] is HashiCorp's. Both encode the
+//! same [messages](crate::message), and the first byte distinguishes them. [`seal`] (encryption)
+//! and [`label`] wrap either format. Memberlist records and tags use MessagePack.
 //!
 //! ```text
 //! packet = label | sealed (native packet or memberlist packet)
-//! stream = label | sealed (native frame or memberlist frame), and the answer without the label
+//! stream = label | sealed (native frame or memberlist frame); the response has no label
 //! ```
 //!
-//! Label and seal are each only there where the cluster has a label or keys.
+//! The label and the encryption are present only if they are configured.
 
 use core::fmt;
 
@@ -26,17 +25,17 @@ pub(crate) mod msgpack;
 pub mod native;
 pub mod seal;
 
-/// One of the two forms in which messages travel.
+/// A wire format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Wire {
-    /// What only our nodes speak.
+    /// This implementation's own format.
     Native,
-    /// What the reference system speaks, and every node of ours that is not told otherwise.
+    /// The format of HashiCorp's memberlist, which nodes also accept by default.
     Memberlist,
 }
 
 impl Wire {
-    /// The word for it in command output.
+    /// Returns the name used in command output.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -45,8 +44,7 @@ impl Wire {
         }
     }
 
-    /// The wire of a packet or frame that begins with this byte, label and seal removed; `None` if
-    /// it is of neither.
+    /// Detects the format from the first byte of an unlabelled, decrypted packet or frame.
     #[must_use]
     pub const fn of(first_byte: u8) -> Option<Self> {
         if native::is_first_byte(first_byte) {
@@ -65,20 +63,20 @@ impl fmt::Display for Wire {
     }
 }
 
-/// Which wires a node speaks and understands.
+/// The wire formats that a node sends and accepts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Wires {
-    /// Both: to each peer the best that it understands.
+    /// Both formats, preferring the native one for peers that support it.
     #[default]
     Auto,
-    /// The native one alone. Agents of the reference system cannot take part.
+    /// Only the native format. HashiCorp's agents cannot join.
     Native,
-    /// memberlist's alone, as if this were an agent of the reference system.
+    /// Only the memberlist format, like HashiCorp's agent.
     Memberlist,
 }
 
 impl Wires {
-    /// The word for it in configuration.
+    /// Returns the name used in configuration.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -88,7 +86,7 @@ impl Wires {
         }
     }
 
-    /// True if messages of this wire are understood.
+    /// Returns `true` if `wire` is accepted.
     #[must_use]
     pub const fn include(self, wire: Wire) -> bool {
         matches!(
@@ -120,7 +118,7 @@ impl core::str::FromStr for Wires {
     }
 }
 
-/// A text that names no choice of wires.
+/// The error returned when parsing [`Wires`] fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UnknownWires;
 

@@ -6,15 +6,13 @@
 //! frame  = 10 | length of what follows (u32, big-endian) | sealed
 //! ```
 //!
-//! What is sealed may be of either wire. It is sealed together with the label of the cluster and, on
-//! a stream, with the five bytes in front. What is written is version 1. In version 0, which only
-//! the oldest protocol uses, the plaintext is padded to whole blocks of 16 bytes.
+//! The payload may be in either wire format. The cluster label and, on a stream, the five header
+//! bytes are authenticated as associated data. Nodes write version 1. Version 0, used only by the
+//! oldest protocol, pads the plaintext to 16-byte blocks.
 //!
-//! Sealing and opening happen in place and allocate nothing. No two messages under one key may have
-//! the same nonce. The caller draws twelve bytes for each from a good generator, and
-//! [`Sealer::nonce`] makes the nonce of these and of the message: a generator that goes back to an
-//! earlier state, as in a machine that is restored from a snapshot or cloned, repeats its numbers,
-//! but hardly ever with the same message.
+//! Encryption and decryption work in place, without allocating. A nonce must never be reused with
+//! the same key. [`Sealer::nonce`] derives it from twelve random bytes and the message, which
+//! protects against a generator that repeats after a virtual machine is restored or cloned.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -50,10 +48,9 @@ const BLOCK: usize = 16;
 
 type Aes192Gcm = AesGcm<aes::Aes192, U12>;
 
-/// Seals with the primary key of a ring, and opens with any key of it.
+/// Encrypts with a keyring's primary key, and decrypts with any of its keys.
 ///
-/// Make another one whenever the ring changes. Keys are overwritten in memory when it is dropped,
-/// and never printed.
+/// Create a new sealer whenever the keyring changes. Keys are zeroised on drop and never printed.
 #[derive(Clone)]
 pub struct Sealer {
     /// The primary first; never empty.
@@ -117,7 +114,7 @@ pub(crate) fn key_check_value(key: &Key) -> [u8; 4] {
 }
 
 impl Sealer {
-    /// A sealer with the keys of a ring.
+    /// Creates a sealer from a keyring.
     #[must_use]
     pub fn new(ring: &Keyring) -> Self {
         let sealer = Self::expand(ring);
@@ -136,8 +133,8 @@ impl Sealer {
         Self { ciphers, nonce_key }
     }
 
-    /// The nonce for a message, the frame of a stream or a packet: a keyed hash of `drawn` and of all
-    /// that is sealed. So two messages have the same one only if they are the same, sent twice.
+    /// Derives a nonce as a keyed hash of `drawn` and all sealed data, so that different messages
+    /// get different nonces even if `drawn` repeats.
     #[must_use]
     pub fn nonce(
         &self,
@@ -274,12 +271,11 @@ impl Sealer {
         insert(buf, start, &header);
     }
 
-    /// Opens a packet, whose label has been removed, in place. If it cannot be opened it is as it
-    /// was: whoever accepts packets that are not sealed can go on with it. Only
-    /// [`SealError::Padding`] means that it was opened, and was none.
+    /// Decrypts a packet in place. The label must already be removed.
     ///
     /// # Errors
-    /// See [`SealError`].
+    /// See [`SealError`]. Except after [`SealError::Padding`], the packet is unchanged and can be
+    /// processed as plaintext.
     pub fn open_packet<'p>(
         &self,
         packet: &'p mut [u8],
@@ -374,15 +370,14 @@ impl FrameAad {
     }
 }
 
-/// Looks whether the bytes received so far hold a whole sealed frame. This only looks at the first
-/// few bytes, so it may be called after every read.
+/// Checks whether `received` contains a complete encrypted frame. Reads only the header.
 ///
-/// `cap` is the most bytes that a frame may have, header included. A frame that says it is longer
-/// is refused as soon as its header is there; the caller never needs room for more than `cap`.
+/// `cap` is the maximum size in bytes, including the header. A larger size is rejected as soon as
+/// the header arrives, so the caller never buffers more than `cap`.
 ///
 /// # Errors
-/// [`SealError::Plain`], [`SealError::TooShort`] or [`SealError::TooLarge`]. No further bytes can
-/// change that.
+/// Returns [`SealError::Plain`], [`SealError::TooShort`] or [`SealError::TooLarge`]. Errors are
+/// final.
 pub fn frame(received: &[u8], cap: usize) -> Result<Frame, SealError> {
     let Some((&first, rest)) = received.split_first() else {
         return Ok(Frame::Partial);
@@ -452,19 +447,19 @@ pub enum SealError {
         /// Its length in bytes.
         len: usize,
     },
-    /// A frame that says that it is longer than accepted.
+    /// The frame's declared length exceeds the limit.
     TooLarge {
         /// Its length in bytes, header included.
         len: u64,
         /// The most bytes accepted.
         cap: usize,
     },
-    /// Sealed in a way that is not known, or not sealed at all.
+    /// The encryption version is unknown, or the data is not encrypted.
     Version(u8),
-    /// Sealed with another key or for another cluster, or changed on the way.
+    /// Authentication failed: the key or label differs, or the data was modified.
     NoKey,
-    /// Opened, but padded in a way that cannot be. The version is not sealed with the rest, so that
-    /// this may be a packet of version 1 whose first byte was changed.
+    /// The padding is invalid. The version byte is not authenticated, so this may be a modified
+    /// version 1 packet.
     Padding,
 }
 

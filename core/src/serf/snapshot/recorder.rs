@@ -7,10 +7,10 @@ use super::{Record, State};
 use crate::event::{Event, MemberEventKind};
 use crate::node::Node;
 
-/// Turns what happens to a node into the records of its snapshot.
+/// Produces snapshot records from a node's events and clocks.
 ///
-/// Whoever drives the node passes it every event, and the node itself whenever it has been drained
-/// and at least half a second has passed, and appends what comes out to the log, in that order.
+/// Pass it every event, and pass it the node after a drain once half a second has elapsed. Append
+/// the resulting records to the log in order.
 #[derive(Debug, Clone)]
 pub struct Recorder {
     clock: u64,
@@ -19,7 +19,7 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Goes on after a log that amounts to `state`.
+    /// Creates a recorder that continues a log with this `state`.
     #[must_use]
     pub fn new(state: &State) -> Self {
         Self {
@@ -29,7 +29,7 @@ impl Recorder {
         }
     }
 
-    /// What to append for an event.
+    /// Produces the records for an event.
     pub fn event(&mut self, event: &Event, out: &mut Vec<Record>) {
         match event {
             Event::Member(change) => {
@@ -52,7 +52,7 @@ impl Recorder {
         }
     }
 
-    /// What to append for the clocks of a node that have moved on.
+    /// Produces records for the clocks that have advanced.
     pub fn clocks(&mut self, node: &Node, out: &mut Vec<Record>) {
         let clock = node.member_time().before(1).get();
         if clock > self.clock {

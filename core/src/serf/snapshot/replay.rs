@@ -5,10 +5,10 @@ use core::fmt;
 
 use super::{Record, SkipReason, State};
 
-/// Reads a snapshot piece by piece.
+/// An incremental snapshot parser.
 ///
-/// Whatever the bytes are, reading them succeeds and takes no more memory than the state they
-/// amount to. What does not count is skipped and listed.
+/// Parsing never fails: invalid lines are skipped and listed. Memory use is bounded by the
+/// resulting state.
 #[derive(Debug, Clone)]
 pub struct Replay {
     state: State,
@@ -28,7 +28,7 @@ impl Replay {
     /// The most lines that are listed as skipped; further ones are only counted.
     pub const MAX_SKIPPED: usize = 16;
 
-    /// Before the first byte. With `rejoin_after_leave`, a leave forgets nothing.
+    /// Creates a parser. With `rejoin_after_leave`, a leave record does not clear the state.
     #[must_use]
     pub fn new(rejoin_after_leave: bool) -> Self {
         Self {
@@ -54,7 +54,7 @@ impl Replay {
         self.extend(bytes);
     }
 
-    /// Ends the reading.
+    /// Finishes parsing and returns the result.
     #[must_use]
     pub fn finish(mut self) -> Recovered {
         let complete = self.start;
@@ -119,21 +119,21 @@ impl Replay {
     }
 }
 
-/// What was read.
+/// The result of parsing a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recovered {
-    /// What the good lines amount to.
+    /// The state built from the valid lines.
     pub state: State,
     /// The first lines that were skipped, at most [`Replay::MAX_SKIPPED`].
     pub skipped: Vec<Skipped>,
     /// How many lines were skipped in all.
     pub skipped_count: u64,
-    /// How many bytes the lines that have an end take. Whoever appends to the log cuts it off
-    /// there first, lest a new record continue an unfinished line.
+    /// The length of all complete lines, in bytes. Truncate the log to this length before
+    /// appending.
     pub complete: u64,
 }
 
-/// A line that does not count.
+/// An invalid line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Skipped {
     /// Its number, from 1.

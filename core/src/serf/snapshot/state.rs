@@ -14,9 +14,8 @@ const BYTES_PER_MEMBER: u64 = 128;
 /// How much longer than necessary a log may grow.
 const SLACK: u64 = 2;
 
-/// What a node knew when it stopped, or, kept up to date record by record, what its log says now.
-///
-/// Its size is that of the cluster; there is no further bound.
+/// The result of replaying a snapshot log. Its size is proportional to the cluster's, with no other
+/// limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     rejoin_after_leave: bool,
@@ -29,7 +28,7 @@ pub struct State {
 }
 
 impl State {
-    /// The state of an empty log. With `rejoin_after_leave`, a leave forgets nothing.
+    /// Creates an empty state. With `rejoin_after_leave`, a leave record does not clear it.
     #[must_use]
     pub fn new(rejoin_after_leave: bool) -> Self {
         Self {
@@ -38,46 +37,43 @@ impl State {
         }
     }
 
-    /// Members that took part, with their addresses, in the order of their names. The node itself
-    /// is usually among them.
+    /// Returns the addresses of the live members, usually including the node itself.
     #[must_use]
     pub fn alive(&self) -> &BTreeMap<Name, SocketAddr> {
         &self.alive
     }
 
-    /// Members that had failed, with their last addresses, in the order of their names.
+    /// Returns the last addresses of the failed members.
     #[must_use]
     pub fn failed(&self) -> &BTreeMap<Name, SocketAddr> {
         &self.failed
     }
 
-    /// The Lamport time of membership. Any number that was in the file.
+    /// Returns the member clock. The value is not validated.
     #[must_use]
     pub fn clock(&self) -> u64 {
         self.clock
     }
 
-    /// The Lamport time of the last user event: those up to it have been delivered. Any number
-    /// that was in the file.
+    /// Returns the Lamport time of the last delivered user event. The value is not validated.
     #[must_use]
     pub fn event_clock(&self) -> u64 {
         self.event_clock
     }
 
-    /// The Lamport time of the last query: those up to it have been delivered. Any number that was
-    /// in the file.
+    /// Returns the Lamport time of the last delivered query. The value is not validated.
     #[must_use]
     pub fn query_clock(&self) -> u64 {
         self.query_clock
     }
 
-    /// True if the node left of its own will and no member was alive for it after that.
+    /// Returns `true` if the node left gracefully and recorded no live member afterwards.
     #[must_use]
     pub fn left(&self) -> bool {
         self.left
     }
 
-    /// Takes the next record of the log.
+    /// Applies the next record.
     pub fn apply(&mut self, record: &Record) {
         match record {
             Record::Alive { name, addr } => {
@@ -106,7 +102,7 @@ impl State {
         }
     }
 
-    /// The shortest log that amounts to this state.
+    /// Returns the shortest log that reproduces this state.
     pub fn records(&self) -> impl Iterator<Item = Record> {
         let alive = self.alive.iter().map(|(name, addr)| Record::Alive {
             name: name.clone(),
@@ -127,7 +123,8 @@ impl State {
         alive.chain(leave).chain(failed).chain(clocks)
     }
 
-    /// A log of more bytes than this should be replaced by [`records`](Self::records).
+    /// Returns the log size in bytes above which it should be replaced by
+    /// [`records`](Self::records).
     #[must_use]
     pub fn compaction_threshold(&self) -> u64 {
         let members = (self.alive.len() + self.failed.len()) as u64;

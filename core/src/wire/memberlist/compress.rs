@@ -19,11 +19,9 @@ const LZW: u64 = 0;
 /// How much a buffer grows at least when it is not known how much will be needed.
 const STEP: usize = 4096;
 
-/// What it takes to read packets and frames that are compressed: a decoder and buffers, which are
-/// used again and again.
+/// A reusable decompressor for packets and frames.
 ///
-/// Takes some tens of KiB from the first compressed message on, and as much as the largest one so far
-/// had in plain form, which has a bound.
+/// It allocates tens of KiB on first use, plus a bounded buffer for the largest message so far.
 #[derive(Default)]
 pub struct Unpacker {
     /// Never locked: it is in a mutex so that an unpacker can be shared between threads, though
@@ -36,7 +34,7 @@ pub struct Unpacker {
 }
 
 impl Unpacker {
-    /// An unpacker that has not taken any memory yet.
+    /// Creates a decompressor without allocating.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -142,11 +140,9 @@ impl fmt::Debug for Unpacker {
     }
 }
 
-/// What it takes to compress packets and frames: an encoder and a buffer, which are used again and
-/// again.
+/// A reusable compressor for packets and frames.
 ///
-/// Takes some tens of KiB from the first message on, and as much as the largest one so far took in
-/// compressed form.
+/// It allocates tens of KiB on first use, plus a buffer for the largest output so far.
 #[derive(Default)]
 pub struct Compressor {
     /// In a mutex for the same reason as the decoder.
@@ -155,7 +151,7 @@ pub struct Compressor {
 }
 
 impl Compressor {
-    /// A compressor that has not taken any memory yet.
+    /// Creates a compressor without allocating.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -228,14 +224,14 @@ impl fmt::Debug for Compressor {
 /// A compressed message that cannot be decompressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InflateError {
-    /// Compressed in a way that nobody knows.
+    /// The compression algorithm is unknown.
     Algorithm(u64),
-    /// Larger in plain form than accepted.
+    /// The decompressed size exceeds the limit.
     TooLarge {
         /// The most bytes accepted.
         cap: usize,
     },
-    /// Nothing in it.
+    /// The message is empty.
     Empty,
     /// Cut short, or not compressed at all.
     Malformed,

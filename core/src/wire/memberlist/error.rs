@@ -5,11 +5,11 @@ use core::fmt;
 use super::compress::InflateError;
 use crate::wire::msgpack::Fault;
 
-/// A message, or an entry of a state exchange, that cannot be read. Those around it can.
+/// An error in one message or push/pull entry. It does not affect the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MessageError {
-    /// Of no length.
+    /// The message is empty.
     Empty,
     /// Of a type that is not known, or does not belong there.
     Unknown {
@@ -28,7 +28,7 @@ pub enum MessageError {
         /// How many they are.
         len: usize,
     },
-    /// A field of another type than expected, or with a value that it cannot have.
+    /// A field has the wrong type or an invalid value.
     Malformed,
     /// A member's versions are not six bytes.
     Versions {
@@ -91,7 +91,7 @@ impl From<InflateError> for MessageError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PacketError {
-    /// Of no length.
+    /// The packet is empty.
     Empty,
     /// The checksum does not match.
     Corrupt,
@@ -124,7 +124,7 @@ impl From<InflateError> for PacketError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StreamError {
-    /// It is longer than accepted, or says so.
+    /// The actual or declared length exceeds the limit.
     TooLarge {
         /// Its length in bytes, as far as it is known.
         len: u64,

@@ -8,10 +8,8 @@ use crate::member::Versions;
 use crate::message::RawName;
 use crate::wire::msgpack::{Reader, append_text};
 
-/// What stands in for what a message leaves out.
-///
-/// Older releases do not say where an answer is to go: then it is where the message came from.
-/// Nor do the oldest name the port of a member: then it is the one that everybody uses.
+/// Defaults for fields that older releases omit: the reply address defaults to the source address,
+/// and a member's port to the local port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Origin {
     /// Where the bytes came from.

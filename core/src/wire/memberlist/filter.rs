@@ -64,11 +64,10 @@ pub(super) fn append_filter(out: &mut Vec<u8>, filter: Option<Filter<'_>>) {
     }
 }
 
-/// The filters of a query, in the order in which they were written.
+/// An iterator over a query's filters.
 ///
-/// A filter that cannot be read, or that is of an unknown kind, is an `Err`, and the next one
-/// follows. Only when the list itself cannot be read is that `Err` the last item. There are never
-/// more items than bytes.
+/// An invalid item yields an `Err` and iteration continues, unless the framing is broken. There is
+/// at most one item per input byte.
 #[derive(Debug, Clone)]
 pub struct FilterEntries<'a> {
     list: Reader<'a>,

@@ -14,8 +14,7 @@ use crate::wire::native::Frame;
 /// A header that is longer than this is none: no release writes one of more than 50 bytes.
 const MAX_HEADER: usize = 256;
 
-/// Looks for the end of a message on a stream while its bytes arrive. What has been looked at is
-/// not looked at again, however small the pieces.
+/// Finds the end of a stream message incrementally, without rescanning earlier bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Framing {
     /// How many bytes have been stepped over.
@@ -58,7 +57,7 @@ impl Default for Framing {
 }
 
 impl Framing {
-    /// A search that stands at the beginning of a message.
+    /// Creates a scanner at the start of a message.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -67,14 +66,13 @@ impl Framing {
         }
     }
 
-    /// Goes on with all bytes received so far, those of earlier calls included.
+    /// Continues the scan. `received` must include the bytes from earlier calls.
     ///
-    /// `cap` is the most bytes that a message may have. One that is longer is refused as soon as
-    /// its headers say so; the caller never needs room for more than `cap`.
+    /// `cap` is the maximum size in bytes, including the header. A larger size is rejected as soon
+    /// as the header arrives, so the caller never buffers more than `cap`.
     ///
     /// # Errors
-    /// The message is too large, of a type that does not belong on a stream, or broken. No further
-    /// bytes can change that.
+    /// Fails if the message is too large, malformed or not a stream message. Errors are final.
     pub fn advance(&mut self, received: &[u8], cap: usize) -> Result<Frame, StreamError> {
         while self.stage != Stage::End {
             let rest = received.get(self.at..).unwrap_or_default();

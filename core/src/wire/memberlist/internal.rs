@@ -19,7 +19,7 @@ use crate::wire::msgpack::{
     record,
 };
 
-/// What is asked to be done with a key. Not printed: it holds a secret.
+/// The request of a key operation. `Debug` omits the key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct KeyRequest<'a> {
     /// The key itself; empty where all keys are to be listed.
@@ -32,17 +32,16 @@ impl fmt::Debug for KeyRequest<'_> {
     }
 }
 
-/// What became of it. Not printed in full: it may hold secrets.
+/// The response to a key operation. `Debug` omits the keys.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct KeyResponse<'a> {
-    /// True if it was done.
+    /// Whether the operation succeeded.
     pub done: bool,
-    /// Why not, or what else there is to say.
+    /// An error or warning message.
     pub message: &'a str,
     /// The keys that were to be listed, in base64 and in the order of the ring.
     pub keys: Keys<'a>,
-    /// The primary key, in base64; empty where keys were not to be listed, and from members that
-    /// are too old to tell it.
+    /// The primary key in base64. Set only in list responses, and not by older releases.
     pub primary: &'a str,
 }
 
@@ -91,7 +90,7 @@ impl<'a> Iterator for Keys<'a> {
 
 impl core::iter::FusedIterator for Keys<'_> {}
 
-/// Appends the payload of a query that does something with a key.
+/// Appends the payload of a key query.
 pub fn write_key_request(out: &mut Vec<u8>, request: &KeyRequest<'_>) {
     out.push(kind::KEY_REQUEST);
     append_map_len(out, 1);
@@ -99,7 +98,7 @@ pub fn write_key_request(out: &mut Vec<u8>, request: &KeyRequest<'_>) {
     append_text(out, request.key);
 }
 
-/// Reads the payload of a query that does something with a key.
+/// Decodes the payload of a key query.
 ///
 /// # Errors
 /// See [`MessageError`].
@@ -170,7 +169,7 @@ pub fn read_key_response(payload: &[u8]) -> Result<KeyResponse<'_>, MessageError
     })
 }
 
-/// What a member knows of another one, whose name two claim.
+/// A member as described in the response to a name conflict query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberRecord<'a> {
     /// The name.
@@ -185,8 +184,7 @@ pub struct MemberRecord<'a> {
     pub versions: Versions,
 }
 
-/// Appends the payload of a response to the question who has a name; `None` if the responder knows
-/// no such member.
+/// Appends the response to a name conflict query. `None` means that the member is unknown.
 pub fn write_conflict_response(out: &mut Vec<u8>, member: Option<&MemberRecord<'_>>) {
     out.push(kind::CONFLICT_RESPONSE);
     let Some(member) = member else {
@@ -223,8 +221,8 @@ pub fn write_conflict_response(out: &mut Vec<u8>, member: Option<&MemberRecord<'
     append_tags(out, &member.tags);
 }
 
-/// Reads the payload of a response to the question who has a name; `None` if the responder knows
-/// no such member. The tags take memory: a few times as much as the payload has bytes.
+/// Decodes the response to a name conflict query. `None` means that the member is unknown. The tags
+/// allocate a small multiple of the payload size.
 ///
 /// # Errors
 /// See [`MessageError`].

@@ -13,8 +13,7 @@ use crate::wire::msgpack::{
     Reader, append_bool, append_bytes, append_map_len, append_text, append_uint, record,
 };
 
-/// Reads a message as it is in a packet, or in a compound: its type and what follows. Bytes after it
-/// are ignored, as the reference system does.
+/// Decodes a message's type and body. Trailing bytes are ignored, as in memberlist.
 ///
 /// # Errors
 /// See [`MessageError`].
@@ -43,7 +42,7 @@ pub(super) fn read_message_from<'a>(
     }
 }
 
-/// Appends a message as it is in a packet, or in a compound: its type and what follows.
+/// Appends a message's type and body.
 #[inline]
 pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
     match message {

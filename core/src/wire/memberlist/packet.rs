@@ -15,12 +15,11 @@ use super::message::read_message_from;
 use crate::message::Message;
 use crate::wire::msgpack::Reader;
 
-/// The most bytes that a packet may have in plain form. Senders fill packets to 1,400 bytes before
-/// they compress them.
+/// The maximum decompressed size of a packet. Senders fill packets to 1,400 bytes before
+/// compression.
 pub const MAX_INFLATED: usize = 256 * 1024;
 
-/// How many compounds and compressions may be around a message of a packet. No release nests more
-/// than a compound in a compression.
+/// The maximum nesting of compound and compressed messages. No release nests deeper than two.
 pub const MAX_DEPTH: usize = 4;
 
 /// The most messages in a packet with nested compounds. A single compound has at most 255.

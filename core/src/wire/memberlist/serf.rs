@@ -17,8 +17,8 @@ use crate::wire::msgpack::{
 };
 use core::net::SocketAddr;
 
-/// Reads a message of Serf as it is in a user message, or in a relay: its type and what follows. Bytes
-/// after it are ignored, as the reference system does.
+/// Decodes a Serf message from a user message or a relay. Trailing bytes are ignored, as in
+/// HashiCorp's Serf.
 ///
 /// # Errors
 /// See [`MessageError`].
@@ -42,7 +42,7 @@ pub(super) fn read_serf_message_from<'a>(
     }
 }
 
-/// Appends a message of Serf as it is in a user message, or in a relay: its type and what follows.
+/// Appends a Serf message's type and body, for a user message or a relay.
 pub fn append_serf_message(out: &mut Vec<u8>, message: &SerfMessage<'_>) {
     match message {
         SerfMessage::LeaveIntent(m) => append_leave_intent(out, m),

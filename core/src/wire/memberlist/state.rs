@@ -36,8 +36,8 @@ struct Entries {
 }
 
 impl StateWriter {
-    /// Begins with the clocks, which every state has. All together takes at most `budget` bytes,
-    /// unless a state without entries (at most 106) takes more.
+    /// Starts the state with the clocks. The total is limited to `budget` bytes, but an empty state
+    /// (up to 106 bytes) is always written.
     #[must_use]
     pub fn new(clocks: &Clocks, budget: usize) -> Self {
         Self {
@@ -49,8 +49,7 @@ impl StateWriter {
         }
     }
 
-    /// Adds a member. If it does not fit in what is left of the budget, leaves the state as it is
-    /// and returns false.
+    /// Adds a member. Returns `false` and changes nothing if it exceeds the remaining budget.
     #[must_use = "false means that the member is not in the state"]
     pub fn push_member(&mut self, member: &MemberTime<'_>) -> bool {
         let before = (self.times.bytes.len(), self.left.bytes.len());
@@ -71,8 +70,7 @@ impl StateWriter {
         true
     }
 
-    /// Adds an event. If it does not fit in what is left of the budget, leaves the state as it is
-    /// and returns false.
+    /// Adds an event. Returns `false` and changes nothing if it exceeds the remaining budget.
     #[must_use = "false means that the event is not in the state"]
     pub fn push_event(&mut self, event: &UserEvent<'_>) -> bool {
         let before = self.events.bytes.len();

@@ -202,10 +202,10 @@ pub(super) fn append_sync(out: &mut Vec<u8>, sync: &Sync<'_>) {
     out.extend_from_slice(sync.user_state);
 }
 
-/// The entries of a state exchange, in the order in which they were written.
+/// An iterator over the members in a push/pull.
 ///
-/// An entry that cannot be read is an `Err`, and the next one follows. Only where the end of an
-/// entry cannot be found is that `Err` the last item. There are never more items than bytes.
+/// An invalid item yields an `Err` and iteration continues, unless the framing is broken. There is
+/// at most one item per input byte.
 #[derive(Debug, Clone)]
 pub struct SyncEntries<'a> {
     reader: Reader<'a>,
@@ -244,10 +244,8 @@ impl<'a> Iterator for SyncEntries<'a> {
 
 impl core::iter::FusedIterator for SyncEntries<'_> {}
 
-/// Writes a state exchange at the end of a buffer that the caller owns.
-///
-/// Bytes already in the buffer stay as they are. It must be brought to an end with
-/// [`finish`](Self::finish).
+/// Appends a push/pull message to the caller's buffer. Call [`finish`](Self::finish) to complete
+/// it.
 #[derive(Debug)]
 #[must_use = "a state exchange without `finish` has no header"]
 pub struct SyncWriter<'b> {
@@ -301,9 +299,8 @@ impl<'b> SyncWriter<'b> {
         fits
     }
 
-    /// Adds what the layer above sends along, ends the message and returns its length in bytes: it
-    /// is the last that many bytes of the buffer. With a compressor it is compressed, even where
-    /// that makes it longer, as the reference system does on streams.
+    /// Appends the Serf layer's state, finishes the message and returns its length in bytes. As in
+    /// memberlist, a compressor is applied even if the result is larger.
     pub fn finish(self, user_state: &[u8], compressor: Option<&mut Compressor>) -> usize {
         self.buf.extend_from_slice(user_state);
         let header = Header {

@@ -16,11 +16,8 @@ pub const MAX_WRITTEN_PARTS: usize = 127;
 /// Checksum with its type.
 const CRC_HEADER: usize = 5;
 
-/// Writes one packet at the end of a buffer that the caller owns.
-///
-/// Bytes already in the buffer stay as they are. The only allocation is the buffer's own growth;
-/// a caller that keeps its buffer has none. Every packet must be brought to an end with
-/// [`finish`](Self::finish).
+/// Appends a packet to the caller's buffer, allocating only to grow it. Call
+/// [`finish`](Self::finish) to complete it.
 #[derive(Debug)]
 #[must_use = "a packet without `finish` cannot be read"]
 pub struct PacketWriter<'b> {
@@ -49,8 +46,7 @@ impl<'b> PacketWriter<'b> {
         }
     }
 
-    /// Adds a message. If it does not fit in what is left of the budget, leaves the packet as it
-    /// is and returns false; a shorter message may still fit.
+    /// Adds a message. Returns `false` and changes nothing if it exceeds the remaining budget.
     #[must_use = "false means that the message is not in the packet"]
     pub fn push(&mut self, message: &Message<'_>) -> bool {
         if message_min_len(message) > self.remaining() {
@@ -93,7 +89,7 @@ impl<'b> PacketWriter<'b> {
         }
     }
 
-    /// How many bytes the next message may have. All that is around it is accounted for.
+    /// Returns the bytes available for the next message, after framing.
     #[must_use]
     pub fn remaining(&self) -> usize {
         let headers = compound_header_len(self.count + 1);
@@ -106,9 +102,8 @@ impl<'b> PacketWriter<'b> {
         self.count == 0
     }
 
-    /// Ends the packet and returns its length in bytes: it is the last that many bytes of the
-    /// buffer. A packet without messages is taken back and has length zero. With a compressor the
-    /// messages are compressed where that makes the packet shorter.
+    /// Finishes the packet and returns its length in bytes. An empty packet is removed and has
+    /// length zero. A compressor is applied only if the result is smaller.
     pub fn finish(self, compressor: Option<&mut Compressor>) -> usize {
         if self.is_empty() {
             self.buf.truncate(self.start);

@@ -20,7 +20,7 @@ pub fn write_coordinate(out: &mut Vec<u8>, coordinate: &Coordinate) {
     append(out, &(VERSION, CompactCoordinate::from(coordinate)));
 }
 
-/// Reads the payload of an ack. What it gives is [valid](Coordinate::is_valid).
+/// Decodes a [valid](Coordinate::is_valid) coordinate from an ack's payload.
 ///
 /// # Errors
 /// See [`CoordinateError`].
@@ -40,7 +40,7 @@ pub fn read_coordinate(payload: &[u8]) -> Result<Coordinate, CoordinateError> {
 /// An ack that brought no coordinate that could be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CoordinateError {
-    /// No payload: the sender does without coordinates.
+    /// The payload is empty, because the sender has coordinates disabled.
     Absent,
     /// It is of another version.
     Version(u8),

@@ -14,7 +14,7 @@ mod kind {
     pub(super) const NOBODY: u8 = 0xff;
 }
 
-/// Appends a filter that passes the members of these names to those that `out` holds.
+/// Appends a filter that matches members by name.
 pub fn append_node_filter<'n>(out: &mut Vec<u8>, names: impl IntoIterator<Item = &'n str>) {
     append_names(out, names.into_iter().map(RawName::from));
 }
@@ -41,8 +41,7 @@ pub(super) fn append_filters(out: &mut Vec<u8>, filters: Filters<'_>) {
     }
 }
 
-/// Appends a filter that passes the members with a tag of this key whose value the regular
-/// expression matches to those that `out` holds.
+/// Appends a filter that matches a tag's value against a regular expression.
 pub fn append_tag_filter(out: &mut Vec<u8>, key: &str, pattern: &str) {
     append_sized(out, usize::MAX, |out| {
         out.push(kind::TAG);
@@ -51,11 +50,10 @@ pub fn append_tag_filter(out: &mut Vec<u8>, key: &str, pattern: &str) {
     });
 }
 
-/// The filters of a query, in the order in which they were written.
+/// An iterator over a query's filters.
 ///
-/// A filter that cannot be read, or that is of an unknown kind, is an `Err`, and the next one
-/// follows. Only when a length runs past the end is that `Err` the last item. There are never
-/// more items than bytes.
+/// An invalid item yields an `Err` and iteration continues, unless the framing is broken. There is
+/// at most one item per input byte.
 #[derive(Debug, Clone)]
 pub struct FilterEntries<'a> {
     rest: &'a [u8],

@@ -8,16 +8,17 @@ use serde::{Deserialize, Serialize};
 use super::packet::MessageError;
 use super::sized::{append, append_sized, split_sized, take};
 
-/// Appends a value to a list. False, with the list as it was, if it gets longer than `limit` bytes.
+/// Appends a value to a list. Returns `false` and changes nothing if the list would exceed `limit`
+/// bytes.
 #[must_use = "false means that the value is not in the list"]
 pub fn append_item<T: Serialize>(list: &mut Vec<u8>, limit: usize, item: &T) -> bool {
     append_sized(list, limit, |out| append(out, item))
 }
 
-/// The values of a list, in the order in which they were written.
+/// An iterator over an encoded list.
 ///
-/// One that cannot be read is an `Err`, and the next one follows. Only when a length runs past the end
-/// is that `Err` the last item. There are never more items than bytes.
+/// An invalid item yields an `Err` and iteration continues, unless the framing is broken. There is
+/// at most one item per input byte.
 #[derive(Debug, Clone)]
 pub struct Items<'a, T> {
     rest: &'a [u8],

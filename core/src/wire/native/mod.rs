@@ -144,8 +144,8 @@ const VERSION: u8 = 1;
 
 const CHECKSUM_LEN: usize = 4;
 
-/// True if a packet or frame that begins with this byte, label and seal removed, is of this wire,
-/// in whatever version.
+/// Returns `true` if this byte starts an unlabelled, decrypted packet or frame of any native
+/// version.
 #[must_use]
 pub const fn is_first_byte(byte: u8) -> bool {
     byte & 0xf0 == MAGIC

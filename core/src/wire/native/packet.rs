@@ -16,11 +16,9 @@ use crate::message::Message;
 
 pub(super) const HEADER_LEN: usize = 1 + CHECKSUM_LEN;
 
-/// Writes one packet at the end of a buffer that the caller owns.
+/// Appends a packet to the caller's buffer, allocating only to grow it.
 ///
-/// Bytes already in the buffer stay as they are. The only allocation is the buffer's own growth;
-/// a caller that keeps its buffer has none. Every packet must be brought to an end with
-/// [`finish`](Self::finish): until then it has no checksum, and any receiver drops it.
+/// Call [`finish`](Self::finish) to write the checksum; receivers drop a packet without it.
 #[derive(Debug)]
 #[must_use = "a packet without `finish` has no checksum"]
 pub struct PacketWriter<'b> {
@@ -76,8 +74,8 @@ impl<'b> PacketWriter<'b> {
         self.buf.len() == self.start + HEADER_LEN
     }
 
-    /// Ends the packet and returns its length in bytes: it is the last that many bytes of the
-    /// buffer. A packet without messages is taken back and has length zero.
+    /// Finishes the packet and returns its length in bytes. An empty packet is removed and has
+    /// length zero.
     #[inline]
     pub fn finish(self) -> usize {
         if self.is_empty() {
@@ -199,17 +197,17 @@ impl From<Strange> for PacketError {
     }
 }
 
-/// The messages of a packet, in the order in which they were written.
+/// An iterator over a packet's messages.
 ///
-/// A message that cannot be read is an `Err`, and the next one follows. Only when a length runs
-/// past the end of the packet is that `Err` the last item. There are never more items than bytes.
+/// An invalid item yields an `Err` and iteration continues, unless the framing is broken. There is
+/// at most one item per input byte.
 #[derive(Debug, Clone)]
 pub struct Messages<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Messages<'a> {
-    /// The next message as it came, for [`read_message`].
+    /// Returns the next message undecoded, for [`read_message`].
     #[inline(always)]
     pub fn next_encoded(&mut self) -> Option<Result<&'a [u8], MessageError>> {
         if self.rest.is_empty() {
@@ -280,15 +278,15 @@ fn read_other(message: &[u8]) -> Result<Message<'_>, MessageError> {
     .ok_or(MessageError::Malformed)
 }
 
-/// A message, or an entry of a state exchange, that cannot be read. Those around it can.
+/// An error in one message or push/pull entry. It does not affect the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MessageError {
-    /// Of a kind that this version does not know. It may be of a newer one, so this is no fault.
+    /// The kind is unknown, and may belong to a newer version.
     Unknown {
         /// Its number.
         kind: u8,
     },
-    /// Cut short, or with a field that cannot be.
+    /// The message is truncated or has an invalid field.
     Malformed,
 }
 

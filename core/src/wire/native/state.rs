@@ -29,8 +29,8 @@ pub struct StateWriter<'b> {
 }
 
 impl<'b> StateWriter<'b> {
-    /// Begins with the clocks, which every state has. What follows them and they themselves
-    /// together take at most `budget` bytes, unless the clocks alone (at most 32) take more.
+    /// Starts the state with the clocks. The total is limited to `budget` bytes, but the clocks (up
+    /// to 32 bytes) are always written.
     pub fn new(buf: &'b mut Vec<u8>, clocks: &Clocks, budget: usize) -> Self {
         let limit = buf.len().saturating_add(budget);
         append_sized(buf, usize::MAX, |out| append(out, &(kind::CLOCKS, clocks)));
@@ -60,8 +60,7 @@ impl<'b> StateWriter<'b> {
         })
     }
 
-    /// Adds an event. If it does not fit in what is left of the budget, leaves the state as it is
-    /// and returns false.
+    /// Adds an event. Returns `false` and changes nothing if it exceeds the remaining budget.
     #[must_use = "false means that the event is not in the state"]
     pub fn push_event(&mut self, event: &UserEvent<'_>) -> bool {
         append_sized(self.buf, self.limit, |out| {
@@ -70,11 +69,10 @@ impl<'b> StateWriter<'b> {
     }
 }
 
-/// The entries of Serf's part of a state exchange, in the order in which they were written.
+/// An iterator over the Serf layer's push/pull state.
 ///
-/// An entry that cannot be read, or that is of an unknown kind, is an `Err`, and the next one
-/// follows. Only when a length runs past the end is that `Err` the last item. There are never
-/// more items than bytes.
+/// An invalid item yields an `Err` and iteration continues, unless the framing is broken. There is
+/// at most one item per input byte.
 #[derive(Debug, Clone)]
 pub struct StateEntries<'a> {
     rest: &'a [u8],

@@ -21,7 +21,7 @@ const HEADER_LEN: usize = 1 + LEN_LEN + CHECKSUM_LEN;
 /// [`max_stream_message`](crate::Config::max_stream_message) may have.
 const MAX_FRAME: usize = 1 << 30;
 
-/// How far a frame has come.
+/// Whether a frame has been received completely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Frame {
     /// More bytes are needed.
@@ -33,15 +33,13 @@ pub enum Frame {
     },
 }
 
-/// Looks whether the bytes received so far hold a whole frame. This only looks at the first few
-/// bytes, so it may be called after every read.
+/// Checks whether `received` contains a complete frame. Reads only the header.
 ///
-/// `cap` is the most bytes that a frame may have, header included. A frame that says it is longer
-/// is refused as soon as its header is there; the caller never needs room for more than `cap`.
+/// `cap` is the maximum size in bytes, including the header. A larger size is rejected as soon as
+/// the header arrives, so the caller never buffers more than `cap`.
 ///
 /// # Errors
-/// The bytes are of another protocol, of a version that this one does not know, or the frame is
-/// too large. No further bytes can change that.
+/// Fails if the protocol or version is unknown, or the frame is too large. Errors are final.
 pub fn frame(received: &[u8], cap: usize) -> Result<Frame, StreamError> {
     let Some((&first, rest)) = received.split_first() else {
         return Ok(Frame::Partial);
@@ -173,10 +171,8 @@ fn read_sync(fields: &[u8]) -> Option<Sync<'_>> {
     })
 }
 
-/// Writes a state exchange at the end of a buffer that the caller owns, in one pass.
-///
-/// Bytes already in the buffer stay as they are. It must be brought to an end with
-/// [`finish`](Self::finish).
+/// Appends a push/pull message to the caller's buffer in one pass. Call [`finish`](Self::finish) to
+/// complete it.
 #[derive(Debug)]
 #[must_use = "a frame without `finish` has no header"]
 pub struct SyncWriter<'b> {
@@ -206,8 +202,7 @@ impl<'b> SyncWriter<'b> {
         }
     }
 
-    /// Adds a member. If it does not fit in what is left of the budget, leaves the frame as it is
-    /// and returns false.
+    /// Adds a member. Returns `false` and changes nothing if it exceeds the remaining budget.
     #[must_use = "false means that the entry is not in the frame"]
     pub fn push(&mut self, entry: &SyncEntry<'_>) -> bool {
         let done = append_sized(self.buf, self.limit, |out| append_entry(out, entry));
@@ -229,8 +224,7 @@ impl<'b> SyncWriter<'b> {
         done
     }
 
-    /// Adds what the layer above sends along, ends the frame and returns its length in bytes: it
-    /// is the last that many bytes of the buffer.
+    /// Appends the Serf layer's state, finishes the frame and returns its length in bytes.
     pub fn finish(self, user_state: &[u8]) -> usize {
         let body = self.start + HEADER_LEN;
         let entries = body + 1 + SYNC_HEADER_LEN;
@@ -247,11 +241,11 @@ impl<'b> SyncWriter<'b> {
     }
 }
 
-/// The entries of a state exchange, in the order in which they were written.
+/// An iterator over the members in a push/pull. Their number may differ from the unverified
+/// [`Sync::count`].
 ///
-/// An entry that cannot be read is an `Err`, and the next one follows. Only when a length runs
-/// past the end is that `Err` the last item. There are never more items than bytes; their number
-/// may differ from [`Sync::count`], which is only what the sender says.
+/// An invalid item yields an `Err` and iteration continues, unless the framing is broken. There is
+/// at most one item per input byte.
 #[derive(Debug, Clone)]
 pub struct SyncEntries<'a> {
     rest: &'a [u8],
@@ -308,7 +302,7 @@ pub enum StreamError {
     Foreign,
     /// It is of another version of this wire.
     Version(u8),
-    /// It says that it is longer than accepted.
+    /// The frame's declared length exceeds the limit.
     TooLarge {
         /// Its length in bytes, header included.
         len: u64,
@@ -322,7 +316,7 @@ pub enum StreamError {
         /// Its number.
         kind: u8,
     },
-    /// Cut short, or with a field that cannot be.
+    /// The message is truncated or has an invalid field.
     Malformed,
 }
 
