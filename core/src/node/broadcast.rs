@@ -270,12 +270,13 @@ impl Broadcast {
         backlogs.clone().filter(|it| *it > bytes).count() * 2 > backlogs.count()
     }
 
-    /// Returns the depth and the age of the longest queue, counting the payloads that `select` accepts.
+    /// Returns the depth and the age of the longest queue to a responsive peer, counting the
+    /// payloads that `select` accepts.
     pub(super) fn queue(&self, select: fn(Payload<'_>) -> bool, cx: &Cx) -> QueueStats {
         let stats = |link: &Link| {
             let mut items = link
                 .items()
-                .filter(|it| Payload::decode(&it.payload).is_some_and(select));
+                .filter(|it| link.peer.decode(&it.payload).is_some_and(select));
             let age = cx.now.since(items.next()?.created);
             let depth = 1 + items.count();
             Some(QueueStats {
@@ -287,7 +288,7 @@ impl Broadcast {
         let queues = self
             .links
             .active()
-            .filter(|it| it.peer.legacy.is_none())
+            .filter(|it| it.backlog(cx).is_some())
             .filter_map(stats);
         queues.max_by_key(|it| it.depth).unwrap_or_default()
     }

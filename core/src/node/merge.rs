@@ -107,6 +107,7 @@ impl Node {
         self.serf
             .log
             .raise_floor(extension.map_or(past, |it| it.floor.min(past)), self.cx.now);
+        self.serf.gossiped.accounted = self.serf.gossiped.accounted.max(past);
         if let Some(extension) = &extension {
             self.serf.apply_log(extension.events, past, &mut self.cx);
             self.serf.apply_gossiped(extension.gossiped, &mut self.cx);

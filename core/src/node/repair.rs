@@ -78,7 +78,8 @@ impl Repair {
     #[inline]
     pub(super) fn advertise(&self, mut own: Checksums, cx: &Cx) -> Checksums {
         for (checksum, schedule) in own.topics.iter_mut().zip(&self.topics) {
-            if cx.now < schedule.paused_until.max(schedule.stuck_until) {
+            let stuck = cx.now < schedule.stuck_until && *checksum == schedule.difference[0];
+            if stuck || cx.now < schedule.paused_until {
                 *checksum = 0;
             }
         }

@@ -49,14 +49,6 @@ impl Node {
         } = self;
         match payload {
             Some(Payload::Event(chained)) => {
-                // A node that has restarted without a snapshot or a join has no past to wait for.
-                if !serf.events.is_in_touch()
-                    && !self.sync.is_joining()
-                    && serf.log.last(chained.origin) == LamportTime::ZERO
-                {
-                    serf.log
-                        .ignore(chained.origin, chained.previous, None, cx.now);
-                }
                 serf.on_chained_event(&chained, Some(cx.now), cx);
                 self.deliver_events();
             }

@@ -128,9 +128,12 @@ impl Node {
     pub fn queues(&self) -> QueueReport {
         let mut report = self.news.report(self.cx.now);
         let queue = |select: fn(Payload<'_>) -> bool| self.broadcast.queue(select, &self.cx);
-        report.events = report
-            .events
-            .and(queue(|it| matches!(it, Payload::Event(_))));
+        report.events = report.events.and(queue(|it| {
+            matches!(
+                it,
+                Payload::Event(_) | Payload::GossipedEvent(_) | Payload::Fragment(_)
+            )
+        }));
         report.queries = report
             .queries
             .and(queue(|it| matches!(it, Payload::Query(_))));

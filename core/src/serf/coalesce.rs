@@ -304,6 +304,22 @@ mod tests {
     }
 
     #[test]
+    fn an_older_user_event_is_dropped_after_a_newer_one_was_handed_out() {
+        let second = Duration::from_secs(1);
+        let mut coalescer = UserCoalescer::new(Periods {
+            coalesce: second,
+            quiescent: second,
+        });
+        let handed_out = [2, 1, 3].map(|time| {
+            let mut event = UserEvent::new("deploy", b"");
+            (event.ltime, event.coalesce) = (LamportTime::new(time), true);
+            assert_eq!(coalescer.push(event, Instant::ZERO), None);
+            coalescer.drain().len()
+        });
+        assert_eq!(handed_out, [1, 0, 1]);
+    }
+
+    #[test]
     fn the_latest_event_of_each_member_counts_and_kinds_are_grouped() {
         let mut coalescer = MemberCoalescer::new(PERIODS);
         for (name, kind) in [("a", Failed), ("b", Join), ("c", Leave), ("a", Join)] {

@@ -78,7 +78,7 @@ proptest! {
                     let (key, value) = (format!("key-{key}"), format!("{nth}"));
                     let value = set.then_some(&*value);
                     owner = owner.change(&key, value, version, None);
-                    let change = owner.of_version(version).map(|(key, it)| it.change(key, Instant::ZERO));
+                    let change = owner.changes(since, Instant::ZERO).next();
                     parcels.extend(change.map(|it| Parcel::new(&owner, since, &[it])));
                 }
                 4..6 => {

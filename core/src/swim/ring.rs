@@ -107,12 +107,10 @@ impl<'a> RingView<'a> {
                 .filter(|it| it.len() * 2 <= count)
         };
         let groups = self.groups(&members, ADDRESS_BITS).or_else(subnets);
-        let starts = groups.unwrap_or_else(|| evenly.collect());
+        let mut starts = groups.unwrap_or_else(|| evenly.collect());
+        // Two members share a position while an address is being reused. They stay in one part.
+        starts.retain(|&it| it == members.start || self.position(it) != self.position(it - 1));
         let child = |(n, &start): (usize, &usize)| match starts.get(n + 1) {
-            // Two members share a position while an address is being reused.
-            Some(&next) if self.position(next) == self.position(start) => {
-                (start..next, self.position(start))
-            }
             Some(&next) => (start..next, self.position(next).wrapping_sub(1)),
             None => (start..members.end, sector.after.wrapping_add(sector.span)),
         };

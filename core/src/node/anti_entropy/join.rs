@@ -94,11 +94,6 @@ impl AntiEntropy {
         self.joins.iter().any(|join| !join.replay)
     }
 
-    /// Returns true while a join is in flight.
-    pub(in crate::node) fn is_joining(&self) -> bool {
-        !self.joins.is_empty()
-    }
-
     /// The next seed to be dialled now; to be asked until there is none.
     pub(in crate::node) fn next_seed(&mut self, id: CommandId) -> Option<SocketAddr> {
         let join = self.joins.iter_mut().find(|join| join.id == id)?;

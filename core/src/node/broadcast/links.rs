@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::link::{Item, LIFETIME_PROBES, Link};
 use crate::member::{Name, Profile, name_hash};
-use crate::message::{HopItem, RawName};
+use crate::message::{HopItem, Message, Payload, RawName, SerfMessage};
 use crate::node::cx::Cx;
 use crate::node::timers::Timer;
 use crate::node::transport::outbox::Output;
@@ -18,7 +18,7 @@ use crate::node::transport::wires::Dest;
 use crate::swim::ring::Sector;
 use crate::time::Instant;
 use crate::wire::Wire;
-use crate::wire::native::append_item;
+use crate::wire::native::{append_item, read_message};
 
 /// Links at once. A node needs a few dozen, and more while it bypasses failed members.
 const MAX_LINKS: usize = 512;
@@ -62,6 +62,18 @@ impl Peer {
             dest: Dest::stranger(addr, Wire::Native),
             position: 0,
             legacy: None,
+        }
+    }
+
+    /// Decodes an item for this peer. For a legacy peer, only events and queries are recognised.
+    pub(super) fn decode<'a>(&self, item: &'a [u8]) -> Option<Payload<'a>> {
+        if self.legacy.is_none() {
+            return Payload::decode(item);
+        }
+        match read_message(item).ok()? {
+            Message::Serf(SerfMessage::UserEvent(event)) => Some(Payload::GossipedEvent(event)),
+            Message::Serf(SerfMessage::Query(query)) => Some(Payload::Query(query)),
+            _ => None,
         }
     }
 

@@ -32,10 +32,15 @@ pub(super) fn cover(
     let mut children = Vec::new();
     for (mut members, last) in ring.split(sector) {
         let mut child = ring.get(members.start);
-        if members.len() > 1 && is_faster(ring.get(members.start + 1), child, links, cx) {
+        let first = members.start;
+        while members.len() > 1
+            && let next = ring.get(members.start + 1)
+            && (next.profile.position == child.profile.position
+                || members.start == first && is_faster(next, child, links, cx))
+        {
             links.push(Peer::member(&child.profile, cx), item.clone(), cx);
             members.start += 1;
-            child = ring.get(members.start);
+            child = next;
         }
         let rest = Sector {
             after: child.profile.position,

@@ -27,21 +27,26 @@ pub(in crate::node) struct GossipedEvents {
     checksum: u64,
     recent: BTreeMap<Key, UserEvent>,
     unclaimed: BTreeSet<Key>,
+    /// Earlier events predate this node's membership, or have been reported as missed.
+    pub(in crate::node) accounted: LamportTime,
 }
 
 impl GossipedEvents {
-    /// Keeps an event for repair.
-    pub(in crate::node) fn keep(&mut self, event: UserEvent) {
+    /// Keeps an event for repair. Returns false if it is already kept, or too old or large for that.
+    pub(in crate::node) fn keep(&mut self, event: UserEvent) -> bool {
         let key = key(&event);
         let allowed = event.name.len() + event.payload.len() <= MAX_USER_EVENT;
-        if allowed && self.recent.insert(key, event).is_none() {
-            self.checksum ^= key.1;
+        if !allowed || self.recent.insert(key, event).is_some() {
+            return false;
         }
+        self.checksum ^= key.1;
         if self.recent.len() > MAX_RECENT
-            && let Some(((_, hash), _)) = self.recent.pop_first()
+            && let Some((oldest, _)) = self.recent.pop_first()
         {
-            self.checksum ^= hash;
+            self.checksum ^= oldest.1;
+            return oldest != key;
         }
+        true
     }
 
     /// Records that an event was delivered.

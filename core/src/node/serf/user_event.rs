@@ -121,14 +121,18 @@ impl Serf {
         }
     }
 
-    /// Applies a delta of the gossiped events.
+    /// Applies a delta of the gossiped events, and reports those that are too old to be delivered.
     pub(in crate::node) fn apply_gossiped(&mut self, delta: &[u8], cx: &mut Cx) {
+        self.report_unseen_times(cx);
         for event in Items::<message::UserEvent<'_>>::new(delta).flatten() {
             // One that is not delivered is still kept, or the checksums would never agree.
             if self.on_gossiped_event(&event, cx).is_none()
                 && self.clocks.event.believes(event.ltime)
+                && self.gossiped.keep(UserEvent::from(&event))
+                && (self.gossiped.accounted.max(self.log.floor())..self.events.floor())
+                    .contains(&event.ltime)
             {
-                self.gossiped.keep(UserEvent::from(&event));
+                report_missed(event.ltime..event.ltime.after(1), cx);
             }
         }
     }
@@ -188,6 +192,7 @@ impl Serf {
         for times in self.events.take_missed() {
             let near = |newest: LamportTime| newest.after(cx.params.event_buffer) >= times.start;
             if self.log.is_empty() || self.gossiped.newest().is_some_and(near) {
+                self.gossiped.accounted = times.end;
                 report_missed(times, cx);
             }
         }

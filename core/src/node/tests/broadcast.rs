@@ -239,3 +239,23 @@ fn arbitrary_payloads_do_not_stop_a_node() {
     cluster.run(SECOND);
     assert!((0..6).all(|at| cluster.heard(at).contains(&"still here")));
 }
+
+#[test]
+fn a_member_that_reuses_the_address_of_a_live_name_gets_broadcasts_at_once() {
+    let mut cluster = Cluster::joined(12, Config::lan());
+    let (identity, params) = (
+        Identity::new(name(99), addr(4)),
+        cluster.nodes[4].params().clone(),
+    );
+    cluster.nodes[4] = Node::new(identity, params, [9; 32], cluster.now).unwrap();
+    cluster.nodes[4].join(&[addr(0)], cluster.now).unwrap();
+    cluster.run(500 * MILLI);
+    for from in 0..12 {
+        cluster.send_numbered(from, from..from + 1);
+        cluster.run(100 * MILLI);
+        assert!(
+            (0..12).all(|at| cluster.has_numbered(at, from + 1)),
+            "from {from}"
+        );
+    }
+}
