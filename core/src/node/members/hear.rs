@@ -308,7 +308,7 @@ impl Members {
     /// Leaves a member the shortest time to refute since it is suspected, if it is.
     fn hasten_suspicion(&mut self, slot: Slot, cx: &mut Cx) {
         let record = self.table.get(slot);
-        if record.is_some_and(|record| record.state() == State::Suspect) {
+        if record.is_some_and(|record| record.state() == State::Suspect && !record.is_confirmed()) {
             self.suspicions
                 .update(slot, |it| it.hasten(&cx.params, cx.now));
             self.table.set_confirmed(slot, true);

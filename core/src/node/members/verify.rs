@@ -129,6 +129,11 @@ impl Members {
             return (Stage::Unsampled, cx.now + round_time(&cx.params));
         }
         self.ping(slot, suspicion, cx);
+        if !self.has_few_suspects() {
+            // There will be no second ping to wake up for.
+            let end = cx.now + round_time(&cx.params);
+            return (Stage::PingedAgain { isolated: false }, end);
+        }
         let isolated = !cx.params.refusal_timeout.is_zero() && self.is_isolated(slot, cx);
         (Stage::Pinged { isolated }, cx.now + cx.params.probe_timeout)
     }
