@@ -35,7 +35,6 @@ use story::Stories;
 
 pub(crate) use join::describe as describe_join_error;
 pub(crate) use story::tell;
-pub(crate) use verified::VerifiedEvents;
 
 /// Events that a slow subscriber may fall behind before it loses some.
 pub(crate) const EVENTS_KEPT: usize = 512;
