@@ -26,7 +26,7 @@ struct Unstable {
 }
 
 impl Flaps {
-    /// Records an event. Returns the member that starts flapping with it, if any.
+    /// Records an event. Returns the member, if it is the failure of a flapping one.
     pub(super) fn record<'e>(&mut self, event: &'e Event, now: Duration) -> Option<&'e Name> {
         let (name, kind) = match event {
             Event::Member(event) => (event.member.name(), Some(event.kind)),
@@ -41,7 +41,7 @@ impl Flaps {
                 let unstable = self.0.entry(name.clone()).or_default();
                 unstable.failures += 1;
                 unstable.until = now + OUTAGE_AFTER;
-                return (unstable.failures == 2).then_some(name);
+                return (unstable.failures > 1).then_some(name);
             }
             Some(MemberEventKind::Join) | None => self.0.get_mut(name)?.until = now + STABLE_AFTER,
             Some(MemberEventKind::Leave | MemberEventKind::Reap) => drop(self.0.remove(name)),

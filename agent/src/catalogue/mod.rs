@@ -88,7 +88,7 @@ impl Catalogue {
         }
     }
 
-    /// Takes an event of the node. Returns the member that starts flapping with it, if any.
+    /// Takes an event of the node. Returns the member, if it is the failure of a flapping one.
     pub(crate) fn record<'e>(&self, event: &'e Event) -> Option<&'e Name> {
         match event {
             Event::User(event) if self.snapshots.get().is_some() => {
