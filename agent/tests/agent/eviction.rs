@@ -165,8 +165,13 @@ fn a_ban_outlives_its_issuer_and_a_restart_reaches_late_joiners_and_can_be_lifte
 #[serf_test_macros::needs(reference)]
 #[test]
 fn hashicorps_agent_can_be_banned_but_enforces_no_ban() {
-    let ours = Agent::start(Which::Ours, "ours", &[]);
-    let theirs = Agent::start(Which::Reference, "theirs", &["-join", &ours.ip.to_string()]);
+    let key = format!("-encrypt={}", keygen());
+    let ours = Agent::start(Which::Ours, "ours", &[&key]);
+    let theirs = Agent::start(
+        Which::Reference,
+        "theirs",
+        &[&key, "-join", &ours.ip.to_string()],
+    );
     let warning = stderr(&ours.run(Which::Ours, "ban", &["other"]));
     assert!(warning.contains("will not enforce"), "{warning}");
     serf(&ours, "ban", &["theirs"]);

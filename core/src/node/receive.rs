@@ -461,7 +461,11 @@ impl Node {
         let cx = &mut self.cx;
         match ended {
             Ok(()) => self.transport.close_stream(id, Ok(()), cx),
-            Err(fault) => self.transport.refuse_stream_in(wire, id, fault, false, cx),
+            Err(fault) => {
+                // HashiCorp Serf would report a plaintext refusal as an encryption error.
+                let sealed = fault == StreamFailure::NotAdmitted && wire == Wire::Memberlist;
+                self.transport.refuse_stream_in(wire, id, fault, sealed, cx)
+            }
         }
     }
 }
