@@ -246,9 +246,9 @@ mod tests {
         let (a, b) = (Name::new("a").unwrap(), Name::new("b").unwrap());
         let accusers = vec![a.clone(), b.clone()];
         let text = because(&Cause::SuspicionExpired { accusers }, &b);
-        assert!(text.ends_with("by a, b"), "{text}");
+        assert!(text.ends_with("by a, b)"), "{text}");
         let text = because(&Cause::Declared { by: a.clone() }, &b);
-        assert!(text.starts_with("a waited"), "{text}");
+        assert!(text.ends_with("timed out at a"), "{text}");
         let text = because(&Cause::ForceLeft { by: a }, &b);
         assert!(text.contains("operator at a"), "{text}");
     }

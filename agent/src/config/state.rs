@@ -98,7 +98,7 @@ mod tests {
         assert!(error(r#"{"state_size_limit": -1}"#).contains("expected 1 to 1048576"));
         assert!(error(r#"{"state": {"": "x"}}"#).contains("1 to 256 bytes long, not 0"));
         let large = r#"{"state_size_limit": 40, "state": {"a": "xxxxxxxx"}}"#;
-        assert!(error(large).contains("it has 41 bytes"));
+        assert!(error(large).contains("state: 41 bytes"));
         let wrong = raw(r#"{"state": {"a": 1}}"#).unwrap_err().to_string();
         assert!(wrong.contains("'state.a'"), "{wrong}");
         assert_eq!(raw("{}").unwrap().limit(), Ok(65_536));

@@ -80,10 +80,10 @@ mod tests {
             # TYPE serf_agent_invoke_seconds summary\n\
             serf_agent_invoke_seconds_sum{script=\"x\"} 0.25\n\
             serf_agent_invoke_seconds_count{script=\"x\"} 1\n\
-            # HELP serf_agent_ipc_accept_total RPC clients that connected.\n\
+            # HELP serf_agent_ipc_accept_total RPC connections accepted.\n\
             # TYPE serf_agent_ipc_accept_total counter\n\
             serf_agent_ipc_accept_total 1\n\
-            # HELP serf_events_total User events that came, of any member.\n\
+            # HELP serf_events_total User events received.\n\
             # TYPE serf_events_total counter\n\
             serf_events_total{name=\"a\\\"b\"} 1\n\
             serf_events_total{name=\"c\\n\"} 1\n";

@@ -258,6 +258,7 @@ impl Node {
     /// agents of HashiCorp's and the first release do not; the payload has more than 8 MiB, or than
     /// [`max_stream_message`](crate::Config::max_stream_message) leaves room for; 256 messages are under
     /// way, or four of the largest; the node is leaving.
+    ///
     /// [`Outcome::Sent`]: crate::Outcome::Sent
     pub fn send(
         &mut self,
