@@ -13,7 +13,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Request};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{sleep, timeout};
 
 use super::answer::{Answer, Long, STALLED};
@@ -42,6 +42,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct Limits {
     connections: Places,
     responses: Arc<Semaphore>,
+    /// The node counts its members for each request for statistics, so it gets one at a time.
+    pub(super) stats: Mutex<()>,
     pub(super) followers: Streams,
     pub(super) queries: Streams,
 }
@@ -52,6 +54,7 @@ impl Limits {
         Self {
             connections: Places::new(descriptors / 4),
             responses: Arc::new(Semaphore::new(MAX_BUFFERED_RESPONSES)),
+            stats: Mutex::new(()),
             followers: Streams(Arc::new(Semaphore::new(descriptors / 4))),
             queries: Streams(Arc::new(Semaphore::new(descriptors / 8))),
         }

@@ -115,7 +115,7 @@ async fn answer(request: Request<Incoming>, server: &Arc<Server>) -> Answer {
         .into();
     }
     if matches!(path.as_str(), "/metrics" | "/healthz") {
-        return own(&path, &server.agent).await.into();
+        return own(&path, server).await.into();
     }
     let access = &server.access;
     if let Err(why) = access.admit(request.headers(), path == "/") {
@@ -150,7 +150,8 @@ async fn answer(request: Request<Incoming>, server: &Arc<Server>) -> Answer {
 }
 
 /// How the node itself is. Collectors and balancers ask this, by whatever name.
-async fn own(path: &str, agent: &Agent) -> Reply {
+async fn own(path: &str, server: &Server) -> Reply {
+    let (agent, _turn) = (&server.agent, server.limits.stats.lock().await);
     let node = match agent.handle.stats().await {
         Ok(node) => node,
         Err(stopped) => return text(StatusCode::SERVICE_UNAVAILABLE, format!("{stopped}\n")),

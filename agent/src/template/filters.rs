@@ -22,7 +22,6 @@ const PATTERN_TIMEOUT: Duration = Duration::from_secs(10);
 const BYTES_PER_STEP: usize = 64;
 
 pub(super) fn install(environment: &mut Environment<'static>) {
-    minijinja_contrib::add_to_environment(environment);
     environment.add_filter("word", word);
     environment.add_filter("multiline", |text: String| unmask(&text));
     environment.add_filter("bool", boolean);

@@ -35,6 +35,7 @@ pub(super) fn environment(steps: u64) -> Environment<'static> {
         .build()
         .expect("the usual delimiters are valid");
     environment.set_syntax(syntax);
+    minijinja_contrib::add_to_environment(&mut environment);
     strict::install(&mut environment);
     filters::install(&mut environment);
     environment

@@ -15,8 +15,9 @@ use super::remote::{escape_json, on_real_text};
 const TEXT_FILTERS: [&str; 6] = ["float", "int", "lines", "replace", "split", "trim"];
 
 /// Filters whose result includes every part of their arguments.
-const WRITING_FILTERS: [&str; 9] = [
-    "e", "escape", "format", "join", "pprint", "string", "sum", "title", "tojson",
+const WRITING_FILTERS: [&str; 11] = [
+    "e", "escape", "format", "indent", "join", "pprint", "string", "sum", "title", "tojson",
+    "truncate",
 ];
 
 /// Filters that compare items, optionally by an attribute.
