@@ -129,10 +129,15 @@ impl Zone {
             zone.insert(name.to_owned(), Entry::Empty);
         }
         zone.insert("ns".to_owned(), Entry::Address(zone.server_ip));
+        let mut offered = HashSet::new();
         for host in directory.hosts.iter().filter(|host| host.present) {
+            offered.extend(host.instances.iter().map(|it| &it.service));
             zone.insert(node_name(&host.name), Entry::Address(host.addr.ip()));
         }
         for (name, service) in &directory.services {
+            if service.usable.is_empty() && !offered.contains(name) {
+                continue;
+            }
             let entry =
                 |endpoints: &[Endpoint]| Entry::Service(endpoints.to_vec(), OnceLock::new());
             zone.insert(format!("{name}.service"), entry(&service.usable));

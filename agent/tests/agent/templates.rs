@@ -218,7 +218,7 @@ fn only_a_change_of_its_text_delays_a_template() {
     );
     let hang = format!("echo >> {started}; while test -e {started}; do sleep 0.2; done");
     let http = format!("{}:7374", crate::support::fresh_ip());
-    let config = json!({ "http_addr": http, "tags": { "x": "1" }, "templates": [
+    let config = json!({ "doubt_below": 0, "http_addr": http, "tags": { "x": "1" }, "templates": [
         { "source": source, "destination": scratch.path("slow"), "wait": "1ms", "command": hang },
         { "source": broken, "destination": failing, "wait": "1ms" },
         { "source": source, "destination": list, "wait": "1s:1h" },
@@ -263,7 +263,7 @@ fn a_mounted_file_is_written_in_place_even_in_a_read_only_directory() {
         let scratch = Scratch::new(&format!("mounted-{access}"));
         fs::create_dir(scratch.path("etc")).unwrap();
         let behind = scratch.write("behind", "from before");
-        let config = json!({ "templates": [{
+        let config = json!({ "doubt_below": 0, "templates": [{
             "source": scratch.write("list.j2", "{{ node.name }}"),
             "destination": scratch.write("etc/list", ""),
             "wait": "1ms", "check": "grep -qx a %s", "command": "true",
