@@ -44,9 +44,8 @@ use crate::wire::native::append_message;
 /// Bytes that a hop adds to each payload, at most.
 const ITEM_OVERHEAD: usize = 18;
 
-/// The largest unfragmented broadcast. A relay that is configured for an MTU of 1,280 can forward
-/// it, whatever the sender's packet size.
-const MAX_BROADCAST_PIECE: usize = 1100;
+/// The largest unfragmented payload. It fits an MTU of 1,280, whatever the sender's packet size.
+const MAX_PIECE: usize = 1100;
 
 /// Bytes queued for a child above which senders should wait.
 const CONGESTED_BYTES: usize = 32 << 10;
@@ -89,7 +88,7 @@ impl Broadcast {
             after: members.own(cx).profile.position,
             span: u64::MAX,
         };
-        for piece in fragments::split(payload, largest_piece(cx).min(MAX_BROADCAST_PIECE)) {
+        for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {
             let mut item = item(&piece, cx);
             item.command = command;
             self.children = tree::cover(everyone, &item, ring, &mut self.links, cx);
@@ -107,7 +106,7 @@ impl Broadcast {
 
     /// Sends a payload to one peer that supports the tree.
     pub(super) fn send(&mut self, to: &Peer, payload: &Payload<'_>, cx: &mut Cx) {
-        for piece in fragments::split(payload, largest_piece(cx)) {
+        for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {
             self.links.push(to.clone(), item(&piece, cx), cx);
         }
     }

@@ -95,7 +95,8 @@ impl Repair {
         cx: &Cx,
     ) -> impl Iterator<Item = Topic> + use<> {
         let members = own.topics[Topic::Members as usize];
-        if members != 0 && members == theirs.topics[Topic::Members as usize] {
+        // During a burst, when there is no checksum, batches do the work of a push/pull.
+        if members == 0 || members == theirs.topics[Topic::Members as usize] {
             self.agreed_until = cx.now + cx.params.probe_interval * AGREEMENT_PROBES;
         }
         let differs = Topic::COMPARED.map(|topic| {
@@ -113,7 +114,7 @@ impl Repair {
         differs.into_iter().flatten()
     }
 
-    /// Returns true if a peer has recently had the same members.
+    /// Returns true if a periodic push/pull is unnecessary.
     pub(super) fn has_agreed(&self, cx: &Cx) -> bool {
         cx.now < self.agreed_until
     }

@@ -118,9 +118,9 @@ impl Node {
 
     /// Repairs, in both directions, what still differs after a push/pull that this node started.
     pub(super) fn repair_after_sync(&mut self, theirs: &SyncExtension<'_>) {
-        let mut own = self.checksums();
-        own.topics[Topic::Members as usize] = 0;
-        for topic in self.repair.compare(own, theirs.checksums, &self.cx) {
+        let (own, mut checksums) = (self.checksums(), theirs.checksums);
+        checksums.topics[Topic::Members as usize] = 0;
+        for topic in self.repair.compare(own, checksums, &self.cx) {
             if let Some(peer) = self.repair_peer(self.members.named(theirs.from)) {
                 self.send_summary(&peer, topic);
                 self.send_repair(&peer, topic, RepairStep::Continue, &[]);

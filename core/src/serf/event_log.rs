@@ -208,6 +208,7 @@ impl EventLog {
                 self.skip(origin, gap.end(), None, since);
             }
         }
+        self.enforce_bounds(now);
     }
 
     /// Returns true if no origin is known.

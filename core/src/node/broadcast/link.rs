@@ -170,6 +170,13 @@ impl Link {
     /// Moves up to `room` bytes, but at least one item, from the queue into a packet.
     pub(super) fn transmit(&mut self, seq: u32, room: usize, cx: &mut Cx) -> &[Item] {
         let (mut items, mut size) = (Vec::new(), 0);
+        // Repeated losses may be due to the path MTU.
+        let repeated = |it: &Item| it.attempts >= SILENT_TIMEOUTS;
+        let room = if self.queue.front().is_some_and(repeated) {
+            room / 2
+        } else {
+            room
+        };
         while !self.is_silent()
             && let Some(next) = self.queue.front()
             && (items.is_empty() || size + next.size <= room && items.len() < MAX_PACKET_ITEMS)

@@ -66,6 +66,8 @@ proptest! {
             prop_assert_eq!(table.len(), model.len());
             let mut shares = Shares::default();
             table.iter().for_each(|(_, record)| shares.replace(Shares::default(), Shares::of(record)));
+            prop_assert!(table.epoch() >= shares.epoch);
+            shares.epoch = table.epoch();
             prop_assert_eq!(table.shares, shares);
             for n in 0..4 {
                 let counted = model.values().filter(|&&s| s == state(n)).count();
