@@ -82,7 +82,7 @@ fn too_many_busy_clients_leave_no_room_until_they_go() {
     let agent = agent();
     let mut clients: Vec<Raw> = (0..256).map(|_| Raw::greeted(&agent)).collect();
     for client in &mut clients {
-        let filter = text("*");
+        let filter = text("user");
         client.send("stream", 1, Some(&msg::StreamRequest { filter }));
         assert_eq!(client.header().1, "");
     }

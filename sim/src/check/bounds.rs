@@ -151,8 +151,8 @@ mod tests {
     fn what_is_judged_is_what_the_node_holds() {
         let mut world = World::builder(0).nodes(3).joined().build();
         for nth in 0..4 {
-            let name = format!("event-{nth}");
-            world.user_event(1, &name, b"").expect("it runs");
+            let name = format!("stranger-{nth}");
+            world.force_leave(1, &name, false).expect("it runs");
         }
         let load = Load::of(world.node(1).expect("it runs"));
         let wanted = Load {

@@ -30,7 +30,8 @@ const MEMBER_BYTES: f64 = 160.0;
 /// | push/pull | 8 full states, plus twice the scheduled rate | twice the scheduled rate |
 ///
 /// During a fault or a membership change, and for a minute afterwards, the mean is not checked. A
-/// node may then resend all earlier work, and stream two full states to every other node.
+/// node may then resend all earlier work, and send two full states to every other node, of which
+/// eight in all may be in datagrams.
 ///
 /// A node with a fast clock is measured by that clock. Use [`Traffic::limit`] for a fixed bound.
 #[derive(Debug, Clone, Default)]
@@ -187,10 +188,12 @@ impl Check for Traffic {
 
             let in_datagrams = protocol_rate(&host.params, 20.0) + 16.0 * work;
             let in_both = in_datagrams + 8.0 * state + 2.0 * scheduled + repair;
+            // Delta repair travels in datagrams.
+            let deltas = repair.min(8.0 * state);
             let verdict = match self.limit {
                 Some(limit) => self.judge(rate, limit as f64, BOTH),
                 None => self
-                    .judge(datagrams, in_datagrams, "datagrams")
+                    .judge(datagrams, in_datagrams + deltas, "datagrams")
                     .and(self.judge(rate, in_both, BOTH)),
             };
             verdict.map_err(|excess| format!("node {node} {excess}"))?;

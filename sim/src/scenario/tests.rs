@@ -127,8 +127,7 @@ fn values_are_overridden_by_their_keys() {
     let at = set("fault.0.at", "\"7s\"").map(|it| it.faults[0].at.0.as_secs());
     assert_eq!(at, Ok(7));
     let wrong = set("fault.3.at", "7s").map_err(|error| error.to_string());
-    let accepted = "fault.3.at is about \"3\", expected the number of one of 1 elements, or \
-                    1 for another";
+    let accepted = "fault.3.at is about \"3\", expected an index below 1, or 1 to append";
     assert_eq!(wrong, Err(accepted.to_owned()));
 }
 

@@ -251,12 +251,14 @@ fn a_difference_that_nothing_evens_out_is_wrong() -> Result<(), Failure> {
     for (exchanges, held) in [(30 * SECOND, true), (Duration::ZERO, false)] {
         let config = Config {
             push_pull_interval: exchanges,
+// The tree would retransmit the update.
+gossip_burst: 0, retransmit_mult: 2,
             ..Config::lan()
         };
         let params = Params::new(config).expect("within bounds");
         let mut world = joined(World::builder(5).params(params))?;
         world.run_for(5 * SECOND)?;
-        world.cut_for(Cut::between([7], (0..10).filter(|it| *it != 7)), SECOND / 2);
+        world.cut_for(Cut::between([7], (0..10).filter(|it| *it != 7)), 2 * SECOND);
         let tags = [("role".into(), "db".into())].into();
         world.set_tags(3, &tags).expect("it runs");
         let outcome = world.run_for(30 * SECOND);

@@ -6,8 +6,11 @@ use serf_core::Config;
 use serf_sim::chronicle::{Chronicle, Excuse};
 use serf_sim::scenario::{Scenario, builtins};
 
-fn chronicle_of(toml: &str, seed: u64, look: impl FnOnce(&Chronicle)) {
-    let scenario = Scenario::parse(toml).expect("it is valid");
+/// With verification there would be no false positives to report.
+const UNVERIFIED: &[(&str, &str)] = &[("config.lifeguard_suspicion", "false")];
+
+fn chronicle_of(toml &[],: &str, overrides: &[(&str, &str)], seed: u64, look: impl FnOnce(&Chronicle)) {
+    let scenario = Scenario::parse_with(toml, overrides).expect("it is valid");
     let checks: Vec<Box<dyn serf_sim::check::Check>> = vec![Box::new(Chronicle::default())];
     let (report, world) = scenario.run_observed(seed, checks, &mut |_| true);
     assert!(report.held(), "{report}");
@@ -21,8 +24,8 @@ fn toml_of(name: &str) -> &'static str {
 
 #[test]
 fn a_false_failure_has_a_chain_of_its_own_and_is_seen_in_the_samples() {
-    let lossy = toml_of("s10-loss").replace("loss = 0.25", "loss = 0.6");
-    chronicle_of(&lossy, 3, |chronicle| {
+    let lossy = toml_of("s10-loss").replace("loss = 0.25", "loss = 0.5");
+    chronicle_of(&lossy, UNVERIFIED, 3, |chronicle| {
         let incidents = chronicle.incidents();
         assert!(incidents.len() > 3, "{incidents:?}");
         let config = Config::lan();
@@ -60,7 +63,7 @@ fn accusations_from_before_a_refutation_are_of_the_past() {
 
 #[test]
 fn what_was_forged_is_told_as_that_and_nobody_is_counted_twice() {
-    chronicle_of(toml_of("s39-forged-deaths"), 0, |chronicle| {
+    chronicle_of(toml_of("s39-forged-deaths"), UNVERIFIED, 0, |chronicle| {
         let incidents = chronicle.incidents();
         assert!(incidents.len() > 10, "{}", incidents.len());
         for it in incidents {

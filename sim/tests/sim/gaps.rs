@@ -11,15 +11,14 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// A cluster in which events go round, sent by some nodes in turn, one after each pause.
 fn busy(
     seed: u64,
-    event_buffer: u64,
+    (event_buffer, gossip_burst): (u64, u8),
     loss: f64,
     events: usize,
     senders: usize,
     pause: Duration,
 ) -> Result<World, Failure> {
     let config = Config {
-        event_buffer,
-        ..Config::lan()
+        event_buffer, gossip_burst, ..Config::lan()
     };
     let params = Params::new(config).expect("valid");
     let mut world = World::builder(seed)
@@ -61,7 +60,7 @@ fn where_nothing_is_lost_nobody_says_that_it_missed_anything() -> Result<(), Fai
     for (seed, event_buffer, senders, pause) in worlds {
         let events = 3 * event_buffer as usize;
         let pause = Duration::from_millis(pause);
-        let world = busy(seed, event_buffer, 0.0, events, senders, pause)?;
+        let world = busy(seed, (event_buffer, 6), 0.0, events, senders, pause)?;
         let missed = world
             .events()
             .iter()
@@ -74,12 +73,12 @@ fn where_nothing_is_lost_nobody_says_that_it_missed_anything() -> Result<(), Fai
     Ok(())
 }
 
-/// More are under way at once than are remembered.
+/// With plain gossip, more events are in flight than the buffer holds.
 #[test]
 fn where_events_are_lost_each_time_is_told_or_named_and_none_is_both() -> Result<(), Failure> {
     let (event_buffer, senders) = (16, 2);
     let pause = Duration::from_millis(5);
-    let world = busy(35, event_buffer, 0.2, 2_000, senders, pause)?;
+    let world = busy(35, (event_buffer, 0), 0.2, 2_000, senders, pause)?;
     let mut named = 0;
     for node in 0..20 {
         let events = world.events().iter().filter(|it| it.node == node);

@@ -153,7 +153,8 @@ fn s_26_a_stampede_of_joins_through_one_is_bounded_and_ends() -> Result<(), Fail
 fn s_27_a_node_that_was_away_hears_what_it_missed_or_that_it_missed_something()
 -> Result<(), Failure> {
     let config = Config {
-        event_buffer: 16,
+        // A history of 8 KiB.
+event_buffer: 2,
         // Whoever is cut off stays a member, and is not dialled anew.
         suspicion_mult: 100,
         ..Config::lan()
@@ -171,7 +172,7 @@ fn s_27_a_node_that_was_away_hears_what_it_missed_or_that_it_missed_something()
         world.cut(Cut::between([9], 0..9));
         for n in 0..sent {
             let name = format!("event-{n}");
-            world.user_event(n % 9, &name, b"").expect("accepted");
+            world.user_event(n % 9, &name, &[0; 400]).expect("accepted");
             world.run_for(SECOND)?;
         }
         world.heal_all();
@@ -192,7 +193,8 @@ fn s_27_a_node_that_was_away_hears_what_it_missed_or_that_it_missed_something()
 fn s_27_a_snapshot_tells_what_was_heard_and_what_comes_after_is_told_or_named()
 -> Result<(), Failure> {
     let config = Config {
-        event_buffer: 16,
+        // A history of 8 KiB.
+event_buffer: 2,
         ..Config::lan()
     };
     let params = Params::new(config).expect("valid");
@@ -206,7 +208,7 @@ fn s_27_a_snapshot_tells_what_was_heard_and_what_comes_after_is_told_or_named()
         world.join_all_through(0);
         world.run_until_converged(MINUTE)?;
         let say = |world: &mut World, name: &str| -> Result<(), Failure> {
-            world.user_event(0, name, b"").expect("accepted");
+            world.user_event(0, name, &[0; 400]).expect("accepted");
             world.run_for(SECOND)
         };
         say(&mut world, "before")?;

@@ -20,6 +20,17 @@ fn built_in_scenarios_hold_and_their_faults_happen() {
     }
 }
 
+const NONE_FAILS: (&str, &str) = ("expect.taken_for_failed", "0");
+
+#[test]
+fn no_member_at_all_fails_behind_a_brief_firewall_or_a_bad_link() {
+    for name in ["zone-rejected", "lossy-senders", "s41-few-nodes"] {
+        let builtin = builtins().iter().find(|it| it.name == name).unwrap();
+        let report = Trial::parse_with(builtin.toml, &[NONE_FAILS]).unwrap().run(0);
+        assert!(report.held(), "{name}: {report}");
+    }
+}
+
 /// Built-in scenarios, and for each something without which what it is about goes wrong.
 #[test]
 fn built_in_scenarios_fail_without_what_they_rely_on() {
@@ -28,13 +39,13 @@ fn built_in_scenarios_fail_without_what_they_rely_on() {
             // Few hear that somebody has returned, and nothing tells the others.
             "s05-rolling-deploy",
             &[
-                ("cluster.joined", "true"),
+                ("cluster.joined", "true"), ("config.lifeguard_suspicion", "false"),
                 ("config.retransmit_mult", "1"),
                 ("config.push_pull_interval", "0s"),
             ][..],
         ),
         ("dead-process", &[("config.refusal_timeout", "0s")]),
-        ("zone-rejected", &[("fault.0.partition.side", "1")]),
+        ("zone-rejected", &[("fault.0.partition.side", "1"), NONE_FAILS]),
         ("s09-no-datagrams", &[("config.stream_ping", "false")]),
         ("s09-no-streams", &[("fault.0.partition.traffic", "all")]),
         ("s14-name-taken", &[("config.resolve_conflicts", "false")]),
@@ -81,20 +92,20 @@ fn built_in_scenarios_fail_without_what_they_rely_on() {
             "s35-large-events",
             &[("network.mtu", "500"), ("config.push_pull_interval", "0s")],
         ),
-        ("s35-fetched-events", &[("config.push_pull_interval", "0s")]),
+        ("s35-fetched-events", &[("network.mtu", "500")]),
         ("s36-mixed-wires", &[("network.mtu", "200")]),
         (
             "s41-few-nodes",
-            &[("config.indirect_checks", "1"), ("seed", "3")],
+            &[("config.indirect_checks", "0"), NONE_FAILS],
         ),
         (
             "s46-mixed-versions",
-            &[("expect.bytes_per_node_per_second", "500")],
+            &[("expect.bytes_per_node_per_second", "300")],
         ),
     ] {
         let builtin = builtins().iter().find(|it| it.name == name);
         let toml = builtin.expect("it is built in").toml;
-        let scenario = Scenario::parse_with(toml, overrides).expect("it is valid");
+        let scenario = Trial::parse_with(toml, overrides).expect("it is valid");
         let report = scenario.run(scenario.seed);
         assert!(report.failure.is_some(), "{name}: {report}");
     }

@@ -9,7 +9,7 @@ fn faults_that_cannot_happen_are_refused_with_the_reason() {
         (
             "join = { nodes = 3 }",
             "fault.0.join is node 3, which is already running, expected nodes that start late \
-             (`cluster.late`), or that something took away before",
+             (`cluster.late`) or were stopped earlier",
         ),
         (
             "namesake = { nodes = 3, of = 4 }",
@@ -54,7 +54,7 @@ fn faults_that_cannot_happen_are_refused_with_the_reason() {
         ),
         (
             "restart = { nodes = 3, down = \"5s\", every = \"2s\" }",
-            "fault.0.restart.every is 2s, expected 5s or more",
+            "fault.0.restart.every is 2s, expected at least the downtime of 5s",
         ),
         (
             "restart = { nodes = 3, down = \"0s\" }",
@@ -140,8 +140,8 @@ fn work_that_never_begins_is_refused() {
     let short = Scenario::parse(&text).expect_err("it would end before it begins");
     assert_eq!(
         short.to_string(),
-        "work.0 is from 0s until 0s, expected a beginning before the end, which is half a minute \
-         before the run ends unless `until` says otherwise"
+        "work.0 is from 0s until 0s, expected a start before the end; `until` defaults to 30 seconds \
+         before the run ends"
     );
     let running = refused("[[work]]\nevery = \"1s\"\njoin.nodes = \"2..4\"");
     assert!(
@@ -154,7 +154,7 @@ fn work_that_never_begins_is_refused() {
 fn a_group_that_is_like_the_others_is_refused() {
     let said = refused("[[group]]\nnodes = 3");
     assert!(
-        said.starts_with("group.0 is only a list of nodes, expected one of wires"),
+        said.starts_with("group.0 is only a list of nodes, expected at least one of wires"),
         "{said}"
     );
 }

@@ -150,8 +150,7 @@ fn links_between_two_sets_of_nodes_or_within_one_may_be_worse_than_the_others() 
     };
     assert_eq!(lost("side = \"0..50%\", other = \"50%..\""), Some(8));
     assert_eq!(lost("side = [2, 3], other = [2, 3]"), Some(0));
-    let within = lost("side = \"0..7\", other = \"0..7\"");
-    assert!(within.is_some_and(|it| it > 0), "{within:?}");
+    assert_eq!(lost("side = \"0..8\", other = \"0..8\""), Some(8));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use super::*;
 /// Half of all packets gets lost for a while.
 const LOSSY: &str = "lasts = \"4m\"\ncluster = { nodes = 60, joined = true }\n\
                      config = { probe_interval = \"500ms\", probe_timeout = \"250ms\", \
-                     suspicion_mult = 3 }\n\
+                     suspicion_mult = 3, lifeguard_suspicion = false }\n\
                      [[fault]]\nat = \"10s\"\nfor = \"50s\"\nnetwork.loss = 0.5\n";
 
 #[test]
