@@ -429,15 +429,13 @@ pub async fn idle_connections_do_not_lock_others_out<R: Runtime>() {
         stats.sockets.refused_connections >= 1 && stats.counters.timed_out_streams >= 4
     })
     .await;
-    for mut stream in idle {
-        let patience = Some(Duration::from_secs(30));
-        stream.set_read_timeout(patience).unwrap();
-        // Unlike `read`, this retries when interrupted.
-        let end = stream.read_to_end(&mut Vec::new());
-        let closed = end.map_err(|e| e.kind());
-        assert!(
-            matches!(closed, Ok(0) | Err(ErrorKind::ConnectionReset)),
-            "{closed:?}"
-        );
+    for stream in idle {
+        // A blocking read would stop the node that has to close the stream.
+        stream.set_nonblocking(true).unwrap();
+        eventually::<R>("the stream should be closed", async || {
+            let end = (&stream).read(&mut [0]).map_err(|error| error.kind());
+            matches!(end, Ok(0) | Err(ErrorKind::ConnectionReset))
+        })
+        .await;
     }
 }

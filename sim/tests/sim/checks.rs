@@ -251,8 +251,9 @@ fn a_difference_that_nothing_evens_out_is_wrong() -> Result<(), Failure> {
     for (exchanges, held) in [(30 * SECOND, true), (Duration::ZERO, false)] {
         let config = Config {
             push_pull_interval: exchanges,
-// The tree would retransmit the update.
-gossip_burst: 0, retransmit_mult: 2,
+            // The tree would retransmit the update.
+            gossip_burst: 0,
+            retransmit_mult: 2,
             ..Config::lan()
         };
         let params = Params::new(config).expect("within bounds");

@@ -9,7 +9,7 @@ use serf_sim::scenario::{Scenario, builtins};
 /// With verification there would be no false positives to report.
 const UNVERIFIED: &[(&str, &str)] = &[("config.lifeguard_suspicion", "false")];
 
-fn chronicle_of(toml &[],: &str, overrides: &[(&str, &str)], seed: u64, look: impl FnOnce(&Chronicle)) {
+fn chronicle_of(toml: &str, overrides: &[(&str, &str)], seed: u64, look: impl FnOnce(&Chronicle)) {
     let scenario = Scenario::parse_with(toml, overrides).expect("it is valid");
     let checks: Vec<Box<dyn serf_sim::check::Check>> = vec![Box::new(Chronicle::default())];
     let (report, world) = scenario.run_observed(seed, checks, &mut |_| true);
@@ -51,7 +51,7 @@ fn accusations_from_before_a_refutation_are_of_the_past() {
     let toml = "lasts = \"4m\"\ncluster = { nodes = 30, joined = true }\n\
                 [[fault]]\nat = \"20s\"\nfor = \"60s\"\ncrash.nodes = \"1..6\"\n\
                 [[fault]]\nat = \"110s\"\nfor = \"60s\"\npartition.side = \"0..10\"";
-    chronicle_of(toml, 1, |chronicle| {
+    chronicle_of(toml, &[], 1, |chronicle| {
         let incidents = chronicle.incidents();
         assert!(incidents.len() >= 30, "{}", incidents.len());
         for it in incidents {

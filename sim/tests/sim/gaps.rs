@@ -18,7 +18,9 @@ fn busy(
     pause: Duration,
 ) -> Result<World, Failure> {
     let config = Config {
-        event_buffer, gossip_burst, ..Config::lan()
+        event_buffer,
+        gossip_burst,
+        ..Config::lan()
     };
     let params = Params::new(config).expect("valid");
     let mut world = World::builder(seed)

@@ -154,7 +154,7 @@ fn s_27_a_node_that_was_away_hears_what_it_missed_or_that_it_missed_something()
 -> Result<(), Failure> {
     let config = Config {
         // A history of 8 KiB.
-event_buffer: 2,
+        event_buffer: 2,
         // Whoever is cut off stays a member, and is not dialled anew.
         suspicion_mult: 100,
         ..Config::lan()
@@ -194,7 +194,7 @@ fn s_27_a_snapshot_tells_what_was_heard_and_what_comes_after_is_told_or_named()
 -> Result<(), Failure> {
     let config = Config {
         // A history of 8 KiB.
-event_buffer: 2,
+        event_buffer: 2,
         ..Config::lan()
     };
     let params = Params::new(config).expect("valid");

@@ -196,10 +196,10 @@ fn an_input_that_was_changed_shows_as_the_first_action_that_differs() {
     let mut changed = journal.to_vec();
     changed[at] ^= 1;
     let len_at = |at: usize| usize::from(journal[at]) + 256 * usize::from(journal[at + 1]);
-// The start record follows the header and the build record.
-let record = 16 + len_at(8);
-let sum = xxhash_rust::xxh3::xxh3_64(&changed[record + 8..][..len_at(record)]) as u32;
-changed[record + 4..record + 8].copy_from_slice(&sum.to_le_bytes());
+    // The start record follows the header and the build record.
+    let record = 16 + len_at(8);
+    let sum = xxhash_rust::xxh3::xxh3_64(&changed[record + 8..][..len_at(record)]) as u32;
+    changed[record + 4..record + 8].copy_from_slice(&sum.to_le_bytes());
     let Err(Stop::Differs(difference)) = replayed(&changed, &[]) else {
         panic!("a node with another seed does something else");
     };

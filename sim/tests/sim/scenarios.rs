@@ -26,7 +26,9 @@ const NONE_FAILS: (&str, &str) = ("expect.taken_for_failed", "0");
 fn no_member_at_all_fails_behind_a_brief_firewall_or_a_bad_link() {
     for name in ["zone-rejected", "lossy-senders", "s41-few-nodes"] {
         let builtin = builtins().iter().find(|it| it.name == name).unwrap();
-        let report = Trial::parse_with(builtin.toml, &[NONE_FAILS]).unwrap().run(0);
+        let report = Trial::parse_with(builtin.toml, &[NONE_FAILS])
+            .unwrap()
+            .run(0);
         assert!(report.held(), "{name}: {report}");
     }
 }
@@ -39,13 +41,17 @@ fn built_in_scenarios_fail_without_what_they_rely_on() {
             // Few hear that somebody has returned, and nothing tells the others.
             "s05-rolling-deploy",
             &[
-                ("cluster.joined", "true"), ("config.lifeguard_suspicion", "false"),
+                ("cluster.joined", "true"),
+                ("config.lifeguard_suspicion", "false"),
                 ("config.retransmit_mult", "1"),
                 ("config.push_pull_interval", "0s"),
             ][..],
         ),
         ("dead-process", &[("config.refusal_timeout", "0s")]),
-        ("zone-rejected", &[("fault.0.partition.side", "1"), NONE_FAILS]),
+        (
+            "zone-rejected",
+            &[("fault.0.partition.side", "1"), NONE_FAILS],
+        ),
         ("s09-no-datagrams", &[("config.stream_ping", "false")]),
         ("s09-no-streams", &[("fault.0.partition.traffic", "all")]),
         ("s14-name-taken", &[("config.resolve_conflicts", "false")]),
