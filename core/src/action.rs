@@ -152,6 +152,10 @@ pub enum StreamFailure {
     /// The peer's admission control rejected this node. [`Event::Declined`]
     /// has the reason.
     NotAdmitted,
+    /// The receiver's application has too many unread messages.
+    QueueFull,
+    /// The sender [cancelled](crate::Node::cancel_send) the message.
+    Cancelled,
 }
 
 impl fmt::Display for StreamFailure {
@@ -170,6 +174,8 @@ impl fmt::Display for StreamFailure {
             Self::OtherCluster => "the other side belongs to another cluster (its label differs)",
             Self::Declined => "the other side refused",
             Self::Busy => "too many large messages in progress",
+            Self::QueueFull => "the receiver has too many unread messages",
+            Self::Cancelled => "the message was cancelled",
             Self::Other => "connection failed",
             Self::NotAdmitted => "the other side does not admit this node",
         })

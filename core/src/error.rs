@@ -98,6 +98,22 @@ pub enum CommandError {
     /// The node cannot broadcast as fast as it is asked to. Retry once
     /// [`Node::is_congested`](crate::Node::is_congested) returns false.
     Overloaded,
+    /// The cluster's keys would exceed [`ClusterState::SIZE_LIMIT`](crate::ClusterState::SIZE_LIMIT).
+    ClusterStateTooLarge {
+        /// Their size in bytes after the write.
+        size: usize,
+        /// The limit in bytes.
+        limit: usize,
+    },
+    /// One write to the cluster's keys exceeds [`state_size_limit`](crate::Config::state_size_limit).
+    WriteTooLarge {
+        /// Its size in bytes.
+        size: usize,
+        /// The limit in bytes.
+        limit: usize,
+    },
+    /// A cluster key was given a TTL.
+    ClusterKeyWithTtl,
 }
 
 impl fmt::Display for CommandError {
@@ -158,6 +174,15 @@ impl fmt::Display for CommandError {
                 "the state of the node would have {size} bytes, at most {limit} are accepted \
                  (with 32 for each key)"
             ),
+            Self::ClusterStateTooLarge { size, limit } => write!(
+                f,
+                "the cluster's keys would take {size} bytes, but the limit is {limit}; delete some, or use local keys"
+            ),
+            Self::WriteTooLarge { size, limit } => write!(
+                f,
+                "the write has {size} bytes, including 32 per key, but state_size_limit is {limit}"
+            ),
+            Self::ClusterKeyWithTtl => f.write_str("cluster keys cannot expire; use a local key"),
             Self::Overloaded => {
                 f.write_str("the broadcast queue is full; retry later, or send more slowly")
             }

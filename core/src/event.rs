@@ -127,6 +127,16 @@ pub enum Event {
         /// The new score.
         score: u8,
     },
+    /// The cluster's keys have changed; see [`Node::cluster_state`](crate::Node::cluster_state).
+    ClusterStateChanged,
+    /// A write to a cluster key shows that its writer's wall clock differs from this node's by more
+    /// than a minute. Reported at most once a minute.
+    ClockSkew {
+        /// The writer.
+        member: Name,
+        /// How far its clock is ahead of this node's; negative if it is behind.
+        seconds: i64,
+    },
 }
 
 /// The reason why a node is excluded from the membership.

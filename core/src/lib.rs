@@ -156,7 +156,7 @@ pub use serf::limits::SizeError;
 pub use serf::query::{NoAnswer, Query, QueryFilters, QueryFlags, QueryKey, QueryParams};
 pub use serf::responder::RespondError;
 pub use serf::{coalesce, keyring, pattern, snapshot};
-pub use state::{NodeState, StateValue};
+pub use state::{ClusterState, ClusterValue, NodeState, StateBatch, StateScope, StateValue};
 pub use stats::{Counters, QueueReport, QueueStats};
 pub use swim::pool::ProfilePool;
 pub use tags::Tags;

@@ -1,30 +1,37 @@
-//! The state of each node beyond its tags: texts under keys that change one by one, reconciled as in
-//! Scuttlebutt (van Renesse et al., "Efficient Reconciliation and Flow Control for Anti-Entropy Protocols",
-//! section 3.2).
+//! Key-value state: each member's own keys, and the keys of the cluster.
 //!
-//! Only its owner changes a state. Each change has a version, which is a time on one Lamport clock for
-//! the whole cluster: so the newest value of a key is known also where several nodes have the key. Others
-//! know a state up to a version, and what they miss is what has a later one. A removed key leaves a mark
-//! with the version of the removal. Only so many are kept: who was behind before that is sent all there is.
+//! A member's state is reconciled as in Scuttlebutt (van Renesse et al., "Efficient Reconciliation and
+//! Flow Control for Anti-Entropy Protocols", section 3.2). Only its owner changes it. Each change has a
+//! version from one cluster-wide Lamport clock. A peer knows the state up to a version, and asks for what
+//! is later. A removed key leaves a tombstone; a peer that is behind the oldest one gets the whole state.
+//! A restarted node begins a generation above all that its peers remember.
 //!
-//! A node that has lost its memory begins a new generation, above all that others remember of it.
-//!
-//! - `merge`: taking over what changed
-//! - this file: all else about one state. `node/state` has those of all nodes, and what is sent
+//! - this file: one member's state. `node/state` holds those of all members and replicates them
+//! - `value`, `batch`: what the application reads and writes
+//! - `merge`: applying a peer's changes
+//! - `cluster`, `hybrid_clock`: the cluster's keys, and the clock that orders their writes
 
+mod batch;
+mod cluster;
+mod hybrid_clock;
 mod merge;
 #[cfg(test)]
 mod tests;
+mod value;
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::batch::{StateBatch, StateScope};
+pub(crate) use self::cluster::ClusterChange;
+pub use self::cluster::{ClusterState, ClusterValue};
+pub(crate) use self::hybrid_clock::{HybridClock, MAX_CLOCK_SKEW};
 pub(crate) use self::merge::{Merged, is_plausible};
+pub use self::value::StateValue;
 use crate::message::StateChange;
 use crate::serf::clock::LamportTime;
 use crate::time::Instant;
@@ -38,8 +45,10 @@ const OVERHEAD: usize = 32;
 /// How many removed keys are remembered.
 const MAX_MARKS: usize = 64;
 
-/// What one member says besides its tags: texts under keys. It does not change in the hands of whoever
-/// has it; see [`Node::state`](crate::Node::state).
+/// The version of default values. Every write has a higher one.
+pub(crate) const DEFAULT_VERSION: LamportTime = LamportTime::new(1);
+
+/// An immutable snapshot of one member's key-value state; see [`Node::state`](crate::Node::state).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeState {
     /// Removed keys are among them, until their marks are dropped.
@@ -50,78 +59,38 @@ pub struct NodeState {
     upto: LamportTime,
     /// Marks of up to this version may have been dropped.
     floor: LamportTime,
-    /// Later changes that are known: after which version, and up to which.
-    ahead: BTreeMap<LamportTime, LamportTime>,
     size: usize,
 }
 
-/// A value in the [state](NodeState) of a member.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StateValue {
-    /// None if the key was removed.
-    text: Option<Arc<str>>,
-    version: LamportTime,
-    expires: Option<Instant>,
-}
-
-impl StateValue {
-    /// The value itself.
-    #[must_use]
-    pub fn text(&self) -> &str {
-        self.text.as_deref().unwrap_or_default()
-    }
-
-    /// Its version: of two values, of whatever members, the one with the higher version is newer. Those
-    /// set at the same time by members that had not heard of each other's may have the same.
-    #[must_use]
-    pub const fn version(&self) -> LamportTime {
-        self.version
-    }
-
-    /// When it expires, by the clock of the node that was asked; never, if there is no such time.
-    #[must_use]
-    pub const fn expires(&self) -> Option<Instant> {
-        self.expires
-    }
-
-    /// The change that it came with, as it is told now.
-    pub(crate) fn change<'a>(&'a self, key: &'a str, now: Instant) -> StateChange<'a> {
-        let left = self.expires.map(|at| at.since(now));
-        StateChange {
-            version: self.version,
-            key,
-            value: self
-                .text
-                .as_deref()
-                .filter(|_| left != Some(Duration::ZERO)),
-            ttl: left.map_or(0, |left| left.as_nanos().div_ceil(1_000_000) as u64),
-        }
-    }
-}
-
 impl NodeState {
-    /// The value of a key.
+    /// Returns the value of a key.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&str> {
         self.value(key).map(StateValue::text)
     }
 
-    /// The value of a key, with its version.
+    /// Returns the value of a key, with its version.
     #[must_use]
     pub fn value(&self, key: &str) -> Option<&StateValue> {
         self.entries.get(key).filter(|it| it.text.is_some())
     }
 
-    /// All keys and values, in the order of the keys.
+    /// Returns all keys and values, sorted by key.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &StateValue)> {
         let set = self.entries.iter().filter(|(_, it)| it.text.is_some());
         set.map(|(key, value)| (&**key, value))
     }
 
-    /// Bytes that it counts for: those of keys and values, and 32 for each key.
+    /// Returns the size in bytes: keys, values, and 32 for each key.
     #[must_use]
     pub const fn size(&self) -> usize {
         self.size
+    }
+
+    /// Returns the values to save for a restart: all but defaults and those with a TTL.
+    pub fn durable(&self) -> impl Iterator<Item = (&str, &StateValue)> {
+        self.iter()
+            .filter(|(_, it)| it.expires.is_none() && !it.is_default)
     }
 
     /// A state that begins a generation above `remembered`, which is the highest that others know. `run`
@@ -134,22 +103,34 @@ impl NodeState {
         }
     }
 
-    /// The state after its owner has set a key, or removed it. Answers also the version before that.
-    pub(crate) fn change(
-        &self,
-        key: &str,
-        text: Option<&str>,
-        version: LamportTime,
-        expires: Option<Instant>,
-    ) -> Self {
+    /// Returns the state after its owner has written a batch.
+    pub(crate) fn write(&self, batch: &StateBatch, version: LamportTime, now: Instant) -> Self {
         let mut next = self.clone();
-        let value = StateValue {
-            text: text.map(Arc::from),
-            version,
-            expires,
-        };
-        next.entries.insert(key.into(), value);
-        next.upto = next.upto.max(version);
+        for (key, text, ttl) in batch.iter() {
+            if text.is_some() || self.value(key).is_some() {
+                let expires = ttl.map(|ttl| now + ttl);
+                next.entries
+                    .insert(key.into(), StateValue::new(text, version, expires));
+                next.upto = version;
+            }
+        }
+        next.settle();
+        next
+    }
+
+    /// Returns the state with its defaults replaced. It needs a new generation to replicate.
+    pub(crate) fn with_defaults(&self, defaults: &BTreeMap<String, String>) -> Self {
+        let mut next = self.clone();
+        next.entries.retain(|_, it| !it.is_default);
+        for (key, text) in defaults {
+            // Earlier releases saved configured values like written ones. Only the text identifies them.
+            let configured = |it: &StateValue| it.text() == text && it.expires.is_none();
+            if next.value(key).is_none_or(configured) {
+                let mut value = StateValue::new(Some(text), DEFAULT_VERSION, None);
+                value.is_default = true;
+                next.entries.insert(key.as_str().into(), value);
+            }
+        }
         next.settle();
         next
     }
@@ -230,11 +211,7 @@ impl FromIterator<(String, String, LamportTime)> for NodeState {
     fn from_iter<T: IntoIterator<Item = (String, String, LamportTime)>>(values: T) -> Self {
         let mut state = Self::default();
         for (key, text, version) in values {
-            let value = StateValue {
-                text: Some(text.into()),
-                version,
-                expires: None,
-            };
+            let value = StateValue::new(Some(&text), version, None);
             state.entries.insert(key.into(), value);
             state.upto = state.upto.max(version);
         }

@@ -148,6 +148,8 @@ counters! {
     messages,
     /// Messages to this node alone that were known already.
     duplicate_messages,
+    /// Attempts to deliver a direct message that were refused because the application had no room.
+    refused_messages,
     /// Coordinates of peers refused: damaged, not finite, absurd, or after too long a round trip.
     dropped_coordinates,
     /// Round-trip samples from direct probes, if coordinates are enabled.
@@ -210,6 +212,8 @@ counters! {
     state_fetches,
     /// Changes in the states of other members turned away: there is no room for them.
     dropped_state,
+    /// Writes to cluster keys whose timestamp is more than a minute off this node's wall clock.
+    skewed_writes,
     /// Times the whole process stood still for longer than a probe interval.
     stalls,
     /// Times the clock handed in ran backwards (it was taken as standing still).

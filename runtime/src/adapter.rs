@@ -20,6 +20,7 @@ use tracing::warn;
 
 use crate::address::Host;
 use crate::advertise;
+use crate::clock::WallClock;
 use crate::command;
 use crate::error::BindError;
 use crate::events::{self, Events};
@@ -268,7 +269,11 @@ pub async fn start<R: Runtime>(
     if saves_keyring {
         node = node.with_saved_keyring();
     }
+    WallClock::new().sync(&mut node, clock.now());
     if let Some(remembered) = &remembered {
+        if let Some(cluster) = &remembered.cluster {
+            node.restore_cluster_state(cluster, clock.now());
+        }
         node.restore(&remembered.snapshot);
         if let Some(cursors) = &remembered.cursors {
             node.restore_event_cursors(cursors);

@@ -1,8 +1,12 @@
 //! The one place where time enters: the clock of a runtime as instants of the core.
 
-use std::time::{Duration, Instant as SystemInstant};
+use std::time::{Duration, Instant as SystemInstant, SystemTime};
 
-use serf_core::Instant;
+use serf_core::{Instant, Node};
+
+/// How often the system's wall clock is read, and by how much it must have jumped to be passed on.
+const WALL_INTERVAL: Duration = Duration::from_millis(100);
+const WALL_TOLERANCE: Duration = Duration::from_millis(2);
 
 /// Converts between a monotonic clock and the core's [`Instant`], which counts from this clock's
 /// creation.
@@ -44,6 +48,36 @@ impl Clock {
 impl Default for Clock {
     fn default() -> Self {
         Self::new()
+    }
+}
+
+/// Keeps a node's wall time in step with the system's.
+#[derive(Debug)]
+pub(crate) struct WallClock {
+    /// The wall time at [`Instant::ZERO`], as the node has it.
+    origin: Duration,
+    next_check: Instant,
+}
+
+impl WallClock {
+    pub(crate) const fn new() -> Self {
+        Self {
+            origin: Duration::MAX,
+            next_check: Instant::ZERO,
+        }
+    }
+
+    pub(crate) fn sync(&mut self, node: &mut Node, now: Instant) {
+        if now < self.next_check {
+            return;
+        }
+        self.next_check = now + WALL_INTERVAL;
+        let wall = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let origin = wall.saturating_sub(now.since(Instant::ZERO));
+        if origin.abs_diff(self.origin) > WALL_TOLERANCE {
+            self.origin = origin;
+            node.set_wall_time(wall, now);
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! What a handle asks of the driver, and how the answer comes back.
 
+use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -9,7 +10,7 @@ use futures_lite::{StreamExt, future};
 use serf_core::keyring::Keyring;
 use serf_core::{
     Coordinate, KeyOperation, LamportTime, Member, Name, NoAnswer, NodeState, Outcome, QueryKey,
-    QueryParams, RespondError, Tags,
+    QueryParams, RespondError, StateBatch, StateScope, Tags,
 };
 use std::net::SocketAddr;
 
@@ -41,7 +42,12 @@ pub(crate) enum Kind {
     Local(Reply<Member>),
     Stats(Reply<Stats>),
     View(Reply<View>),
-    SetState(StateChange, Reply<Result<LamportTime, CallError>>),
+    WriteState(
+        StateScope,
+        StateBatch,
+        Reply<Result<LamportTime, CallError>>,
+    ),
+    StateDefaults(BTreeMap<String, String>, Reply<Result<(), CallError>>),
     RemoveState(String, Reply<Result<bool, CallError>>),
     State(String, Reply<Option<Arc<NodeState>>>),
     States(Reply<States>),
@@ -87,14 +93,6 @@ pub(crate) struct Question {
     pub(crate) name: String,
     pub(crate) payload: Vec<u8>,
     pub(crate) params: QueryParams,
-}
-
-/// A key to be set in the state of the node.
-#[derive(Debug)]
-pub(crate) struct StateChange {
-    pub(crate) key: String,
-    pub(crate) value: String,
-    pub(crate) ttl: Option<Duration>,
 }
 
 /// A user event to be sent.

@@ -18,15 +18,16 @@ use tracing::{Level, enabled};
 
 use crate::admission::{Admission, Rejections};
 use crate::alarms::Alarms;
-use crate::clock::Clock;
+use crate::clock::{Clock, WallClock};
 use crate::command::{self, Call, Command, Kind, Reply};
 use crate::end::{self, End, EndError, Ending};
 use crate::error::CallError;
 use crate::events::Publisher;
 use crate::keeper::Keeper;
-use crate::outlet::Outlet;
+use crate::outlet::{Held, Outlet};
 use crate::query::Askers;
 use crate::recorder::Recorder;
+use crate::sends::Sends;
 use crate::sockets::canonical;
 use crate::state::StateBoard;
 use crate::stats::{SocketCounters, Stats};
@@ -102,6 +103,10 @@ pub struct Driver {
     calls: BTreeMap<CommandId, Reply<Result<Outcome, CallError>>>,
     /// What peers said when they refused a stream, for the joins that failed by it.
     refusals: BTreeMap<SocketAddr, String>,
+    sends: Sends,
+    /// True while the node refuses direct messages.
+    messages_paused: bool,
+    wall: WallClock,
     askers: Askers,
     outlet: Outlet,
     pub(crate) admission: Option<Admission>,
@@ -139,6 +144,9 @@ impl Driver {
             deadline: Instant::ZERO,
             calls: BTreeMap::new(),
             refusals: BTreeMap::new(),
+            sends: Sends::default(),
+            messages_paused: false,
+            wall: WallClock::new(),
             askers: Askers::default(),
             outlet: Outlet::default(),
             admission: None,
@@ -166,6 +174,15 @@ impl Driver {
     pub fn wake(&mut self) {
         self.now = self.clock.now();
         self.counters.wakes += 1;
+        self.wall.sync(&mut self.node, self.now);
+        if self.messages_paused {
+            self.limit_messages();
+        }
+    }
+
+    fn limit_messages(&mut self) {
+        self.messages_paused = self.publisher.is_full();
+        self.node.pause_messages(self.messages_paused);
     }
 
     /// Returns whether a tick is due. If so, read the socket first, bypassing any cached readiness.
@@ -210,7 +227,7 @@ impl Driver {
         match command.0 {
             Kind::Call(call, reply) => self.call(call, reply),
             Kind::UserEvent(event, reply) => {
-                self.outlet.push(event, reply);
+                self.outlet.push(Held::Event(event), reply);
                 self.outlet.flow(&mut self.node, self.now);
             }
             Kind::Query(question, reply) => {
@@ -238,9 +255,15 @@ impl Driver {
             Kind::Local(reply) => reply.send(self.node.local()),
             Kind::Stats(reply) => reply.send(self.stats()),
             Kind::View(reply) => reply.send(self.views.open(&self.node)),
-            Kind::SetState(change, reply) => {
-                let command::StateChange { key, value, ttl } = change;
-                let set = self.node.set_state(&key, &value, ttl, self.now);
+            Kind::WriteState(scope, batch, reply) => {
+                match self.node.write_state(scope, &batch, self.now) {
+                    // The reply follows the node's events, so the caller's views already show its write.
+                    Ok(version) => self.outlet.push(Held::Written(version), reply),
+                    Err(refusal) => reply.send(Err(refusal.into())),
+                }
+            }
+            Kind::StateDefaults(defaults, reply) => {
+                let set = self.node.set_state_defaults(&defaults, self.now);
                 reply.send(set.map_err(CallError::Refused));
             }
             Kind::RemoveState(key, reply) => {
@@ -295,7 +318,11 @@ impl Driver {
                 Action::Event(event) => {
                     log::event(&event);
                     self.note(&event);
+                    let is_message = matches!(event, Event::Message { .. });
                     self.publisher.publish(event);
+                    if is_message {
+                        self.limit_messages();
+                    }
                     continue;
                 }
                 Action::Answer { query, answer } => {
@@ -309,7 +336,7 @@ impl Driver {
                     continue;
                 }
                 Action::Done { id, outcome } => {
-                    match self.calls.remove(&id) {
+                    match self.calls.remove(&id).or_else(|| self.sends.finish(id)) {
                         Some(reply) => reply.send(Ok(outcome)),
                         None => self.end_rejoin(&outcome),
                     }
@@ -412,7 +439,9 @@ impl Driver {
                 node.set_tags(&tags, now)
             }
             Call::Keys(operation) => node.key_operation(&operation, now),
-            Call::Send { member, payload } => node.send(&member, &payload, now),
+            Call::Send { member, payload } => {
+                return self.sends.start(member, &payload, reply, node, now);
+            }
         };
         match begun {
             Ok(id) => {

@@ -1,13 +1,17 @@
-//! One stream of events, many subscribers, none of whom can hold the node up.
+//! Event subscriptions. A slow subscriber loses old events, but never a direct message.
 
-use std::collections::VecDeque;
-use std::fmt;
+mod queue;
+
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
+use std::{fmt, mem};
 
-use async_broadcast::{InactiveReceiver, Receiver, RecvError, Sender};
 use serf_core::Event;
+
+use self::queue::Queue;
 
 /// An event subscription, returned by [`Handle::events`](crate::Handle::events).
 ///
@@ -15,10 +19,15 @@ use serf_core::Event;
 /// the event capacity, it receives [`Lagged`] and resumes at the oldest retained event. A batch of
 /// simultaneous events, such as the joins of a large cluster, counts as one against the capacity.
 ///
+/// Direct messages are never dropped. While any subscriber has 1,024 unread messages (or the event
+/// capacity, if larger) or 64 MiB of them, the node accepts no more, so drop a subscription that you
+/// do not read. Without subscribers, messages wait for the next one.
+///
 /// This type also implements [`Stream`](futures_core::Stream).
 #[derive(Debug)]
 pub struct Events {
-    receiver: Receiver<Event>,
+    shared: Shared,
+    id: u64,
 }
 
 impl Events {
@@ -30,21 +39,34 @@ impl Events {
         poll_fn(|cx| self.poll(cx)).await
     }
 
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Event, Lagged>>> {
-        Pin::new(&mut self.receiver).poll_recv(cx).map(|received| {
-            Some(match received? {
-                Ok(event) => Ok(event),
-                Err(RecvError::Overflowed(missed)) => Err(Lagged { missed }),
-                Err(RecvError::Closed) => return None,
-            })
-        })
+    fn poll(&self, cx: &Context<'_>) -> Poll<Option<Result<Event, Lagged>>> {
+        let mut queues = lock(&self.shared);
+        let closed = queues.closed;
+        let queue = queues.by_subscriber.entry(self.id).or_default();
+        let next = queue.pop();
+        if next.is_some() || closed {
+            return Poll::Ready(next);
+        }
+        queue.waker = Some(cx.waker().clone());
+        Poll::Pending
+    }
+}
+
+impl Drop for Events {
+    fn drop(&mut self) {
+        let mut queues = lock(&self.shared);
+        if let Some(queue) = queues.by_subscriber.remove(&self.id)
+            && queues.by_subscriber.is_empty()
+        {
+            queues.unclaimed = queue.into_messages();
+        }
     }
 }
 
 impl futures_core::Stream for Events {
     type Item = Result<Event, Lagged>;
 
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.poll(cx)
     }
 }
@@ -64,100 +86,106 @@ impl fmt::Display for Lagged {
 
 impl std::error::Error for Lagged {}
 
-/// Where subscriptions come from. Keeps no events by itself.
+#[derive(Debug, Default)]
+struct Queues {
+    by_subscriber: BTreeMap<u64, Queue>,
+    next_id: u64,
+    /// The messages for the next subscriber, while there is none.
+    unclaimed: Queue,
+    closed: bool,
+}
+
+type Shared = Arc<Mutex<Queues>>;
+
+fn lock(shared: &Shared) -> MutexGuard<'_, Queues> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The handle's end.
 #[derive(Debug)]
-pub(crate) struct Subscriptions(InactiveReceiver<Event>);
+pub(crate) struct Subscriptions(Shared);
 
 impl Subscriptions {
     pub(crate) fn subscribe(&self) -> Events {
+        let mut queues = lock(&self.0);
+        queues.next_id += 1;
+        let (id, queue) = (queues.next_id, mem::take(&mut queues.unclaimed));
+        queues.by_subscriber.insert(id, queue);
         Events {
-            receiver: self.0.activate_cloned(),
+            shared: Arc::clone(&self.0),
+            id,
         }
     }
 }
 
-/// Bytes of messages that may wait for the slowest subscriber, unless a single one has more.
-const MAX_BYTES: usize = 64 * 1024 * 1024;
-
-/// The driver's end. When it is dropped, subscribers are handed what is left and then `None`.
+/// The driver's end. When it is dropped, subscribers receive what is left and then `None`.
 #[derive(Debug)]
 pub(crate) struct Publisher {
-    sender: Sender<Event>,
+    shared: Shared,
     capacity: usize,
-    /// The capacity, and what has come since the last pause.
+    /// The capacity, plus the events since the last pause.
     room: usize,
-    /// The sizes of the messages among the latest events, and zero for the others.
-    sizes: VecDeque<usize>,
-    /// Their sum.
-    bytes: usize,
+    /// Woken without the lock, since waking can drop a task that owns a subscription.
+    wakers: Vec<Waker>,
 }
 
 impl Publisher {
-    /// Hands the event to whoever has subscribed, in the room of the oldest if need be.
+    /// Queues an event for every subscriber.
     ///
-    /// Further events until the next [`pause`](Self::pause) bring their own room: no subscriber can
-    /// take any of them before all are there.
+    /// Further events until the next [`pause`](Self::pause) extend the capacity, since a subscriber may
+    /// have no chance to read between them.
     pub(crate) fn publish(&mut self, event: Event) {
-        if self.sender.is_full() && self.sender.capacity() < self.room {
-            self.sender.set_capacity(self.room);
+        let mut queues = lock(&self.shared);
+        for queue in queues.by_subscriber.values_mut() {
+            queue.push(event.clone(), self.room);
+            self.wakers.extend(queue.waker.take());
         }
+        if queues.by_subscriber.is_empty() && matches!(event, Event::Message { .. }) {
+            queues.unclaimed.push(event, self.room);
+        }
+        drop(queues);
+        self.wakers.drain(..).for_each(Waker::wake);
         self.room += 1;
-        self.make_room(&event);
-        // Without subscribers, or once the last handle is gone, it has nowhere to go.
-        let _ = self.sender.try_broadcast(event);
     }
 
-    /// Makes room for an event if it is a message and those that wait have too many bytes.
-    fn make_room(&mut self, event: &Event) {
-        let size = match event {
-            Event::Message { payload, .. } => payload.len(),
-            _ => 0,
-        };
-        if size == 0 && self.bytes == 0 {
-            return;
-        }
-        // Some have been taken since.
-        while self.sizes.len() > self.sender.len() {
-            self.forget_oldest();
-        }
-        if self.bytes + size > MAX_BYTES {
-            while self.bytes + size > MAX_BYTES && self.forget_oldest() {}
-            let capacity = self.sender.capacity();
-            self.sender.set_capacity(self.sizes.len());
-            self.sender.set_capacity(capacity);
-        }
-        self.sizes.push_back(size);
-        self.bytes += size;
+    /// Returns true if the node should accept no more direct messages.
+    pub(crate) fn is_full(&self) -> bool {
+        let queues = lock(&self.shared);
+        let is_full = |queue: &Queue| queue.is_full(self.capacity);
+        is_full(&queues.unclaimed) || queues.by_subscriber.values().any(is_full)
     }
 
-    fn forget_oldest(&mut self) -> bool {
-        let oldest = self.sizes.pop_front();
-        self.bytes -= oldest.unwrap_or(0);
-        oldest.is_some()
-    }
-
-    /// Subscribers have their turn.
+    /// Ends a batch of simultaneous events.
     pub(crate) fn pause(&mut self) {
         self.room = self.capacity;
     }
 
     pub(crate) fn subscribers(&self) -> usize {
-        self.sender.receiver_count()
+        lock(&self.shared).by_subscriber.len()
     }
 }
 
-/// A channel that keeps up to `capacity` events for its slowest subscriber.
+impl Drop for Publisher {
+    fn drop(&mut self) {
+        let mut queues = lock(&self.shared);
+        queues.closed = true;
+        let waiting = queues.by_subscriber.values_mut();
+        self.wakers.extend(waiting.filter_map(|it| it.waker.take()));
+        drop(queues);
+        self.wakers.drain(..).for_each(Waker::wake);
+    }
+}
+
+/// Creates a channel that keeps up to `capacity` events for each subscriber.
 pub(crate) fn channel(capacity: usize) -> (Publisher, Subscriptions) {
-    let (mut sender, receiver) = async_broadcast::broadcast(capacity);
-    sender.set_overflow(true);
+    let shared = Shared::default();
     let publisher = Publisher {
-        sender,
+        shared: Arc::clone(&shared),
         capacity,
         room: capacity,
-        sizes: VecDeque::new(),
-        bytes: 0,
+        wakers: Vec::new(),
     };
-    (publisher, Subscriptions(receiver.deactivate()))
+    (publisher, Subscriptions(shared))
 }
 
 #[cfg(test)]
@@ -204,27 +232,29 @@ mod tests {
     }
 
     #[test]
-    fn messages_that_wait_have_a_bounded_size() {
-        let (mut publisher, subscriptions) = channel(100);
-        let mut events = subscriptions.subscribe();
+    fn messages_wait_for_a_subscriber_and_outlast_other_events() {
+        let (mut publisher, subscriptions) = channel(1);
         let message = |mebibytes: usize| Event::Message {
             from: Name::new("a").unwrap(),
             payload: vec![0; mebibytes << 20].into(),
         };
-        for mebibytes in [40, 20] {
-            publisher.publish(event(1));
-            publisher.publish(message(mebibytes));
+        publisher.publish(message(64));
+        drop(subscriptions.subscribe());
+        let mut events = subscriptions.subscribe();
+        for next in [event(1), event(2), message(0)] {
+            publisher.pause();
+            publisher.publish(next);
         }
-        // There is no room for the first one any more.
-        publisher.publish(message(5));
-        block_on(async {
-            assert_eq!(events.next().await, Some(Err(Lagged { missed: 2 })));
-            for expected in [event(1), message(20), message(5)] {
-                assert_eq!(events.next().await, Some(Ok(expected)));
-            }
-        });
-        publisher.publish(message(60));
-        assert_eq!(block_on(events.next()), Some(Ok(message(60))));
+        assert!(publisher.is_full());
+        for expected in [
+            Err(Lagged { missed: 1 }),
+            Ok(message(64)),
+            Ok(event(2)),
+            Ok(message(0)),
+        ] {
+            assert!(block_on(events.next()) == Some(expected));
+        }
+        assert!(!publisher.is_full());
     }
 
     #[test]

@@ -2,21 +2,19 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use serf_core::{
-    Coordinate, KeyOperation, KeyReport, LamportTime, Member, Name, NoAnswer, NodeState, Outcome,
-    QueryKey, QueryParams, Tags,
+    Coordinate, KeyOperation, KeyReport, LamportTime, Member, Name, NoAnswer, Outcome, QueryKey,
+    QueryParams, Tags,
 };
 
 use crate::adapter::Resolver;
-use crate::command::{Asker, Call, Kind, Question, StateChange, UserEvent};
+use crate::command::{Asker, Call, Kind, Question, UserEvent};
 use crate::end::{End, EndError};
 use crate::error::{AnswerError, CallError, SendError, Stopped};
 use crate::events::{Events, Subscriptions};
 use crate::query::Answers;
 use crate::seeds::SeedNames;
-use crate::state::{StateChanges, States};
 use crate::stats::Stats;
 use crate::view::View;
 
@@ -160,6 +158,9 @@ impl Handle {
     /// fits in a packet takes one round trip, and a larger one uses a TCP connection. Concurrent
     /// messages may arrive in any order.
     ///
+    /// `Ok` means that the message is queued for the member's application and will not be evicted; see
+    /// [`Events`]. If you drop the future, the message is given up as soon as another needs its slot.
+    ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
     /// node.send("web-2", b"take over shard 7").await?;
@@ -171,7 +172,8 @@ impl Handle {
     ///
     /// - the member is unknown, has failed or has left;
     /// - the member does not support direct messages (HashiCorp's agents and release d0ac3ab);
-    /// - the payload is too large, or 256 messages are already in flight;
+    /// - the payload is too large, or 256 messages are in flight to this member;
+    /// - the member has too many unread messages;
     /// - no acknowledgement arrives;
     /// - the node is leaving or has stopped.
     pub async fn send(&self, member: &str, payload: &[u8]) -> Result<(), SendError> {
@@ -317,108 +319,6 @@ impl Handle {
     pub async fn remove_tag(&self, key: impl Into<String>) -> Result<Spread, CallError> {
         self.spread(Call::ChangeTags(vec![(key.into(), None)]))
             .await
-    }
-
-    /// Sets a key in this node's key-value state, which is replicated to current and future
-    /// members. Returns the value's version, which is higher than any this node has seen.
-    ///
-    /// With a [snapshot](crate::Options::snapshot), the state is saved in `SNAPSHOT.state` and
-    /// survives restarts.
-    ///
-    /// ```no_run
-    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
-    /// node.set_state("config/max", "10").await?;
-    /// # Ok(()) }
-    /// ```
-    ///
-    /// # Errors
-    /// Fails if the key is empty or longer than 256 bytes, the state would exceed
-    /// [`state_size_limit`](serf_core::Config::state_size_limit), or the node is leaving or has
-    /// stopped.
-    pub async fn set_state(
-        &self,
-        key: impl Into<String>,
-        value: impl Into<String>,
-    ) -> Result<LamportTime, CallError> {
-        self.change_state(key.into(), value.into(), None).await
-    }
-
-    /// Sets a key like [`set_state`](Self::set_state), with a time to live. The key expires on all
-    /// members unless it is set again, and is not persisted.
-    ///
-    /// # Errors
-    /// See [`set_state`](Self::set_state).
-    pub async fn set_state_for(
-        &self,
-        key: impl Into<String>,
-        value: impl Into<String>,
-        ttl: Duration,
-    ) -> Result<LamportTime, CallError> {
-        self.change_state(key.into(), value.into(), Some(ttl)).await
-    }
-
-    async fn change_state(
-        &self,
-        key: String,
-        value: String,
-        ttl: Option<Duration>,
-    ) -> Result<LamportTime, CallError> {
-        let change = StateChange { key, value, ttl };
-        self.shared
-            .asker
-            .ask(|reply| Kind::SetState(change, reply))
-            .await?
-    }
-
-    /// Removes a key from this node's state and returns whether it was present.
-    ///
-    /// # Errors
-    /// Fails if the node is leaving or has stopped.
-    pub async fn remove_state(&self, key: impl Into<String>) -> Result<bool, CallError> {
-        let key = key.into();
-        self.shared
-            .asker
-            .ask(|reply| Kind::RemoveState(key, reply))
-            .await?
-    }
-
-    /// Returns the key-value state of a member or of this node, or `None` if it is unknown or has
-    /// no state.
-    ///
-    /// # Errors
-    /// Fails if the node has stopped.
-    pub async fn state(&self, member: &str) -> Result<Option<Arc<NodeState>>, Stopped> {
-        let member = member.to_owned();
-        self.shared
-            .asker
-            .ask(|reply| Kind::State(member, reply))
-            .await
-    }
-
-    /// Returns a live view of every member's state, which is cheap to read repeatedly.
-    ///
-    /// # Errors
-    /// Fails if the node has stopped.
-    pub async fn states(&self) -> Result<States, Stopped> {
-        self.shared.asker.ask(Kind::States).await
-    }
-
-    /// Watches the keys that start with `prefix` in every member's state. Yields the current values
-    /// first, then changes.
-    ///
-    /// ```no_run
-    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
-    /// let mut changes = node.watch_state("config/").await?;
-    /// while let Ok(change) = changes.next().await {
-    ///     println!("{}: {} = {:?}", change.member, change.key, change.value);
-    /// }
-    /// # Ok(()) }
-    /// ```
-    ///
-    /// # Errors
-    /// Fails if the node has stopped.
-    pub async fn watch_state(&self, prefix: impl Into<String>) -> Result<StateChanges, Stopped> {
-        Ok(StateChanges::new(self.states().await?, prefix.into()))
     }
 
     /// Returns a live view of the members, which is cheap to read and can be watched for changes.

@@ -12,7 +12,7 @@ use std::time::Duration;
 use async_channel::{Receiver, Sender};
 use serf_core::keyring::Keyring;
 use serf_core::snapshot::{EventCursors, Record, Recorder, Recovered, State};
-use serf_core::{Event, Instant, Node, NodeState};
+use serf_core::{ClusterState, Event, Instant, Node, NodeState};
 use tracing::{error, warn};
 
 use crate::command::{Kind, WeakAsker};
@@ -38,6 +38,7 @@ pub(crate) struct Remembered {
     pub(crate) snapshot: State,
     /// What it said beyond its tags.
     pub(crate) state: Option<NodeState>,
+    pub(crate) cluster: Option<ClusterState>,
 }
 
 #[derive(Debug)]
@@ -48,7 +49,8 @@ struct Snapshot {
     /// When the clocks were recorded last.
     clocks_at: Instant,
     records: Vec<Record>,
-    state: Option<StateFile>,
+    state: Option<StateFile<NodeState>>,
+    cluster: Option<StateFile<ClusterState>>,
 }
 
 #[derive(Debug)]
@@ -92,6 +94,7 @@ impl Keeper {
         let (writer, recovered) = SnapshotWriter::open(path, rejoin_after_leave)?;
         report_skipped(path, &recovered);
         let (state, before) = StateFile::beside(path).unzip();
+        let (cluster, cluster_before) = StateFile::beside(path).unzip();
         let snapshot = Snapshot {
             path: path.to_owned(),
             writer,
@@ -99,6 +102,7 @@ impl Keeper {
             clocks_at: Instant::ZERO,
             records: Vec::new(),
             state,
+            cluster,
         };
         let snapshot = Some(snapshot);
         let remembered = Remembered {
@@ -108,6 +112,7 @@ impl Keeper {
             }),
             snapshot: recovered.state,
             state: before.flatten(),
+            cluster: cluster_before.flatten(),
         };
         Ok((Self { snapshot, keyring }, Some(remembered)))
     }
@@ -134,6 +139,9 @@ impl Keeper {
             if let Some(file) = &mut snapshot.state {
                 file.keep(node.own_state());
             }
+            if let Some(file) = &mut snapshot.cluster {
+                file.keep(node.cluster_state());
+            }
         }
     }
 
@@ -157,6 +165,9 @@ impl Keeper {
         if let Some(snapshot) = self.snapshot.take() {
             if let Some(file) = snapshot.state {
                 file.close(node.own_state()).await;
+            }
+            if let Some(file) = snapshot.cluster {
+                file.close(node.cluster_state()).await;
             }
             let status = snapshot.writer.close().await;
             if let Some(cursors) = snapshot.recorder.cursors(node)

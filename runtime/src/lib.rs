@@ -12,7 +12,7 @@
 //! - `driver`: one loop iteration, with pending calls, subscribers, the clock and logging
 //! - `handle`, `join`, `command`, `query`, `events`, `view`, `state`, `end`, `options`, `error`,
 //!   `stats`: the application API
-//! - `outlet`, `alarms`: event backpressure and timers for callers
+//! - `outlet`, `sends`, `alarms`: backpressure, messages in flight and timers for callers
 //! - `board`: the watch channel behind live views
 //! - `keeper`, `recorder`, [`files`]: persistence of the snapshot, keys and journal
 //! - `sockets`, `address`, `advertise`, `clock`: socket setup, address parsing and selection, and
@@ -43,6 +43,7 @@ mod query;
 mod recorder;
 mod reload;
 mod seeds;
+mod sends;
 mod sockets;
 mod state;
 mod stats;
@@ -73,8 +74,8 @@ pub use serf_core::{
     QueueReport, QueueStats, RespondError, SizeError, Status, StreamFailure, Tags, UserEvent,
     Versions,
 };
+pub use serf_core::{ClusterState, ClusterValue, NodeState, StateBatch, StateScope, StateValue};
 pub use serf_core::{Exclusion, tags};
-pub use serf_core::{NodeState, StateValue};
-pub use state::{StateChange, StateChanges, States};
+pub use state::{StateChange, StateChanges, StateSnapshot, States};
 pub use stats::{SocketCounters, Stats};
 pub use view::View;

@@ -1,4 +1,4 @@
-//! Backpressure: holds user events back while the node [is congested](Node::is_congested).
+//! Backpressure: makes senders and writers wait while the node [is congested](Node::is_congested).
 
 use std::collections::VecDeque;
 
@@ -9,30 +9,43 @@ use crate::error::CallError;
 
 type Caller = Reply<Result<LamportTime, CallError>>;
 
-/// User events that have not been given to the node yet, in order.
+#[derive(Debug)]
+pub(crate) enum Held {
+    /// An event that has not been given to the node yet.
+    Event(UserEvent),
+    /// The version of a write. Only the reply waits, so that the node can merge concurrent writes.
+    Written(LamportTime),
+}
+
+/// The waiting callers, in order.
 #[derive(Debug, Default)]
-pub(crate) struct Outlet(VecDeque<(UserEvent, Caller)>);
+pub(crate) struct Outlet(VecDeque<(Held, Caller)>);
 
 impl Outlet {
-    pub(crate) fn push(&mut self, event: UserEvent, caller: Caller) {
+    pub(crate) fn push(&mut self, held: Held, caller: Caller) {
         // Callers who give up must not make it grow.
         if self.0.len() == self.0.capacity() {
             self.0.retain(|(_, caller)| !caller.is_abandoned());
         }
-        self.0.push_back((event, caller));
+        self.0.push_back((held, caller));
     }
 
     /// Gives the node what there is room for. True if that was any.
     pub(crate) fn flow(&mut self, node: &mut Node, now: Instant) -> bool {
         let mut any = false;
         while !self.0.is_empty() && !node.is_congested() {
-            let Some((event, caller)) = self.0.pop_front() else {
+            let Some((held, caller)) = self.0.pop_front() else {
                 break;
             };
             if caller.is_abandoned() {
                 continue;
             }
-            let sent = node.user_event(&event.name, &event.payload, event.coalesce, now);
+            let sent = match held {
+                Held::Event(event) => {
+                    node.user_event(&event.name, &event.payload, event.coalesce, now)
+                }
+                Held::Written(version) => Ok(version),
+            };
             caller.send(sent.map_err(CallError::Refused));
             any = true;
         }

@@ -15,7 +15,7 @@ const RECEIVE_BUFFER: usize = 2 * 1024 * 1024;
 const PORT_TRIES: usize = 10;
 
 /// Connections that the kernel keeps until they are accepted.
-const BACKLOG: i32 = 128;
+const BACKLOG: i32 = 1024;
 
 /// A UDP socket and a TCP listener on the same address, both non-blocking.
 #[derive(Debug)]

@@ -1,39 +1,59 @@
-//! What the members say beyond their tags, as it is now, and one change after the other.
+//! Live views of the key-value state.
 
-use std::collections::{BTreeMap, VecDeque};
+mod calls;
+mod changes;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use serf_core::{Event, MemberEvent, MemberEventKind, Name, Node, NodeState, StateValue};
+use serf_core::{
+    ClusterState, ClusterValue, Event, Member, MemberEventKind, Name, Node, NodeState, StateValue,
+    Status,
+};
 
+pub use self::changes::{StateChange, StateChanges};
 use crate::board::{Board, Reader};
 use crate::error::Stopped;
 
 /// States by the names of their members.
 type All = BTreeMap<Name, Arc<NodeState>>;
 
-/// A live view of every member's key-value state, returned by
+/// A live view of the members' and the cluster's keys, returned by
 /// [`Handle::states`](crate::Handle::states). Each clone tracks changes independently.
 #[derive(Debug, Clone)]
-pub struct States(Reader<All>);
+pub struct States(Reader<StateSnapshot>);
 
 impl States {
     /// Returns a cheap, immutable snapshot of the states by member name. After the node stops,
     /// returns the final snapshot.
     #[must_use]
     pub fn all(&self) -> Arc<BTreeMap<Name, Arc<NodeState>>> {
+        Arc::clone(&self.0.get().members)
+    }
+
+    /// Returns a cheap, immutable snapshot of the cluster's keys.
+    #[must_use]
+    pub fn cluster(&self) -> Arc<ClusterState> {
+        Arc::clone(&self.0.get().cluster)
+    }
+
+    /// Returns a cheap, immutable snapshot from which to read the newest values of several keys.
+    #[must_use]
+    pub fn snapshot(&self) -> Arc<StateSnapshot> {
         self.0.get()
     }
 
-    /// Returns the newest value of a key across all members, and its owner (last writer wins). If
-    /// that member removes the key or is reaped, the next newest value takes over.
+    /// Returns the newest value of a key and its writer; see [`StateSnapshot::newest`].
     #[must_use]
     pub fn newest(&self, key: &str) -> Option<(Name, StateValue)> {
-        let states = self.all();
-        let newest = Self::newest_in(&states, key);
+        let snapshot = self.snapshot();
+        let newest = snapshot.newest(key);
         newest.map(|(name, value)| (name.clone(), value.clone()))
     }
 
-    /// Like [`newest`](Self::newest), for a snapshot from [`all`](Self::all).
+    /// Returns the highest version of a key in a snapshot from [`all`](Self::all).
+    ///
+    /// Prefer [`StateSnapshot::newest`], which includes the cluster's keys and skips departed members.
     #[must_use]
     pub fn newest_in<'a>(
         states: &'a BTreeMap<Name, Arc<NodeState>>,
@@ -56,117 +76,120 @@ impl States {
     }
 }
 
-/// A change to one key, yielded by [`StateChanges`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct StateChange {
-    /// The member that owns the key.
-    pub member: Name,
-    /// The key.
-    pub key: String,
-    /// The new value, or `None` if the key was removed or expired, or its member was reaped.
-    pub value: Option<String>,
+/// All key-value state at one moment.
+#[derive(Debug, Clone, Default)]
+pub struct StateSnapshot {
+    members: Arc<All>,
+    /// The members with a state that have failed or left. Late joiners never get their values.
+    departed: Arc<BTreeSet<Name>>,
+    cluster: Arc<ClusterState>,
 }
 
-/// Changes under a key prefix, returned by [`Handle::watch_state`](crate::Handle::watch_state).
-#[derive(Debug)]
-pub struct StateChanges {
-    states: States,
-    prefix: String,
-    /// What has been told so far.
-    told: Arc<All>,
-    waiting: VecDeque<StateChange>,
-}
-
-impl StateChanges {
-    pub(crate) fn new(states: States, prefix: String) -> Self {
-        let mut changes = Self {
-            states,
-            prefix,
-            told: Arc::default(),
-            waiting: VecDeque::new(),
-        };
-        changes.look();
-        changes
-    }
-
-    /// Waits for the next change, starting with the existing values. A slow reader may skip
-    /// intermediate values, but always receives the latest.
-    ///
-    /// This method is cancel safe.
-    ///
-    /// # Errors
-    /// Fails once the node has stopped and all changes have been read.
-    pub async fn next(&mut self) -> Result<StateChange, Stopped> {
-        loop {
-            if let Some(change) = self.waiting.pop_front() {
-                return Ok(change);
-            }
-            self.states.changed().await?;
-            self.look();
+impl FromIterator<(Name, Arc<NodeState>)> for StateSnapshot {
+    /// Creates a snapshot of live members, without cluster keys.
+    fn from_iter<T: IntoIterator<Item = (Name, Arc<NodeState>)>>(members: T) -> Self {
+        Self {
+            members: Arc::new(members.into_iter().collect()),
+            ..Self::default()
         }
     }
+}
 
-    /// Compares what there is with what has been told.
-    fn look(&mut self) {
-        let now = self.states.all();
-        let before = std::mem::replace(&mut self.told, Arc::clone(&now));
-        let none = Arc::default();
-        for (member, state) in &*now {
-            let old = before.get(member).unwrap_or(&none);
-            if !Arc::ptr_eq(old, state) {
-                self.compare(member, old, state);
+impl StateSnapshot {
+    /// Returns a member's own keys.
+    #[must_use]
+    pub fn member(&self, name: &str) -> Option<&Arc<NodeState>> {
+        self.members.get(name)
+    }
+
+    /// Returns the newest value of a key and its writer. All live nodes converge on the same answer.
+    ///
+    /// That is the cluster's value, unless a live member's own value has a higher version than every
+    /// write to the cluster's key. A default therefore counts only until the key is set or deleted.
+    #[must_use]
+    pub fn newest(&self, key: &str) -> Option<ClusterValue<'_>> {
+        let own = self
+            .live()
+            .filter_map(|(name, state)| Some((name, state.value(key)?)));
+        own.max_by_key(|(_, value)| value.version())
+            .filter(|(_, value)| !self.cluster.supersedes(key, value))
+            .or_else(|| self.cluster.value(key))
+    }
+
+    /// Returns the [newest](Self::newest) value of every key.
+    #[must_use]
+    pub fn all_newest(&self) -> BTreeMap<&str, ClusterValue<'_>> {
+        let mut newest: BTreeMap<_, _> = self.cluster.iter().collect();
+        for (name, state) in self.live() {
+            for (key, value) in state.iter() {
+                if !self.cluster.supersedes(key, value)
+                    && newest
+                        .get(key)
+                        .is_none_or(|(_, best)| best.version() <= value.version())
+                {
+                    newest.insert(key, (name, value));
+                }
             }
         }
-        for (member, old) in before.iter().filter(|(name, _)| !now.contains_key(*name)) {
-            self.compare(member, old, &none);
-        }
+        newest
     }
 
-    fn compare(&mut self, member: &Name, old: &NodeState, new: &NodeState) {
-        let change = |key: &str, value: Option<&str>| StateChange {
-            member: member.clone(),
-            key: key.to_owned(),
-            value: value.map(str::to_owned),
+    fn live(&self) -> impl Iterator<Item = (&Name, &Arc<NodeState>)> {
+        self.members
+            .iter()
+            .filter(|(name, _)| !self.departed.contains(*name))
+    }
+
+    fn refresh(&mut self, member: &Name, node: &Node) {
+        let members = Arc::make_mut(&mut self.members);
+        match node.state(member) {
+            Some(state) => members.insert(member.clone(), state),
+            None => members.remove(member),
         };
-        let watched = |(key, _): &(&str, &StateValue)| key.starts_with(&self.prefix);
-        let set = new.iter().filter(watched);
-        let set = set.filter(|(key, value)| old.get(key) != Some(value.text()));
-        let gone = old.iter().filter(watched);
-        let gone = gone.filter(|(key, _)| new.get(key).is_none());
-        let changes = set.map(|(key, value)| change(key, Some(value.text())));
-        let changes = changes.chain(gone.map(|(key, _)| change(key, None)));
-        self.waiting.extend(changes);
+        let has_departed = |it: Member| matches!(it.status(), Status::Failed | Status::Left);
+        if members.contains_key(member) && node.member(member).is_some_and(has_departed) {
+            Arc::make_mut(&mut self.departed).insert(member.clone());
+        } else if self.departed.contains(member) {
+            Arc::make_mut(&mut self.departed).remove(member);
+        }
     }
 }
 
-/// The driver's side, which keeps nothing as long as nobody looks.
+/// The driver's side, which keeps nothing while there are no views.
 #[derive(Debug, Default)]
-pub(crate) struct StateBoard(Option<Board<All>>);
+pub(crate) struct StateBoard(Option<Board<StateSnapshot>>);
 
 impl StateBoard {
     pub(crate) fn open(&mut self, node: &Node) -> States {
-        let board = self
-            .0
-            .get_or_insert_with(|| Board::new(node.states().collect()));
+        let board = self.0.get_or_insert_with(|| {
+            let mut snapshot = StateSnapshot {
+                cluster: node.cluster_state().unwrap_or_default(),
+                ..StateSnapshot::default()
+            };
+            node.states()
+                .for_each(|(member, _)| snapshot.refresh(&member, node));
+            Board::new(snapshot)
+        });
         States(board.reader())
     }
 
     pub(crate) fn note(&mut self, event: &Event, node: &Node) {
         let member = match event {
-            Event::StateChanged { member } => member,
-            Event::Member(MemberEvent {
-                kind: MemberEventKind::Reap,
-                member,
-                ..
-            }) => member.name(),
+            Event::StateChanged { member } => Some(member),
+            Event::Member(change)
+                if change.kind == MemberEventKind::Reap
+                    || self.0.is_some() && node.state(change.member.name()).is_some() =>
+            {
+                Some(change.member.name())
+            }
+            Event::ClusterStateChanged => None,
             _ => return,
         };
         let _ = self.0.take_if(|board| !board.is_read());
         if let Some(board) = &self.0 {
-            board.change(|states| match node.state(member) {
-                Some(state) => drop(states.insert(member.clone(), state)),
-                None => drop(states.remove(member)),
+            board.change(|snapshot| match member {
+                Some(member) => snapshot.refresh(member, node),
+                None => snapshot.cluster = node.cluster_state().unwrap_or_default(),
             });
         }
     }

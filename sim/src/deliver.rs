@@ -275,6 +275,9 @@ impl World {
                     }
                     self.retry_join(node, !contacted.is_empty());
                 }
+                if let Outcome::Sent(result) = outcome {
+                    self.observe(node, What::MessageEnded { id, result });
+                }
                 self.hosts[node].outcomes.push((id, outcome));
             }
         }

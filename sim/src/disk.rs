@@ -1,9 +1,10 @@
 //! What the disk of a node has: its snapshot, written as the adapters write it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serf_core::snapshot::{Record, Recorder, Replay, State};
-use serf_core::{Event, Instant, Node, Status};
+use serf_core::{ClusterState, Event, Instant, Node, NodeState, StateBatch, Status};
 
 /// How often the clocks of the node are looked at.
 const CLOCKS: Duration = Duration::from_millis(500);
@@ -23,6 +24,8 @@ pub(crate) struct Disk {
     clocks_at: Instant,
     /// The node has left. What follows is the echo of that.
     left: bool,
+    own_state: Option<Arc<NodeState>>,
+    cluster_state: Option<Arc<ClusterState>>,
 }
 
 impl Disk {
@@ -37,6 +40,8 @@ impl Disk {
             recorder: Recorder::new(&state),
             clocks_at: Instant::ZERO,
             left: false,
+            own_state: None,
+            cluster_state: None,
         }
     }
 
@@ -70,6 +75,7 @@ impl Disk {
     pub(crate) fn settled(&mut self, node: &Node, now: Instant) {
         if now.since(self.clocks_at) >= CLOCKS {
             self.clocks_at = now;
+            self.save_key_values(node);
             let mut records = Vec::new();
             self.recorder.clocks(node, &mut records);
             self.append(&records, now);
@@ -84,6 +90,7 @@ impl Disk {
         self.append(&records, now);
         self.flush(now);
         self.left = true;
+        self.save_key_values(node);
     }
 
     /// The process ends: without a word, or after everything has been written.
@@ -100,6 +107,25 @@ impl Disk {
         self.recorder = Recorder::new(&state);
         self.left = false;
         state
+    }
+
+    fn save_key_values(&mut self, node: &Node) {
+        (self.own_state, self.cluster_state) = (node.own_state(), node.cluster_state());
+    }
+
+    /// Gives a restarted node its saved keys. Returns its own as a batch, for the checks.
+    pub(crate) fn restore_key_values(&self, node: &mut Node, now: Instant) -> Option<StateBatch> {
+        if let Some(cluster) = &self.cluster_state {
+            node.restore_cluster_state(cluster, now);
+        }
+        let values = self.own_state.as_ref()?.durable();
+        let own: NodeState = values
+            .map(|(key, it)| (key.to_owned(), it.text().to_owned(), it.version()))
+            .collect();
+        node.restore_state(&own, now).ok()?;
+        Some(own.iter().fold(StateBatch::new(), |batch, (key, it)| {
+            batch.set(key, it.text())
+        }))
     }
 
     fn append(&mut self, records: &[Record], now: Instant) {

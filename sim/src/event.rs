@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serf_core::keyring::Keyring;
-use serf_core::{KeyOperation, QueryParams, Tags};
+use serf_core::{KeyOperation, QueryParams, StateBatch, StateScope, Tags};
 
 use crate::forge::Forgery;
 use crate::lasting::LastingId;
@@ -220,23 +220,23 @@ pub enum Op {
         /// The tags.
         tags: Tags,
     },
-    /// See [`World::set_state`](crate::World::set_state).
-    SetState {
+    /// See [`World::write_state`](crate::World::write_state).
+    WriteState {
         /// The node's index.
         node: usize,
-        /// The key.
-        key: String,
-        /// The value.
-        value: String,
-        /// The time after which the value expires.
-        ttl: Option<Duration>,
+        /// Whose keys.
+        scope: StateScope,
+        /// The writes.
+        batch: StateBatch,
     },
-    /// See [`World::remove_state`](crate::World::remove_state).
-    RemoveState {
-        /// The node's index.
+    /// See [`World::send`](crate::World::send).
+    Send {
+        /// The sender's index.
         node: usize,
-        /// The key.
-        key: String,
+        /// The receiver's index.
+        to: usize,
+        /// The payload.
+        payload: Vec<u8>,
     },
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serf_core::snapshot::State as Snapshot;
-use serf_core::{Instant, Name, Node, Params, Status};
+use serf_core::{Instant, Name, Node, Params, StateScope, Status};
 
 use crate::check::{Deed, What};
 use crate::disk::Disk;
@@ -12,6 +12,9 @@ use crate::host::State;
 use crate::rng::{Domain, derive};
 use crate::stream::Segment;
 use crate::world::{World, new_home};
+
+/// The wall time at which every world begins: 1 January 2026.
+const WALL_ORIGIN: Duration = Duration::from_secs(1_767_225_600);
 
 /// What a node knows when it starts.
 #[derive(Debug, Clone, Copy)]
@@ -91,9 +94,14 @@ impl World {
             Memory::Snapshot(snapshot) => Some(snapshot),
             Memory::Empty | Memory::Of(_) => None,
         };
-        let mut finds_back = true;
+        node_itself.set_wall_time(WALL_ORIGIN + now.since(Instant::ZERO), now);
+        let (mut finds_back, mut restored) = (true, None);
         if let Some(snapshot) = snapshot {
             node_itself.restore(snapshot);
+            restored = host
+                .disk
+                .as_ref()
+                .and_then(|it| it.restore_key_values(&mut node_itself, now));
             finds_back = node_itself.rejoin(now).is_ok();
         } else if let Some(disk) = &mut host.disk {
             **disk = Disk::of(&node_itself);
@@ -102,6 +110,10 @@ impl World {
         self.note_op(node, Deed::Start);
         let params = &params;
         self.observe(node, What::Started { params, snapshot });
+        if let Some(batch) = &restored {
+            let scope = StateScope::Local;
+            self.observe(node, What::Wrote { scope, batch });
+        }
         self.drain(node, false);
         finds_back
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serf_core::keyring::Keyring;
 use serf_core::{
     CommandError, CommandId, Instant, KeyOperation, LamportTime, Node, QueryKey, QueryParams,
-    RespondError, Tags,
+    RespondError, StateBatch, StateScope, Tags,
 };
 
 use crate::check::{Deed, NetworkDeed, What};
@@ -160,11 +160,28 @@ impl World {
         value: &str,
         ttl: Option<Duration>,
     ) -> Result<LamportTime, CommandError> {
+        self.write_state(
+            node,
+            StateScope::Local,
+            &StateBatch::new().set(key, value).ttl(ttl),
+        )
+    }
+
+    /// Writes a batch to a node's keys or the cluster's, and returns its version.
+    ///
+    /// # Errors
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::write_state`].
+    pub fn write_state(
+        &mut self,
+        node: usize,
+        scope: StateScope,
+        batch: &StateBatch,
+    ) -> Result<LamportTime, CommandError> {
         let now = self.local(node);
         let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
-        let version = running.set_state(key, value, ttl, now)?;
-        let value = Some(value);
-        self.observe(node, What::Wrote { key, value, ttl });
+        let version = running.write_state(scope, batch, now)?;
+        self.observe(node, What::Wrote { scope, batch });
         self.note_op(node, Deed::SetState);
         self.drain(node, false);
         Ok(version)
@@ -180,8 +197,8 @@ impl World {
         let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
         let removed = running.remove_state(key, now)?;
         if removed {
-            let (value, ttl) = (None, None);
-            self.observe(node, What::Wrote { key, value, ttl });
+            let (scope, batch) = (StateScope::Local, &StateBatch::new().remove(key));
+            self.observe(node, What::Wrote { scope, batch });
         }
         self.note_op(node, Deed::RemoveState);
         self.drain(node, false);
@@ -243,7 +260,13 @@ impl World {
         payload: &[u8],
     ) -> Result<CommandId, CommandError> {
         self.note_message(node, payload.len());
-        self.command(node, Deed::Send, |it, now| it.send(member, payload, now))
+        let now = self.local(node);
+        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
+        let (id, to) = (running.send(member, payload, now)?, member);
+        self.observe(node, What::MessageSent { id, to, payload });
+        self.note_op(node, Deed::Send);
+        self.drain(node, false);
+        Ok(id)
     }
 
     /// Replaces a node's keyring, immediately if it is running. Keyrings survive crashes.
@@ -518,13 +541,10 @@ impl World {
             }
             Op::RemoveRoute(id) => self.remove_route(id),
             Op::ConfigureTags { node, tags } => self.configure_tags(node, tags),
-            Op::SetState {
-                node,
-                key,
-                value,
-                ttl,
-            } => drop(self.set_state(node, &key, &value, ttl)),
-            Op::RemoveState { node, key } => drop(self.remove_state(node, &key)),
+            Op::WriteState { node, scope, batch } => drop(self.write_state(node, scope, &batch)),
+            Op::Send { node, to, payload } => {
+                drop(self.send(node, &self.name(to).clone(), &payload))
+            }
         }
     }
 

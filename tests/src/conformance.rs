@@ -71,6 +71,14 @@ macro_rules! conformance {
         $crate::conformance!(@each $runtime, $needs, state:
             what_a_node_says_is_read_and_watched_by_the_others
             a_restarted_node_has_its_state_again
+            a_join_brings_the_state_and_its_clock
+            cluster_keys_outlive_their_writer_and_a_restart
+        );
+        $crate::conformance!(@each $runtime, $needs, messages:
+            every_acknowledged_message_reaches_a_slow_application
+            a_burst_of_large_messages_arrives_whole
+            a_hung_member_blocks_no_other_and_dropped_sends_free_their_slots
+            a_node_with_a_fixed_seed_can_restart
         );
         $crate::conformance!(@each $runtime, $needs, addresses:
             a_port_in_use_is_named

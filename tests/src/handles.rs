@@ -105,14 +105,28 @@ pub async fn a_slow_subscriber_is_told_what_it_missed_and_holds_nobody_up<R: Run
         within::<R, _>("leaving", node.leave()).await.unwrap();
     }
     sees::<R>(&a, "d", Status::Left).await;
+    // Simultaneous events are kept together, but each of these is a batch of its own.
+    for _ in 0..100 {
+        a.set_state("key", "").await.unwrap();
+    }
     a.shutdown().await;
     let first = slow.next().await.unwrap();
     let Err(Lagged { missed }) = first else {
         panic!("should have missed some, got {first:?}");
     };
-    assert!(missed >= 5, "three joins and three leaves, one is kept");
-    assert!(slow.next().await.unwrap().is_ok());
-    assert_eq!(slow.next().await, None);
+    let mut kept = 0;
+    while let Some(event) = slow.next().await {
+        assert!(event.is_ok());
+        kept += 1;
+    }
+    assert!(
+        missed + kept >= 106,
+        "three joins, three leaves and the writes"
+    );
+    assert!(
+        (1..10).contains(&kept),
+        "one batch is kept, not {kept} events"
+    );
 }
 
 pub async fn events_end_when_the_node_stops<R: Runtime>() {

@@ -19,6 +19,7 @@ pub mod handles;
 mod harness;
 pub mod layer;
 pub mod membership;
+pub mod messages;
 mod populous;
 mod proxy;
 pub mod recording;

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use serf_runtime::{CallError, CommandError, StateChanges, Stopped};
+use serf_runtime::{CallError, CommandError, StateBatch, StateChanges, StateScope, Stopped};
 
 use crate::harness::{Runtime, cluster, eventually, join, options, start, within};
 
@@ -88,4 +88,63 @@ pub async fn a_restarted_node_has_its_state_again<R: Runtime>() {
     assert_eq!(values.len(), 1);
     assert_eq!((values[0].0, values[0].1.text()), ("max", "10"));
     assert_eq!(values[0].1.version(), version);
+}
+
+pub async fn a_join_brings_the_state_and_its_clock<R: Runtime>() {
+    let old = start::<R>("old").await;
+    let batch = StateBatch::new().set_bytes("ring", b"\xff\0");
+    let version = old.write_state(StateScope::Both, batch).await.unwrap();
+    for options in [options("new"), options("selective").admit(|_| Ok(()))] {
+        let new = R::bind(options).await.unwrap();
+        new.join_addrs(&[old.bind_addr()]).await.unwrap();
+        let states = new.states().await.unwrap();
+        assert_eq!(
+            &*states.all()["old"].value("ring").unwrap().bytes(),
+            b"\xff\0"
+        );
+        assert!(states.cluster().get("ring").is_some());
+        assert!(new.set_state("other", "").await.unwrap() > version);
+    }
+}
+
+pub async fn cluster_keys_outlive_their_writer_and_a_restart<R: Runtime>() {
+    let dir = tempfile::tempdir().unwrap();
+    let with_snapshot = || options("a").snapshot(dir.path().join("snapshot"));
+    let (a, writer) = (
+        R::bind(with_snapshot()).await.unwrap(),
+        start::<R>("writer").await,
+    );
+    join::<R>(&writer, &a).await;
+    let mut changes = a.watch_cluster_state("max").await.unwrap();
+    writer.set_state("local", "1").await.unwrap();
+    writer
+        .write_state(StateScope::Both, StateBatch::new().set("max", "20"))
+        .await
+        .unwrap();
+    assert_eq!(
+        next::<R>(&mut changes).await,
+        change("writer", "max", Some("20"))
+    );
+    let states = a.states().await.unwrap();
+    eventually::<R>("the local key should arrive", async || {
+        states.newest("local").is_some()
+    })
+    .await;
+    writer.leave().await.unwrap();
+    eventually::<R>("it should go with its owner", async || {
+        states.newest("local").is_none()
+    })
+    .await;
+    a.shutdown().await;
+
+    let a = R::bind(with_snapshot()).await.unwrap();
+    let defaults = ["max", "min"].map(|key| (key.to_owned(), "1".to_owned()));
+    a.set_state_defaults(defaults.into()).await.unwrap();
+    let states = a.states().await.unwrap();
+    assert_eq!(states.newest("max").unwrap().1.text(), "20");
+    assert_eq!(states.newest("min").unwrap().1.text(), "1");
+    a.write_state(StateScope::Cluster, StateBatch::new().remove("max"))
+        .await
+        .unwrap();
+    assert_eq!(states.newest("max"), None);
 }

@@ -1,9 +1,9 @@
-//! What this node says beyond its tags.
+//! Reading, watching and writing key-value state, for RPC and HTTP.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_tokio::{CallError, States, Stopped};
+use serf_tokio::{StateBatch, StateChanges, StateScope, StateValue, States, Stopped};
 
 use super::Agent;
 use crate::refusal;
@@ -27,12 +27,14 @@ pub(crate) struct Wanted {
     pub(crate) prefix: String,
     /// The whole key, of which only the newest value is wanted.
     pub(crate) newest: Option<String>,
+    /// Lists the cluster's keys instead of the members'. `nodes` then selects their writers.
+    pub(crate) cluster: bool,
 }
 
 impl Wanted {
     /// By member and key. There may be many.
     pub(crate) fn find(&self, states: &States) -> Vec<Entry> {
-        let entry = |node: &str, key: &str, value: &serf_tokio::StateValue| Entry {
+        let entry = |node: &str, key: &str, value: &StateValue| Entry {
             node: node.to_owned(),
             key: key.to_owned(),
             value: value.text().to_owned(),
@@ -42,10 +44,20 @@ impl Wanted {
             let newest = states.newest(key).into_iter();
             return newest.map(|(node, it)| entry(&node, key, &it)).collect();
         }
+        let selected = |node: &str| self.nodes.is_empty() || self.nodes.iter().any(|it| it == node);
+        if self.cluster {
+            let cluster = states.cluster();
+            let wanted = cluster
+                .iter()
+                .filter(|(key, (node, _))| key.starts_with(&self.prefix) && selected(node));
+            return wanted
+                .map(|(key, (node, value))| entry(node, key, value))
+                .collect();
+        }
         let all = states.all();
         let mut found = Vec::new();
         for (node, state) in &*all {
-            if self.nodes.is_empty() || self.nodes.iter().any(|it| *node == *it) {
+            if selected(node) {
                 let wanted = state
                     .iter()
                     .filter(|(key, _)| key.starts_with(&self.prefix));
@@ -57,54 +69,62 @@ impl Wanted {
 }
 
 impl Agent {
-    /// Removes and then sets keys in the state of this node, for good or for a time.
-    ///
-    /// # Errors
-    /// In words for the operator. What was done before that stays so.
+    /// Deletes and sets keys in one batch. A key that is in both is set.
     pub(crate) async fn change_state(
         &self,
+        scope: StateScope,
         set: BTreeMap<String, String>,
         delete: Vec<String>,
         ttl: Option<Duration>,
     ) -> Result<(), String> {
-        let said = |error: CallError| refusal::of_call(&error);
-        for key in delete {
-            self.handle.remove_state(key).await.map_err(said)?;
-        }
-        for (key, value) in set {
-            let set = match ttl {
-                Some(ttl) => self.handle.set_state_for(key, value, ttl).await,
-                None => self.handle.set_state(key, value).await,
-            };
-            set.map_err(said)?;
-        }
-        Ok(())
+        let batch = delete
+            .into_iter()
+            .fold(StateBatch::new().ttl(ttl), StateBatch::remove);
+        let batch = set
+            .into_iter()
+            .fold(batch, |batch, (key, value)| batch.set(key, value));
+        let written = self.handle.write_state(scope, batch).await;
+        written.map(drop).map_err(|error| refusal::of_call(&error))
     }
 
-    /// Takes over what the configuration says now, and no longer says. A value that is there already
-    /// stays as it is, with its version: it is no newer than others for being configured.
-    ///
-    /// # Errors
-    /// As [`change_state`](Self::change_state).
+    /// Watches the cluster's keys, or else the members'.
+    pub(crate) async fn watch_state(
+        &self,
+        cluster: bool,
+        prefix: &str,
+    ) -> Result<StateChanges, Stopped> {
+        if cluster {
+            self.handle.watch_cluster_state(prefix).await
+        } else {
+            self.handle.watch_state(prefix).await
+        }
+    }
+
+    /// Applies the configured defaults if they have changed, and logs those that a set value overrides.
     pub(crate) async fn configure_state(
         &self,
         before: &BTreeMap<String, String>,
         now: &BTreeMap<String, String>,
     ) -> Result<(), String> {
-        if before.is_empty() && now.is_empty() {
+        if before == now {
             return Ok(());
         }
-        let own = self.handle.state(self.handle.name()).await;
-        let own = own.map_err(|stopped: Stopped| stopped.to_string())?;
-        let has = |key: &str, value: &str| {
-            let own = own.as_ref().and_then(|own| own.get(key));
-            own == Some(value)
-        };
-        let gone = before.iter();
-        let gone = gone.filter(|(key, value)| !now.contains_key(*key) && has(key, value));
-        let gone = gone.map(|(key, _)| key.clone()).collect();
-        let mut new = now.clone();
-        new.retain(|key, value| !has(key, value));
-        self.change_state(new, gone, None).await
+        let set = self.handle.set_state_defaults(now.clone()).await;
+        set.map_err(|error| refusal::of_call(&error))?;
+        let states = self.handle.states().await.map_err(|it| it.to_string())?;
+        let cluster = states.cluster();
+        let own = self
+            .handle
+            .state(self.handle.name())
+            .await
+            .map_err(|it| it.to_string())?
+            .unwrap_or_default();
+        for (key, default) in now {
+            let overridden = |it: &StateValue| it.text() != default || cluster.supersedes(key, it);
+            if own.value(key).is_some_and(overridden) {
+                tracing::info!(target: "agent", "State key {key:?} was set or deleted, which overrides its configured default");
+            }
+        }
+        Ok(())
     }
 }

@@ -100,7 +100,7 @@ impl Catalogue {
                 self.inbox.wake.notify_one();
             }
             Event::HealthChanged { score } => self.inbox.lock().health_score = *score,
-            Event::StateChanged { .. } => self.refresh(),
+            Event::StateChanged { .. } | Event::ClusterStateChanged => self.refresh(),
             Event::Member(_) | Event::Suspected { .. } => {
                 let flapping = self.inbox.lock().flaps.record(event, self.inbox.now());
                 self.refresh();

@@ -5,13 +5,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use serf_core::{Member, Name, NodeState, Status, Tags};
+use serf_core::{Member, NodeState, Status, Tags};
 
 use super::events::LastEvent;
 use super::instance::{Instance, State, take_instances};
 
-/// The key-value state of every member that has one, by member name.
-pub(crate) type AllStates = Arc<BTreeMap<Name, Arc<NodeState>>>;
+/// The key-value state of the members and of the cluster.
+pub(crate) type AllStates = Arc<serf_tokio::StateSnapshot>;
 
 /// The cluster at one moment. Parts that did not change are shared with the previous snapshot, so
 /// [`Arc::ptr_eq`] tells a reader whether what it derived from them is still valid.

@@ -60,7 +60,7 @@ pub(super) async fn run(
         due |= take(&mut inbox.lock().stale) || !waiters.is_empty();
         if take(&mut due) {
             let members = handle.members().await.ok()?;
-            builder.snapshot.states = states.all();
+            builder.snapshot.states = states.snapshot();
             let inbox = Arc::clone(&inbox);
             // The work is linear in the cluster, and this thread answers probes.
             builder = spawn_blocking(move || builder.rebuild(members, &inbox))
@@ -168,7 +168,7 @@ impl Builder {
         self.parsed.reserve(members.len());
         for member in members {
             let name = member.name().clone();
-            let state = self.snapshot.states.get(&name).cloned();
+            let state = self.snapshot.states.member(&name).cloned();
             let host = match previous.remove(&name) {
                 Some(it) if it.member == member && it.state == state => it.host,
                 _ => Arc::new(Host::new(&member, state.as_deref())),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use serde::Serialize;
+use serf_core::StateScope;
 
 use super::output::{Format, complain_lines, say, say_bytes, say_json};
 use super::remote::{Remote, failed_unless_known};
@@ -13,26 +14,32 @@ use crate::rpc::codec::Decode;
 use crate::rpc::protocol::{StateEntry, StateRequest};
 use crate::text;
 
-/// Gets or sets per-node key-value state, which is replicated to current and future members.
-/// Deletions are applied first.
+/// Gets, sets, lists or watches key-value state. A write changes both the cluster's key and the
+/// agent's own, unless it has a TTL. The last writer wins: this is not a lock.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf state")]
 pub(super) struct State {
-    /// Key to set in the state of the agent; repeatable
+    /// Key to set; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
     /// Time to live of the keys being set, such as 30s
     #[arg(long, value_name = "TIME")]
     ttl: Option<String>,
-    /// Key to delete from the agent's state; repeatable
+    /// Key to delete; repeatable
     #[arg(long, value_name = "KEY")]
     delete: Vec<String>,
-    /// Print only the newest value of this key across all members
+    /// Print only the newest value of this key
     #[arg(long, value_name = "KEY")]
     get: Option<String>,
     /// Stream changes until interrupted; a removed key has no value
     #[arg(long)]
     watch: bool,
+    /// List, watch or write only the cluster's keys, which outlive their writer
+    #[arg(long)]
+    cluster: bool,
+    /// Write only the agent's own keys, which go when it does
+    #[arg(long)]
+    local: bool,
     /// Only the state of this member; repeatable
     #[arg(long, value_name = "NAME")]
     node: Vec<String>,
@@ -100,6 +107,10 @@ impl State {
             let text = "-set and -delete cannot be combined with options that read state";
             return Err(Failure::Usage(text.to_owned()));
         }
+        if self.local && (self.cluster || !changes) {
+            let text = "-local requires -set or -delete, and cannot be combined with -cluster";
+            return Err(Failure::Usage(text.to_owned()));
+        }
         if self.ttl.is_some() && self.set.is_empty() {
             return Err(Failure::Usage("-ttl requires -set".to_owned()));
         }
@@ -121,7 +132,12 @@ impl State {
         };
         let failed = failed_unless_known("Error reading state");
         if self.watch {
-            let mut changes = client.watch_state(&request.prefix).await.map_err(failed)?;
+            let changes = if self.cluster {
+                client.watch_cluster_state(&request.prefix).await
+            } else {
+                client.watch_state(&request.prefix).await
+            };
+            let mut changes = changes.map_err(failed)?;
             while let Some(record) = changes.next().await {
                 let entry = StateEntry::decode(record);
                 let entry = entry.map_err(|error| Failure::Message(error.to_string()))?;
@@ -135,7 +151,12 @@ impl State {
             }
             return Err(Failure::Message("The agent has exited".to_owned()));
         }
-        let entries = client.state(&request).await.map_err(failed)?;
+        let entries = if self.cluster {
+            client.cluster_state(&request).await
+        } else {
+            client.state(&request).await
+        };
+        let entries = entries.map_err(failed)?;
         if let Some(key) = &self.get {
             let value = entries.into_iter().find_map(|entry| entry.value);
             let Some(value) = value else {
@@ -177,7 +198,14 @@ impl State {
         };
         let set = pairs(&self.set)?;
         let client = self.remote.connect().await?;
-        let changed = client.change_state(set, self.delete, ttl).await;
+        let scope = if self.cluster {
+            StateScope::Cluster
+        } else if self.local {
+            StateScope::Local
+        } else {
+            StateScope::Both
+        };
+        let changed = client.change_state_in(scope, set, self.delete, ttl).await;
         changed.map_err(failed_unless_known("Error changing state"))?;
         say("Successfully updated the state of the agent");
         Ok(ExitCode::SUCCESS)

@@ -217,6 +217,6 @@ fn describe(local: &Name, event: &Event) -> Option<String> {
     Some(encode("happening", &data))
 }
 
-fn encode(event: &str, data: &impl Serialize) -> String {
+pub(super) fn encode(event: &str, data: &impl Serialize) -> String {
     format!("event: {event}\ndata: {}\n\n", written(data))
 }

@@ -14,6 +14,7 @@ mod read;
 mod roster;
 mod send;
 mod services;
+mod watch;
 
 use std::io;
 use std::sync::Arc;
@@ -67,13 +68,14 @@ pub(crate) fn start(
 }
 
 /// Paths that are for reading.
-const READ: [&str; 9] = [
+const READ: [&str; 10] = [
     "/",
     "/metrics",
     "/healthz",
     "/v1/members",
     "/v1/services",
     "/v1/states",
+    "/v1/states/changes",
     "/v1/targets",
     "/v1/why",
     "/v1/changes",
@@ -140,6 +142,7 @@ async fn answer(request: Request<Incoming>, server: &Arc<Server>) -> Answer {
         "/v1/targets" => read::targets(&server.roster, query).await.into(),
         "/v1/why" => read::why(&server.roster, query).await.into(),
         "/v1/changes" => follow::changes(server, request.method()),
+        "/v1/states/changes" => watch::states(server, request.method(), query).await,
         "/v1/event" => send::event(server, request).await.into(),
         "/v1/query" => send::query(server, request).await,
         "/v1/state" => send::state(server, request).await.into(),

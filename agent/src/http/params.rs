@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serf_core::StateScope;
+
 /// Parameters that a request may have.
 const MAX: usize = 64;
 
@@ -87,6 +89,18 @@ impl Params {
             Some((key, value)) => (key, Some(value)),
             None => (tag.as_str(), None),
         })
+    }
+
+    /// Returns the `scope` of key-value state.
+    pub(super) fn scope(&self) -> Result<StateScope, String> {
+        match self.last("scope") {
+            None => Ok(StateScope::Both),
+            Some("local") => Ok(StateScope::Local),
+            Some("cluster") => Ok(StateScope::Cluster),
+            Some(other) => Err(format!(
+                "invalid scope '{other}': expected local or cluster"
+            )),
+        }
     }
 }
 

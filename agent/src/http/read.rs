@@ -205,11 +205,13 @@ pub(super) async fn targets(roster: &Roster, query: Option<&str>) -> Reply {
 
 /// What members say beyond their tags.
 pub(super) async fn states(roster: &Roster, node: &Handle, query: Option<&str>) -> Reply {
-    let params = match Params::parse(query, &["node", "prefix", "newest"]) {
-        Ok(params) => params,
+    let params = Params::parse(query, &["node", "prefix", "newest", "scope"]);
+    let (scope, params) = match params.and_then(|it| Ok((it.scope()?, it))) {
+        Ok(parsed) => parsed,
         Err(why) => return failed(StatusCode::BAD_REQUEST, why),
     };
     let wanted = Wanted {
+        cluster: scope == serf_core::StateScope::Cluster,
         nodes: params.all("node").to_vec(),
         prefix: params.last("prefix").unwrap_or_default().to_owned(),
         newest: params.last("newest").map(str::to_owned),

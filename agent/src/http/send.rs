@@ -49,7 +49,7 @@ pub(super) async fn event(server: &Server, request: Request<Incoming>) -> Reply 
 /// Sets a key in the state of this node, whose value is the body, or removes it.
 pub(super) async fn state(server: &Server, request: Request<Incoming>) -> Reply {
     let changed = async {
-        let params = params(&request, &["key", "ttl", "delete"])?;
+        let params = params(&request, &["key", "ttl", "delete", "scope"])?;
         if let Some(key) = params.last("delete") {
             if params.last("key").or(params.last("ttl")).is_some() {
                 return Err("delete cannot be combined with key or ttl".to_owned());
@@ -57,7 +57,7 @@ pub(super) async fn state(server: &Server, request: Request<Incoming>) -> Reply 
             let delete = vec![key.to_owned()];
             return server
                 .agent
-                .change_state(BTreeMap::new(), delete, None)
+                .change_state(params.scope()?, BTreeMap::new(), delete, None)
                 .await;
         }
         let key = params.needed("key")?.to_owned();
@@ -70,7 +70,10 @@ pub(super) async fn state(server: &Server, request: Request<Incoming>) -> Reply 
         let value = String::from_utf8(value.to_vec());
         let value = value.map_err(|_| "the value is not UTF-8".to_owned())?;
         let set = BTreeMap::from([(key, value)]);
-        server.agent.change_state(set, Vec::new(), ttl).await
+        server
+            .agent
+            .change_state(params.scope()?, set, Vec::new(), ttl)
+            .await
     };
     done(changed.await)
 }

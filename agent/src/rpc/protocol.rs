@@ -84,8 +84,16 @@ pub mod command {
     pub const STATE: &str = "state";
     /// Subscribes to changes of that. Ours, too.
     pub const WATCH_STATE: &str = "watch-state";
-    /// Changes what the agent's node says. Ours, too.
+    /// Writes keys for both the agent's node and the cluster (extension).
     pub const SET_STATE: &str = "set-state";
+    /// Like [`SET_STATE`], for the node's own keys only.
+    pub const SET_LOCAL_STATE: &str = "set-local-state";
+    /// Like [`SET_STATE`], for the cluster's keys only.
+    pub const SET_CLUSTER_STATE: &str = "set-cluster-state";
+    /// Like [`STATE`], for the cluster's keys.
+    pub const CLUSTER_STATE: &str = "cluster-state";
+    /// Like [`WATCH_STATE`], for the cluster's keys.
+    pub const WATCH_CLUSTER_STATE: &str = "watch-cluster-state";
 }
 
 /// Error texts that clients know.

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use minijinja::value::{Enumerator, Object, Value, from_args};
 use minijinja::{Error, ErrorKind, State};
-use serf_core::{NodeState, Tags};
+use serf_core::{NodeState, StateValue, Tags};
 
 use super::remote::{mask, unmask};
 use crate::catalogue::{AllStates, Endpoint, Host, LastEvent, Snapshot};
@@ -37,7 +37,7 @@ pub(super) fn variables(snapshot: &Arc<Snapshot>, fallback: Option<&'static str>
     let events = events.map(|(name, last)| (mask(name), record(Subject::Event(last.clone()))));
     let state = NewestState {
         states: Arc::clone(&snapshot.states),
-        owners: OnceLock::new(),
+        values: OnceLock::new(),
     };
     Value::from_pairs([
         (
@@ -101,7 +101,7 @@ impl Record {
             (Member(host), "status") => host.status.as_str().into(),
             (Member(host), "tags") => tags(&host.tags),
             (Member(host), "state") => {
-                let state = self.snapshot.states.get(host.name.as_str());
+                let state = self.snapshot.states.member(host.name.as_str());
                 Value::from_object(MemberState(state.cloned().unwrap_or_default()))
             }
             (Instance(it), "name") => it.instance.service.as_str().into(),
@@ -167,29 +167,19 @@ impl Object for MemberState {
     }
 }
 
-/// The newest value of each key among all members.
+/// The newest value of each key.
 #[derive(Debug)]
 struct NewestState {
     states: AllStates,
-    owners: OnceLock<BTreeMap<String, Arc<NodeState>>>,
+    values: OnceLock<BTreeMap<String, StateValue>>,
 }
 
 impl NewestState {
-    /// Returns the state that has the newest value, by key. The last member name wins a tie.
-    fn owners(&self) -> &BTreeMap<String, Arc<NodeState>> {
-        self.owners.get_or_init(|| {
-            let mut newest = BTreeMap::new();
-            for state in self.states.values() {
-                for (key, value) in state.iter() {
-                    let best = newest.entry(key).or_insert((value.version(), state));
-                    if value.version() >= best.0 {
-                        *best = (value.version(), state);
-                    }
-                }
-            }
-            let owners = newest.into_iter();
-            owners
-                .map(|(key, (_, state))| (key.to_owned(), Arc::clone(state)))
+    fn values(&self) -> &BTreeMap<String, StateValue> {
+        self.values.get_or_init(|| {
+            let newest = self.states.all_newest().into_iter();
+            newest
+                .map(|(key, (_, value))| (key.to_owned(), value.clone()))
                 .collect()
         })
     }
@@ -198,14 +188,14 @@ impl NewestState {
 impl Object for NewestState {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
         let key = unmask(key.as_str()?);
-        Some(mask(self.owners().get(&key)?.get(&key)?).into())
+        Some(mask(self.values().get(&key)?.text()).into())
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
-        Enumerator::Values(self.owners().keys().map(|key| mask(key).into()).collect())
+        Enumerator::Values(self.values().keys().map(|key| mask(key).into()).collect())
     }
 
     fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
-        Some(self.owners().len())
+        Some(self.values().len())
     }
 }

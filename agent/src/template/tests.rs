@@ -69,7 +69,7 @@ fn cluster() -> Arc<Snapshot> {
         payload: Arc::from(*b"v1\n"),
     };
     Arc::new(Snapshot {
-        states: Arc::new(states.into()),
+        states: Arc::new(states.into_iter().collect()),
         events: Arc::new(
             ["deploy", "x\n"]
                 .map(|it| (it.to_owned(), event.clone()))

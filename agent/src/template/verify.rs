@@ -176,7 +176,7 @@ fn sample(names: &BTreeSet<&str>) -> Snapshot {
         local: SAMPLE.to_owned(),
         directory: Arc::new(Directory::new(vec![Arc::new(host)])),
         events: Arc::new(names().map(|name| (name, event.clone())).collect()),
-        states: Arc::new([(member, Arc::new(state))].into()),
+        states: Arc::new([(member, Arc::new(state))].into_iter().collect()),
         ..Snapshot::default()
     }
 }

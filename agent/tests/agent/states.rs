@@ -1,6 +1,9 @@
 //! What members say beyond their tags.
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::process::Command;
+use std::time::Duration;
 
 use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip, stdout};
 use serde_json::json;
@@ -109,4 +112,66 @@ fn a_restart_keeps_what_was_set_and_configured() {
     config("30");
     agent.process.signal("HUP");
     wait_for_state(&agent, &[], "a\tby-hand\t1\na\tmax\t30\n");
+}
+
+#[test]
+fn cluster_keys_outlive_their_writer_and_beat_defaults() {
+    let scratch = Scratch::new("cluster-keys");
+    let writer = Agent::start(Which::Ours, "writer", &["-profile=local"]);
+    state(&writer, &["-set", "a=set"]);
+    state(&writer, &["-cluster", "-set", "z=set"]);
+    state(&writer, &["-local", "-set", "load=1"]);
+    let http = format!("{}:7374", fresh_ip());
+    let config = json!({
+        "profile": "local", "http_addr": http, "start_join": [writer.ip.to_string()],
+        "state": { "a": "default", "m": "default", "z": "default" },
+        "templates": [{
+            "source": scratch.write("all.j2", "{% for key in state %}{{ key }}={{ state[key] }} {% endfor %}"),
+            "destination": scratch.path("all"), "wait": "10ms",
+        }],
+    });
+    let config = scratch.write("agent.json", &config.to_string());
+    let agent = Agent::start(Which::Ours, "new", &["-config-file", &config]);
+    let renders = |expected: &str| {
+        eventually("the template", || {
+            let text = std::fs::read_to_string(scratch.path("all")).unwrap_or_default();
+            (text.trim() == expected).then_some(()).ok_or(text)
+        })
+    };
+    renders("a=set load=1 m=default z=set");
+    writer.run(Which::Ours, "leave", &[]);
+    renders("a=set m=default z=set");
+    assert_eq!(
+        state(&agent, &["-cluster"]),
+        "writer\ta\tset\nwriter\tz\tset\n"
+    );
+
+    let mut watch = TcpStream::connect(&http).unwrap();
+    watch
+        .set_read_timeout(Some(Duration::from_secs(60)))
+        .unwrap();
+    let path = "/v1/states/changes?scope=cluster&prefix=z";
+    write!(watch, "GET {path} HTTP/1.1\r\nHost: {http}\r\n\r\n").unwrap();
+    let mut lines = BufReader::new(watch).lines().take(80).map(Result::unwrap);
+    assert!(lines.any(|line| line.contains(r#""value":"set""#)));
+    state(&agent, &["-delete", "z"]);
+    assert!(lines.any(|line| line.contains(r#""value":null"#)));
+    renders("a=set m=default");
+}
+
+#[test]
+fn a_state_file_of_the_second_release_opens_whole() {
+    let scratch = Scratch::new("state-released");
+    let saved =
+        r#"{"by-hand": {"value": "1", "version": 1}, "max": {"value": "10", "version": 2}}"#;
+    scratch.write("snapshot.state", saved);
+    let config = |max: &str| {
+        let config = json!({ "snapshot_path": scratch.path("snapshot"), "state": { "max": max } });
+        scratch.write("agent.json", &config.to_string())
+    };
+    let agent = Agent::start(Which::Ours, "a", &["-config-file", &config("10")]);
+    assert_eq!(state(&agent, &["-get", "by-hand"]), "1\n");
+    config("20");
+    agent.process.signal("HUP");
+    wait_for_state(&agent, &[], "a\tby-hand\t1\na\tmax\t20\n");
 }

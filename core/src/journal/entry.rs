@@ -2,6 +2,7 @@
 
 use alloc::borrow::{Cow, ToOwned};
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
@@ -10,7 +11,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::{StreamFailure, StreamId, StreamInput};
+use crate::action::{CommandId, StreamFailure, StreamId, StreamInput};
 use crate::config::{Config, ConfigError, Identity, Params};
 use crate::error::CommandError;
 use crate::member::{InvalidName, Name, Versions};
@@ -20,7 +21,7 @@ use crate::serf::keyring::{Key, Keyring};
 use crate::serf::query::{NoAnswer, QueryKey, QueryParams};
 use crate::serf::snapshot::EventCursors;
 use crate::serf::snapshot::State;
-use crate::state::NodeState;
+use crate::state::{ClusterState, NodeState, StateBatch, StateScope};
 use crate::tags::Tags;
 use crate::time::Instant;
 use crate::wire::label::{Label, LabelTooLong};
@@ -268,6 +269,18 @@ pub enum Input<'a> {
     RestoreEventCursors(Cow<'a, EventCursors>),
     /// [`Node::set_bans`].
     SetBans(Cow<'a, [Name]>),
+    /// [`Node::cancel_send`].
+    CancelSend(CommandId),
+    /// [`Node::pause_messages`].
+    PauseMessages(bool),
+    /// [`Node::set_wall_time`].
+    WallTime(Duration),
+    /// [`Node::write_state`].
+    WriteState(StateScope, Cow<'a, StateBatch>),
+    /// [`Node::set_state_defaults`].
+    StateDefaults(Cow<'a, BTreeMap<String, String>>),
+    /// [`Node::restore_cluster_state`].
+    RestoreClusterState(Cow<'a, ClusterState>),
 }
 
 impl<'a> Input<'a> {
@@ -307,6 +320,9 @@ impl<'a> Input<'a> {
             Self::ForceLeave { .. } => "force-leave",
             Self::SetTags(_) => "tags",
             Self::SetState { .. } | Self::RemoveState { .. } | Self::RestoreState(_) => "state",
+            Self::WriteState(..) | Self::StateDefaults(_) | Self::RestoreClusterState(_) => "state",
+            Self::CancelSend(_) | Self::PauseMessages(_) => "message",
+            Self::WallTime(_) => "wall time",
             Self::UserEvent { .. } => "user event",
             Self::Query { .. } => "query",
             Self::EndQuery(_) => "query ended",
@@ -372,6 +388,16 @@ impl<'a> Input<'a> {
                 let _ = node.remove_state(key, now);
             }
             Self::RestoreEventCursors(cursors) => node.restore_event_cursors(cursors),
+            Self::CancelSend(command) => node.cancel_send(*command, now),
+            Self::PauseMessages(paused) => node.pause_messages(*paused),
+            Self::WallTime(time) => node.set_wall_time(*time, now),
+            Self::WriteState(scope, batch) => {
+                let _ = node.write_state(*scope, batch, now);
+            }
+            Self::StateDefaults(defaults) => {
+                let _ = node.set_state_defaults(defaults, now);
+            }
+            Self::RestoreClusterState(saved) => node.restore_cluster_state(saved, now),
             Self::RestoreState(saved) => {
                 let _ = node.restore_state(saved, now);
             }

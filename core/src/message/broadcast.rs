@@ -42,8 +42,9 @@ pub struct HopAck {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Checksums {
-    /// One each for members, events, key-value state and gossiped events. Zero declines repair.
-    pub topics: [u32; 4],
+    /// One each for members, events, per-node state, gossiped events and cluster keys.
+    /// Zero declines repair.
+    pub topics: [u32; 5],
 }
 
 /// One entry of [`Hop::items`].
@@ -70,6 +71,12 @@ pub(crate) enum Payload<'a> {
     Repair(RepairMessage<'a>),
     /// A legacy member's event that is too large for gossip.
     GossipedEvent(UserEvent<'a>),
+    /// Encoded writes to the cluster's keys.
+    ClusterKeys {
+        from: RawName<'a>,
+        #[serde(serialize_with = "crate::wire::native::field::bytes")]
+        changes: &'a [u8],
+    },
 }
 
 impl<'a> Payload<'a> {
@@ -114,17 +121,19 @@ pub(crate) enum Topic {
     State,
     /// Recent events that were gossiped, and so have no origin.
     GossipedEvents,
+    ClusterKeys,
     /// The membership updates of the last seconds, during a burst of them.
     Updates,
 }
 
 impl Topic {
     /// The topics of [`Checksums`], in order.
-    pub(crate) const COMPARED: [Self; 4] = [
+    pub(crate) const COMPARED: [Self; 5] = [
         Self::Members,
         Self::Events,
         Self::State,
         Self::GossipedEvents,
+        Self::ClusterKeys,
     ];
 }
 
@@ -166,4 +175,7 @@ pub(crate) struct SyncExtension<'a> {
     pub(crate) events: &'a [u8],
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub(crate) gossiped: &'a [u8],
+    /// The encoded key-value section; empty if there is no state.
+    #[serde(serialize_with = "crate::wire::native::field::bytes")]
+    pub(crate) key_values: &'a [u8],
 }

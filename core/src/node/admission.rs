@@ -83,6 +83,10 @@ impl Admission {
         }
     }
 
+    pub(super) fn is_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     fn refuse(&mut self, record: Record, reason: &str, now: Instant) {
         if self.refused.len() >= MOST {
             self.refused.clear();

@@ -15,6 +15,7 @@ use crate::action::StreamFailure;
 use crate::event::{Cause, Event, MemberEventKind};
 use crate::member::{Name, Status};
 use crate::message::{self, Accusation, Alive};
+use crate::serf::clock::LamportTime;
 use crate::serf::limits::user_event_fits;
 use crate::serf::query_news::QueryNews;
 use crate::swim::accuser::Accuser;
@@ -322,6 +323,21 @@ impl Node {
         }
     }
 
+    /// Broadcasts this node's unsent changes of state, unless the links are congested.
+    pub(super) fn flush_state(&mut self) {
+        if self.states.has_unsent()
+            && !self.broadcast.is_congested(&self.cx)
+            && let Some(update) = self.states.take_unsent(&self.cx)
+        {
+            if update.since == LamportTime::ZERO && self.cx.is_running() && self.sends_by_tree() {
+                // Just after a join, the state would overtake the gossip that introduces its owner.
+                let own = self.own_record().clone();
+                self.send_to_all(&Payload::Tags(own.alive()));
+            }
+            self.spread_state(update, true);
+        }
+    }
+
     /// Passes a change of state on to legacy followers, and to the tree if it `enters` the tree here.
     pub(super) fn spread_state(&mut self, update: StateUpdate, enters: bool) {
         let Self {
@@ -364,10 +380,12 @@ impl Node {
                 purpose: Purpose::Join(command),
                 wire,
             } => self.on_seed_done(command, peer, result.map(|()| wire)),
-            Role::Direct(message) => {
-                self.direct
-                    .end_message(message, result, &mut self.transport.streams, &mut self.cx)
-            }
+            Role::Direct(message) => self.direct.on_stream_closed(
+                message,
+                result,
+                &mut self.transport.streams,
+                &mut self.cx,
+            ),
             Role::Ping { seq, .. } => {
                 self.detector.on_stream_ping_done(seq, result.is_ok());
                 if result == Err(StreamFailure::Refused) {

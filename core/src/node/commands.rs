@@ -2,11 +2,13 @@
 //! part returns. Joining and leaving are in [`lifecycle`](super::lifecycle).
 
 use alloc::borrow::{Cow, ToOwned};
+use alloc::collections::BTreeMap;
+use alloc::string::String;
 use core::time::Duration;
 
 use super::Node;
 use super::dissemination::Subject;
-use crate::action::CommandId;
+use crate::action::{CommandId, StreamFailure};
 use crate::error::CommandError;
 use crate::event::{Cause, Exclusion, MemberEventKind};
 use crate::journal::{Input, KeyMark};
@@ -17,7 +19,7 @@ use crate::serf::key_report::KeyOperation;
 use crate::serf::keyring::Keyring;
 use crate::serf::query::{NoAnswer, QueryKey, QueryParams};
 use crate::serf::responder::RespondError;
-use crate::state::NodeState;
+use crate::state::{ClusterState, NodeState, StateBatch, StateScope};
 use crate::swim::accuser::Accuser;
 use crate::swim::record::State;
 use crate::tags::{self, Tags};
@@ -257,7 +259,7 @@ impl Node {
     /// No such member is known, or it has failed or left; it does not understand such messages, as
     /// agents of HashiCorp's and the first release do not; the payload has more than 8 MiB, or than
     /// [`max_stream_message`](crate::Config::max_stream_message) leaves room for; 256 messages are under
-    /// way, or four of the largest; the node is leaving.
+    /// way to this member, or four of the largest; the node is leaving.
     ///
     /// [`Outcome::Sent`]: crate::Outcome::Sent
     pub fn send(
@@ -274,6 +276,25 @@ impl Node {
         let streams = &mut self.transport.streams;
         self.direct
             .send(member, payload, room, members, streams, cx)
+    }
+
+    /// Gives up a message and frees its slot. It ends with [`StreamFailure::Cancelled`], but may
+    /// already have been delivered. Does nothing if it has ended.
+    pub fn cancel_send(&mut self, command: CommandId, now: Instant) {
+        self.tape.input(Some(now), || Input::CancelSend(command));
+        self.cx.advance(now);
+        let (id, result) = (self.direct.id_of(command), Err(StreamFailure::Cancelled));
+        self.direct
+            .end_message(id, result, &mut self.transport.streams, &mut self.cx);
+    }
+
+    /// Stops or resumes accepting direct messages. Pause while the application has no room for more:
+    /// senders then retry, or fail with [`StreamFailure::QueueFull`].
+    pub fn pause_messages(&mut self, paused: bool) {
+        if self.direct.paused != paused {
+            self.tape.input(None, || Input::PauseMessages(paused));
+            self.direct.paused = paused;
+        }
     }
 
     /// Sets a key in this node's state, which all members are told of, and those who join later. Only the
@@ -295,14 +316,10 @@ impl Node {
         let input = || Input::SetState { key, value, ttl };
         self.tape.input(Some(now), input);
         self.cx.advance(now);
-        let expires = ttl.map(|ttl| self.cx.now + ttl);
-        self.broadcast.check_capacity(&self.cx)?;
-        let Self { cx, members, .. } = self;
-        let (version, news) = self
-            .states
-            .change_state(key, Some(value), expires, members, cx)?;
-        self.spread_state(news, true);
-        Ok(version)
+        self.commit_state(
+            StateScope::Local,
+            &StateBatch::new().set(key, value).ttl(ttl),
+        )
     }
 
     /// Removes a key from this node's state. False if it is not there.
@@ -317,11 +334,90 @@ impl Node {
         if own.is_none_or(|own| own.value(key).is_none()) {
             return Ok(false);
         }
-        self.broadcast.check_capacity(&self.cx)?;
-        let Self { cx, members, .. } = self;
-        let (_, news) = self.states.change_state(key, None, None, members, cx)?;
-        self.spread_state(news, true);
-        Ok(true)
+        self.commit_state(StateScope::Local, &StateBatch::new().remove(key))
+            .map(|_| true)
+    }
+
+    /// Writes a batch to this node's keys, the cluster's, or both. Returns its version.
+    ///
+    /// While the node [is congested](Self::is_congested), local writes are merged, and only the last
+    /// value of each key is sent. Cluster keys need the [wall time](Self::set_wall_time).
+    ///
+    /// # Errors
+    /// Fails, changing nothing, if a key is empty or longer than 256 bytes, a size limit would be
+    /// exceeded, a cluster key has a TTL or finds the broadcast queue full, or the node is leaving.
+    pub fn write_state(
+        &mut self,
+        scope: StateScope,
+        batch: &StateBatch,
+        now: Instant,
+    ) -> Result<LamportTime, CommandError> {
+        self.tape
+            .input(Some(now), || Input::WriteState(scope, Cow::Borrowed(batch)));
+        self.cx.advance(now);
+        if scope != StateScope::Local {
+            self.broadcast.check_capacity(&self.cx)?;
+        }
+        self.commit_state(scope, batch)
+    }
+
+    fn commit_state(
+        &mut self,
+        scope: StateScope,
+        batch: &StateBatch,
+    ) -> Result<LamportTime, CommandError> {
+        let (version, changes) = self
+            .states
+            .write(scope, batch, &self.members, &mut self.cx)?;
+        if !changes.is_empty() {
+            let name = self.cx.name.clone();
+            self.send_to_all(&Payload::ClusterKeys {
+                from: (&name).into(),
+                changes: &changes,
+            });
+        }
+        self.flush_state();
+        Ok(version)
+    }
+
+    /// Replaces this node's defaults: local keys that rank below every written value, on any member.
+    /// A key that was set to another value on this node keeps it.
+    ///
+    /// # Errors
+    /// See [`set_state`](Self::set_state).
+    pub fn set_state_defaults(
+        &mut self,
+        defaults: &BTreeMap<String, String>,
+        now: Instant,
+    ) -> Result<(), CommandError> {
+        self.tape
+            .input(Some(now), || Input::StateDefaults(Cow::Borrowed(defaults)));
+        self.cx.advance(now);
+        self.states
+            .set_defaults(defaults, &self.members, &mut self.cx)?;
+        self.flush_state();
+        Ok(())
+    }
+
+    /// Supplies the time since 1970 at `now`. Call it at the start, and when the system clock jumps.
+    ///
+    /// It orders concurrent writes to cluster keys, and tells runs with the same seed apart. Without
+    /// it, a write to a cluster key is only known to follow the writes that this node has seen.
+    pub fn set_wall_time(&mut self, since_epoch: Duration, now: Instant) {
+        self.tape.input(Some(now), || Input::WallTime(since_epoch));
+        self.cx.advance(now);
+        if self.cx.wall.replace((since_epoch, now)).is_none() {
+            self.direct.salt_ids(since_epoch.as_nanos() as u64);
+        }
+    }
+
+    /// Merges the cluster's keys as they were saved before a restart. Later writes and deletions win.
+    pub fn restore_cluster_state(&mut self, saved: &ClusterState, now: Instant) {
+        self.tape.input(Some(now), || {
+            Input::RestoreClusterState(Cow::Borrowed(saved))
+        });
+        self.cx.advance(now);
+        self.states.restore_cluster(saved, &mut self.cx);
     }
 
     /// Goes on with the state that this node had before it was restarted, instead of what it has now. The
@@ -333,10 +429,9 @@ impl Node {
         self.tape
             .input(Some(now), || Input::RestoreState(Cow::Borrowed(saved)));
         self.cx.advance(now);
-        let news = self
-            .states
+        self.states
             .restore_state(saved, &self.members, &mut self.cx)?;
-        self.spread_state(news, true);
+        self.flush_state();
         Ok(())
     }
 
@@ -366,6 +461,7 @@ impl Node {
         let Some(record) = admission.decide(member, verdict, &mut self.cx) else {
             return;
         };
+        let all_decided = !admission.is_waiting();
         let alive = record.alive();
         if let Err(reason) = verdict {
             let why = Exclusion::Refused(reason.to_owned());
@@ -376,6 +472,10 @@ impl Node {
         {
             let change = self.members.add(&record.profile.name, &alive, &mut self.cx);
             self.changed(change);
+        }
+        if all_decided {
+            self.states.apply_deferred(&self.members, &mut self.cx);
+            self.flush_state();
         }
     }
 

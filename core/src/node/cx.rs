@@ -3,6 +3,7 @@
 
 use alloc::boxed::Box;
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -48,6 +49,8 @@ pub(super) struct Cx {
     pub(super) timers: Timers,
     pub(super) counters: Counters,
     next_command: u64,
+    /// The last reading of the wall clock, and when it was taken.
+    pub(super) wall: Option<(Duration, Instant)>,
 }
 
 impl Cx {
@@ -73,6 +76,7 @@ impl Cx {
             timers: Timers::new(),
             counters: Counters::default(),
             next_command: 0,
+            wall: None,
             params,
         }
     }
@@ -84,6 +88,12 @@ impl Cx {
             self.counters.clock_went_back += 1;
         }
         self.now = self.now.max(now);
+    }
+
+    /// Returns the microseconds since 1970, if the application has supplied the wall time.
+    pub(super) fn wall_micros(&self) -> Option<u64> {
+        let (wall, at) = self.wall?;
+        u64::try_from(wall.saturating_add(self.now.since(at)).as_micros()).ok()
     }
 
     /// Has something done, or counts that it is not: see [`Outbox::push`].

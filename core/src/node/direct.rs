@@ -1,14 +1,15 @@
-//! Messages to one member, each of them acknowledged.
+//! Acknowledged messages to one member.
 //!
-//! One that fits in a packet goes as a datagram, and again while no acknowledgement comes. After that
-//! it goes over a stream, as a larger one does at once, and how that ends is how the message ends. The
-//! receiver remembers what it has had, so that its application is told once.
+//! A message that fits in a packet is sent as a datagram and retransmitted. If that fails, or if it is
+//! larger, it uses a stream, whose result is final. The receiver discards duplicates, and acknowledges
+//! only what its application has room for. All of the sender's limits are per peer.
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use core::mem;
+use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -32,6 +33,15 @@ use crate::wire::Wire;
 /// Datagrams with a message before a stream is tried.
 const DATAGRAMS: u32 = 3;
 
+/// Attempts in all. A stream is retried after a reset, which is how a peer sheds excess connections.
+const MAX_TRIES: u32 = DATAGRAMS + 4;
+
+/// Concurrent streams to one peer: well below its default `max_inbound_streams`.
+const STREAMS_PER_PEER: usize = 16;
+
+/// The refusal on a stream that stands for [`StreamFailure::QueueFull`].
+pub(super) const QUEUE_FULL: &str = "the message queue is full";
+
 /// What a packet has at the most besides names and payload.
 const PACKET_ROOM: usize = 32;
 
@@ -48,12 +58,24 @@ const REMEMBERED: usize = 32_768;
 /// Messages to single members: those under way, and which ones came.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Direct {
-    next: u64,
+    /// A message's id is this plus the number of its command.
+    id_base: u64,
     sending: BTreeMap<u64, Sending>,
-    /// Bytes of their payloads.
-    bytes: usize,
+    peers: BTreeMap<Name, Load>,
+    /// True while the application has no room for messages.
+    pub(super) paused: bool,
     /// What came of late, and what came before that.
     had: [BTreeSet<u64>; 2],
+}
+
+/// What is in flight to one peer.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct Load {
+    messages: usize,
+    bytes: usize,
+    streams: usize,
+    /// The messages that wait for a stream.
+    waiting: VecDeque<u64>,
 }
 
 /// A message under way.
@@ -61,8 +83,10 @@ pub(super) struct Direct {
 struct Sending {
     command: CommandId,
     to: Name,
+    /// The peer's address at the last attempt.
+    addr: SocketAddr,
     payload: Arc<[u8]>,
-    /// Datagrams sent.
+    /// Datagrams sent and streams opened.
     tries: u32,
     /// When the next try is due.
     due: Instant,
@@ -70,47 +94,63 @@ struct Sending {
 }
 
 impl Direct {
-    /// `first` is the id of the first message.
-    pub(super) const fn new(first: u64) -> Self {
+    pub(super) const fn new(id_base: u64) -> Self {
         Self {
-            next: first,
+            id_base,
             sending: BTreeMap::new(),
-            bytes: 0,
+            peers: BTreeMap::new(),
+            paused: false,
             had: [BTreeSet::new(), BTreeSet::new()],
         }
     }
 
-    /// Whether there is room for one more.
-    fn check(&self, len: usize, limit: usize) -> Result<(), CommandError> {
+    /// Makes the ids differ from those of another run with the same seed.
+    pub(super) fn salt_ids(&mut self, salt: u64) {
+        if self.sending.is_empty() {
+            self.id_base = xxh3_64_with_seed(&salt.to_le_bytes(), self.id_base);
+        }
+    }
+
+    pub(super) const fn id_of(&self, command: CommandId) -> u64 {
+        self.id_base.wrapping_add(command.0)
+    }
+
+    /// Refuses a message if it is too large, or if too much is in flight to its peer.
+    fn check(&self, to: &Name, len: usize, limit: usize) -> Result<(), CommandError> {
         if len > limit {
             let size = SizeError::Message { size: len, limit };
             return Err(CommandError::TooLarge(size));
         }
-        let under_way = self.sending.len();
-        if under_way >= MAX_COMMANDS || self.bytes + len > LARGEST_AT_ONCE * limit {
-            return Err(CommandError::Busy { limit: under_way });
+        if let Some(load) = self.peers.get(to)
+            && (load.messages >= MAX_COMMANDS || load.bytes + len > LARGEST_AT_ONCE * limit)
+        {
+            return Err(CommandError::Busy {
+                limit: load.messages,
+            });
         }
         Ok(())
     }
 
     fn add(&mut self, sending: Sending) -> u64 {
-        let id = self.next;
-        self.next = id.wrapping_add(1);
-        self.bytes += sending.payload.len();
+        let id = self.id_of(sending.command);
+        let load = self.peers.entry(sending.to.clone()).or_default();
+        load.messages += 1;
+        load.bytes += sending.payload.len();
         self.sending.insert(id, sending);
         id
     }
 
-    fn remove(&mut self, id: u64, cx: &mut Cx) -> Option<Sending> {
+    fn remove(&mut self, id: u64) -> Option<Sending> {
         let sending = self.sending.remove(&id)?;
-        self.bytes -= sending.payload.len();
-        self.watch(cx);
+        let load = self.peers.get_mut(&sending.to)?;
+        load.messages -= 1;
+        load.bytes -= sending.payload.len();
+        load.streams -= usize::from(sending.stream.is_some());
+        load.waiting.retain(|it| *it != id);
+        if load.messages == 0 {
+            self.peers.remove(&sending.to);
+        }
         Some(sending)
-    }
-
-    fn watch(&self, cx: &mut Cx) {
-        let first = self.sending.values().map(|it| it.due).min();
-        cx.timers.set_first(Timer::Direct, first);
     }
 
     /// For whom a message is, and what it says.
@@ -155,13 +195,12 @@ impl Direct {
         }
         let frame = cx.params.max_stream_message;
         let limit = frame.saturating_sub(FRAME_ROOM).min(MAX_MESSAGE);
-        self.check(payload.len(), limit)?;
+        self.check(&to, payload.len(), limit)?;
 
         let command = cx.take_command();
         cx.counters.messages_sent += 1;
         if here {
-            let delivered = deliver(to, payload, cx);
-            let result = delivered.then_some(()).ok_or(StreamFailure::Busy);
+            let result = self.deliver(to, payload, cx);
             cx.done(command, Outcome::Sent(result));
             return Ok(command);
         }
@@ -170,6 +209,7 @@ impl Direct {
         let id = self.add(Sending {
             command,
             to,
+            addr: record.profile.addr,
             payload: payload.into(),
             tries: if fits { 0 } else { DATAGRAMS },
             due: cx.now,
@@ -197,12 +237,53 @@ impl Direct {
             sending.tries += 1;
             let to = cx.dest(&record.profile);
             cx.push(Output::Direct { to, id });
-        } else {
-            sending.due = Instant::FAR_FUTURE;
-            let stream = streams.direct(id, record.profile.addr, cx);
-            sending.stream = Some(stream);
+            cx.timers.set_earlier(Timer::Direct, sending.due);
+        } else if let Some(load) = self.peers.get_mut(&sending.to) {
+            (sending.due, sending.addr) = (Instant::FAR_FUTURE, record.profile.addr);
+            load.waiting.push_back(id);
+            self.dial(&record.profile.name, streams, cx);
         }
-        self.watch(cx);
+    }
+
+    /// Opens streams for the messages that wait for one, up to the peer's limit.
+    fn dial(&mut self, peer: &Name, streams: &mut Streams, cx: &mut Cx) {
+        while let Some(load) = self.peers.get_mut(peer)
+            && load.streams < STREAMS_PER_PEER
+            && let Some(id) = load.waiting.pop_front()
+            && let Some(sending) = self.sending.get_mut(&id)
+        {
+            load.streams += 1;
+            sending.tries += 1;
+            sending.stream = Some(streams.direct(id, sending.addr, cx));
+        }
+    }
+
+    /// Ends or retries the message whose stream has closed.
+    pub(super) fn on_stream_closed(
+        &mut self,
+        id: u64,
+        result: Result<(), StreamFailure>,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) {
+        if let Some(sending) = self.sending.get_mut(&id)
+            && let Some(load) = self.peers.get_mut(&sending.to)
+        {
+            if result == Err(StreamFailure::Reset) && sending.tries < MAX_TRIES {
+                // The free slot stays unused until the retry, which relieves the peer.
+                load.streams -= 1;
+                sending.stream = None;
+                sending.due = cx.now + cx.params.probe_timeout / 128 * (1 << sending.tries);
+                return cx.timers.set_earlier(Timer::Direct, sending.due);
+            }
+            if result == Err(StreamFailure::TimedOut) {
+                // Otherwise each of them would wait out a timeout of its own, in turn.
+                for waiting in mem::take(&mut load.waiting) {
+                    self.end_message(waiting, result, streams, cx);
+                }
+            }
+        }
+        self.end_message(id, result, streams, cx);
     }
 
     /// Sends again what nobody has acknowledged.
@@ -213,6 +294,8 @@ impl Direct {
         for id in due {
             self.try_message(id, members, streams, cx);
         }
+        let next = self.sending.values().map(|it| it.due).min();
+        cx.timers.set_first(Timer::Direct, next);
     }
 
     /// A message has arrived, or cannot.
@@ -223,7 +306,7 @@ impl Direct {
         streams: &mut Streams,
         cx: &mut Cx,
     ) {
-        let Some(sending) = self.remove(id, cx) else {
+        let Some(sending) = self.remove(id) else {
             return;
         };
         if let Some(stream) = sending.stream {
@@ -232,10 +315,12 @@ impl Direct {
         }
         cx.counters.failed_messages += u64::from(result.is_err());
         cx.done(sending.command, Outcome::Sent(result));
+        self.dial(&sending.to, streams, cx);
     }
 
     /// Gives up all messages, as this node stops.
     pub(super) fn end_messages(&mut self, streams: &mut Streams, cx: &mut Cx) {
+        self.peers.values_mut().for_each(|it| it.waiting.clear());
         while let Some((&id, _)) = self.sending.first_key_value() {
             self.end_message(id, Err(StreamFailure::Reset), streams, cx);
         }
@@ -249,53 +334,54 @@ impl Direct {
         members: &Members,
         cx: &mut Cx,
     ) {
-        if let Some(to) = self.take_message(message, members, cx) {
+        if let Ok(to) = self.take_message(message, members, cx) {
             let id = message.id;
             cx.push(Output::DirectAck { to, id });
         }
     }
 
-    /// Tells the application of a message, unless it was told before. Answers where the ack goes; `None`
-    /// if the message is not for this node, or from nobody it knows.
+    /// Delivers a message unless it is a duplicate. Returns where to send the ack.
     pub(super) fn take_message(
         &mut self,
         message: &message::Direct<'_>,
         members: &Members,
         cx: &mut Cx,
-    ) -> Option<Dest> {
+    ) -> Result<Dest, StreamFailure> {
         if message.target != cx.name {
             cx.counters.dropped_misdirected += 1;
-            return None;
+            return Err(StreamFailure::Declined);
         }
         let table = members.table();
         let slot = table.find(message.from);
         let Some(record) = slot.and_then(|slot| table.get(slot)) else {
             cx.counters.dropped_unknown_member += 1;
-            return None;
+            return Err(StreamFailure::Declined);
         };
         let (from, addr) = (record.profile.name.clone(), record.profile.addr);
         let identity = xxh3_64_with_seed(from.as_bytes(), message.id);
         if self.had.iter().any(|had| had.contains(&identity)) {
             cx.counters.duplicate_messages += 1;
-        } else if deliver(from, message.payload, cx) {
-            self.remember(identity);
         } else {
-            return None;
+            self.deliver(from, message.payload, cx)?;
+            self.remember(identity);
         }
-        Some(Dest::stranger(addr, Wire::Native))
+        Ok(Dest::stranger(addr, Wire::Native))
     }
-}
 
-/// False if the application takes no more events.
-fn deliver(from: Name, payload: &[u8], cx: &mut Cx) -> bool {
-    let payload = payload.into();
-    let event = Event::Message { from, payload };
-    let delivered = cx.outbox.push(Output::Event(Box::new(event)));
-    match delivered {
-        true => cx.counters.messages += 1,
-        false => cx.counters.dropped_actions += 1,
+    fn deliver(&self, from: Name, payload: &[u8], cx: &mut Cx) -> Result<(), StreamFailure> {
+        let event = || {
+            Box::new(Event::Message {
+                from,
+                payload: payload.into(),
+            })
+        };
+        if self.paused || !cx.outbox.push(Output::Event(event())) {
+            cx.counters.refused_messages += 1;
+            return Err(StreamFailure::QueueFull);
+        }
+        cx.counters.messages += 1;
+        Ok(())
     }
-    delivered
 }
 
 /// The number of the ack to a message with this id.

@@ -111,6 +111,13 @@ impl Node {
         if let Some(extension) = &extension {
             self.serf.apply_log(extension.events, past, &mut self.cx);
             self.serf.apply_gossiped(extension.gossiped, &mut self.cx);
+            if dialled && self.admission.as_ref().is_some_and(|it| it.is_waiting()) {
+                self.states.defer_sync(extension.from, extension.key_values);
+            } else if self.members.named(extension.from).is_some() {
+                self.states
+                    .apply_sync(extension.key_values, dialled, &self.members, &mut self.cx);
+                self.flush_state();
+            }
             if dialled {
                 self.repair_after_sync(extension);
             }

@@ -321,7 +321,12 @@ impl Node {
                     Wire::Native => {
                         let legacy_peer = dialled && join || self.members.table().legacy() > 0;
                         let checksums = self.checksums();
-                        let state = self.serf.write_state(checksums, legacy_peer, &self.cx);
+                        let key_values =
+                            self.states
+                                .write_sync(join && !dialled, &self.members, &self.cx);
+                        let state =
+                            self.serf
+                                .write_state(checksums, &key_values, legacy_peer, &self.cx);
                         write_sync(buf, join, &state, &self.members, &mut self.cx);
                     }
                     Wire::Memberlist => {

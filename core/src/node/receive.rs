@@ -149,6 +149,7 @@ impl Node {
             Message::Hop(hop) => self.on_hop(hop),
             Message::HopAck(ack) => {
                 self.broadcast.on_ack(*ack, &self.members, &mut self.cx);
+                self.flush_state();
             }
             Message::Checksums(checksums) => self.repair.received = Some(*checksums),
             Message::Digest(digest) => self.compat.digest = Some(*digest),
@@ -409,14 +410,10 @@ impl Node {
             }
             (Role::Inbound, Ok(StreamMessage::Direct(message))) => {
                 let Self { cx, members, .. } = self;
-                match self.direct.take_message(&message, members, cx) {
-                    Some(_) => {
-                        let seq = direct_seq(message.id);
-                        self.cx.push(Output::WriteAck { id, seq, wire, key });
-                        Ok(())
-                    }
-                    None => Err(StreamFailure::Declined),
-                }
+                self.direct.take_message(&message, members, cx).map(|_| {
+                    let seq = direct_seq(message.id);
+                    cx.push(Output::WriteAck { id, seq, wire, key });
+                })
             }
             (Role::Direct(id), Ok(StreamMessage::Ack(ack))) if ack.seq == direct_seq(*id) => Ok(()),
             (Role::Inbound, Ok(StreamMessage::Sync(sync))) => {

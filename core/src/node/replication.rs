@@ -72,6 +72,11 @@ impl Node {
                 serf.on_response(&response, &transport.envelope, cx)
             }
             Some(Payload::State(delta)) => self.on_state(&delta, false),
+            Some(Payload::ClusterKeys { from, changes }) => {
+                if self.admission.is_none() || members.named(from).is_some() {
+                    self.states.apply_cluster(changes, Some(from), cx);
+                }
+            }
             Some(Payload::Tags(alive)) => self.on_tags(&alive),
             Some(Payload::Repair(message)) => self.on_repair(from, &message),
             Some(Payload::Fragment(_)) | None => cx.counters.skipped_unknown += 1,
@@ -231,7 +236,7 @@ impl Node {
             Topic::Members => self.serf.clocks.member.time().get(),
             Topic::Events => self.serf.log.floor().get(),
             Topic::GossipedEvents => self.serf.gossiped.floor().get(),
-            Topic::State | Topic::Updates => 0,
+            Topic::State | Topic::ClusterKeys | Topic::Updates => 0,
         };
         let body = request.encode();
         let budget = self.repair.begin(topic, spent + body.len(), &self.cx);
@@ -280,10 +285,12 @@ impl Node {
             self.serf.log.checksum(),
             self.states.state_digest(&self.members).into(),
             self.serf.gossiped.checksum(),
+            self.states.cluster().map_or(0, |it| it.checksum()),
         ];
         let mut topics = sums.map(|sum| (sum as u32 & CHECKSUM_MASK).max(1));
         if self.cx.params.state_size_limit == 0 {
             topics[Topic::State as usize] = 0;
+            topics[Topic::ClusterKeys as usize] = 0;
         }
         Checksums { topics }
     }
@@ -298,6 +305,7 @@ impl Node {
             Topic::Events => self.serf.log.entries(),
             Topic::State => self.states.entries(&self.members),
             Topic::GossipedEvents => self.serf.gossiped.entries(),
+            Topic::ClusterKeys => self.states.cluster_entries(),
             Topic::Updates => Vec::new(),
         }
     }
@@ -317,6 +325,7 @@ impl Node {
             }
             Topic::State => self.states.delta(&request()?, members, cx.now, &mut out),
             Topic::GossipedEvents => serf.gossiped.delta(&request()?, &mut out),
+            Topic::ClusterKeys => self.states.cluster_delta(&request()?, &mut out),
             Topic::Updates => out.list = self.news.batch(body, budget, members, cx)?,
         }
         Some(out)
@@ -345,6 +354,7 @@ impl Node {
                 }
             }
             Topic::GossipedEvents => self.serf.apply_gossiped(delta, &mut self.cx),
+            Topic::ClusterKeys => self.states.apply_cluster(delta, None, &mut self.cx),
             Topic::Updates => self.on_batch(delta),
         }
     }

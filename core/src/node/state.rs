@@ -2,9 +2,13 @@
 //!
 //! - `commands`: setting and reading
 //! - `delta`: encoding and applying changes, for broadcast and repair
+//! - `cluster`: writing and merging the cluster's keys
+//! - `sync`: what a push/pull carries
 
+mod cluster;
 mod commands;
 mod delta;
+mod sync;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -14,14 +18,16 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use self::cluster::ClusterKeys;
 use self::delta::Held;
 pub(super) use self::delta::StateUpdate;
 use super::cx::Cx;
 use super::members::Members;
 use super::timers::Timer;
 use crate::event::Event;
-use crate::serf::clock::LamportClock;
-use crate::state::NodeState;
+use crate::member::Name;
+use crate::serf::clock::{LamportClock, LamportTime};
+use crate::state::{DEFAULT_VERSION, NodeState};
 use crate::swim::table::Slot;
 
 /// The key-value state of all members.
@@ -42,16 +48,29 @@ struct Store {
     /// What this node holds in one number, and with which live members that is right.
     digest: Option<(u64, u32)>,
     held: Held,
+    /// The version after which this node's own changes are yet to be broadcast.
+    unsent: Option<LamportTime>,
+    /// The last generation that was broadcast because a push/pull showed that it was missing.
+    announced: u64,
+    /// The peer and the data of a join whose members are waiting for admission.
+    deferred: Option<(Name, Vec<u8>)>,
+    cluster: ClusterKeys,
 }
 
 impl Default for Store {
     fn default() -> Self {
+        let mut clock = LamportClock::new();
+        let _ = clock.witness(DEFAULT_VERSION);
         Self {
             of: BTreeMap::new(),
-            clock: LamportClock::new(),
+            clock,
             size: 0,
             digest: None,
             held: Held::default(),
+            unsent: None,
+            announced: 0,
+            deferred: None,
+            cluster: ClusterKeys::default(),
         }
     }
 }
@@ -68,6 +87,24 @@ impl Store {
         let others = self.size - held;
         let room = cx.params.state_total_limit.saturating_sub(others);
         room.min(state_limit(cx))
+    }
+
+    /// Drops the states of departed members until a live member has room for a full state.
+    fn make_room(&mut self, slot: Slot, members: &Members, cx: &mut Cx) {
+        let departed =
+            |slot: Slot| Some((slot, members.get(slot).filter(|it| !it.state().is_live())?));
+        while self.room(slot, cx) < state_limit(cx)
+            && departed(slot).is_none()
+            && let Some((victim, record)) = self
+                .of
+                .keys()
+                .filter(|it| **it != cx.me)
+                .find_map(|it| departed(*it))
+        {
+            self.forget(victim);
+            let member = record.profile.name.clone();
+            cx.event(Event::StateChanged { member });
+        }
     }
 
     fn put(&mut self, slot: Slot, state: NodeState, cx: &mut Cx) {
@@ -165,4 +202,10 @@ impl States {
 fn state_limit(cx: &Cx) -> usize {
     let params = &cx.params;
     params.state_size_limit.min(params.max_stream_message / 2)
+}
+
+/// Returns a number that tells this run's generation from another's, even with the same seed.
+fn run_number(cx: &mut Cx) -> u32 {
+    let time = cx.wall_micros().unwrap_or(cx.now.as_nanos());
+    cx.take_seq().wrapping_add(time as u32)
 }

@@ -72,7 +72,10 @@ impl Node {
             Timer::Direct => self.direct.retry_messages(members, streams, cx),
             Timer::State => self.states.expire_states(members, cx),
             Timer::LargeEvent => self.compat.gateway.sync(members, streams, cx),
-            Timer::Link => self.broadcast.on_timer(&self.members, &mut self.cx),
+            Timer::Link => {
+                self.broadcast.on_timer(members, cx);
+                self.flush_state();
+            }
             Timer::Gap => self.repair_gaps(),
             Timer::Stop => self.stop(),
         }

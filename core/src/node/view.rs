@@ -12,7 +12,7 @@ use crate::serf::clock::LamportTime;
 use crate::serf::coordinate::Coordinate;
 use crate::serf::keyring::Keyring;
 use crate::serf::snapshot::EventCursors;
-use crate::state::NodeState;
+use crate::state::{ClusterState, NodeState};
 use crate::stats::{Counters, QueueReport};
 use crate::swim::record::Record;
 
@@ -242,6 +242,12 @@ impl Node {
     pub fn state(&self, member: &str) -> Option<Arc<NodeState>> {
         let slot = self.members.table().find(member.into())?;
         self.states.state_of(slot).cloned()
+    }
+
+    /// Returns a cheap snapshot of the cluster's keys; `None` if no state is in use.
+    #[must_use]
+    pub fn cluster_state(&self) -> Option<Arc<ClusterState>> {
+        self.states.cluster().cloned()
     }
 
     /// The state of this node itself.

@@ -1,7 +1,6 @@
 //! Taking over what has changed in the state of another node.
 
 use alloc::collections::BTreeSet;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -10,9 +9,6 @@ use crate::message::{StateChange, StateDelta};
 use crate::serf::clock::LamportTime;
 use crate::time::Instant;
 use crate::wire::native::Items;
-
-/// How many changes may be known ahead of one that is missing.
-const MAX_AHEAD: usize = 1024;
 
 /// How many generations ahead one may be. One forged number near the end of them would leave no room for
 /// those to come.
@@ -32,16 +28,9 @@ pub(crate) enum Merged {
 }
 
 impl NodeState {
-    /// Takes changes over, if the state has at most `room` bytes then. `fetched` is true if somebody has
-    /// answered with all that this node was missing, false if it is a single change that goes around.
-    pub(crate) fn merge(
-        &self,
-        delta: &StateDelta<'_>,
-        fetched: bool,
-        room: usize,
-        now: Instant,
-    ) -> Merged {
-        if self.knows(delta.generation, delta.upto) {
+    /// Applies changes that continue this state, if the result has at most `room` bytes.
+    pub(crate) fn merge(&self, delta: &StateDelta<'_>, room: usize, now: Instant) -> Merged {
+        if self.knows(delta.generation, delta.upto) || self.has_gap_before(delta) {
             return Merged::Unused;
         }
         // No encoded change takes more than it counts for.
@@ -54,24 +43,21 @@ impl NodeState {
         if !is_plausible(self.generation, delta.generation) {
             return Merged::Invalid;
         }
-        let mut next = match delta.generation == self.generation {
-            true => self.clone(),
-            // What is known of an earlier one is good until all of the new one is there.
-            false if fetched || self.generation == 0 => Self {
-                generation: delta.generation,
-                ..Self::default()
-            },
-            false => return Merged::Unused,
+        let mut next = if delta.generation == self.generation {
+            self.clone()
+        } else {
+            Self::default()
         };
         let known = next.upto;
-        if !next.follow(delta) {
-            return Merged::Unused;
-        }
+        (next.generation, next.upto) = (delta.generation, delta.upto);
         for change in changes.iter().filter(|it| it.version > known) {
             next.take(change, now);
         }
-        if fetched {
-            next.drop_unnamed(delta, &changes);
+        if delta.since == LamportTime::ZERO {
+            // A whole state comes without tombstones.
+            let named: BTreeSet<&str> = changes.iter().map(|it| it.key).collect();
+            next.entries.retain(|key, _| named.contains(&**key));
+            next.floor = delta.upto;
         }
         next.settle();
         match next.size > room {
@@ -85,49 +71,16 @@ impl NodeState {
         (generation, upto) <= (self.generation, self.upto)
     }
 
+    /// Returns true if changes that precede `delta` are missing.
+    pub(crate) fn has_gap_before(&self, delta: &StateDelta<'_>) -> bool {
+        delta.since != LamportTime::ZERO && !self.knows(delta.generation, delta.since)
+    }
+
     fn take(&mut self, change: &StateChange<'_>, now: Instant) {
-        let known = self.entries.get(change.key);
-        if known.is_some_and(|it| it.version >= change.version) {
-            return;
-        }
-        let lasts = change.ttl > 0 && change.value.is_some();
-        let value = StateValue {
-            text: change.value.map(Arc::from),
-            version: change.version,
-            expires: lasts.then(|| now + Duration::from_millis(change.ttl)),
-        };
+        let has_ttl = change.ttl > 0 && change.value.is_some();
+        let expires = has_ttl.then(|| now + Duration::from_millis(change.ttl));
+        let value = StateValue::new(change.value, change.version, expires);
         self.entries.insert(change.key.into(), value);
-    }
-
-    /// Notes which versions are known then. False if that is nothing new, or too far ahead.
-    fn follow(&mut self, delta: &StateDelta<'_>) -> bool {
-        if delta.since > self.upto {
-            let known = self.ahead.get(&delta.since);
-            let new = known.is_none_or(|upto| *upto < delta.upto) && self.ahead.len() < MAX_AHEAD;
-            if new {
-                self.ahead.insert(delta.since, delta.upto);
-            }
-            return new;
-        }
-        self.upto = self.upto.max(delta.upto);
-        while let Some(next) = self.ahead.first_entry()
-            && *next.key() <= self.upto
-        {
-            self.upto = self.upto.max(next.remove());
-        }
-        true
-    }
-
-    /// A key that was changed last between these two versions and is not among the changes is gone.
-    fn drop_unnamed(&mut self, delta: &StateDelta<'_>, changes: &[StateChange<'_>]) {
-        let named: BTreeSet<&str> = changes.iter().map(|it| it.key).collect();
-        self.entries.retain(|key, it| {
-            it.version <= delta.since || it.version > delta.upto || named.contains(&**key)
-        });
-        if delta.since == LamportTime::ZERO {
-            // It came without any marks.
-            self.floor = self.floor.max(delta.upto);
-        }
     }
 }
 

@@ -31,7 +31,7 @@ impl Parcel {
         }
     }
 
-    fn reach(&self, state: &mut NodeState, fetched: bool) {
+    fn reach(&self, state: &mut NodeState) {
         let delta = StateDelta {
             node: "owner".into(),
             generation: self.generation,
@@ -39,7 +39,7 @@ impl Parcel {
             upto: self.upto,
             changes: &self.changes,
         };
-        if let Merged::Changed(next) = state.merge(&delta, fetched, ROOM, Instant::ZERO) {
+        if let Merged::Changed(next) = state.merge(&delta, ROOM, Instant::ZERO) {
             *state = next;
         }
     }
@@ -49,7 +49,7 @@ impl Parcel {
 fn fetch(to: &mut NodeState, from: &NodeState) {
     if let Some(since) = from.missing(to.generation(), to.upto()) {
         let changes: Vec<_> = from.changes(since, Instant::ZERO).collect();
-        Parcel::new(from, since, &changes).reach(to, true);
+        Parcel::new(from, since, &changes).reach(to);
     }
 }
 
@@ -76,15 +76,16 @@ proptest! {
                     let since = owner.upto();
                     version = version.after(1 + u64::from(key % 3));
                     let (key, value) = (format!("key-{key}"), format!("{nth}"));
-                    let value = set.then_some(&*value);
-                    owner = owner.change(&key, value, version, None);
-                    let change = owner.changes(since, Instant::ZERO).next();
-                    parcels.extend(change.map(|it| Parcel::new(&owner, since, &[it])));
+                    let batch = StateBatch::new().set("last", &value);
+                    let batch = if set { batch.set(key, value) } else { batch.remove(key) };
+                    owner = owner.write(&batch, version, Instant::ZERO);
+                    let changes: Vec<_> = owner.changes(since, Instant::ZERO).collect();
+                    parcels.push(Parcel::new(&owner, since, &changes));
                 }
                 4..6 => {
                     let late = parcels.len().checked_sub(nth % 10 + 1);
                     if let Some(parcel) = late.and_then(|it| parcels.get(it)) {
-                        parcel.reach(&mut others[other], false);
+                        parcel.reach(&mut others[other]);
                     }
                 }
                 6 => {
@@ -103,9 +104,57 @@ proptest! {
         fetch(first, &owner);
         fetch(second, first);
         for parcel in &parcels {
-            parcel.reach(first, false);
+            parcel.reach(first);
         }
         prop_assert_eq!(values(first), values(&owner));
         prop_assert_eq!(values(second), values(&owner));
+    }
+}
+
+fn cluster_change(key: &str, micros: u64, set: bool, version: u64) -> ClusterChange<'_> {
+    ClusterChange {
+        key,
+        stamp: hybrid_clock::Stamp { epoch: 0, micros },
+        value: set.then_some(("a", "on")),
+        version: LamportTime::new(version),
+    }
+}
+
+proptest! {
+    #[test]
+    fn cluster_keys_do_not_depend_on_the_order_of_arrival(
+        writes in prop::collection::vec(("[ab]", 0..4_u64, any::<bool>(), 0..9_u64), 1..12)
+    ) {
+        let changes = writes.iter().map(|it| cluster_change(&it.0, it.1, it.2, it.3));
+        let (mut forward, mut backward) = (ClusterState::default(), ClusterState::default());
+        changes.clone().for_each(|it| forward.merge(&it));
+        changes.rev().for_each(|it| backward.merge(&it));
+        prop_assert_eq!(&forward, &backward);
+        let saved = forward.to_bytes();
+        prop_assert_eq!(ClusterState::from_bytes(&saved[..saved.len() - 1]), None);
+        prop_assert_eq!(ClusterState::from_bytes(&saved), Some(forward));
+    }
+}
+
+#[test]
+fn only_the_oldest_deletions_are_forgotten() {
+    let mut state = ClusterState::default();
+    for n in 0..10_002 {
+        state.merge(&cluster_change(&n.to_string(), n, n == 0, n));
+    }
+    assert_eq!(
+        ["0", "1", "2"].map(|key| state.latest(key).is_some()),
+        [true, false, true]
+    );
+}
+
+#[test]
+fn bytes_are_read_as_they_were_written() {
+    for bytes in [&b""[..], b"text", b"\xff\0", b"data:;base64,AAAA"] {
+        let text = value::text_of(bytes);
+        assert_eq!(
+            StateValue::new(Some(&text), LamportTime::ZERO, None).bytes(),
+            bytes
+        );
     }
 }

@@ -86,6 +86,10 @@ pub(super) fn event(event: &Event) {
         Event::Excluded { name, addr, why } => {
             warn!(target: TARGET, name = name.as_str(), %addr, %why, "excluded from the membership");
         }
+        Event::ClockSkew { member, seconds } => warn!(
+            target: "serf",
+            "The clock of {member:?} differs from this node's by {seconds:+} s; check the time on both"
+        ),
         Event::Message { from, payload } => {
             debug!(target: TARGET, from = from.as_str(), bytes = payload.len(), "message");
         }

@@ -1,17 +1,17 @@
-//! The state of a node, beside its snapshot: a JSON object of keys, each with its value and version.
+//! The key-value files beside a snapshot: the node's own keys as JSON, and the cluster's keys.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
-use std::thread;
+use std::{io, thread};
 
 use serde::{Deserialize, Serialize};
-use serf_core::{LamportTime, NodeState};
+use serf_core::{ClusterState, LamportTime, NodeState};
 use tracing::{error, warn};
 
 use super::replace::{load_if_there, save, with_suffix};
-use super::{FileError, Subject, parse};
+use super::{FileError, FileErrorReason, Subject, parse};
 
 const WHAT: &str = "state file";
 
@@ -21,23 +21,33 @@ struct Saved {
     version: LamportTime,
 }
 
-/// Writes a node's state whenever it has changed, on a thread of its own.
-#[derive(Debug)]
-pub(crate) struct StateFile {
-    path: PathBuf,
-    /// What was written last, or is about to be.
-    latest: Option<Arc<NodeState>>,
-    /// None before there is anything to write.
-    writer: Option<(SyncSender<Arc<NodeState>>, async_channel::Receiver<()>)>,
+/// What a [`StateFile`] can hold.
+pub(crate) trait Stored: Sized + Send + Sync + 'static {
+    /// What is appended to the snapshot's path.
+    const SUFFIX: &str;
+
+    fn encode(&self) -> Vec<u8>;
+
+    fn decode(bytes: &[u8]) -> Result<Self, FileErrorReason>;
 }
 
-impl StateFile {
+/// Writes a node's state whenever it has changed, on a thread of its own.
+#[derive(Debug)]
+pub(crate) struct StateFile<T> {
+    path: PathBuf,
+    /// What was written last, or is about to be.
+    latest: Option<Arc<T>>,
+    /// None before there is anything to write.
+    writer: Option<(SyncSender<Arc<T>>, async_channel::Receiver<()>)>,
+}
+
+impl<T: Stored> StateFile<T> {
     /// The one that goes with a snapshot, and what is in it. None goes with a device such as `/dev/null`.
-    pub(crate) fn beside(snapshot: &Path) -> Option<(Self, Option<NodeState>)> {
+    pub(crate) fn beside(snapshot: &Path) -> Option<(Self, Option<T>)> {
         if !snapshot.is_file() {
             return None;
         }
-        let path = with_suffix(snapshot, ".state");
+        let path = with_suffix(snapshot, T::SUFFIX);
         let read = load_state(&path).unwrap_or_else(|error| {
             warn!("{error}; starting without the saved key-value state");
             None
@@ -52,7 +62,7 @@ impl StateFile {
 
     /// Has the state written if it is another one than before. Never waits: while the disk is busy, this
     /// is to be called again.
-    pub(crate) fn keep(&mut self, state: Option<Arc<NodeState>>) {
+    pub(crate) fn keep(&mut self, state: Option<Arc<T>>) {
         let Some(state) = state else {
             return;
         };
@@ -68,7 +78,7 @@ impl StateFile {
     }
 
     /// Waits until everything is on the disk, or has failed to get there.
-    pub(crate) async fn close(self, state: Option<Arc<NodeState>>) {
+    pub(crate) async fn close(self, state: Option<Arc<T>>) {
         let known = self.latest.as_ref().zip(state.as_ref());
         let missing = state
             .clone()
@@ -87,7 +97,7 @@ impl StateFile {
     }
 }
 
-fn begin(path: PathBuf) -> (SyncSender<Arc<NodeState>>, async_channel::Receiver<()>) {
+fn begin<T: Stored>(path: PathBuf) -> (SyncSender<Arc<T>>, async_channel::Receiver<()>) {
     let (writer, states) = sync_channel(1);
     let (running, ended) = async_channel::bounded(1);
     let write = move || {
@@ -101,10 +111,10 @@ fn begin(path: PathBuf) -> (SyncSender<Arc<NodeState>>, async_channel::Receiver<
     (writer, ended)
 }
 
-fn write_all(path: &Path, states: &Receiver<Arc<NodeState>>) {
+fn write_all<T: Stored>(path: &Path, states: &Receiver<Arc<T>>) {
     let mut failing = false;
     while let Ok(state) = states.recv() {
-        match save_state(path, &state) {
+        match save(Subject { what: WHAT, path }, &state.encode()) {
             Ok(()) => failing = false,
             // Once is enough: it is tried again with each change.
             Err(_) if failing => {}
@@ -116,32 +126,47 @@ fn write_all(path: &Path, states: &Receiver<Arc<NodeState>>) {
     }
 }
 
-fn load_state(path: &Path) -> Result<Option<NodeState>, FileError> {
+fn load_state<T: Stored>(path: &Path) -> Result<Option<T>, FileError> {
     let subject = Subject { what: WHAT, path };
-    let Some(text) = load_if_there(subject)? else {
-        return Ok(None);
-    };
-    let expected = "a JSON object of keys with their values and versions";
-    let saved: BTreeMap<String, Saved> =
-        parse(&text, expected).map_err(|reason| subject.error("read", reason))?;
-    let values = saved.into_iter();
-    Ok(Some(
-        values
-            .map(|(key, it)| (key, it.value, it.version))
-            .collect(),
-    ))
+    let state = load_if_there(subject)?.map(|bytes| T::decode(&bytes));
+    state
+        .transpose()
+        .map_err(|reason| subject.error("read", reason))
 }
 
-/// What expires is left out: nobody knows how long the node will be away.
-fn save_state(path: &Path, state: &NodeState) -> Result<(), FileError> {
-    let lasting = state.iter().filter(|(_, it)| it.expires().is_none());
-    let saved = lasting.map(|(key, it)| {
-        let (value, version) = (it.text().to_owned(), it.version());
-        (key, Saved { value, version })
-    });
-    let saved: BTreeMap<&str, Saved> = saved.collect();
-    let json = serde_json::to_vec_pretty(&saved).expect("texts are always JSON");
-    save(Subject { what: WHAT, path }, &json)
+impl Stored for NodeState {
+    const SUFFIX: &str = ".state";
+
+    fn encode(&self) -> Vec<u8> {
+        let saved = self.durable().map(|(key, it)| {
+            let (value, version) = (it.text().to_owned(), it.version());
+            (key, Saved { value, version })
+        });
+        let saved: BTreeMap<&str, Saved> = saved.collect();
+        serde_json::to_vec_pretty(&saved).expect("texts are always JSON")
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, FileErrorReason> {
+        let expected = "a JSON object of keys with their values and versions";
+        let saved: BTreeMap<String, Saved> = parse(bytes, expected)?;
+        Ok(saved
+            .into_iter()
+            .map(|(key, it)| (key, it.value, it.version))
+            .collect())
+    }
+}
+
+impl Stored for ClusterState {
+    const SUFFIX: &str = ".cluster";
+
+    fn encode(&self) -> Vec<u8> {
+        self.to_bytes()
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, FileErrorReason> {
+        let damaged = || io::Error::other("it is damaged, or from a later release").into();
+        Self::from_bytes(bytes).ok_or_else(damaged)
+    }
 }
 
 #[cfg(test)]
@@ -149,6 +174,8 @@ mod tests {
     use futures_lite::future::block_on;
 
     use super::*;
+
+    type StateFile = super::StateFile<NodeState>;
 
     fn state(pairs: &[(&str, &str, u64)]) -> Arc<NodeState> {
         let values = pairs.iter();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::{Event, Instant, MemberEventKind, Name, NodeState};
+use serf_core::{Event, Instant, MemberEventKind, Name, NodeState, StateBatch, StateScope};
 
 use super::ledger::uses_native_wire;
 use super::{Check, Observation, Tally, Wants, What, sees_alive, settled, settling_time};
@@ -14,6 +14,7 @@ use crate::world::World;
 ///
 /// - After every change, a node's copy of a member's state equals the result of some prefix of that
 ///   member's writes, and the prefix never shrinks. A restart begins a new sequence of writes.
+/// - A batch is visible whole or not at all.
 /// - A value with a TTL does not disappear early.
 /// - Between healthy nodes, every write and expiry is visible within the
 ///   [settling time](super::settling_time), even while writes continue. This does not apply to the
@@ -80,7 +81,7 @@ fn describe(copy: &NodeState) -> String {
 }
 
 impl KeyValues {
-    fn write(&mut self, seen: &Observation<'_>, key: &str, value: Option<Value>) {
+    fn write(&mut self, seen: &Observation<'_>, batch: &StateBatch) {
         let process = (seen.node, seen.world.hosts[seen.node].starts);
         let histories = self
             .histories
@@ -98,10 +99,19 @@ impl KeyValues {
         });
         let models = &mut histories[index].models;
         let mut model = models[models.len() - 1].1.clone();
-        match value {
-            Some(value) => model.insert(key.into(), value),
-            None => model.remove(key),
-        };
+        for (key, text, ttl) in batch.iter() {
+            match text {
+                Some(text) => model.insert(
+                    key.into(),
+                    Value {
+                        text: text.into(),
+                        written: seen.at,
+                        ttl,
+                    },
+                ),
+                None => model.remove(key),
+            };
+        }
         models.push((seen.at, model));
     }
 
@@ -168,17 +178,7 @@ impl Check for KeyValues {
             history.prefixes.remove(&node);
         };
         match seen.what {
-            What::Wrote { key, value, ttl } => {
-                self.write(
-                    seen,
-                    key,
-                    value.map(|text| Value {
-                        text: text.into(),
-                        written: seen.at,
-                        ttl,
-                    }),
-                );
-            }
+            What::Wrote { scope, batch } if scope != StateScope::Cluster => self.write(seen, batch),
             What::Started { .. } => self.histories.values_mut().flatten().for_each(forget),
             What::Event(Event::Member(change)) if change.kind == MemberEventKind::Reap => {
                 self.histories
@@ -275,10 +275,17 @@ mod tests {
         let world = World::builder(1).nodes(2).joined().build();
         let mut check = KeyValues::default();
         for &(key, value) in writes {
+            let batch = &match value {
+                Some(value) => StateBatch::new().set(key, value).ttl(ttl),
+                None => StateBatch::new().remove(key),
+            };
             let seen = Observation {
                 at: world.now(),
                 node: 0,
-                what: What::Wrote { key, value, ttl },
+                what: What::Wrote {
+                    scope: StateScope::Local,
+                    batch,
+                },
                 world: &world,
             };
             assert_eq!(check.observe(&seen), Ok(()));

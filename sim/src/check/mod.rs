@@ -1,6 +1,6 @@
 //! Invariants that are checked while a world runs.
 //!
-//! All checks except [`KeyValues`] are on by default; see
+//! All checks except [`KeyValues`], [`ClusterKeys`] and [`Messages`] are on by default; see
 //! [`Builder::unchecked`](crate::Builder::unchecked). They never affect the simulation, and they
 //! work incrementally, so they scale to 10,000 nodes. [`World::tallies`](crate::World::tallies)
 //! shows how much each one judged.
@@ -8,6 +8,7 @@
 mod agreement;
 mod bounds;
 mod clocks;
+mod cluster_keys;
 mod deadlines;
 mod delivery;
 mod differences;
@@ -15,6 +16,7 @@ mod false_failures;
 mod incarnations;
 mod key_values;
 mod ledger;
+mod messages;
 mod node_set;
 mod packets;
 mod queries;
@@ -30,13 +32,17 @@ use std::ops::BitOr;
 use std::time::Duration;
 
 use serf_core::snapshot::State;
-use serf_core::{Answer, Event, Instant, LamportTime, Params, QueryKey, QueryParams, Status};
+use serf_core::{
+    Answer, CommandId, Event, Instant, LamportTime, Params, QueryKey, QueryParams, StateBatch,
+    StateScope, Status, StreamFailure,
+};
 
 use crate::world::World;
 
 pub use agreement::Agreement;
 pub use bounds::Bounds;
 pub use clocks::Clocks;
+pub use cluster_keys::ClusterKeys;
 pub use deadlines::Deadlines;
 pub use delivery::Delivery;
 pub use differences::Differences;
@@ -44,6 +50,7 @@ pub use false_failures::FalseFailures;
 pub use incarnations::Incarnations;
 pub use key_values::KeyValues;
 pub(crate) use ledger::{Ledger, Receipt};
+pub use messages::Messages;
 pub(crate) use node_set::NodeSet;
 pub use packets::Packets;
 pub use queries::Queries;
@@ -121,14 +128,28 @@ pub enum What<'a> {
     Network(NetworkDeed),
     /// The node refused a user event because of backpressure.
     Refused,
-    /// The node accepted a write to its key-value state.
+    /// The node accepted a key-value write, or restored its own keys from its snapshot.
     Wrote {
-        /// The key.
-        key: &'a str,
-        /// The new value, or `None` if the key was deleted.
-        value: Option<&'a str>,
-        /// The time after which the value expires.
-        ttl: Option<Duration>,
+        /// Whose keys.
+        scope: StateScope,
+        /// The writes.
+        batch: &'a StateBatch,
+    },
+    /// The node began to send a direct message.
+    MessageSent {
+        /// The command.
+        id: CommandId,
+        /// The receiver's name.
+        to: &'a str,
+        /// The payload.
+        payload: &'a [u8],
+    },
+    /// A direct message of the node has ended.
+    MessageEnded {
+        /// The command.
+        id: CommandId,
+        /// Whether it was acknowledged.
+        result: Result<(), StreamFailure>,
     },
     /// The application submitted tags, a query, a response or a direct message.
     Submitted {
@@ -210,6 +231,7 @@ impl What<'_> {
             Self::Sent { .. } | Self::Refused | Self::Wrote { .. } | Self::Submitted { .. } => {
                 Wants::SENT
             }
+            Self::MessageSent { .. } | Self::MessageEnded { .. } => Wants::SENT,
             Self::Streamed { .. } => Wants::STREAMS,
             Self::Asked { .. } | Self::Addressed { .. } | Self::Answered { .. } => Wants::QUERIES,
             Self::Datagram { .. } => Wants::DATAGRAMS,
@@ -234,7 +256,7 @@ impl Wants {
     pub const DATAGRAMS: Self = Self(4);
     /// [`What::Waits`].
     pub const WAITS: Self = Self(8);
-    /// [`What::Sent`], [`What::Refused`], [`What::Wrote`] and [`What::Submitted`].
+    /// [`What::Sent`], [`What::Refused`], [`What::Wrote`], [`What::Submitted`] and direct messages.
     pub const SENT: Self = Self(16);
     /// [`What::Done`] and [`What::Network`].
     pub const DEEDS: Self = Self(32);

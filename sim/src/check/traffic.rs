@@ -130,8 +130,10 @@ impl Check for Traffic {
                     work.history.pop_front();
                 }
             }
-            What::Wrote { key, value, .. } => {
-                work.stored += work.add(key.len() + value.map_or(0, str::len))
+            What::Wrote { batch, .. } => {
+                for (key, value, _) in batch.iter() {
+                    work.stored += work.add(key.len() + value.map_or(0, str::len));
+                }
             }
             What::Submitted { bytes, stored } => {
                 work.add(bytes);

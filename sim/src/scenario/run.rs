@@ -10,7 +10,9 @@ use super::plan::Plan;
 use super::reach::Reach;
 use super::report::Report;
 use super::{Recorder, Scenario, Trial, keys};
-use crate::check::{Check, Delivery, FalseFailures, KeyValues, Queries, Truth, settling_time};
+use crate::check::{
+    Check, ClusterKeys, Delivery, FalseFailures, KeyValues, Messages, Queries, Truth, settling_time,
+};
 use crate::event::Op;
 use crate::failure::Failure;
 use crate::host::Usage;
@@ -126,8 +128,13 @@ impl Trial {
         if let Some(bound) = self.expect.answered_by_all_within {
             builder = builder.check(Queries::within(bound.0));
         }
-        if self.workloads.iter().any(|it| it.options.state.is_some()) {
-            builder = builder.check(KeyValues::default());
+        for options in self.workloads.iter().map(|it| &it.options) {
+            builder = match &options.state {
+                Some(writes) if writes.cluster => builder.check(ClusterKeys::default()),
+                Some(_) => builder.check(KeyValues::default()),
+                None if options.message.is_some() => builder.check(Messages::default()),
+                None => builder,
+            };
         }
         for check in checks {
             builder = builder.boxed_check(check);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
-use serf_core::{Params, QueryParams};
+use serf_core::{Params, QueryParams, StateBatch, StateScope};
 
 use super::work::{all, is_all};
 use super::{Invalid, Nodes, Share, Span, Whom, Work, is_default};
@@ -15,7 +15,7 @@ use crate::{Op, World};
 /// The upper limit of `burst` and `state.keys`.
 const MAX_COUNT: usize = 100_000;
 
-/// A `[[work]]` entry that uses `burst`, `state`, `ack`, `filter_nodes` or `filter_tags`.
+/// A `[[work]]` entry that uses `burst`, `state`, `message`, `ack`, `filter_nodes` or `filter_tags`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Workload {
@@ -32,6 +32,7 @@ pub(super) struct Options {
     /// Operations that the chosen node performs at once.
     pub(super) burst: Option<usize>,
     pub(super) state: Option<Writes>,
+    pub(super) message: Option<Message>,
     #[serde(skip_serializing_if = "is_default")]
     pub(super) ack: bool,
     pub(super) filter_nodes: Option<Nodes>,
@@ -40,10 +41,28 @@ pub(super) struct Options {
 }
 
 impl Options {
-    pub(super) const KEYS: &[&str] = &["burst", "state", "ack", "filter_nodes", "filter_tags"];
+    pub(super) const KEYS: &[&str] = &[
+        "burst",
+        "state",
+        "message",
+        "ack",
+        "filter_nodes",
+        "filter_tags",
+    ];
 }
 
-/// A node sets or deletes a random key of its own state.
+/// A node sends a direct message to a random node.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Message {
+    #[serde(default = "all", skip_serializing_if = "is_all")]
+    pub(super) nodes: Nodes,
+    /// Bytes to which each payload, a serial number, is padded.
+    #[serde(default)]
+    pub(super) payload: u16,
+}
+
+/// A node sets or deletes random keys: its own, or the cluster's.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Writes {
@@ -54,6 +73,10 @@ pub(super) struct Writes {
     pub(super) size: usize,
     pub(super) delete: Share,
     pub(super) ttl: Option<Span>,
+    /// Keys drawn for each write.
+    pub(super) batch: Option<usize>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(super) cluster: bool,
 }
 
 impl Default for Writes {
@@ -64,6 +87,8 @@ impl Default for Writes {
             size: 16,
             delete: Share(0.0),
             ttl: None,
+            batch: None,
+            cluster: false,
         }
     }
 }
@@ -74,6 +99,8 @@ impl Workload {
     pub fn kind(&self) -> &'static str {
         if self.options.state.is_some() {
             "state"
+        } else if self.options.message.is_some() {
+            "message"
         } else {
             self.work.kind()
         }
@@ -82,10 +109,10 @@ impl Workload {
     /// Returns plain work with the same schedule and nodes. Tag changes stand in for writes.
     pub(super) fn plain(&self) -> Work {
         let mut work = self.work.clone();
-        if let Some(writes) = &self.options.state {
-            work.tags = Some(Whom {
-                nodes: writes.nodes.clone(),
-            });
+        let writers = self.options.state.as_ref().map(|it| &it.nodes);
+        let senders = self.options.message.as_ref().map(|it| &it.nodes);
+        if let Some(nodes) = writers.or(senders).cloned() {
+            work.tags = Some(Whom { nodes });
         }
         work
     }
@@ -95,6 +122,7 @@ impl Workload {
         let Options {
             burst,
             state,
+            message,
             ack,
             filter_nodes,
             filter_tags,
@@ -102,6 +130,7 @@ impl Workload {
         let refuse = |problem: &str| Err(Invalid(format!("{key}: {problem}")));
         for (field, count) in [
             ("burst", *burst),
+            ("state.batch", state.as_ref().and_then(|it| it.batch)),
             ("state.keys", state.as_ref().map(|it| it.keys)),
         ] {
             if let Some(count) = count.filter(|count| !(1..=MAX_COUNT).contains(count)) {
@@ -113,7 +142,7 @@ impl Workload {
             }
         }
         if burst.is_some() && matches!(self.kind(), "join" | "leave" | "churn") {
-            return refuse("`burst` requires `event`, `query`, `tags` or `state`");
+            return refuse("`burst` requires `event`, `query`, `tags`, `state` or `message`");
         }
         if self.work.query.is_none() && (*ack || filter_nodes.is_some() || !filter_tags.is_empty())
         {
@@ -122,7 +151,16 @@ impl Workload {
         if let Some(filter) = filter_nodes {
             filter.validate(&format!("{key}.filter_nodes"), nodes)?;
         }
+        if let Some(message) = message {
+            if !self.work.kind().is_empty() || state.is_some() {
+                return refuse("`message` needs a [[work]] entry of its own");
+            }
+            message.nodes.validate(&format!("{key}.message"), nodes)?;
+        }
         if let Some(writes) = state {
+            if writes.cluster && writes.ttl.is_some() {
+                return refuse("cluster keys cannot have a `ttl`");
+            }
             if !self.work.kind().is_empty() {
                 return refuse("`state` needs a [[work]] entry of its own");
             }
@@ -185,6 +223,10 @@ impl Workload {
         for (nth, (at, node)) in turns.enumerate() {
             if let Some(writes) = &self.options.state {
                 world.schedule(at, writes.draw(node, nth, rng));
+            } else if let Some(message) = &self.options.message {
+                let to = below(rng, world.len() as u64) as usize;
+                let payload = padded(nth, message.payload.into()).into_bytes();
+                world.schedule(at, Op::Send { node, to, payload });
             } else if let Some(query) = &self.work.query {
                 let params = self.query_params(world, rng);
                 world.schedule(at, query.op(node, format!("query-{nth}"), params));
@@ -197,17 +239,26 @@ impl Workload {
 
 impl Writes {
     fn draw(&self, node: usize, nth: usize, rng: &mut ChaCha8Rng) -> Op {
-        let key = format!("key-{}", below(rng, self.keys as u64));
-        if (below(rng, 1_000_000) as f64) < self.delete.0 * 1e6 {
-            return Op::RemoveState { node, key };
+        let mut batch = StateBatch::new().ttl(self.ttl.map(|ttl| ttl.0));
+        for _ in 0..self.batch.unwrap_or(1) {
+            let key = format!("key-{}", below(rng, self.keys as u64));
+            batch = if (below(rng, 1_000_000) as f64) < self.delete.0 * 1e6 {
+                batch.remove(key)
+            } else {
+                batch.set(key, padded(nth, self.size))
+            };
         }
-        let mut value = nth.to_string();
-        value += &".".repeat(self.size.saturating_sub(value.len()));
-        Op::SetState {
-            node,
-            key,
-            value,
-            ttl: self.ttl.map(|ttl| ttl.0),
-        }
+        let scope = if self.cluster {
+            StateScope::Cluster
+        } else {
+            StateScope::Local
+        };
+        Op::WriteState { node, scope, batch }
     }
+}
+
+fn padded(serial: usize, size: usize) -> String {
+    let text = serial.to_string();
+    let padding = ".".repeat(size.saturating_sub(text.len()));
+    text + &padding
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serf_core::{Event, StateBatch, StateScope};
 use serf_sim::{Cut, Failure, World};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -93,5 +94,122 @@ fn a_change_is_at_a_thousand_nodes_as_fast_as_the_network_whatever_its_size() ->
         })?;
         world.run_for(10 * SECOND)?;
     }
+    Ok(())
+}
+
+fn get(world: &World, at: usize, of: usize, key: &str) -> Option<String> {
+    world
+        .node(at)?
+        .state(world.name(of))?
+        .get(key)
+        .map(Into::into)
+}
+
+#[test]
+fn a_restarted_member_is_heard_within_a_second_in_a_busy_cluster() -> Result<(), Failure> {
+    let busy_second = |world: &mut World| {
+        for node in world.running().collect::<Vec<_>>() {
+            world.set_state(node, "load", "1", None).unwrap();
+            world.run_for(SECOND / 10)?;
+        }
+        Ok::<_, Failure>(())
+    };
+    for seed in 0..30 {
+        let mut world = World::builder(seed).nodes(10).joined().build();
+        world.set_state(1, "ready", "yes", None).unwrap();
+        busy_second(&mut world)?;
+        world.crash(1);
+        // In some runs the member is declared failed before it returns.
+        (0..seed % 10).try_for_each(|_| busy_second(&mut world))?;
+        world.start(1);
+        world.set_state(1, "ready", "no", None).unwrap();
+        world.join(1, &[0]).unwrap();
+        busy_second(&mut world)?;
+        for at in 0..10 {
+            assert_eq!(get(&world, at, 1, "ready").unwrap(), "no", "seed {seed}");
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn keys_that_are_renewed_in_time_are_never_absent() -> Result<(), Failure> {
+    let mut world = World::builder(1).nodes(20).joined().build();
+    for step in 0..20 * 6 {
+        let owner = step % 20;
+        for key in (0..20).map(|n| format!("lease/{n}")) {
+            assert!(step < 20 || (0..20).all(|at| get(&world, at, owner, &key).is_some()));
+            world
+                .set_state(owner, &key, &"x".repeat(100), Some(3 * SECOND))
+                .unwrap();
+        }
+        world.run_for(SECOND / 20)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_thousand_writes_a_second_reach_a_hundred_nodes_within_50_ms() -> Result<(), Failure> {
+    let mut world = World::builder(1).nodes(100).joined().build();
+    for milli in 0..1_000 {
+        world
+            .set_state(milli % 100, "load", &milli.to_string(), None)
+            .unwrap();
+        if let Some(due) = milli.checked_sub(50) {
+            assert!((0..100).all(|at| get(&world, at, due % 100, "load") == Some(due.to_string())));
+        }
+        world.run_for(SECOND / 1_000)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_congested_writer_skips_superseded_values() -> Result<(), Failure> {
+    let mut world = World::builder(1).nodes(2).joined().build();
+    world.log_events();
+    for n in 0..5_000 {
+        world
+            .set_state(0, "position", &format!("{n:0500}"), None)
+            .unwrap();
+    }
+    world.run_until(SECOND / 10, "the last value arrives", agree)?;
+    let changes = world
+        .events()
+        .iter()
+        .filter(|it| it.node == 1 && matches!(it.event, Event::StateChanged { .. }));
+    assert!(changes.count() < 200);
+    assert!(world.usage(0).datagram_bytes_sent < 100_000);
+    Ok(())
+}
+
+#[test]
+fn a_snapshot_keeps_keys_but_resurrects_none() -> Result<(), Failure> {
+    let mut world = World::builder(1).nodes(2).joined().build();
+    let node = world.add();
+    world.keep_snapshot(node);
+    world.start(node);
+    world.join(node, &[0]).unwrap();
+    let batch = StateBatch::new().set("kept", "1").set("deleted", "1");
+    world.write_state(node, StateScope::Both, &batch).unwrap();
+    world.run_for(5 * SECOND)?;
+    world.crash(node);
+    world
+        .write_state(0, StateScope::Cluster, &StateBatch::new().remove("deleted"))
+        .unwrap();
+    world.run_for(10 * MINUTE)?;
+    world.restore(node);
+    let count = |world: &World, at| {
+        world
+            .node(at)
+            .unwrap()
+            .cluster_state()
+            .unwrap()
+            .iter()
+            .count()
+    };
+    assert_eq!(count(&world, node), 2);
+    world.run_for(5 * SECOND)?;
+    assert_eq!([0, 1, node].map(|at| count(&world, at)), [1; 3]);
+    assert_eq!(get(&world, node, node, "kept").unwrap(), "1");
     Ok(())
 }

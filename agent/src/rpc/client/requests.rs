@@ -1,5 +1,7 @@
 //! What an agent can be asked, one request each.
 
+use serf_core::StateScope;
+
 use super::*;
 
 impl Client {
@@ -320,11 +322,30 @@ impl Client {
         delete: Vec<String>,
         ttl: Option<Duration>,
     ) -> Result<(), ClientError> {
+        self.change_state_in(StateScope::Both, set, delete, ttl)
+            .await
+    }
+
+    /// Like [`change_state`](Self::change_state), which uses [`StateScope::Both`], with a choice of scope.
+    ///
+    /// # Errors
+    /// See [`ClientError`]. Agents of release faf300c do not support the other scopes.
+    pub async fn change_state_in(
+        &self,
+        scope: StateScope,
+        set: BTreeMap<String, String>,
+        delete: Vec<String>,
+        ttl: Option<Duration>,
+    ) -> Result<(), ClientError> {
+        let command = match scope {
+            StateScope::Local => command::SET_LOCAL_STATE,
+            StateScope::Cluster => command::SET_CLUSTER_STATE,
+            _ => command::SET_STATE,
+        };
         let ttl = ttl.map_or(0, |ttl| i64::try_from(ttl.as_nanos()).unwrap_or(i64::MAX));
         let delete = Some(delete);
         let request = msg::SetStateRequest { set, delete, ttl };
-        self.call(command::SET_STATE, Some(&request), Body::Never)
-            .await?;
+        self.call(command, Some(&request), Body::Never).await?;
         Ok(())
     }
 
@@ -340,6 +361,33 @@ impl Client {
             ..msg::StateRequest::default()
         };
         self.begin(command::WATCH_STATE, &request, STATE_CAPACITY)
+            .await
+    }
+
+    /// Like [`state`](Self::state), for the cluster's keys. Each entry names its last writer.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn cluster_state(
+        &self,
+        request: &msg::StateRequest,
+    ) -> Result<Vec<msg::StateEntry>, ClientError> {
+        let body = self
+            .call(command::CLUSTER_STATE, Some(request), Body::OnSuccess)
+            .await?;
+        Ok(msg::StateResponse::decode(body)?.entries)
+    }
+
+    /// Like [`watch_state`](Self::watch_state), for the cluster's keys.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn watch_cluster_state(&self, prefix: &str) -> Result<Subscription, ClientError> {
+        let request = msg::StateRequest {
+            prefix: prefix.to_owned(),
+            ..msg::StateRequest::default()
+        };
+        self.begin(command::WATCH_CLUSTER_STATE, &request, STATE_CAPACITY)
             .await
     }
 

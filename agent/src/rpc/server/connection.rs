@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use rmpv::Value;
 use serf_core::KeyOperation;
+use serf_core::StateScope;
 use tokio::io::AsyncRead;
 use tokio::sync::oneshot;
 use tokio::task::{JoinError, JoinSet};
@@ -249,9 +250,13 @@ impl Connection {
             command::DEREGISTER_SERVICE => self.deregister_service().await,
             command::SERVICE_HEARTBEAT => self.service_heartbeat().await,
             command::RENDER => self.render().await,
-            command::STATE => self.state().await,
-            command::SET_STATE => self.set_state().await,
-            command::WATCH_STATE => self.watch_state().await,
+            command::STATE => self.state(false).await,
+            command::CLUSTER_STATE => self.state(true).await,
+            command::SET_STATE => self.set_state(StateScope::Both).await,
+            command::SET_LOCAL_STATE => self.set_state(StateScope::Local).await,
+            command::SET_CLUSTER_STATE => self.set_state(StateScope::Cluster).await,
+            command::WATCH_STATE => self.watch_state(false).await,
+            command::WATCH_CLUSTER_STATE => self.watch_state(true).await,
             command::QUERY => self.query().await,
             command::RESPOND => self.respond().await,
             command::LIST_KEYS => self.operate_keys(KeyOperation::List).await,

@@ -30,6 +30,7 @@ impl From<StateRequest> for Wanted {
         } = request;
         Self {
             nodes: nodes.unwrap_or_default(),
+            cluster: false,
             newest: newest.then(|| prefix.clone()),
             prefix,
         }

@@ -24,6 +24,7 @@ impl Serf {
     pub(in crate::node) fn write_state(
         &self,
         checksums: Checksums,
+        key_values: &[u8],
         legacy_peer: bool,
         cx: &Cx,
     ) -> Vec<u8> {
@@ -45,6 +46,7 @@ impl Serf {
                 },
                 events: &events.list,
                 gossiped: &gossiped.list,
+                key_values,
             };
             native::StateWriter::extended(&mut state, &clocks, &extension, STATE_BUDGET)
         } else {

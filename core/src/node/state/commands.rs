@@ -1,74 +1,90 @@
 //! What the application sets and asks for.
 
+use alloc::collections::BTreeMap;
+use alloc::string::String;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
-use super::{StateUpdate, States, state_limit};
+use super::{StateUpdate, States, run_number, state_limit};
 use crate::error::CommandError;
 use crate::node::cx::Cx;
 use crate::node::members::Members;
 use crate::serf::clock::LamportTime;
-use crate::state::{MAX_KEY, NodeState};
+use crate::state::{MAX_KEY, NodeState, StateBatch, StateScope};
 use crate::swim::table::Slot;
-use crate::time::Instant;
 
 impl States {
-    /// Replaces the state of this node. Returns the message to broadcast.
+    /// Replaces the state of this node.
     pub(in crate::node) fn restore_state(
         &mut self,
         saved: &NodeState,
         members: &Members,
         cx: &mut Cx,
-    ) -> Result<StateUpdate, CommandError> {
+    ) -> Result<(), CommandError> {
         cx.check_running()?;
         saved.iter().try_for_each(|(key, _)| check_key(key))?;
         check_state_size(saved, cx)?;
-        let me = cx.me;
-        let states = self.store.get_or_insert_default();
-        // Its own word, but no version can be the last one that there is.
-        let _ = states.clock.adopt(saved.upto());
-        let before = states.get(me).generation();
-        let upto = states.clock.tick();
-        // Pings are numbered from another number in each run.
-        let state = saved.begin(before, cx.take_seq(), upto);
-        self.put_state(me, state, members, cx);
-        Ok(StateUpdate {
-            slot: me,
-            since: LamportTime::ZERO,
-        })
+        let store = self.store.get_or_insert_default();
+        let _ = store.clock.adopt(saved.upto());
+        let before = store.get(cx.me).generation();
+        let state = saved.begin(before, run_number(cx), store.clock.tick());
+        store.unsent = Some(LamportTime::ZERO);
+        self.put_state(cx.me, state, members, cx);
+        Ok(())
     }
 
-    /// Sets or removes a key of this node. Returns the version and the message to broadcast.
-    pub(in crate::node) fn change_state(
+    pub(in crate::node) fn set_defaults(
         &mut self,
-        key: &str,
-        value: Option<&str>,
-        expires: Option<Instant>,
-
+        defaults: &BTreeMap<String, String>,
         members: &Members,
         cx: &mut Cx,
-    ) -> Result<(LamportTime, StateUpdate), CommandError> {
+    ) -> Result<(), CommandError> {
+        let own = self.state_of(cx.me).cloned().unwrap_or_default();
+        let next = own.with_defaults(defaults);
+        if next == *own {
+            return Ok(());
+        }
+        self.restore_state(&next, members, cx)
+    }
+
+    /// Writes a batch. Returns its version and the encoded changes of cluster keys, to be broadcast.
+    pub(in crate::node) fn write(
+        &mut self,
+        scope: StateScope,
+        batch: &StateBatch,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Result<(LamportTime, Vec<u8>), CommandError> {
         cx.check_running()?;
-        check_key(key)?;
-        let me = cx.me;
-        let states = self.store.get_or_insert_default();
-        let mut own = states.get(me);
-        if own.generation() == 0 {
-            own = Arc::new(own.begin(0, cx.take_seq(), LamportTime::ZERO));
+        batch.iter().try_for_each(|(key, ..)| check_key(key))?;
+        let store = self.store.get_or_insert_default();
+        let (own, version) = (store.get(cx.me), store.clock.time());
+        let next = (scope != StateScope::Cluster).then(|| own.write(batch, version, cx.now));
+        if let Some(next) = next.as_ref().filter(|it| it.size() > own.size()) {
+            check_state_size(next, cx)?;
         }
-        let version = states.clock.time();
-        let next = own.change(key, value, version, expires);
-        if value.is_some() {
-            check_state_size(&next, cx)?;
+        let changes = store.cluster.write(scope, batch, version, cx)?;
+        store.clock.tick();
+        if let Some(mut next) = next.filter(|it| it.upto() > own.upto()) {
+            if next.generation() == 0 {
+                next = next.begin(0, run_number(cx), version);
+            }
+            store.unsent.get_or_insert(own.upto());
+            self.put_state(cx.me, next, members, cx);
         }
-        self.store.get_or_insert_default().clock.tick();
-        self.put_state(me, next, members, cx);
-        Ok((
-            version,
-            StateUpdate {
-                slot: me,
-                since: own.upto(),
-            },
-        ))
+        Ok((version, changes))
+    }
+
+    pub(in crate::node) fn has_unsent(&self) -> bool {
+        self.store.as_ref().is_some_and(|it| it.unsent.is_some())
+    }
+
+    /// Returns all of this node's changes since the last call as one update, without superseded values.
+    pub(in crate::node) fn take_unsent(&mut self, cx: &Cx) -> Option<StateUpdate> {
+        let store = self.store.as_mut()?;
+        let own = store.get(cx.me);
+        let since = own.missing(own.generation(), store.unsent.take()?)?;
+        Some(StateUpdate { slot: cx.me, since })
     }
 
     /// Returns the state of a member, if any is known.

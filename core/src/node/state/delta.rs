@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::States;
+use super::{States, run_number};
 use crate::message::StateDelta;
 use crate::node::cx::Cx;
 use crate::node::members::Members;
@@ -131,11 +131,12 @@ impl States {
             return None;
         }
         let before = store.get(slot);
-        if delta.since != LamportTime::ZERO && !before.knows(delta.generation, delta.since) {
+        if before.has_gap_before(delta) {
             store.held.insert(slot, delta, cx.now);
             watch_gaps(cx);
             return None;
         }
+        store.make_room(slot, members, cx);
         let room = store.room(slot, cx);
         let mut state = merge(&before, delta, room, cx.now, cx)?;
         while let Some((generation, since, held)) = store.held.pop(slot, &state) {
@@ -155,7 +156,7 @@ impl States {
 
     /// Handles a peer's version of this node's own state. If that is from an earlier run, starts a
     /// generation above it.
-    fn on_remembered(
+    pub(super) fn on_remembered(
         &mut self,
         generation: u64,
         upto: LamportTime,
@@ -171,7 +172,7 @@ impl States {
             cx.counters.dropped_implausible += 1;
             return None;
         }
-        let state = own.begin(generation, cx.take_seq(), store.clock.tick());
+        let state = own.begin(generation, run_number(cx), store.clock.tick());
         self.put_state(cx.me, state, members, cx);
         Some(StateUpdate {
             slot: cx.me,
@@ -254,7 +255,7 @@ fn merge(
     received: Instant,
     cx: &mut Cx,
 ) -> Option<NodeState> {
-    match state.merge(delta, true, room, received) {
+    match state.merge(delta, room, received) {
         Merged::Changed(state) => {
             cx.counters.state_changes += 1;
             return Some(state);

@@ -217,3 +217,32 @@ fn a_node_sends_messages_to_itself() {
     assert_eq!(cluster.messages_at(0), [(name(0), b'a')]);
     assert_eq!(cluster.sent_by(0), [Ok(())]);
 }
+
+#[test]
+fn a_receiver_without_room_delays_a_message_and_then_refuses_it() {
+    let mut cluster = Cluster::joined(2, Config::lan());
+    cluster.nodes[1].pause_messages(true);
+    cluster.send_to(0, 1, b"a");
+    cluster.run(2 * SECOND);
+    cluster.send_to(0, 1, b"b");
+    cluster.run(SECOND / 10);
+    cluster.nodes[1].pause_messages(false);
+    cluster.run(SECOND);
+    assert_eq!(cluster.sent_by(0), [Err(StreamFailure::QueueFull), Ok(())]);
+    assert_eq!(cluster.messages_at(1), [(name(0), b'b')]);
+}
+
+#[test]
+fn slots_are_per_peer_and_cancelling_frees_one() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    let (now, sender) = (cluster.now, &mut cluster.nodes[0]);
+    let sent: Vec<_> = (0..300)
+        .flat_map(|_| sender.send("node-1", &[0; 2_000], now))
+        .collect();
+    assert!(sender.send("node-2", b"a", now).is_ok());
+    sender.cancel_send(sent[255], now);
+    assert!(sender.send("node-1", b"a", now).is_ok());
+    cluster.run(SECOND / 2);
+    assert_eq!(cluster.sent_by(0)[0], Err(StreamFailure::Cancelled));
+    assert_eq!(cluster.sent_by(0)[1..], [Ok(()); 257]);
+}

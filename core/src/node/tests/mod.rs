@@ -6,6 +6,7 @@ mod batches;
 mod broadcast;
 mod checkpoints;
 mod claims;
+mod cluster_keys;
 mod departures;
 mod digests;
 mod direct;

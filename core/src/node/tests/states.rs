@@ -4,7 +4,7 @@ use alloc::string::{String, ToString};
 
 use super::*;
 use crate::wire::native::read_packet;
-use crate::{CommandError, NodeState, Wires};
+use crate::{CommandError, NodeState, StateBatch, StateScope, Wires};
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -376,4 +376,37 @@ fn states_are_read_as_they_were_taken() {
     assert_eq!(before.get("a"), Some("1"));
     assert_eq!(before.size(), 2 + 32);
     assert_eq!(before.get("b"), None);
+}
+
+#[test]
+fn departed_members_make_room_for_live_ones() {
+    let mut cluster = Cluster::joined(
+        3,
+        Config {
+            state_total_limit: 1_000,
+            ..Config::lan()
+        },
+    );
+    cluster.set(1, "a", &"x".repeat(900));
+    cluster.nodes[1].leave(cluster.now).expect("running");
+    cluster.run(20 * SECOND);
+    assert_eq!(cluster.state(0, 1).len(), 1);
+    cluster.set(2, "a", &"x".repeat(900));
+    cluster.run(50 * MS);
+    assert_eq!(cluster.state(0, 2).len(), 1);
+}
+
+#[test]
+fn a_batch_may_remove_more_keys_than_there_are_tombstones() {
+    let mut cluster = Cluster::joined(2, Config::lan());
+    let mut batch = StateBatch::new().set("ready", "yes");
+    for key in (0..100).map(|n| n.to_string()) {
+        cluster.set(0, &key, "old");
+        batch = batch.remove(key);
+    }
+    cluster.nodes[0]
+        .write_state(StateScope::Local, &batch, cluster.now)
+        .expect("it fits");
+    cluster.run(50 * MS);
+    assert_eq!(cluster.state(1, 0), pairs([("ready", "yes")]));
 }

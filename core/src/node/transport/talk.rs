@@ -17,6 +17,7 @@ use crate::message::{IndirectPing, StreamMessage};
 use crate::node::admission::NOT_ADMITTED;
 use crate::node::bans::BANNED;
 use crate::node::cx::{Cx, Phase};
+use crate::node::direct::QUEUE_FULL;
 use crate::node::members::Members;
 use crate::wire::memberlist::{self, Unpacker};
 use crate::wire::native::{self, Frame};
@@ -198,6 +199,7 @@ impl Transport {
             StreamFailure::Undecryptable => Some("cannot decrypt: no key in common"),
             StreamFailure::Incompatible => Some("incompatible protocol versions"),
             StreamFailure::NotAdmitted => Some(BANNED),
+            StreamFailure::QueueFull => Some(QUEUE_FULL),
             StreamFailure::Declined => Some("the message is for or from nobody known here"),
             _ => None,
         };
@@ -308,6 +310,8 @@ fn fault_behind(reason: &str) -> Fault {
     let speaks_of = |word| reason.contains(word);
     if reason.starts_with(NOT_ADMITTED) {
         StreamFailure::NotAdmitted
+    } else if reason == QUEUE_FULL {
+        StreamFailure::QueueFull
     } else if ["encrypt", "decrypt", "Encrypt"].into_iter().any(speaks_of) {
         StreamFailure::Undecryptable
     } else {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Draw;
-use crate::scenario::workload::{Options, Writes};
+use crate::scenario::workload::{Message, Options, Writes};
 use crate::scenario::{
     Event, Fault, Nodes, Query, Scenario, Span, Trial, Whom, Work, Workload, effect,
 };
@@ -131,6 +131,8 @@ impl Draw {
                 size: self.pick(&[0, 16, 200, 2_000]),
                 delete: self.share(0.4),
                 ttl: self.one_in(3).then(|| self.span(100, 30_000)),
+                batch: (burst == 1).then_some(2),
+                cluster: false,
             });
             workloads.push(Workload {
                 work: self.schedule(scenario, every, operations / 3 / burst),
@@ -166,7 +168,39 @@ impl Draw {
                         .one_in(2)
                         .then(|| Nodes::range(target.saturating_sub(3), target + 1)),
                     filter_tags: odd_turns.into_iter().collect(),
-                    state: None,
+                    ..Options::default()
+                },
+            });
+        }
+        if self.one_in(4) {
+            let every = self.span(10, 3_000);
+            let state = Some(Writes {
+                keys: self.pick(&[1, 4, 16]),
+                size: self.pick(&[0, 200, 2_000]),
+                delete: self.share(0.4),
+                cluster: true,
+                ..Writes::default()
+            });
+            workloads.push(Workload {
+                work: self.schedule(scenario, every, operations / 6),
+                options: Options {
+                    state,
+                    ..Options::default()
+                },
+            });
+        }
+        if self.one_in(4) {
+            let every = self.span(10, 3_000);
+            let message = Some(Message {
+                nodes: self.senders(),
+                payload: self.pick(&[0, 1_000, 2_000]),
+            });
+            workloads.push(Workload {
+                work: self.schedule(scenario, every, 20),
+                options: Options {
+                    message,
+                    burst: Some(self.pick(&[1, 10])),
+                    ..Options::default()
                 },
             });
         }

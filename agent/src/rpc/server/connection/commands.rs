@@ -316,9 +316,12 @@ impl Connection {
         }
     }
 
-    pub(super) async fn state(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn state(&mut self, cluster: bool) -> Result<Then, Closed> {
         let request: msg::StateRequest = self.body().await?;
-        let wanted = Wanted::from(request);
+        let wanted = Wanted {
+            cluster,
+            ..Wanted::from(request)
+        };
         match self.agent.handle.states().await {
             Ok(states) => {
                 self.reply_aside(move || {
@@ -332,18 +335,21 @@ impl Connection {
         }
     }
 
-    pub(super) async fn set_state(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn set_state(&mut self, scope: StateScope) -> Result<Then, Closed> {
         let request: msg::SetStateRequest = self.body().await?;
         let ttl = match request.ttl() {
             Ok(ttl) => ttl,
             Err(why) => return self.reply(&why).await,
         };
         let delete = request.delete.unwrap_or_default();
-        let done = self.agent.change_state(request.set, delete, ttl).await;
+        let done = self
+            .agent
+            .change_state(scope, request.set, delete, ttl)
+            .await;
         self.reply_result(done).await
     }
 
-    pub(super) async fn watch_state(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn watch_state(&mut self, cluster: bool) -> Result<Then, Closed> {
         let request: msg::StateRequest = self.body().await?;
         let seq = self.header.seq;
         if self.subscriptions.contains_key(&seq) {
@@ -352,7 +358,7 @@ impl Connection {
         if let Some(full) = self.full() {
             return self.reply(&full).await;
         }
-        match self.agent.handle.watch_state(request.prefix).await {
+        match self.agent.watch_state(cluster, &request.prefix).await {
             Ok(changes) => {
                 self.reply("").await?;
                 let output = self.output.clone();

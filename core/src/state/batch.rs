@@ -1,0 +1,71 @@
+//! Writes to the key-value state.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::value::text_of;
+
+/// Whose keys a write changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum StateScope {
+    /// This node's own. Peers see the whole batch or none of it, and batches in order.
+    Local,
+    /// The cluster's. They outlive this node and have no TTL. Each key replicates independently.
+    Cluster,
+    /// Both, except that a value with a TTL is only local.
+    Both,
+}
+
+/// Writes that are accepted or refused together. The last write to a key replaces earlier ones.
+///
+/// ```
+/// let batch = serf_core::StateBatch::new().set("shard", "7").set_bytes("filter", &[0xff, 0]).remove("idle");
+/// assert_eq!(batch.iter().count(), 3);
+/// ```
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[must_use]
+pub struct StateBatch {
+    writes: BTreeMap<String, Option<String>>,
+    ttl: Option<Duration>,
+}
+
+impl StateBatch {
+    /// Creates an empty batch.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Sets a key to a text.
+    pub fn set(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.writes.insert(key.into(), Some(value.into()));
+        self
+    }
+
+    /// Sets a key to bytes, which [`StateValue::bytes`](crate::StateValue::bytes) returns. Unless they
+    /// are UTF-8, they count a third more against the size limits.
+    pub fn set_bytes(self, key: impl Into<String>, value: &[u8]) -> Self {
+        self.set(key, text_of(value))
+    }
+
+    /// Removes a key.
+    pub fn remove(mut self, key: impl Into<String>) -> Self {
+        self.writes.insert(key.into(), None);
+        self
+    }
+
+    /// Makes all values of the batch expire after `ttl`, unless they are set again.
+    pub fn ttl(mut self, ttl: impl Into<Option<Duration>>) -> Self {
+        self.ttl = ttl.into();
+        self
+    }
+
+    /// Returns each key with its value (`None` to remove it) and its TTL.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, Option<&str>, Option<Duration>)> {
+        let writes = self.writes.iter();
+        writes.map(|(key, value)| (key.as_str(), value.as_deref(), value.as_ref().and(self.ttl)))
+    }
+}

@@ -1,0 +1,119 @@
+//! Turns successive snapshots into changes of single keys.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use serf_core::{ClusterState, Name, NodeState, StateScope, StateValue};
+
+use super::{All, StateSnapshot, States};
+use crate::error::Stopped;
+
+/// A change to one key, yielded by [`StateChanges`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StateChange {
+    /// The member that owns the key. For a cluster key, the member that last set it.
+    pub member: Name,
+    /// The key.
+    pub key: String,
+    /// The new value, or `None` if the key was removed or expired, or its member was reaped.
+    pub value: Option<String>,
+}
+
+/// Changes under a key prefix, returned by [`Handle::watch_state`](crate::Handle::watch_state).
+#[derive(Debug)]
+pub struct StateChanges {
+    states: States,
+    scope: StateScope,
+    prefix: String,
+    /// What has been told so far.
+    told: Arc<StateSnapshot>,
+    waiting: VecDeque<StateChange>,
+}
+
+impl StateChanges {
+    pub(crate) fn new(states: States, scope: StateScope, prefix: String) -> Self {
+        let mut changes = Self {
+            states,
+            scope,
+            prefix,
+            told: Arc::default(),
+            waiting: VecDeque::new(),
+        };
+        changes.look();
+        changes
+    }
+
+    /// Waits for the next change, starting with the existing values. A slow reader may skip
+    /// intermediate values, but always receives the latest.
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Errors
+    /// Fails once the node has stopped and all changes have been read.
+    pub async fn next(&mut self) -> Result<StateChange, Stopped> {
+        loop {
+            if let Some(change) = self.waiting.pop_front() {
+                return Ok(change);
+            }
+            self.states.changed().await?;
+            self.look();
+        }
+    }
+
+    /// Compares what there is with what has been told.
+    fn look(&mut self) {
+        let now = self.states.snapshot();
+        let before = std::mem::replace(&mut self.told, Arc::clone(&now));
+        if self.scope == StateScope::Local {
+            self.compare_members(&before.members, &now.members);
+        } else if !Arc::ptr_eq(&before.cluster, &now.cluster) {
+            self.compare_cluster(&before.cluster, &now.cluster);
+        }
+    }
+
+    fn compare_cluster(&mut self, old: &ClusterState, new: &ClusterState) {
+        let set = new
+            .iter()
+            .filter(|(key, (_, value))| old.get(key) != Some(value.text()));
+        let deleted = old.iter().filter(|(key, _)| new.get(key).is_none());
+        let watched = set
+            .chain(deleted)
+            .filter(|(key, _)| key.starts_with(&self.prefix));
+        self.waiting
+            .extend(watched.map(|(key, (writer, _))| StateChange {
+                member: writer.clone(),
+                key: key.to_owned(),
+                value: new.get(key).map(str::to_owned),
+            }));
+    }
+
+    fn compare_members(&mut self, before: &All, now: &All) {
+        let none = Arc::default();
+        for (member, state) in now {
+            let old = before.get(member).unwrap_or(&none);
+            if !Arc::ptr_eq(old, state) {
+                self.compare(member, old, state);
+            }
+        }
+        for (member, old) in before.iter().filter(|(name, _)| !now.contains_key(*name)) {
+            self.compare(member, old, &none);
+        }
+    }
+
+    fn compare(&mut self, member: &Name, old: &NodeState, new: &NodeState) {
+        let change = |key: &str, value: Option<&str>| StateChange {
+            member: member.clone(),
+            key: key.to_owned(),
+            value: value.map(str::to_owned),
+        };
+        let watched = |(key, _): &(&str, &StateValue)| key.starts_with(&self.prefix);
+        let set = new.iter().filter(watched);
+        let set = set.filter(|(key, value)| old.get(key) != Some(value.text()));
+        let gone = old.iter().filter(watched);
+        let gone = gone.filter(|(key, _)| new.get(key).is_none());
+        let changes = set.map(|(key, value)| change(key, Some(value.text())));
+        let changes = changes.chain(gone.map(|(key, _)| change(key, None)));
+        self.waiting.extend(changes);
+    }
+}

@@ -1,0 +1,120 @@
+//! Direct messages under load, on every adapter.
+
+#![allow(missing_docs, reason = "the names of the tests say it")]
+
+use std::future::poll_fn;
+use std::net::{TcpListener, UdpSocket};
+use std::task::Poll;
+use std::time::Duration;
+
+use futures_lite::future::poll_once;
+use serf_runtime::{Config, Event, Events, Handle, Options, SendError, StreamFailure};
+
+use crate::harness::{Runtime, eventually, options, within};
+
+/// Returns options with which no member is declared failed during a test.
+fn patient(name: &str) -> Options {
+    options(name).config(Config {
+        probe_interval: Duration::from_secs(60),
+        ..Config::lan()
+    })
+}
+
+async fn joined<R: Runtime>(options: Options, seed: &Handle) -> Handle {
+    let node = R::bind(options).await.unwrap();
+    node.join_addrs(&[seed.bind_addr()]).await.unwrap();
+    node
+}
+
+async fn next_message<R: Runtime>(events: &mut Events) -> Vec<u8> {
+    loop {
+        let event = within::<R, _>("a message should come", events.next()).await;
+        if let Ok(Event::Message { payload, .. }) = event.unwrap() {
+            return payload.to_vec();
+        }
+    }
+}
+
+/// Sends `count` messages at once, all of which must succeed.
+async fn burst(sender: &Handle, to: &str, payload: &[u8], count: usize) {
+    let mut sends: Vec<_> = (0..count)
+        .map(|_| Box::pin(sender.send(to, payload)))
+        .collect();
+    poll_fn(|cx| {
+        sends.retain_mut(|it| it.as_mut().poll(cx).map(Result::unwrap).is_pending());
+        if sends.is_empty() {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
+    })
+    .await;
+}
+
+pub async fn every_acknowledged_message_reaches_a_slow_application<R: Runtime>() {
+    let receiver = R::bind(Options {
+        event_capacity: 1,
+        ..patient("receiver")
+    })
+    .await
+    .unwrap();
+    let mut events = receiver.events();
+    let sender = joined::<R>(patient("sender"), &receiver).await;
+    for _ in 0..16 {
+        burst(&sender, "receiver", b"job", 64).await;
+        receiver.set_state("noise", "").await.unwrap();
+    }
+    let full = SendError::Unacknowledged(StreamFailure::QueueFull);
+    assert_eq!(sender.send("receiver", &[0; 2_000]).await, Err(full));
+    for _ in 0..1_024 {
+        assert_eq!(next_message::<R>(&mut events).await, b"job");
+    }
+    sender.send("receiver", b"more").await.unwrap();
+    assert_eq!(next_message::<R>(&mut events).await, b"more");
+}
+
+pub async fn a_burst_of_large_messages_arrives_whole<R: Runtime>() {
+    let receiver = R::bind(patient("receiver")).await.unwrap();
+    let sender = joined::<R>(patient("sender"), &receiver).await;
+    within::<R, _>("the burst", burst(&sender, "receiver", &[1; 2_000], 200)).await;
+    let counters = receiver.stats().await.unwrap().counters;
+    assert_eq!((counters.messages, counters.refused_streams), (200, 0));
+}
+
+pub async fn a_hung_member_blocks_no_other_and_dropped_sends_free_their_slots<R: Runtime>() {
+    let sender = R::bind(patient("sender")).await.unwrap();
+    let _well = joined::<R>(patient("well"), &sender).await;
+    let hung = joined::<R>(patient("hung"), &sender).await;
+    hung.shutdown().await;
+    let _mute = (
+        UdpSocket::bind(hung.bind_addr()),
+        TcpListener::bind(hung.bind_addr()),
+    );
+    for sent in 1..=300 {
+        assert_eq!(poll_once(sender.send("hung", b"request")).await, None);
+        assert_eq!(sender.stats().await.unwrap().counters.messages_sent, sent);
+    }
+    sender.send("well", b"request").await.unwrap();
+}
+
+pub async fn a_node_with_a_fixed_seed_can_restart<R: Runtime>() {
+    let peer = R::bind(patient("peer")).await.unwrap();
+    let mut events = peer.events();
+    let mut options = patient("node").seed([7; 32]);
+    for run in ["first", "second", "third"] {
+        let node = R::bind(options.clone()).await.unwrap();
+        options.bind = node.bind_addr().to_string();
+        node.set_state("run", run).await.unwrap();
+        node.join_addrs(&[peer.bind_addr()]).await.unwrap();
+        node.send("peer", run.as_bytes()).await.unwrap();
+        assert_eq!(next_message::<R>(&mut events).await, run.as_bytes());
+        eventually::<R>("the new state should arrive", async || {
+            peer.state("node")
+                .await
+                .unwrap()
+                .is_some_and(|it| it.get("run") == Some(run))
+        })
+        .await;
+        node.shutdown().await;
+    }
+}
