@@ -224,7 +224,10 @@ impl Log {
     }
 
     fn record_with(&self, level: Level, component: &str, message: &str, fields: &[StoredField]) {
-        let end = message.char_indices().nth(MAX_MESSAGE);
+        let long = message.len() > MAX_MESSAGE;
+        let end = long
+            .then(|| message.char_indices().nth(MAX_MESSAGE))
+            .flatten();
         let message = end.map_or(message, |(end, _)| &message[..end]);
         let line = self.line(level, component, message, fields);
         let mut state = self.state();

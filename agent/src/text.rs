@@ -7,6 +7,9 @@ use std::fmt::Write as _;
 
 /// The text on one line: characters that do something are written as in `\n` or `\u{1b}`.
 pub(crate) fn line(text: &str) -> Cow<'_, str> {
+    if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+        return Cow::Borrowed(text);
+    }
     escape(text, acts)
 }
 

@@ -126,9 +126,14 @@ pub(crate) struct Asker(Sender<Command>);
 
 impl Asker {
     pub(crate) async fn ask<T>(&self, kind: impl FnOnce(Reply<T>) -> Kind) -> Result<T, Stopped> {
+        self.submit(kind).await.recv().await.map_err(|_| Stopped)
+    }
+
+    /// Queues a command and returns the channel of its reply, which closes if the node stops.
+    pub(crate) async fn submit<T>(&self, kind: impl FnOnce(Reply<T>) -> Kind) -> Receiver<T> {
         let (reply, answer) = bounded(1);
-        self.tell(kind(Reply(reply))).await?;
-        answer.recv().await.map_err(|_| Stopped)
+        let _ = self.tell(kind(Reply(reply))).await;
+        answer
     }
 
     pub(crate) async fn tell(&self, kind: Kind) -> Result<(), Stopped> {

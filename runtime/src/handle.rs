@@ -152,6 +152,31 @@ impl Handle {
             .await?
     }
 
+    /// Broadcasts several events in order, each given as name, payload and `coalesce`.
+    ///
+    /// This is faster than awaiting [`user_event`](Self::user_event) for each, because the events reach
+    /// the node together. It returns one result per event; a refused event does not stop the others.
+    pub async fn user_events(
+        &self,
+        events: &[(&str, &[u8], bool)],
+    ) -> Vec<Result<LamportTime, CallError>> {
+        let mut replies = Vec::with_capacity(events.len());
+        for &(name, payload, coalesce) in events {
+            let event = UserEvent {
+                name: name.to_owned(),
+                payload: payload.to_owned(),
+                coalesce,
+            };
+            let command = |reply| Kind::UserEvent(event, reply);
+            replies.push(self.shared.asker.submit(command).await);
+        }
+        let mut results = Vec::with_capacity(replies.len());
+        for reply in replies {
+            results.push(reply.recv().await.unwrap_or_else(|_| Err(Stopped.into())));
+        }
+        results
+    }
+
     /// Sends a message of up to 8 MiB to one member and waits for the acknowledgement.
     ///
     /// The member receives it once as [`Event::Message`](serf_core::Event::Message). A message that

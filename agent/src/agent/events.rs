@@ -349,6 +349,8 @@ fn log(event: &Event) {
             "Missed the user events of the times {from} to {}: it is too late to take them",
             until.before(1)
         ),
+        // `publish` logs it, without the payload.
+        Event::User(_) => {}
         other => tracing::debug!(target: "serf", "{other:?}"),
     }
 }

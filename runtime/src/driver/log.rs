@@ -93,6 +93,8 @@ pub(super) fn event(event: &Event) {
         Event::Message { from, payload } => {
             debug!(target: TARGET, from = from.as_str(), bytes = payload.len(), "message");
         }
+        // Formatting these would cost more than delivering them.
+        Event::User(_) | Event::StateChanged { .. } => {}
         other => debug!(target: TARGET, event = ?other, "event"),
     }
 }

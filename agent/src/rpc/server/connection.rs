@@ -1,9 +1,10 @@
 //! One client: reads its commands, carries them out one after another, answers.
 
 mod commands;
+mod events;
 mod services;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
@@ -60,6 +61,8 @@ pub(super) struct Connection {
     /// Who it is, for the log.
     peer: String,
     frames: FrameReader<Source>,
+    /// Values that were taken from `frames` ahead of their turn.
+    peeked: VecDeque<Result<Value, Malformed>>,
     /// By when the request that has begun must be here whole, or a stranger be none any more.
     deadline: Option<Instant>,
     output: Output,
@@ -102,6 +105,7 @@ impl Connection {
             agent,
             peer,
             frames: FrameReader::new(source, Limits::STRANGER),
+            peeked: VecDeque::new(),
             deadline: Some(in_time()),
             output: Output::new(sink),
             header: msg::RequestHeader::default(),
@@ -150,6 +154,9 @@ impl Connection {
     /// The next header or body, or `None` when the client has gone. Notices clients that do not
     /// take the records of their subscriptions.
     async fn next_value(&mut self) -> Result<Option<Value>, Closed> {
+        if let Some(value) = self.peeked.pop_front() {
+            return Ok(Some(value?));
+        }
         let server = Arc::clone(&self.server);
         let mut needed = pin!(server.places.needed(self.is_stranger()));
         loop {

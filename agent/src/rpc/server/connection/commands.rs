@@ -108,26 +108,6 @@ impl Connection {
         self.reply_result(done).await
     }
 
-    pub(super) async fn user_event(&mut self) -> Result<Then, Closed> {
-        let msg::EventRequest {
-            name,
-            payload,
-            coalesce,
-        } = self.body().await?;
-        let Bytes(payload) = payload.unwrap_or_default();
-        tracing::debug!(
-            target: "agent",
-            "Requesting user event send: {name}. Coalesced: {coalesce}. Payload: {:?}",
-            String::from_utf8_lossy(&payload)
-        );
-        let sent = self.agent.handle.user_event(&name, &payload, coalesce);
-        let sent = sent.await;
-        if let Err(error) = &sent {
-            tracing::warn!(target: "agent", "failed to send user event: {error}");
-        }
-        self.reply_result(sent).await
-    }
-
     pub(super) async fn stream(&mut self) -> Result<Then, Closed> {
         let request: msg::StreamRequest = self.body().await?;
         let seq = self.header.seq;

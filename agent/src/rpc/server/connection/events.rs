@@ -1,0 +1,63 @@
+//! The `event` command. Pipelined events reach the node together, so that they share its packets.
+
+use super::{Closed, Connection, Then};
+use crate::rpc::codec::Decode as _;
+use crate::rpc::protocol::{self as msg, command};
+
+/// Events that are submitted together.
+const MAX_BATCH_EVENTS: usize = 64;
+
+impl Connection {
+    pub(super) async fn user_event(&mut self) -> Result<Then, Closed> {
+        let first: msg::EventRequest = self.body().await?;
+        let mut requests = vec![(self.header.seq, first)];
+        while requests.len() < MAX_BATCH_EVENTS
+            && let Some(request) = self.buffered_event()
+        {
+            self.agent.telemetry.count("agent.ipc.command");
+            requests.push((self.header.seq, request));
+        }
+        let mut events = Vec::with_capacity(requests.len());
+        for (_, request) in &requests {
+            let (name, coalesce) = (request.name.as_str(), request.coalesce);
+            let payload = request.payload.as_ref().map_or(&[][..], |it| &it.0);
+            tracing::debug!(
+                target: "agent",
+                "Requesting user event send: {name}. Coalesced: {coalesce}. Payload: {:?}",
+                String::from_utf8_lossy(payload)
+            );
+            events.push((name, payload, coalesce));
+        }
+        let results = self.agent.handle.user_events(&events).await;
+        let mut replies = Vec::new();
+        for ((seq, _), result) in requests.iter().zip(results) {
+            let error = result.err().map(|it| it.to_string()).unwrap_or_default();
+            if !error.is_empty() {
+                tracing::warn!(target: "agent", "failed to send user event: {error}");
+            }
+            replies.extend(msg::response(*seq, &error, None));
+        }
+        self.output.write(&replies).await?;
+        Ok(Then::Continue)
+    }
+
+    /// Takes the next request if it has been read whole and is a valid event. Anything else is left
+    /// for the connection's main loop.
+    fn buffered_event(&mut self) -> Option<msg::EventRequest> {
+        let mut header = self.header.clone();
+        header.update(self.peek()?).ok()?;
+        if header.command != command::EVENT {
+            return None;
+        }
+        let request = msg::EventRequest::decode(self.peek()?).ok()?;
+        self.peeked.clear();
+        self.header = header;
+        Some(request)
+    }
+
+    fn peek(&mut self) -> Option<super::Value> {
+        let value = self.frames.buffered().transpose()?;
+        self.peeked.push_back(value.clone());
+        value.ok()
+    }
+}
