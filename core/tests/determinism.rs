@@ -171,4 +171,4 @@ fn a_recorded_run_repeats_action_by_action() {
     assert_eq!(first, EXPECTED, "in hexadecimal: {first:#x}");
 }
 
-const EXPECTED: u64 = 0xd9ba_078a_8fd8_c336;
+const EXPECTED: u64 = 0x929c_b84d_1701_0f8a;

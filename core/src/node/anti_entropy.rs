@@ -20,13 +20,14 @@ use serde::{Deserialize, Serialize};
 use self::healing::Healing;
 pub(super) use self::join::Join;
 use super::cx::Cx;
-use super::members::Members;
+use super::members::{Members, same_endpoint};
 use super::timers::Timer;
 use crate::config::Params;
+use crate::message::RawName;
 use crate::rng::{Purpose, Rng};
 use crate::swim::record::State;
 use crate::swim::scaling;
-use crate::time::nanos;
+use crate::time::{Instant, nanos};
 use crate::wire::Wire;
 
 /// The exchanges of state.
@@ -36,6 +37,7 @@ pub(super) struct AntiEntropy {
     /// The pause before the last early exchange after a join.
     early: Duration,
     healing: Healing,
+    next_namesake: Instant,
     joins: Vec<Join>,
     /// Of the joins that somebody has answered, the latest first; and on which wire to dial each.
     seeds: Vec<(SocketAddr, Wire)>,
@@ -47,6 +49,7 @@ impl AntiEntropy {
         Self {
             early: params.push_pull_interval,
             healing: Healing::default(),
+            next_namesake: Instant::ZERO,
             joins: Vec::new(),
             seeds: Vec::new(),
             rng: Rng::new(seed, Purpose::Sync),
@@ -117,6 +120,24 @@ impl AntiEntropy {
             let at = cx.now + Duration::from_nanos(wait);
             cx.timers.set(Timer::PushPull, at);
         }
+    }
+
+    /// Returns true, at most once per interval, if a peer at `addr` uses the name of another live
+    /// member. Repair is addressed by name, so only a push/pull shows that peer the conflict.
+    pub(super) fn should_dial_namesake(
+        &mut self,
+        name: RawName<'_>,
+        addr: SocketAddr,
+        members: &Members,
+        cx: &Cx,
+    ) -> bool {
+        let holder = members.named(name).filter(|it| it.state() == State::Alive);
+        let due = self.next_namesake <= cx.now
+            && holder.is_some_and(|it| !same_endpoint(it.profile.addr, addr));
+        if due {
+            self.next_namesake = cx.now + cx.params.push_pull_interval;
+        }
+        due
     }
 
     /// A random number, to choose whom to dial.

@@ -124,7 +124,9 @@ impl Dissemination {
             if eligible {
                 let counts = alone || record.state() == State::Alive;
                 let accused = cx.params.lifeguard.buddy && record.state() != State::Alive;
-                let to = cx.dest(&record.profile);
+                let mut to = cx.dest(&record.profile);
+                // After a mass failure, much of the gossip goes to members that will never read it.
+                to.news &= counts || healing || !self.follows_storm(members, cx);
                 let offer = self.storm.offers > 0 && to.tree;
                 self.storm.offers = self.storm.offers.saturating_sub(counts.into());
                 let gossip = Output::Gossip {

@@ -10,7 +10,7 @@ use super::cx::Phase;
 use super::detector::Acked;
 use super::direct::direct_seq;
 use super::transport::outbox::Output;
-use super::transport::streams::Role;
+use super::transport::streams::{Purpose, Role};
 use super::transport::talk::{self, Closed, Progress};
 use super::transport::wires::{Dest, given_or};
 use crate::action::{StreamFailure, StreamId, StreamInput};
@@ -223,11 +223,18 @@ impl Node {
         let to = given_or(ping.source, from);
         let (checksums, digest) = (self.repair.received.take(), self.compat.digest.take());
         if let Some(theirs) = checksums {
-            self.on_checksums(theirs, |node| {
+            let differ = self.on_checksums(theirs, |node| {
                 node.members
                     .named(ping.source_name)
                     .filter(|it| it.profile.addr == to)
             });
+            if differ
+                && self
+                    .sync
+                    .should_dial_namesake(ping.source_name, to, &self.members, &self.cx)
+            {
+                self.exchange(Purpose::Periodic, (to, wire));
+            }
         }
         if let Some(theirs) = digest {
             let own = (self.members_checksum(), &self.serf.events);
@@ -254,7 +261,6 @@ impl Node {
                 ..to
             },
             told,
-
             forwarded: false,
         });
     }

@@ -105,20 +105,24 @@ impl Node {
     }
 
     /// Sends a summary of each topic that differs. `peer` looks the member up, which is seldom needed.
+    /// Returns true if the members differ.
     #[inline]
     pub(super) fn on_checksums(
         &mut self,
         theirs: Checksums,
         peer: impl Fn(&Self) -> Option<&Record>,
-    ) {
+    ) -> bool {
         let Some(own) = self.compared_checksums() else {
-            return;
+            return false;
         };
+        let mut members_differ = false;
         for topic in self.repair.compare(own, theirs, &self.cx) {
+            members_differ |= topic == Topic::Members;
             if let Some(peer) = self.repair_peer(peer(self)) {
                 self.send_summary(&peer, topic);
             }
         }
+        members_differ
     }
 
     /// Repairs, in both directions, what still differs after a push/pull that this node started.

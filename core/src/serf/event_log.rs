@@ -243,6 +243,12 @@ impl EventLog {
         }
         self.advance(origin, last).absent = seen;
         if last >= self.floor || seen > Some(self.floor_set) {
+            // Without a cursor, the range would start at the beginning of time.
+            let first = if first.get() == 1 && last >= self.floor {
+                first.max(self.floor)
+            } else {
+                first
+            };
             self.released.push(Released::Missed(first..last.after(1)));
         }
     }

@@ -190,8 +190,8 @@ impl Check for Traffic {
 
             let in_datagrams = protocol_rate(&host.params, 20.0) + 16.0 * work;
             let in_both = in_datagrams + 8.0 * state + 2.0 * scheduled + repair;
-            // Delta repair travels in datagrams.
-            let deltas = repair.min(8.0 * state);
+            // Delta repair, and the copies that bypass relays, travel in datagrams.
+            let deltas = repair.min(8.0 * state + 2.0 * nodes * work);
             let verdict = match self.limit {
                 Some(limit) => self.judge(rate, limit as f64, BOTH),
                 None => self

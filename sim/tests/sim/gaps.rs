@@ -75,10 +75,11 @@ fn where_nothing_is_lost_nobody_says_that_it_missed_anything() -> Result<(), Fai
     Ok(())
 }
 
-/// With plain gossip, more events are in flight than the buffer holds.
+/// With plain gossip, more events are in flight than the buffer holds. With one sender, each time
+/// stands for exactly one event.
 #[test]
 fn where_events_are_lost_each_time_is_told_or_named_and_none_is_both() -> Result<(), Failure> {
-    let (event_buffer, senders) = (16, 2);
+    let (event_buffer, senders) = (16, 1);
     let pause = Duration::from_millis(5);
     let world = busy(35, (event_buffer, 0), 0.2, 2_000, senders, pause)?;
     let mut named = 0;

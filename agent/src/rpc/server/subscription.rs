@@ -272,6 +272,8 @@ mod tests {
     async fn a_monitor_that_was_slow_is_told_of_its_losses_once_and_goes_on() {
         let log = Log::new(Level::Err, Format::Text, None);
         let _recording = log.install_here();
+        // With a single dispatcher, `tracing` lets the first thread to reach a call site disable it.
+        let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::default());
         let (_, lines) = log.subscribe();
         let mut feed = Feed::new(lines, "log");
         for n in 0..KEPT + 100 {

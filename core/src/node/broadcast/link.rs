@@ -32,6 +32,9 @@ const BACKOFF_TIMEOUTS: u8 = 3;
 /// Transmissions after which an item is dropped.
 const MAX_ATTEMPTS: u8 = 8;
 
+/// The same for a copy that bypasses a relay. If the fault is local, there is one for every member.
+const MAX_BYPASS_ATTEMPTS: u8 = 4;
+
 /// Probe intervals after which an item is dropped.
 pub(super) const LIFETIME_PROBES: u32 = 5;
 
@@ -58,6 +61,7 @@ pub(in crate::node) struct Item {
     pub(super) command: Option<CommandId>,
     pub(super) created: Instant,
     attempts: u8,
+    max_attempts: u8,
 }
 
 impl Item {
@@ -70,6 +74,7 @@ impl Item {
             command: None,
             created,
             attempts: 0,
+            max_attempts: MAX_ATTEMPTS,
         }
     }
 
@@ -85,6 +90,7 @@ impl Item {
         (self.span, self.members) = (0, 0);
         let copy = Self {
             attempts: 0,
+            max_attempts: MAX_BYPASS_ATTEMPTS,
             ..self.clone()
         };
         Some((copy, sector))
@@ -236,7 +242,7 @@ impl Link {
             if item.attempts >= SILENT_TIMEOUTS {
                 reclaimed.extend(item.reclaim(position));
             }
-            if item.attempts < MAX_ATTEMPTS {
+            if item.attempts < item.max_attempts {
                 self.queued_bytes += item.size;
                 self.queue.push_front(item);
             } else {

@@ -134,6 +134,13 @@ impl Dissemination {
         cx.now < self.storm.until && batches_suffice(members, cx)
     }
 
+    /// Returns true during a burst, and for as long afterwards as its dead members receive gossip.
+    pub(in crate::node) fn follows_storm(&self, members: &Members, cx: &Cx) -> bool {
+        self.storm.until != Instant::ZERO
+            && cx.now < self.storm.until + cx.params.gossip_to_dead
+            && batches_suffice(members, cx)
+    }
+
     /// Whether there is more to pass on than packets are good for.
     pub(in crate::node) fn has_much(&self, members: &Members, cx: &Cx) -> bool {
         self.updates.len().max(self.queues.intents.len()) > MUCH_NEWS || self.is_storm(members, cx)
