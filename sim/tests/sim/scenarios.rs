@@ -99,7 +99,7 @@ fn built_in_scenarios_fail_without_what_they_rely_on() {
             &[("network.mtu", "500"), ("config.push_pull_interval", "0s")],
         ),
         ("s35-fetched-events", &[("network.mtu", "500")]),
-        ("s36-mixed-wires", &[("network.mtu", "200")]),
+        ("s36-mixed-wires", &[("network.mtu", "150")]),
         (
             "s41-few-nodes",
             &[("config.indirect_checks", "0"), NONE_FAILS],
