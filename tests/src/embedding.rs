@@ -13,7 +13,7 @@ use serf_runtime::{
     StreamFailure,
 };
 
-use crate::harness::{Runtime, cluster, eventually, join, options, sees, start, within};
+use crate::harness::{Runtime, cluster, eventually, join, options, released, sees, start, within};
 
 pub async fn a_node_that_loses_its_name_ends_with_the_reason<R: Runtime>() {
     let [a, b, _c] = cluster::<R, 3>(["a", "b", "c"]).await;
@@ -36,6 +36,7 @@ pub async fn a_join_goes_on_until_a_seed_is_there<R: Runtime>() {
     let place = start::<R>("place").await;
     let seed = place.bind_addr();
     place.shutdown().await;
+    released::<R>(seed).await;
     let refused = early.join_addrs(&[seed]).await.unwrap_err();
     assert!(
         refused.to_string().contains("connection refused"),

@@ -2,7 +2,6 @@
 
 #![allow(missing_docs, reason = "the names of the tests say it")]
 
-use std::net::{TcpStream, UdpSocket};
 use std::time::Duration;
 
 use futures_lite::future;
@@ -11,7 +10,9 @@ use serf_runtime::{
     Status, Stopped, Tags,
 };
 
-use crate::harness::{Runtime, cluster, eventually, join, loopback, options, sees, start, within};
+use crate::harness::{
+    Runtime, cluster, eventually, join, loopback, options, released, sees, start, within,
+};
 
 /// The next user event, as time, name and payload.
 async fn hears_user_event<R: Runtime>(events: &mut Events) -> (u64, String, Vec<u8>) {
@@ -186,13 +187,10 @@ pub async fn shutdown_closes_the_sockets<R: Runtime>() {
     let [a, b] = cluster::<R, 2>(["a", "b"]).await;
     let addr = b.bind_addr();
     b.shutdown().await;
-    UdpSocket::bind(addr).expect("the UDP port should be free");
-    let refused = TcpStream::connect(addr).expect_err("nobody should listen");
-    assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
+    released::<R>(addr).await;
     let addr = a.bind_addr();
     within::<R, _>("leaving", a.leave()).await.unwrap();
-    let again = R::bind(options("a").bind(addr.to_string())).await.unwrap();
-    assert_eq!(again.bind_addr(), addr);
+    released::<R>(addr).await;
 }
 
 pub async fn dropping_the_last_handle_stops_the_node<R: Runtime>() {
@@ -203,7 +201,7 @@ pub async fn dropping_the_last_handle_stops_the_node<R: Runtime>() {
     drop(a);
     let ended = async { while events.next().await.is_some() {} };
     within::<R, _>("events should end", ended).await;
-    UdpSocket::bind(addr).expect("the UDP port should be free");
+    released::<R>(addr).await;
 }
 
 pub async fn calls_from_many_tasks_are_all_answered<R: Runtime>() {

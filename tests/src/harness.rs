@@ -1,5 +1,6 @@
 //! What tests of any adapter need: a runtime, addresses, settings, patience.
 
+use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
 
 use futures_lite::future;
@@ -47,6 +48,15 @@ pub async fn eventually<R: Runtime>(what: &str, mut holds: impl AsyncFnMut() -> 
         }
     };
     within::<R, _>(what, asking).await;
+}
+
+/// Waits until the address of a stopped node can be bound again.
+///
+/// A process that another test is spawning holds a copy of every socket until it executes.
+/// `tests/leaks.rs` spawns none, and checks that an address is free at once.
+pub(crate) async fn released<R: Runtime>(addr: SocketAddr) {
+    let free = async || UdpSocket::bind(addr).is_ok() && TcpListener::bind(addr).is_ok();
+    eventually::<R>("the address should be free", free).await;
 }
 
 /// Settings under which failures show within a second.

@@ -11,7 +11,9 @@ use serf_runtime::{
     Query, QueryParams, RespondError, SeedFailureReason, Status, StreamFailure, Tags,
 };
 
-use crate::harness::{Runtime, cluster, eventually, join, member, options, sees, start, within};
+use crate::harness::{
+    Runtime, cluster, eventually, join, member, options, released, sees, start, within,
+};
 
 /// The next query that the application is asked.
 async fn is_asked<R: Runtime>(events: &mut Events) -> Query {
@@ -252,6 +254,7 @@ pub async fn s_27_a_node_with_a_snapshot_finds_back_and_hears_what_it_missed<R: 
     assert!(text.contains("event-clock: 1"), "{text}");
 
     a.user_event("meanwhile", b"", false).await.unwrap();
+    released::<R>(b.bind_addr()).await;
     let (b, mut events) = R::bind_with_events(with_snapshot()).await.unwrap();
     assert_eq!(is_told::<R>(&mut events).await, "meanwhile");
     sees::<R>(&b, "a", Status::Alive).await;
@@ -259,6 +262,7 @@ pub async fn s_27_a_node_with_a_snapshot_finds_back_and_hears_what_it_missed<R: 
 
     // Who leaves of its own will stays away.
     b.leave().await.unwrap();
+    released::<R>(b.bind_addr()).await;
     let b = R::bind(with_snapshot()).await.unwrap();
     assert_eq!(member(&b, "a").await, None);
 }

@@ -18,7 +18,8 @@ use serf_runtime::{
 };
 
 use crate::harness::{
-    Runtime, cluster, eventually, fast, hears, join, loopback, member, options, sees, start, within,
+    Runtime, cluster, eventually, fast, hears, join, loopback, member, options, released, sees,
+    start, within,
 };
 use crate::populous::{MEMBERS, exchange_state, first_words, populous};
 use crate::proxy::{Fault, Way, proxy};
@@ -285,6 +286,7 @@ pub async fn s_50_what_was_meant_for_a_node_that_is_gone_does_no_harm<R: Runtime
     let mut events = b.events();
     let addr = a.bind_addr();
     a.shutdown().await;
+    released::<R>(addr).await;
     // Somebody else takes the address over while b still asks for the old holder.
     let c = R::bind(options("c").bind(addr.to_string())).await.unwrap();
     hears::<R>(&mut events, Failed, "a").await;

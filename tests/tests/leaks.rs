@@ -5,7 +5,7 @@
 
 use std::fs;
 use std::io::Write as _;
-use std::net::{TcpStream, UdpSocket};
+use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use serf_runtime::adapter::tasks;
@@ -16,6 +16,12 @@ use serf_tests::{Runtime, eventually, options};
 fn held() -> (usize, usize) {
     let count = |dir| fs::read_dir(dir).unwrap().count();
     (count("/proc/self/fd"), count("/proc/self/task"))
+}
+
+fn assert_closed(addr: SocketAddr) {
+    UdpSocket::bind(addr).expect("the UDP port should be free");
+    let refused = TcpStream::connect(addr).expect_err("nobody should listen");
+    assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
 }
 
 /// Nodes that end in every way, with streams in every state.
@@ -53,7 +59,9 @@ async fn nodes_come_and_go<R: Runtime>() {
     let (joined, ()) = futures_lite::future::zip(b.join(&to), stopping).await;
     assert!(joined.is_err());
     c.leave().await.unwrap();
+    assert_closed(c.bind_addr());
     a.shutdown().await;
+    assert_closed(a.bind_addr());
     drop((silent, talking));
     for node in [a, b, c] {
         node.stopped().await;
