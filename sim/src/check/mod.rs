@@ -1,6 +1,6 @@
 //! Invariants that are checked while a world runs.
 //!
-//! All checks except [`KeyValues`], [`ClusterKeys`] and [`Messages`] are on by default; see
+//! All checks except [`KeyValues`], [`ClusterKeys`], [`Freshness`] and [`Messages`] are on by default; see
 //! [`Builder::unchecked`](crate::Builder::unchecked). They never affect the simulation, and they
 //! work incrementally, so they scale to 10,000 nodes. [`World::tallies`](crate::World::tallies)
 //! shows how much each one judged.
@@ -13,6 +13,7 @@ mod deadlines;
 mod delivery;
 mod differences;
 mod false_failures;
+mod freshness;
 mod incarnations;
 mod key_values;
 mod ledger;
@@ -47,6 +48,7 @@ pub use deadlines::Deadlines;
 pub use delivery::Delivery;
 pub use differences::Differences;
 pub use false_failures::FalseFailures;
+pub use freshness::Freshness;
 pub use incarnations::Incarnations;
 pub use key_values::KeyValues;
 pub(crate) use ledger::{Ledger, Receipt};

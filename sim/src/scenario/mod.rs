@@ -156,7 +156,11 @@ impl Scenario {
     /// See [`Scenario::parse`].
     pub fn parse_with(text: &str, overrides: &[(&str, &str)]) -> Result<Self, Invalid> {
         let trial = Trial::parse_with(text, overrides)?;
-        if trial.region_tags || !trial.workloads.is_empty() || !is_default(&trial.settings) {
+        if trial.region_tags
+            || trial.state_visible_within.is_some()
+            || !trial.workloads.is_empty()
+            || !is_default(&trial.settings)
+        {
             let problem = "some keys of this file do not fit in a `Scenario`";
             return Err(Invalid(format!("{problem}: use `Trial::parse`")));
         }

@@ -8,7 +8,7 @@ use toml::de::{DeArray, DeTable, DeValue, Error, ValueDeserializer};
 
 use super::settings::MoreSettings;
 use super::workload::Options;
-use super::{Invalid, Scenario, Trial, Workload, not_toml};
+use super::{Invalid, Scenario, Span, Trial, Workload, not_toml};
 
 /// The requirement that [`Expect`](super::Expect) has no field for, in the table `expect`.
 const TAKEN_FOR_FAILED: &str = "taken_for_failed";
@@ -51,9 +51,14 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
         let accepted = "expect.taken_for_failed: expected a whole number from 0 up";
         most = Some(number.map_err(|_| serde::de::Error::custom(accepted))?);
     }
-    let mut region_tags = false;
+    let (mut region_tags, mut state_visible_within) = (false, None);
     let (mut settings, mut options) = (MoreSettings::default(), Vec::new());
     if let DeValue::Table(table) = root.get_mut() {
+        if let Some(DeValue::Table(expect)) = table.get_mut("expect").map(Spanned::get_mut)
+            && let Some(value) = expect.remove("state_visible_within")
+        {
+            state_visible_within = Some(Span::deserialize(ValueDeserializer::from(value))?);
+        }
         if let Some(DeValue::Table(cluster)) = table.get_mut("cluster").map(Spanned::get_mut)
             && let Some(value) = cluster.remove("region_tags")
         {
@@ -74,6 +79,7 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
         scenario,
         taken_for_failed: most,
         region_tags,
+        state_visible_within,
         workloads: work
             .map(|(work, options)| Workload { work, options })
             .collect(),

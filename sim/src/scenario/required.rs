@@ -3,6 +3,7 @@
 use super::report::quantile;
 use super::run::WRONG_AGAIN;
 use super::{Report, Standard, Trial};
+use crate::check::Freshness;
 
 /// A requirement of a run and its result.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,6 +71,12 @@ impl Trial {
             add(
                 format!("at most {bound} running nodes are taken for failed"),
                 count("running nodes taken for failed").to_string(),
+            );
+        }
+        if let Some(bound) = self.state_visible_within {
+            add(
+                format!("key-value writes are visible at all nodes within {bound}"),
+                count(Freshness::JUDGED).to_string(),
             );
         }
         if let Some(bound) = expect.delivered_to_all_within {

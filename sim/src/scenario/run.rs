@@ -11,7 +11,8 @@ use super::reach::Reach;
 use super::report::Report;
 use super::{Recorder, Scenario, Trial, keys};
 use crate::check::{
-    Check, ClusterKeys, Delivery, FalseFailures, KeyValues, Messages, Queries, Truth, settling_time,
+    Check, ClusterKeys, Delivery, FalseFailures, Freshness, KeyValues, Messages, Queries, Truth,
+    settling_time,
 };
 use crate::event::Op;
 use crate::failure::Failure;
@@ -135,6 +136,9 @@ impl Trial {
                 None if options.message.is_some() => builder.check(Messages::default()),
                 None => builder,
             };
+        }
+        if let Some(deadline) = self.state_visible_within {
+            builder = builder.check(Freshness::within(deadline.0));
         }
         for check in checks {
             builder = builder.boxed_check(check);

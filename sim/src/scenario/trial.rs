@@ -6,8 +6,8 @@ use std::ops::Deref;
 use serf_core::Params;
 
 use super::settings::MoreSettings;
-use super::{Invalid, Progress, Report, Scenario, Workload, is_default, overrides};
-use crate::check::Check;
+use super::{Invalid, Progress, Report, Scenario, Span, Workload, is_default, overrides};
+use crate::check::{Check, Freshness};
 use crate::world::World;
 
 /// A complete scenario file: a [`Scenario`], plus the keys that it has no fields for.
@@ -19,6 +19,8 @@ pub struct Trial {
     /// `expect.taken_for_failed`: how often running nodes may be marked as failed, for any reason.
     /// A node that recovers and fails again counts twice.
     pub taken_for_failed: Option<u64>,
+    /// `expect.state_visible_within`: the deadline for key-value writes; see [`Freshness`].
+    pub state_visible_within: Option<Span>,
     /// The `[[work]]` entries that [`Scenario::work`] cannot express.
     pub workloads: Vec<Workload>,
     /// `cluster.region_tags`: whether nodes start with a `region` tag that numbers their region.
@@ -31,6 +33,7 @@ impl From<Scenario> for Trial {
         Self {
             scenario,
             taken_for_failed: None,
+            state_visible_within: None,
             region_tags: false,
             workloads: Vec::new(),
             settings: MoreSettings::default(),
@@ -116,6 +119,13 @@ impl Trial {
         if let Some(most) = self.taken_for_failed {
             insert(&mut text, "expect", &format!("taken_for_failed = {most}\n"));
         }
+        if let Some(deadline) = self.state_visible_within {
+            insert(
+                &mut text,
+                "expect",
+                &format!("state_visible_within = \"{deadline}\"\n"),
+            );
+        }
         text
     }
 
@@ -157,6 +167,13 @@ impl Trial {
         {
             let expected = format!("at most {most} running nodes are taken for failed");
             let failure = world.failure(&expected, format!("{taken} were"));
+            report.failure = Some(failure.into());
+        }
+        if let Some(check) = world.find_check::<Freshness>()
+            && report.held()
+            && report.tally(Freshness::JUDGED) == Some(0)
+        {
+            let failure = world.failure(check.name(), "no write could be judged".to_owned());
             report.failure = Some(failure.into());
         }
         (report, world)

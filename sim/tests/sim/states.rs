@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serf_core::{Event, StateBatch, StateScope};
+use serf_sim::scenario::Trial;
 use serf_sim::{Cut, Failure, World};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -212,4 +213,28 @@ fn a_snapshot_keeps_keys_but_resurrects_none() -> Result<(), Failure> {
     assert_eq!([0, 1, node].map(|at| count(&world, at)), [1; 3]);
     assert_eq!(get(&world, node, node, "kept").unwrap(), "1");
     Ok(())
+}
+
+#[test]
+fn a_scenario_holds_every_write_to_its_deadline() {
+    let text = r#"
+        lasts = "10s"
+        cluster = { nodes = 20, joined = true }
+        network.latency = "5ms"
+        work = [{ from = "1s", until = "5s", every = "10ms", state.delete = 0.2 }]
+        expect.state_visible_within = "50ms"
+    "#;
+    let failure = |overrides: &[(&str, &str)]| {
+        let trial = Trial::parse_with(text, overrides).unwrap();
+        assert_eq!(Trial::parse(&trial.to_toml()), Ok(trial.clone()));
+        trial.run(1).failure.map(|it| it.found)
+    };
+    for cluster in ["false", "true"] {
+        let scope = ("work.0.state.cluster", cluster);
+        assert_eq!(failure(&[scope]), None);
+        let late = failure(&[scope, ("network.latency", "40ms")]).unwrap();
+        assert!(late.contains("after 50ms"), "{late}");
+    }
+    let vacuous = failure(&[("expect.state_visible_within", "1m")]);
+    assert_eq!(vacuous.as_deref(), Some("no write could be judged"));
 }
