@@ -107,7 +107,8 @@ impl NodeState {
     pub(crate) fn write(&self, batch: &StateBatch, version: LamportTime, now: Instant) -> Self {
         let mut next = self.clone();
         for (key, text, ttl) in batch.iter() {
-            if text.is_some() || self.value(key).is_some() {
+            // A value that has expired here can still be live at a peer that received it late.
+            if text.is_some() || self.entries.contains_key(key) {
                 let expires = ttl.map(|ttl| now + ttl);
                 next.entries
                     .insert(key.into(), StateValue::new(text, version, expires));

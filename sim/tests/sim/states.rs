@@ -238,3 +238,22 @@ fn a_scenario_holds_every_write_to_its_deadline() {
     let vacuous = failure(&[("expect.state_visible_within", "1m")]);
     assert_eq!(vacuous.as_deref(), Some("no write could be judged"));
 }
+
+/// Found by `explore`, seeds 670 and 890.
+#[test]
+fn deleting_an_expired_key_removes_a_copy_that_arrived_late() -> Result<(), Failure> {
+    let mut world = World::builder(1).nodes(2).joined().build();
+    world.pause(1);
+    world.set_state(0, "lease", "held", Some(SECOND)).unwrap();
+    world.run_for(SECOND * 9 / 10)?;
+    world.resume(1);
+    world.run_for(SECOND / 5)?;
+    assert_eq!(get(&world, 0, 0, "lease"), None);
+    assert!(get(&world, 1, 0, "lease").is_some());
+
+    let batch = StateBatch::new().remove("lease");
+    world.write_state(0, StateScope::Local, &batch).unwrap();
+    world.run_for(SECOND / 5)?;
+    assert_eq!(get(&world, 1, 0, "lease"), None);
+    Ok(())
+}
