@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashSet;
-use serf_core::{Event, Instant, MemberEventKind, Status};
+use serf_core::{Cause, Event, Instant, MemberEventKind, Status};
 
 use super::reachability::Reachability;
 use super::{Check, Observation, Tally, Wants, What, settling_time};
@@ -123,9 +123,11 @@ impl Check for FalseFailures {
         if !matches!(world.state(member), State::Running | State::Paused) {
             return Ok(());
         }
-        if let Some(window) = self
-            .reachability
-            .throughout(world, seen.node, member, &change.member)
+        // A withdrawn leave is no verdict: the member was already dead at this node.
+        if change.cause != Cause::LeaveWithdrawn
+            && let Some(window) =
+                self.reachability
+                    .throughout(world, seen.node, member, &change.member)
         {
             self.total += 1;
             return Err(format!(
