@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_core::{Instant, Node, Status, Wire};
+use serf_core::{Instant, Node, Status};
 
+use super::ledger::uses_native_wire;
 use super::{Check, Tally, Wants};
 use crate::world::World;
 
@@ -125,13 +126,9 @@ impl Check for Differences {
                 _ => (digest, world.now()),
             });
         }
-        let compares = |node| {
-            let node = world.node(node);
-            node.is_none_or(|it| it.params().wires.include(Wire::Native))
-        };
         if world.params.retransmit_mult > 1
             && let Some(quiet) = world.quiet_since()
-            && (0..world.len()).all(compares)
+            && world.running().all(|node| uses_native_wire(world, node))
         {
             self.judge(world, quiet);
         }
