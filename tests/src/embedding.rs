@@ -13,11 +13,13 @@ use serf_runtime::{
     StreamFailure,
 };
 
-use crate::harness::{Runtime, cluster, eventually, join, options, released, sees, start, within};
+use crate::harness::{
+    Runtime, cluster, eventually, join, options, rebind, released, sees, start, unhurried, within,
+};
 
 pub async fn a_node_that_loses_its_name_ends_with_the_reason<R: Runtime>() {
     let [a, b, _c] = cluster::<R, 3>(["a", "b", "c"]).await;
-    let twin = start::<R>("b").await;
+    let twin = R::bind(unhurried("b")).await.unwrap();
     join::<R>(&twin, &a).await;
     let end = within::<R, _>("it should end", twin.ended()).await;
     let (name, rival) = (b.name().clone(), b.advertise_addr());
@@ -47,9 +49,7 @@ pub async fn a_join_goes_on_until_a_seed_is_there<R: Runtime>() {
     let joining = early.join_retrying(&seeds, Duration::from_millis(20));
     let late = async {
         R::sleep(Duration::from_millis(100)).await;
-        R::bind(options("late").bind(seed.to_string()))
-            .await
-            .unwrap()
+        rebind::<R>(options("late").bind(seed.to_string())).await.0
     };
     let (joined, late) = within::<R, _>("joining", future::zip(joining, late)).await;
     assert_eq!(joined.unwrap().contacted, [seed]);

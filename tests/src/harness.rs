@@ -1,6 +1,7 @@
 //! What tests of any adapter need: a runtime, addresses, settings, patience.
 
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::io::ErrorKind::{AddrInUse, ConnectionRefused};
+use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use futures_lite::future;
@@ -50,13 +51,30 @@ pub async fn eventually<R: Runtime>(what: &str, mut holds: impl AsyncFnMut() -> 
     within::<R, _>(what, asking).await;
 }
 
-/// Waits until the address of a stopped node can be bound again.
+/// Waits until a stopped node's address refuses connections and its UDP port is free.
 ///
 /// A process that another test is spawning holds a copy of every socket until it executes.
 /// `tests/leaks.rs` spawns none, and checks that an address is free at once.
 pub(crate) async fn released<R: Runtime>(addr: SocketAddr) {
-    let free = async || UdpSocket::bind(addr).is_ok() && TcpListener::bind(addr).is_ok();
+    let refused = || TcpStream::connect(addr).is_err_and(|e| e.kind() == ConnectionRefused);
+    let free = async || refused() && UdpSocket::bind(addr).is_ok();
     eventually::<R>("the address should be free", free).await;
+}
+
+/// Starts a node at the address of a stopped one, retrying while that is in use.
+///
+/// Waiting for [`released`] is not enough: a new process can also inherit the socket that it probes with.
+pub(crate) async fn rebind<R: Runtime>(options: Options) -> (Handle, Events) {
+    let binding = async {
+        loop {
+            match R::bind_with_events(options.clone()).await {
+                Err(BindError::Socket { source, .. }) if source.kind() == AddrInUse => {}
+                started => return started.unwrap(),
+            }
+            R::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    within::<R, _>("the address should be free", binding).await
 }
 
 /// Settings under which failures show within a second.
@@ -83,6 +101,15 @@ pub fn options(name: &str) -> Options {
     Options::new(name)
         .bind(format!("{}:0", loopback()))
         .config(fast())
+}
+
+/// Like [`options`], but key operations and name votes, whose timeout is 16 gossip intervals, get
+/// three seconds instead of 160 ms.
+pub(crate) fn unhurried(name: &str) -> Options {
+    options(name).config(Config {
+        gossip_interval: Duration::from_millis(200),
+        ..fast()
+    })
 }
 
 /// Starts a node as by [`options`].

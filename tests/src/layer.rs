@@ -12,7 +12,7 @@ use serf_runtime::{
 };
 
 use crate::harness::{
-    Runtime, cluster, eventually, join, member, options, released, sees, start, within,
+    Runtime, cluster, eventually, join, member, options, rebind, sees, start, unhurried, within,
 };
 
 /// The next query that the application is asked.
@@ -41,6 +41,15 @@ async fn is_told<R: Runtime>(events: &mut Events) -> String {
     within::<R, _>("a user event should come", listening).await
 }
 
+/// The default timeout, 160 ms here, is too short for a busy machine. A query ends early once all of
+/// its targets have responded.
+fn patient() -> QueryParams {
+    QueryParams {
+        timeout: Some(Duration::from_secs(10)),
+        ..QueryParams::default()
+    }
+}
+
 fn response(answer: Option<Answer>) -> (String, Vec<u8>) {
     match answer {
         Some(Answer::Response { from, payload }) => (from.to_string(), payload.to_vec()),
@@ -57,9 +66,7 @@ pub async fn a_query_is_asked_of_those_that_pass_and_answers_come_as_they_are_se
     let params = QueryParams {
         filter_tags: [("role".to_owned(), "^we".to_owned())].into(),
         request_ack: true,
-        // By default it is over too soon for a busy machine, as gossip is so fast here.
-        timeout: Some(Duration::from_secs(2)),
-        ..QueryParams::default()
+        ..patient()
     };
     let mut answers = nodes[0].query("load", b"1m", params).await.unwrap();
     let mut acks = Vec::new();
@@ -97,16 +104,12 @@ pub async fn s_24_a_query_whose_answers_nobody_takes_holds_up_no_other<R: Runtim
     let mut events = nodes[1].events();
     let mut unread = Vec::new();
     for _ in 0..20 {
-        let ignored = nodes[0].query("ignored", b"", QueryParams::default()).await;
+        let ignored = nodes[0].query("ignored", b"", patient()).await;
         unread.push(ignored.unwrap());
         let query = is_asked::<R>(&mut events).await;
         nodes[1].respond(query.key, &[7; 500]).await.unwrap();
     }
-    let params = QueryParams {
-        timeout: Some(Duration::from_secs(10)),
-        ..QueryParams::default()
-    };
-    let mut answers = nodes[0].query("heard", b"", params).await.unwrap();
+    let mut answers = nodes[0].query("heard", b"", patient()).await.unwrap();
     let query = is_asked::<R>(&mut events).await;
     assert_eq!(&*query.name, "heard");
     nodes[1].respond(query.key, b"here").await.unwrap();
@@ -120,7 +123,7 @@ pub async fn s_24_a_query_whose_answers_nobody_takes_holds_up_no_other<R: Runtim
 pub async fn an_answer_that_cannot_be_sent_is_refused_with_the_reason<R: Runtime>() {
     let node = start::<R>("a").await;
     let mut events = node.events();
-    let answers = node.query("load", b"", QueryParams::default()).await;
+    let answers = node.query("load", b"", patient()).await;
     let mut answers = answers.unwrap();
     let query = is_asked::<R>(&mut events).await;
     let too_large = node.respond(query.key, &[0; 1100]).await.unwrap_err();
@@ -166,7 +169,7 @@ fn key(fill: u8) -> Key {
 }
 
 async fn encrypted<R: Runtime>(name: &str, fill: u8) -> Handle {
-    let options = options(name).keyring(Keyring::new(key(fill)));
+    let options = unhurried(name).keyring(Keyring::new(key(fill)));
     R::bind(options).await.unwrap()
 }
 
@@ -174,7 +177,7 @@ pub async fn keys_are_rotated_everywhere_and_kept_in_the_file<R: Runtime>() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("keyring.json");
     save_keyring(&path, &Keyring::new(key(1))).unwrap();
-    let a = R::bind(options("a").keyring_file(&path)).await.unwrap();
+    let a = R::bind(unhurried("a").keyring_file(&path)).await.unwrap();
     let b = encrypted::<R>("b", 1).await;
     join::<R>(&b, &a).await;
     sees::<R>(&a, "b", Status::Alive).await;
@@ -254,16 +257,14 @@ pub async fn s_27_a_node_with_a_snapshot_finds_back_and_hears_what_it_missed<R: 
     assert!(text.contains("event-clock: 1"), "{text}");
 
     a.user_event("meanwhile", b"", false).await.unwrap();
-    released::<R>(b.bind_addr()).await;
-    let (b, mut events) = R::bind_with_events(with_snapshot()).await.unwrap();
+    let (b, mut events) = rebind::<R>(with_snapshot()).await;
     assert_eq!(is_told::<R>(&mut events).await, "meanwhile");
     sees::<R>(&b, "a", Status::Alive).await;
     assert_eq!(b.stats().await.unwrap().counters.user_events, 1);
 
     // Who leaves of its own will stays away.
     b.leave().await.unwrap();
-    released::<R>(b.bind_addr()).await;
-    let b = R::bind(with_snapshot()).await.unwrap();
+    let (b, _) = rebind::<R>(with_snapshot()).await;
     assert_eq!(member(&b, "a").await, None);
 }
 
@@ -299,7 +300,7 @@ pub async fn s_33_a_damaged_snapshot_starts_and_a_full_disk_is_reported<R: Runti
 
 pub async fn s_14_a_node_whose_name_is_taken_is_told_and_stops<R: Runtime>() {
     let [a, b, _c] = cluster::<R, 3>(["a", "b", "c"]).await;
-    let twin = start::<R>("b").await;
+    let twin = R::bind(unhurried("b")).await.unwrap();
     let mut events = twin.events();
     join::<R>(&twin, &a).await;
     let listening = async {

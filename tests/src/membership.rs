@@ -6,7 +6,8 @@ use serf_runtime::MemberEventKind::{Failed, Join, Leave, Update};
 use serf_runtime::{CallError, Cause, Options, Status, Tags};
 
 use crate::harness::{
-    Runtime, cluster, eventually, hears, join, loopback, member, options, sees, start, within,
+    Runtime, cluster, eventually, hears, join, loopback, member, options, rebind, sees, start,
+    within,
 };
 
 pub async fn a_lone_node_knows_itself<R: Runtime>() {
@@ -80,7 +81,7 @@ pub async fn a_restarted_node_comes_back<R: Runtime>() {
     let addr = b.bind_addr();
     b.shutdown().await;
     hears::<R>(&mut events, Failed, "b").await;
-    let b = R::bind(options("b").bind(addr.to_string())).await.unwrap();
+    let (b, _) = rebind::<R>(options("b").bind(addr.to_string())).await;
     join::<R>(&b, &a).await;
     hears::<R>(&mut events, Join, "b").await;
     sees::<R>(&a, "b", Status::Alive).await;

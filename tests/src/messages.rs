@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_lite::future::poll_once;
 use serf_runtime::{Config, Event, Events, Handle, Options, SendError, StreamFailure};
 
-use crate::harness::{Runtime, eventually, options, within};
+use crate::harness::{Runtime, eventually, options, rebind, within};
 
 /// Returns options with which no member is declared failed during a test.
 fn patient(name: &str) -> Options {
@@ -86,10 +86,13 @@ pub async fn a_hung_member_blocks_no_other_and_dropped_sends_free_their_slots<R:
     let _well = joined::<R>(patient("well"), &sender).await;
     let hung = joined::<R>(patient("hung"), &sender).await;
     hung.shutdown().await;
-    let _mute = (
-        UdpSocket::bind(hung.bind_addr()),
-        TcpListener::bind(hung.bind_addr()),
-    );
+    let mut mute = None;
+    eventually::<R>("the address should be free", async || {
+        let udp = UdpSocket::bind(hung.bind_addr()).ok();
+        mute = udp.zip(TcpListener::bind(hung.bind_addr()).ok());
+        mute.is_some()
+    })
+    .await;
     for sent in 1..=300 {
         assert_eq!(poll_once(sender.send("hung", b"request")).await, None);
         assert_eq!(sender.stats().await.unwrap().counters.messages_sent, sent);
@@ -102,7 +105,7 @@ pub async fn a_node_with_a_fixed_seed_can_restart<R: Runtime>() {
     let mut events = peer.events();
     let mut options = patient("node").seed([7; 32]);
     for run in ["first", "second", "third"] {
-        let node = R::bind(options.clone()).await.unwrap();
+        let (node, _) = rebind::<R>(options.clone()).await;
         options.bind = node.bind_addr().to_string();
         node.set_state("run", run).await.unwrap();
         node.join_addrs(&[peer.bind_addr()]).await.unwrap();

@@ -5,6 +5,7 @@
 use std::any::type_name;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 use std::{env, fs};
 
 use serf_core::journal::DamageKind;
@@ -12,7 +13,7 @@ use serf_runtime::{Cause, Handle, JournalLimits, Key, KeyOperation, Keyring, Mem
 use serf_runtime::{QueryParams, Status, Tags};
 use serf_sim::replay::{Replay, Stop, Summary};
 
-use crate::harness::{Runtime, eventually, hears, join, options, sees, within};
+use crate::harness::{Runtime, eventually, hears, join, options, sees, unhurried, within};
 
 /// Runs a journal again, and says where and why it ended if not with its last byte.
 fn replay(journal: &[u8], keys: &[Key]) -> (Summary, Result<(), Stop>) {
@@ -168,7 +169,7 @@ pub async fn a_journal_of_an_encrypted_node_has_no_keys_and_replays_with_them<R:
     let place = tempfile::tempdir().unwrap();
     let path = place.path().join("a");
     let keys = [1, 2].map(|n| Key::new(&[n; 32]).unwrap());
-    let encrypted = |name| options(name).keyring(Keyring::new(keys[0].clone()));
+    let encrypted = |name| unhurried(name).keyring(Keyring::new(keys[0].clone()));
     let a = encrypted("a").record(&path, JournalLimits::default());
     let a = R::bind(a).await.unwrap();
     let b = R::bind(encrypted("b")).await.unwrap();
@@ -182,7 +183,11 @@ pub async fn a_journal_of_an_encrypted_node_has_no_keys_and_replays_with_them<R:
         let report = within::<R, _>("keys", b.key_operation(operation)).await;
         assert_eq!(report.unwrap().responses, 2);
     }
-    let mut answers = a.query("load", b"", QueryParams::default()).await.unwrap();
+    let params = QueryParams {
+        timeout: Some(Duration::from_millis(100)),
+        ..QueryParams::default()
+    };
+    let mut answers = a.query("load", b"", params).await.unwrap();
     while within::<R, _>("answers", answers.next()).await.is_some() {}
     a.shutdown().await;
     a.stopped().await;

@@ -46,9 +46,10 @@ pub async fn what_a_node_says_is_read_and_watched_by_the_others<R: Runtime>() {
         next::<R>(&mut changes).await,
         change("b", "config/max", None)
     );
-    let ttl = Duration::from_millis(50);
-    b.set_state_for("config/lease", "1", ttl).await.unwrap();
-    for value in [Some("1"), None] {
+    // A watcher may skip a short-lived value, so the lease is shortened only after it was seen.
+    for (millis, value) in [(3_600_000, Some("1")), (50, None)] {
+        let ttl = Duration::from_millis(millis);
+        b.set_state_for("config/lease", "1", ttl).await.unwrap();
         assert_eq!(
             next::<R>(&mut changes).await,
             change("b", "config/lease", value)

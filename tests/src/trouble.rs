@@ -18,7 +18,7 @@ use serf_runtime::{
 };
 
 use crate::harness::{
-    Runtime, cluster, eventually, fast, hears, join, loopback, member, options, released, sees,
+    Runtime, cluster, eventually, fast, hears, join, loopback, member, options, rebind, sees,
     start, within,
 };
 use crate::populous::{MEMBERS, exchange_state, first_words, populous};
@@ -119,7 +119,12 @@ pub async fn a_subscriber_hears_of_each_member_of_a_large_cluster<R: Runtime>() 
 }
 
 pub async fn s_49_a_peer_that_does_not_read_is_dropped<R: Runtime>() {
-    let a = impatient::<R>("a").await;
+    // Long enough to read half a megabyte on a busy machine.
+    let config = Config {
+        stream_timeout: Duration::from_secs(2),
+        ..fast()
+    };
+    let a = R::bind(options("a").config(config)).await.unwrap();
     let to = a.bind_addr();
     let mut stuck = aside::<R, _>("an exchange", move || {
         let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None);
@@ -286,9 +291,8 @@ pub async fn s_50_what_was_meant_for_a_node_that_is_gone_does_no_harm<R: Runtime
     let mut events = b.events();
     let addr = a.bind_addr();
     a.shutdown().await;
-    released::<R>(addr).await;
     // Somebody else takes the address over while b still asks for the old holder.
-    let c = R::bind(options("c").bind(addr.to_string())).await.unwrap();
+    let (c, _) = rebind::<R>(options("c").bind(addr.to_string())).await;
     hears::<R>(&mut events, Failed, "a").await;
     eventually::<R>("pings for a should reach c", async || {
         c.stats().await.unwrap().counters.dropped_misdirected >= 1
