@@ -67,71 +67,37 @@
 //! Each node has one wake-up in the queue. Every input and action feeds a rolling [`TraceHash`], so
 //! equal hashes mean equal runs.
 //!
-//! - Engine: `world`, `builder`, `agenda`, `queue`, `event`, `rng`, `trace`, `pool`
-//! - Multithreading: `ahead` (lookahead), `errand` (jobs), `crew` (the thread pool)
-//! - Input delivery: `deliver`, `segment`, `processor`, `blocked`
-//! - Hosts and restarts: `host`, `clock`, `disk`, `identity`, `lives`, `returning`
-//! - Network: `network`, `links`, `link`, `medium`, `stream`
-//! - Commands and faults: `operate`, `forge`, `lasting`, `faults`, `application`
-//! - Inspection: `look`, [`check`], [`chronicle`], `clusters`, `failure`
-//! - Tools: [`scenario`], [`lifeguard`], [`replay`], [`postmortem`]
+//! | Module | Owns |
+//! |---|---|
+//! | `engine` | virtual time, the event queue, randomness, the trace and the thread pool |
+//! | `network` | links, partitions, regions and the packets in flight |
+//! | `hosts` | each node's process, clock, disk and sockets; addresses and names |
+//! | `world` | the public interface and the main loop, which connect those three |
+//! | [`check`] | the invariants |
+//! | [`scenario`] | runs that are described in TOML or drawn at random |
+//! | `analysis` | [`chronicle`], [`lifeguard`], [`postmortem`] and [`replay`] |
 
 #![forbid(unsafe_code)]
 
-mod agenda;
-mod ahead;
-mod application;
-mod blocked;
-mod builder;
+mod analysis;
 pub mod check;
-pub mod chronicle;
-mod clock;
-mod clusters;
-mod crew;
-mod deliver;
-mod disk;
-mod errand;
-mod event;
-mod failure;
+mod engine;
 mod faults;
-mod forge;
-mod host;
-mod identity;
-mod lasting;
-pub mod lifeguard;
-mod link;
-mod links;
-mod lives;
-mod look;
-mod medium;
+mod hosts;
 mod network;
-mod operate;
-mod pool;
-pub mod postmortem;
-mod processor;
-mod queue;
-pub mod replay;
-mod returning;
-mod rng;
 pub mod scenario;
-mod segment;
-mod stream;
-mod trace;
 mod world;
 
-pub use builder::{Builder, MAX_COORDINATES};
-pub use event::Op;
-pub use failure::Failure;
+pub use analysis::{chronicle, lifeguard, postmortem, replay};
+pub use engine::event::Op;
+pub use engine::queue::{Queue, Ticket};
+pub use engine::trace::TraceHash;
 pub use faults::Faults;
-pub use forge::Forgery;
-pub use host::{State, Usage};
-pub use link::{Burst, Latency, Link, Ratio};
-pub use links::{Route, RouteId};
-pub use medium::{Regions, Uplink};
-pub use network::{Cut, CutId, Traffic};
-pub use queue::{Queue, Ticket};
-pub use trace::TraceHash;
-pub use world::{Logged, World};
+pub use hosts::{State, Usage};
+pub use network::{
+    Burst, Cut, CutId, Forgery, Latency, Link, Ratio, Regions, Route, RouteId, Traffic, Uplink,
+};
+pub use world::{Builder, Failure, Logged, MAX_COORDINATES, World};
 
 /// The program that README.md shows.
 #[cfg(doctest)]

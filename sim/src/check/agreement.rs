@@ -7,7 +7,7 @@ use std::time::Duration;
 use serf_core::{Event, Instant, MemberEventKind, Status};
 
 use super::{Check, Observation, Tally, Wants, What, settling_time};
-use crate::host::State;
+use crate::hosts::State;
 use crate::world::World;
 
 /// Checks that member lists converge within the [settling time](super::settling_time).

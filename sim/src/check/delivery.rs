@@ -142,7 +142,7 @@ impl Delivery {
         (event.tree_only || !flood && !dies_out)
             && (self.within.is_some() || network.is_fair(params))
             && !network.stops_datagrams()
-            && world.network_disturbed <= event.at
+            && world.network.disturbed <= event.at
     }
 
     /// Closes the events that all nodes account for, and fails on one that was lost silently.

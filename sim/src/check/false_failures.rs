@@ -10,7 +10,7 @@ use serf_core::{Cause, Event, Instant, MemberEventKind, Status};
 use super::reachability::Reachability;
 use super::{Check, Observation, Tally, Wants, What, settling_time};
 use crate::chronicle::{Excuse, Verdicts, cause};
-use crate::host::State;
+use crate::hosts::State;
 use crate::world::World;
 
 /// Checks for false positives of the failure detector.
@@ -70,7 +70,7 @@ impl FalseFailures {
         matches!(excuse, Some(Excuse::None | Excuse::Network))
             || rested(subject.disturbed)
                 && rested(observer.disturbed)
-                && rested(world.network_disturbed)
+                && rested(world.network.disturbed)
     }
 }
 
@@ -172,7 +172,7 @@ impl Check for FalseFailures {
         let Some(bound) = settling_time(&world.params, world.len()) else {
             return Ok(());
         };
-        if world.now().since(world.network_disturbed) <= bound {
+        if world.now().since(world.network.disturbed) <= bound {
             return Ok(());
         }
         let pairs = self.held.iter().enumerate().flat_map(|(observer, held)| {

@@ -124,7 +124,7 @@ impl KeyValues {
     ) -> Result<(), String> {
         self.comparisons += 1;
         let histories = self.histories.entry(member.clone()).or_default();
-        let restarted = world.names_shared
+        let restarted = world.has_name_conflicts()
             || world
                 .index_of(member)
                 .is_none_or(|owner| world.hosts[owner].starts > 1);

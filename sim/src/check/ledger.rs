@@ -10,7 +10,7 @@ use serf_core::{Instant, LamportTime, UserEvent};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{NodeSet, Observation};
-use crate::host::State;
+use crate::hosts::State;
 use crate::world::World;
 
 const FIRST_PROTOCOL_WITH_TAGS: u8 = 3;

@@ -454,7 +454,7 @@ fn settled(world: &World) -> NodeSet {
     let network = world.network();
     let bound =
         settling_time(&world.params, world.len()).filter(|_| network.is_fair(&world.params));
-    let calm_since = world.network_disturbed.max(network.busy_until());
+    let calm_since = world.network.disturbed.max(network.busy_until());
     let settled = world.running().filter(|&node| {
         let host = &world.hosts[node];
         bound.is_some_and(|bound| calm_since.max(host.disturbed) + bound < world.now())

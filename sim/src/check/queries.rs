@@ -75,8 +75,12 @@ impl Queries {
         };
         let (asker, cluster) = (id.0, world.cluster_of(id.0));
         let steady = |node| steady(world, node, cluster, query.at);
-        let disturbed = world.network().is_cut() || world.network_disturbed > query.at;
-        if disturbed || !query.params.filter_tags.is_empty() || !world.answering || !steady(asker) {
+        let disturbed = world.network().is_cut() || world.network.disturbed > query.at;
+        if disturbed
+            || !query.params.filter_tags.is_empty()
+            || !world.hosts.answering
+            || !steady(asker)
+        {
             self.unjudged += 1;
             return Ok(());
         }

@@ -6,7 +6,7 @@ use serf_core::{Event, MemberEventKind};
 
 use super::rows::Rows;
 use super::{Check, Observation, Tally, Wants, What, settling_time};
-use crate::host::State;
+use crate::hosts::State;
 use crate::world::World;
 
 /// Checks that stale messages do not revive members.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serf_core::{Event, Instant, MemberEventKind, Params};
 
 use super::{Check, Observation, Tally, Wants, What, push_pull_period};
-use crate::host::Usage;
+use crate::hosts::Usage;
 use crate::world::World;
 
 /// The period over which traffic is averaged.

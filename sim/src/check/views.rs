@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serf_core::{Member, Node, Status};
 
-use crate::host::State;
+use crate::hosts::State;
 use crate::world::World;
 
 /// How many nodes, and how many members of each, a message names.

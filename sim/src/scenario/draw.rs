@@ -14,7 +14,7 @@ use super::network::{BurstLoss, Distances, Network, Times};
 use super::settings::{Profile, Settings};
 use super::{Cluster, Expect, Group, Node, Nodes, Part, Scenario, Share, Span, Speaks, Standard};
 use crate::check::settling_time;
-use crate::rng::{Domain, below, generator};
+use crate::engine::rng::{Domain, below, generator};
 
 impl Scenario {
     /// Generates a random scenario: the cluster size, settings, kinds of faults and their

@@ -4,8 +4,8 @@ use serf_core::Outcome;
 
 use super::run::WRONG_VIEWS;
 use super::{Recorder, Report, Scenario, Standard};
+use crate::Failure;
 use crate::check::{Delivery, Queries, Truth};
-use crate::failure::Failure;
 use crate::world::World;
 
 impl Scenario {

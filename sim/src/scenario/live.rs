@@ -10,11 +10,11 @@ use super::{
     Crash, Event, Fault, Join, Network, Nodes, Partition, Scenario, Share, Span, Standard, Times,
     Traffic, Trial, Work,
 };
+use crate::Failure;
+use crate::Op;
 use crate::check::Truth;
 use crate::chronicle::{Hop, News, Ripples};
-use crate::event::Op;
-use crate::failure::Failure;
-use crate::host::State;
+use crate::hosts::State;
 use crate::world::World;
 
 /// What is done happens so much later, or after what was done before: at a time that a scenario can say,

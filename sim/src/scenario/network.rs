@@ -7,8 +7,8 @@ use serde::de::{Error, IntoDeserializer, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{Invalid, Part, Share, Span};
-use crate::link::{Burst, Latency, Link};
-use crate::medium::Regions;
+use crate::network::Regions;
+use crate::network::{Burst, Latency, Link};
 
 /// A latency distribution: constant (`"1ms"`), uniform (`{ from = "1ms", to = "5ms" }`) or
 /// log-normal (`{ median = "5ms", sigma = 0.5 }`).

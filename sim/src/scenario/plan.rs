@@ -5,8 +5,8 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 
 use super::{Fault, Network, Node, Nodes};
-use crate::event::Op;
-use crate::lasting::LastingId;
+use crate::Op;
+use crate::engine::lasting::LastingId;
 use crate::world::World;
 
 /// A fault on its way into a world. All times are counted from now.

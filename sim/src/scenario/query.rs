@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serf_core::QueryParams;
 
 use super::{Nodes, Span};
-use crate::event::Op;
+use crate::Op;
 use crate::world::World;
 
 /// Sends a query.

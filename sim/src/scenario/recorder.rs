@@ -6,7 +6,7 @@ use std::time::Duration;
 use serf_core::{Event, Instant, MemberEventKind};
 
 use crate::check::{Check, Observation, Tally, Wants, What};
-use crate::host::State;
+use crate::hosts::State;
 
 /// Records crash detection times. It never fails.
 #[derive(Debug, Clone, Default)]

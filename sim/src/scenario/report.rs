@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::failure::Failure;
+use crate::Failure;
 
 /// The result of a run. Times are in simulated seconds.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -10,14 +10,14 @@ use super::plan::Plan;
 use super::reach::Reach;
 use super::report::Report;
 use super::{Recorder, Scenario, Trial, keys};
+use crate::Failure;
+use crate::Op;
 use crate::check::{
     Check, ClusterKeys, Delivery, FalseFailures, Freshness, KeyValues, Messages, Queries, Truth,
     settling_time,
 };
-use crate::event::Op;
-use crate::failure::Failure;
-use crate::host::Usage;
-use crate::rng::{Domain, generator};
+use crate::engine::rng::{Domain, generator};
+use crate::hosts::Usage;
 use crate::world::World;
 
 /// The progress of a run, in simulated time.
@@ -198,10 +198,12 @@ impl Trial {
             return;
         }
         let nodes: Vec<usize> = world.running().collect();
-        let joining = nodes.into_iter().filter(|node| world.door(*node) < *node);
+        let joining = nodes
+            .into_iter()
+            .filter(|node| world.hosts.first_peer(*node) < *node);
         let joining: Vec<usize> = joining.collect();
         for (nth, node) in (1..).zip(joining) {
-            let (seeds, retry, replay) = (vec![world.door(node)], true, false);
+            let (seeds, retry, replay) = (vec![world.hosts.first_peer(node)], true, false);
             world.schedule(
                 Duration::from_millis(nth),
                 Op::Join {

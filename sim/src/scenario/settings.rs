@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serf_core::{Config, Lifeguard, Params};
 
 use super::{Invalid, Span, Speaks};
-use crate::builder::MAX_COORDINATES;
+use crate::MAX_COORDINATES;
 
 /// A set of default settings.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Invalid;
-use crate::link::Ratio;
+use crate::network::Ratio;
 
 /// A length of time, such as `"500ms"` or `"1m 30s"`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

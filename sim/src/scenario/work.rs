@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::plan::{return_empty, start_and_join};
 use super::value::only_one;
 use super::{Invalid, Nodes, Query, Span, Whom};
-use crate::event::Op;
-use crate::rng::below;
+use crate::Op;
+use crate::engine::rng::below;
 use crate::world::World;
 
 /// A periodic operation, performed by a random node each time. Exactly one kind must be set.

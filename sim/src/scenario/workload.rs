@@ -9,7 +9,7 @@ use serf_core::{Params, QueryParams, StateBatch, StateScope};
 
 use super::work::{all, is_all};
 use super::{Invalid, Nodes, Share, Span, Whom, Work, is_default};
-use crate::rng::below;
+use crate::engine::rng::below;
 use crate::{Op, World};
 
 /// The upper limit of `burst` and `state.keys`.

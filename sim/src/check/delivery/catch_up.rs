@@ -60,7 +60,7 @@ impl CatchUp {
         let (world, node) = (seen.world, seen.node);
         self.pending.retain(|it| it.node != node);
         // A seed that is behind cannot tell the newcomer which events are old.
-        let seed = world.door(node);
+        let seed = world.hosts.first_peer(node);
         if self.within.is_some()
             && self.fresh == Some((node, seen.at))
             && !ledger.events.is_empty()
@@ -99,7 +99,7 @@ impl CatchUp {
         for Return { node, at, events } in self.pending.drain(..due) {
             let (network, host) = (world.network(), &world.hosts[node]);
             let fair = self.within.is_some() || network.is_fair(&world.params);
-            let disturbed = network.is_cut() || world.network_disturbed > at;
+            let disturbed = network.is_cut() || world.network.disturbed > at;
             if !fair || disturbed || !host.is_healthy() || host.disturbed > at {
                 continue;
             }

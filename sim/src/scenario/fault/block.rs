@@ -1,7 +1,7 @@
 //! `block`: the messages of nodes wait, in both directions, while the nodes go on.
 
 use super::{Case, Course, Kind, Whom};
-use crate::event::Op;
+use crate::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Case, Course, Kind};
-use crate::clock::Clock;
-use crate::event::Op;
+use crate::Op;
+use crate::hosts::clock::Clock;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 

@@ -1,7 +1,7 @@
 //! `leave`: nodes leave, and join again after the time that the fault lasts.
 
 use super::{Case, Course, Kind, Whom};
-use crate::event::Op;
+use crate::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::sides::Sides;
 use super::{Case, Course, Kind};
-use crate::event::Op;
-use crate::links::Route;
+use crate::Op;
+use crate::network::Route;
 use crate::scenario::plan::Plan;
 use crate::scenario::{BurstLoss, Invalid, Network, Nodes, Share, Span, Times};
 

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Course, Kind};
-use crate::event::Op;
-use crate::medium::Uplink;
+use crate::Op;
+use crate::network::Uplink;
 use crate::scenario::Nodes;
 use crate::scenario::plan::Plan;
 

@@ -1,7 +1,7 @@
 //! `network`: the whole network is another one.
 
 use super::{Case, Course, Kind};
-use crate::event::Op;
+use crate::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Network, Nodes};
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::sides::Sides;
 use super::{Case, Course, Kind};
-use crate::event::Op;
+use crate::Op;
 use crate::network::{self, Cut};
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};

@@ -1,7 +1,7 @@
 //! `pause`: nodes stop in mid-air and go on later; what arrives waits for them.
 
 use super::{Case, Course, Kind, Whom};
-use crate::event::Op;
+use crate::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Course, Kind};
-use crate::event::Op;
-use crate::forge::Forgery;
+use crate::Op;
+use crate::network::Forgery;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Node, Nodes};
 

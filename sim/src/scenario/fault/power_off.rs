@@ -2,7 +2,7 @@
 //! after the time that the fault lasts.
 
 use super::{Case, Course, Kind, Whom};
-use crate::event::Op;
+use crate::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 

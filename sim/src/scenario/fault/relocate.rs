@@ -1,7 +1,7 @@
 //! `move`: nodes crash, and come back under their names at other addresses.
 
 use super::{Course, Kind, Whom};
-use crate::event::Op;
+use crate::Op;
 use crate::scenario::Nodes;
 use crate::scenario::plan::Plan;
 

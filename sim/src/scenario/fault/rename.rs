@@ -1,7 +1,7 @@
 //! `rename`: nodes crash, and come back at their addresses under other names.
 
 use super::{Course, Kind, Whom};
-use crate::event::Op;
+use crate::Op;
 use crate::scenario::Nodes;
 use crate::scenario::plan::Plan;
 

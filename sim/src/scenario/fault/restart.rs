@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serf_core::{Tags, tags};
 
 use super::{Back, Case, Course, Kind};
-use crate::event::Op;
+use crate::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes, Part, Span};
 

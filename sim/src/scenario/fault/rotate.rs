@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serf_core::KeyOperation;
 
 use super::{Case, Course, Kind};
-use crate::event::Op;
+use crate::Op;
 use crate::scenario::keys::key;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Node, Nodes};

@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{Case, Course, Kind};
-use crate::event::Op;
-use crate::forge::Forgery;
+use crate::Op;
+use crate::network::Forgery;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Node, Nodes, Span};
 

@@ -1,7 +1,7 @@
 //! `translate`: datagrams of nodes come from other ports than those that they advertise.
 
 use super::{Course, Kind, Whom};
-use crate::event::Op;
+use crate::Op;
 use crate::scenario::Nodes;
 use crate::scenario::plan::Plan;
 

@@ -1,7 +1,7 @@
 //! Faults do what a scenario says of them, and for as long.
 
 use super::*;
-use crate::host::State;
+use crate::hosts::State;
 use crate::world::World;
 
 /// The world of a scenario with these faults, so many seconds after all have joined.
@@ -53,7 +53,10 @@ fn another_network_may_have_other_regions_and_pieces_of_streams() {
                   regions = { nodes = [4, 4], distances = [[\"0s\", \"2s\"], [\"2s\", \"0s\"]] }";
     let state = |seconds| {
         let world = after(seconds, faults);
-        (world.stream_chunk, world.network().is_fair(&world.params))
+        (
+            world.network.stream_chunk,
+            world.network().is_fair(&world.params),
+        )
     };
     assert_eq!(state(15), (7, false));
     assert_eq!(state(25), (16_384, true));

@@ -1,7 +1,7 @@
 //! Nodes that were away find back to the others, or the run does not hold.
 
 use super::*;
-use crate::host::State;
+use crate::hosts::State;
 
 fn run(text: &str) -> Report {
     Scenario::parse(text).expect("it is valid").run(1)

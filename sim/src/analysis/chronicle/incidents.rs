@@ -1,0 +1,381 @@
+//! Running nodes that were taken for failed, and how it came to that.
+
+use std::collections::BTreeMap;
+use std::mem;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use serf_core::{Cause, Instant, MemberEvent, Name, Node};
+
+use crate::check::{Deed, Observation};
+use crate::hosts::{Host, State};
+use crate::network::Ratio;
+use crate::network::Traffic;
+use crate::world::World;
+
+/// A period during which a running node was marked as failed.
+#[derive(Debug, Clone)]
+pub struct Incident {
+    /// The name of the node.
+    pub member: Name,
+    /// Its index.
+    pub node: usize,
+    /// The likely cause.
+    pub excuse: Excuse,
+    /// The first eight suspicions at the incarnation that was declared failed.
+    pub accusations: Vec<Accusation>,
+    /// The total number of suspicions.
+    pub accusers: u64,
+    /// The suspecting nodes that the declaring node knew of.
+    pub heard: Vec<Name>,
+    /// When it was first declared failed, in seconds.
+    pub declared_at: f64,
+    /// The node that declared it failed.
+    pub declared_by: usize,
+    /// The peak number of other nodes that had it marked as failed.
+    pub believers: u64,
+    /// When that peak was reached.
+    pub believed_at: f64,
+    /// When it refuted, if it did.
+    pub refuted_at: Option<f64>,
+    /// When the last node stopped listing it as failed.
+    pub over_at: Option<f64>,
+}
+
+/// A suspicion that a node raised itself.
+#[derive(Debug, Clone)]
+pub struct Accusation {
+    /// The suspecting node.
+    pub by: usize,
+    /// The time, in seconds.
+    pub at: f64,
+    /// The approximate age of the unanswered probe in seconds, or `None` if the suspicion came from
+    /// a push/pull.
+    pub probe: Option<f64>,
+    /// A description of the faults that affected the two nodes or their link.
+    pub fault: String,
+}
+
+/// The likely cause of an [`Incident`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Excuse {
+    /// No fault explains it.
+    None,
+    /// The network loses, delays or damages packets.
+    Network,
+    /// The suspecting node was unhealthy.
+    Accuser,
+    /// The node itself was paused, slow or had just started.
+    Itself,
+    /// Messages were forged.
+    Forged,
+    /// A partition separated it from the suspecting node.
+    Cut,
+}
+
+impl Excuse {
+    /// Returns a short description.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::None => "for no known reason",
+            Self::Network => "the network was poor",
+            Self::Accuser => "the suspecting node was unhealthy",
+            Self::Itself => "it was unhealthy",
+            Self::Forged => "messages were forged",
+            Self::Cut => "it was cut off",
+        }
+    }
+}
+
+/// Incidents of one kind that are kept.
+const KEPT: u64 = 200;
+
+/// Accusations of one incident that are kept.
+const ACCUSATIONS: usize = 8;
+
+/// Incarnations of a member of which the accusations are kept.
+const ROUNDS: usize = 16;
+
+/// What was done to a node so many seconds ago may still be felt.
+const FELT: f64 = 20.0;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Incidents {
+    /// The latest accusations, by node and then by its incarnation.
+    suspected: BTreeMap<usize, BTreeMap<u32, Suspicion>>,
+    /// Accusations by a node that has not waited since, of these members and incarnations.
+    fresh: Vec<(usize, u32, Excuse, Accusation)>,
+    /// Declared failed and not refuted yet, by node: the place in `all`, if it has one.
+    open: HashMap<usize, Option<usize>, FixedState>,
+    all: Vec<Incident>,
+    counts: BTreeMap<Excuse, u64>,
+    /// What was last done to each node that may still be felt.
+    deeds: Vec<Option<(f64, Deed)>>,
+    /// When a message was last forged.
+    forged: Option<f64>,
+}
+
+#[derive(Debug, Clone)]
+struct Suspicion {
+    excuse: Excuse,
+    accusations: Vec<Accusation>,
+    accusers: u64,
+}
+
+impl Incidents {
+    pub(super) fn all(&self) -> Vec<&Incident> {
+        let mut all: Vec<&Incident> = self.all.iter().collect();
+        all.sort_by_key(|incident| incident.excuse);
+        all
+    }
+
+    pub(super) fn counts(&self) -> &BTreeMap<Excuse, u64> {
+        &self.counts
+    }
+
+    pub(super) fn none_is_open(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    pub(super) fn done(&mut self, seen: &Observation<'_>, deed: Deed) {
+        let (at, node) = (seen.at, seen.node);
+        // Who is there from the beginning and knows others has joined long ago.
+        let known = seen.world.node(node).map_or(0, Node::alive_count);
+        let always_there = deed == Deed::Start && at == Instant::ZERO && known > 1;
+        if aftermath(deed).is_some() && !always_there {
+            if self.deeds.len() <= node {
+                self.deeds.resize(node + 1, None);
+            }
+            self.deeds[node] = Some((super::seconds(at), deed));
+        }
+        if matches!(deed, Deed::Crash | Deed::Start) {
+            self.suspected.remove(&node);
+            self.open.remove(&node);
+        }
+    }
+
+    pub(super) fn forged(&mut self, at: Instant) {
+        self.forged = Some(super::seconds(at));
+    }
+
+    /// A node tells that it suspects another, on its own word.
+    pub(super) fn suspected(&mut self, seen: &Observation<'_>, member: usize, incarnation: u32) {
+        let world = seen.world;
+        if !is_up(&world.hosts[member]) {
+            return;
+        }
+        let (excuse, fault) = self.fault(world, seen.at, seen.node, member);
+        let params = &world.hosts[seen.node].params;
+        let accusation = Accusation {
+            by: seen.node,
+            at: super::seconds(seen.at),
+            probe: Some(params.probe_interval.as_secs_f64()),
+            fault,
+        };
+        self.fresh.push((member, incarnation, excuse, accusation));
+    }
+
+    /// The node has done all that an input or its timers made it do. Its own probes fail by its
+    /// timers; what it accuses by an input stood in the state of another.
+    pub(super) fn waits(&mut self, ticked: bool) {
+        for (member, incarnation, excuse, mut accusation) in mem::take(&mut self.fresh) {
+            if !ticked {
+                accusation.probe = None;
+            }
+            let rounds = self.suspected.entry(member).or_default();
+            let suspicion = rounds.entry(incarnation).or_insert_with(|| Suspicion {
+                excuse,
+                accusations: Vec::new(),
+                accusers: 0,
+            });
+            suspicion.accusers += 1;
+            if suspicion.accusations.len() < ACCUSATIONS {
+                suspicion.accusations.push(accusation);
+            }
+            if rounds.len() > ROUNDS {
+                rounds.pop_first();
+            }
+        }
+    }
+
+    /// A node takes another for failed, as so many do now. Answers why, if that is a new incident.
+    pub(super) fn failed(
+        &mut self,
+        seen: &Observation<'_>,
+        member: usize,
+        change: &MemberEvent,
+        believers: u32,
+    ) -> Option<Excuse> {
+        let world = seen.world;
+        if !is_up(&world.hosts[member]) {
+            return None;
+        }
+        let at = super::seconds(seen.at);
+        if let Some(place) = self.open.get(&member) {
+            if let Some(incident) = place.and_then(|place| self.all.get_mut(place)) {
+                let others = u64::from(believers.saturating_sub(1));
+                if others > incident.believers {
+                    incident.believers = others;
+                    incident.believed_at = at;
+                }
+            }
+            return None;
+        }
+        // Accusations at older incarnations were answered, those at newer ones are yet to come. All are kept:
+        // somebody else who missed a refutation may still act on them.
+        let incarnation = change.member.incarnation();
+        let rounds = self.suspected.get(&member);
+        let suspicion = rounds.and_then(|rounds| rounds.get(&incarnation)).cloned();
+        let excuse = match &suspicion {
+            Some(suspicion) => suspicion.excuse,
+            // Old news about somebody who has come back.
+            None => self.fault(world, seen.at, seen.node, member).0,
+        };
+        let count = self.counts.entry(excuse).or_default();
+        *count += 1;
+        let kept = *count <= KEPT;
+        self.open.insert(member, kept.then_some(self.all.len()));
+        if !kept {
+            return Some(excuse);
+        }
+        let (declared_by, heard) = match &change.cause {
+            Cause::Declared { by } => (world.index_of(by).unwrap_or(seen.node), Vec::new()),
+            Cause::SuspicionExpired { accusers } => (seen.node, accusers.to_vec()),
+            _ => (seen.node, Vec::new()),
+        };
+        let (accusations, accusers) = suspicion.map_or((Vec::new(), 0), |suspicion| {
+            (suspicion.accusations, suspicion.accusers)
+        });
+        self.all.push(Incident {
+            member: world.name(member).clone(),
+            node: member,
+            excuse,
+            accusations,
+            accusers,
+            heard,
+            declared_at: at,
+            declared_by,
+            believers: 0,
+            believed_at: at,
+            refuted_at: None,
+            over_at: None,
+        });
+        Some(excuse)
+    }
+
+    /// A node was told that it is suspected or failed, and said otherwise.
+    pub(super) fn refuted(&mut self, at: Instant, node: usize) {
+        // Its word may not reach those who suspect it, so the accusations stand.
+        let incident = self.open_one(node).filter(|it| it.refuted_at.is_none());
+        if let Some(incident) = incident {
+            incident.refuted_at = Some(super::seconds(at));
+        }
+    }
+
+    /// Nobody takes a node for failed any more.
+    pub(super) fn over(&mut self, at: Instant, node: usize) {
+        if let Some(incident) = self.open_one(node) {
+            incident.over_at = Some(super::seconds(at));
+        }
+        self.close(node);
+    }
+
+    /// Whoever takes the node for failed from now on does so anew.
+    pub(super) fn close(&mut self, node: usize) {
+        self.open.remove(&node);
+    }
+
+    fn open_one(&mut self, node: usize) -> Option<&mut Incident> {
+        let place = self.open.get(&node).copied().flatten();
+        place.and_then(|place| self.all.get_mut(place))
+    }
+
+    /// What was wrong with two nodes and the way between them.
+    fn fault(
+        &self,
+        world: &World,
+        now: Instant,
+        accuser: usize,
+        member: usize,
+    ) -> (Excuse, String) {
+        let network = world.network();
+        let open = |from, to| network.passes(from, to, Traffic::All);
+        if network.is_cut() && !(open(accuser, member) && open(member, accuser)) {
+            let text = "they were fully or partly partitioned";
+            return (Excuse::Cut, text.to_owned());
+        }
+        if let Some(what) = self.unwell(world, now, member) {
+            return (Excuse::Itself, format!("{} {what}", world.name(member)));
+        }
+        if let Some(what) = self.unwell(world, now, accuser) {
+            return (Excuse::Accuser, format!("{} {what}", world.name(accuser)));
+        }
+        let forged = |at| super::seconds(now) - at <= FELT;
+        if self.forged.is_some_and(forged) {
+            return (Excuse::Forged, "messages were forged".to_owned());
+        }
+        if !network.is_fair(&world.params) {
+            let text = match network.is_cut() {
+                true => "other links were partitioned".to_owned(),
+                false => format!("the network was poor{}", lossy(world)),
+            };
+            return (Excuse::Network, text);
+        }
+        match lossy(world) {
+            nothing if nothing.is_empty() => (Excuse::None, "no fault is known".to_owned()),
+            lossy => (Excuse::Network, format!("the network is fair{lossy}")),
+        }
+    }
+
+    fn unwell(&self, world: &World, now: Instant, node: usize) -> Option<String> {
+        let host = &world.hosts[node];
+        if host.state == State::Paused {
+            return Some("was paused".to_owned());
+        }
+        if host.blocked {
+            return Some("was blocked".to_owned());
+        }
+        if let Some(nanos) = host.cpu {
+            let each = std::time::Duration::from_nanos(nanos);
+            return Some(format!("was slow, {each:?} for each input"));
+        }
+        if host.clock.error() > Host::TOLERATED_PPM {
+            return Some("had a drifting clock".to_owned());
+        }
+        let (at, deed) = self.deeds.get(node).copied().flatten()?;
+        let ago = super::seconds(now) - at;
+        let what = aftermath(deed).filter(|_| ago <= FELT)?;
+        Some(format!("{what} {ago:.1} s before"))
+    }
+}
+
+/// What is said of a node to which this was done a short time ago, if it may still be felt.
+fn aftermath(deed: Deed) -> Option<&'static str> {
+    match deed {
+        Deed::Resume => Some("resumed after a pause"),
+        Deed::Unblock => Some("had been blocked"),
+        Deed::Start => Some("was started"),
+        Deed::SetCpu => Some("had been slow"),
+        Deed::SetClockRate => Some("had its clock changed"),
+        Deed::Leave => Some("was told to leave"),
+        Deed::SetKeyring => Some("was given other keys"),
+        Deed::InstallKey | Deed::UseKey | Deed::RemoveKey => Some("started a key operation"),
+        _ => None,
+    }
+}
+
+fn is_up(host: &Host) -> bool {
+    matches!(host.state, State::Running | State::Paused)
+}
+
+fn lossy(world: &World) -> String {
+    let harm = world.network().default_harm();
+    match harm == Ratio::NEVER {
+        true => String::new(),
+        false => format!(
+            ", it loses or damages {:.0} % of packets",
+            harm.as_f64() * 100.0
+        ),
+    }
+}

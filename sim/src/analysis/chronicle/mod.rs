@@ -1,0 +1,168 @@
+//! Records the data behind reports.
+//!
+//! A [`Chronicle`] is a [`Check`] that never fails. It keeps a bounded number of samples, events
+//! and incidents, plus two bits per affected pair of nodes, so it scales to 10,000 nodes.
+
+mod beliefs;
+mod incidents;
+mod ripples;
+mod samples;
+mod spread;
+mod tracer;
+mod verdicts;
+
+use serf_core::{Event, Instant, MemberEvent, MemberEventKind};
+
+use crate::check::{Check, NetworkDeed, Observation, Tally, Wants, What};
+use crate::hosts::State;
+use crate::world::World;
+
+pub use incidents::{Accusation, Excuse, Incident};
+pub use ripples::{Hop, News, Ripples};
+pub use samples::{Cell, Sample};
+pub use spread::Spread;
+pub use tracer::Tracer;
+pub(crate) use tracer::cause;
+
+use samples::Samples;
+use spread::Spreads;
+pub(crate) use verdicts::Verdicts;
+
+/// Records a run for a report.
+#[derive(Debug, Default)]
+pub struct Chronicle {
+    samples: Samples,
+    verdicts: Verdicts,
+    spreads: Spreads,
+    cuts: Vec<(f64, Option<f64>)>,
+    /// Pairs of a crash and a node, by tenths of a second until the node noticed.
+    noticed: Vec<u64>,
+}
+
+/// Stretches of time in which something was cut; a storm has more than can be drawn.
+const CUTS: usize = 256;
+
+/// Tenths of a second that are told apart: ten minutes.
+const TENTHS: usize = 6_000;
+
+impl Chronicle {
+    /// Returns cluster-wide samples, one per second, or fewer in a long run.
+    #[must_use]
+    pub fn samples(&self) -> &[Sample] {
+        self.samples.all()
+    }
+
+    /// Returns the start and end, in seconds, of the first 256 partitions. The last may be ongoing.
+    #[must_use]
+    pub fn cuts(&self) -> &[(f64, Option<f64>)] {
+        &self.cuts
+    }
+
+    /// Returns how the first 64 user events spread.
+    #[must_use]
+    pub fn spreads(&self) -> &[Spread] {
+        self.spreads.all()
+    }
+
+    /// Returns up to 200 incidents per [`Excuse`], unexplained ones first.
+    /// [`Chronicle::incident_counts`] has the totals.
+    #[must_use]
+    pub fn incidents(&self) -> Vec<&Incident> {
+        self.verdicts.incidents.all()
+    }
+
+    /// Returns the number of incidents by cause.
+    #[must_use]
+    pub fn incident_counts(&self) -> &std::collections::BTreeMap<Excuse, u64> {
+        self.verdicts.incidents.counts()
+    }
+
+    /// Returns the cumulative distribution of crash detection times, as seconds and fractions.
+    #[must_use]
+    pub fn detection(&self) -> Vec<(f64, f64)> {
+        let total: u64 = self.noticed.iter().sum();
+        let mut seen = 0;
+        let counted = self.noticed.iter().enumerate().filter(|(_, n)| **n > 0);
+        counted
+            .map(|(tenth, n)| {
+                seen += n;
+                ((tenth + 1) as f64 / 10.0, seen as f64 / total as f64)
+            })
+            .collect()
+    }
+
+    /// A node takes another for failed, which may be down.
+    fn noticed(&mut self, seen: &Observation<'_>, change: &MemberEvent) {
+        let world = seen.world;
+        let member = world.index_of(change.member.name());
+        let subject = member.map(|member| &world.hosts[member]);
+        if let Some(subject) = subject.filter(|it| it.state == State::Down) {
+            let after = seen.at.since(subject.ended).as_millis() / 100;
+            let place = usize::try_from(after).unwrap_or(TENTHS).min(TENTHS - 1);
+            if self.noticed.len() <= place {
+                self.noticed.resize(place + 1, 0);
+            }
+            self.noticed[place] += 1;
+        }
+    }
+
+    fn network(&mut self, at: Instant, deed: NetworkDeed, cut: bool) {
+        let open = self.cuts.last().is_some_and(|(_, end)| end.is_none());
+        match deed {
+            NetworkDeed::Cut if !open && self.cuts.len() < CUTS => {
+                self.cuts.push((seconds(at), None));
+            }
+            NetworkDeed::Heal if open && !cut => {
+                if let Some((_, end)) = self.cuts.last_mut() {
+                    *end = Some(seconds(at));
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Check for Chronicle {
+    fn name(&self) -> &'static str {
+        "what happened is written down"
+    }
+
+    fn wants(&self) -> Wants {
+        Wants::STARTED | Wants::EVENTS | Wants::SENT | Wants::WAITS | Wants::DEEDS
+    }
+
+    fn is_local(&self) -> bool {
+        true
+    }
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
+        let (at, node, world) = (seen.at, seen.node, seen.world);
+        self.verdicts.observe(seen);
+        match seen.what {
+            What::Sent { ltime, name, .. } => self.spreads.sent(world, node, ltime, name),
+            What::Event(Event::User(event)) => {
+                self.spreads.told(at, node, event.ltime, &event.name);
+            }
+            What::Event(Event::Member(change)) if change.kind == MemberEventKind::Failed => {
+                self.noticed(seen, change);
+            }
+            What::Network(deed) => self.network(at, deed, world.network().is_cut()),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn glance(&mut self, world: &World) {
+        if self.samples.due(world.now()) {
+            self.samples.take(world, &mut self.verdicts.beliefs);
+        }
+    }
+
+    fn tally(&self) -> Tally {
+        vec![("samples", self.samples.all().len() as u64)]
+    }
+}
+
+fn seconds(at: Instant) -> f64 {
+    at.as_nanos() as f64 / 1e9
+}

@@ -1,0 +1,264 @@
+//! One machine: its node, its configuration, and the inputs that wait for it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+
+use serf_core::keyring::Keyring;
+use serf_core::{
+    Answer, CommandId, Identity, Instant, Node, Outcome, Params, QueryKey, QuerySummary, StreamId,
+};
+
+use super::Usage;
+use super::alarm::Alarm;
+use super::clock::Clock;
+use super::disk::Disk;
+use super::rejoin::Rejoin;
+use super::sockets::Held;
+use crate::engine::Engine;
+use crate::engine::event::Occurrence;
+use crate::network::stream::{ConnectionId, Side};
+
+/// The state of a node's process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// Not started yet, or crashed.
+    Down,
+    /// Running.
+    Running,
+    /// Stopped by a debugger, a garbage collector or its hypervisor; inputs pile up.
+    Paused,
+    /// Left the cluster and ended.
+    Left,
+}
+
+/// A machine and its node. The fields that every event touches come first in memory.
+#[derive(Debug, Clone)]
+#[repr(C, align(64))]
+pub(crate) struct Host {
+    pub(crate) state: State,
+    /// Set from the command to leave until the node has left.
+    pub(crate) leaving: bool,
+    /// Set while a slow processor is busy with an input.
+    pub(crate) working: bool,
+    /// Set if a slow processor has missed the node's deadline.
+    pub(crate) tick_due: bool,
+    /// Whether the machine is powered off, so that it does not refuse connections.
+    pub(crate) off: bool,
+    /// Whether its messages are delayed in both directions.
+    pub(crate) blocked: bool,
+    inputs_since_tick: usize,
+    /// The nanoseconds that each input takes, if the processor is slow.
+    pub(crate) cpu: Option<u64>,
+    /// The journal since the last start, if the node is recording.
+    pub(crate) journal: Option<Vec<u8>>,
+    pub(crate) clock: Clock,
+    pub(crate) alarm: Alarm,
+    sends: Sends,
+    pub(crate) usage: Usage,
+    /// `None` while the node is down, or out on a job.
+    pub(crate) node: Option<Box<Node>>,
+    pub(crate) identity: Identity,
+    /// The source address of its datagrams, if it is behind a NAT.
+    pub(crate) translated: Option<SocketAddr>,
+    pub(crate) params: Params,
+    /// Identifies the cluster that the node is meant to be in.
+    pub(crate) apart: u32,
+    /// The keyring for the next start.
+    pub(crate) keyring: Option<Keyring>,
+    /// The number of starts. Each has a seed of its own.
+    pub(crate) starts: u64,
+    pub(crate) streams: BTreeMap<StreamId, (ConnectionId, Side)>,
+    /// The messages sent since the node was blocked.
+    pub(super) held: Vec<Held>,
+    /// The inputs that arrived while the node could not read them.
+    pub(crate) backlog: VecDeque<Occurrence>,
+    pub(super) backlog_datagrams: usize,
+    /// The outcomes of commands, in the order of completion.
+    pub(crate) outcomes: Vec<(CommandId, Outcome)>,
+    pub(crate) answers: Vec<(QueryKey, Answer)>,
+    pub(crate) ended_queries: Vec<(QueryKey, QuerySummary)>,
+    pub(crate) rejoin: Rejoin,
+    /// The snapshot, if the node keeps one.
+    pub(crate) disk: Option<Box<Disk>>,
+    /// Whether it has changed its address or shared its name.
+    pub(crate) moved: bool,
+    /// The highest incarnation of its earlier processes.
+    pub(super) past_incarnation: u32,
+    /// The node's incarnation when its current job was submitted.
+    pub(crate) incarnation_before_job: u32,
+    /// The time of the last fault or disruptive command.
+    pub(crate) disturbed: Instant,
+    /// The time of the last crash or leave.
+    pub(crate) ended: Instant,
+    /// The time of the last start.
+    pub(crate) started: Instant,
+}
+
+impl Host {
+    /// The datagrams that a socket buffers: about as many small ones as fit into Linux's default
+    /// of 208 KiB.
+    pub(crate) const SOCKET_BUFFER: usize = 256;
+    /// The largest clock drift of a healthy node, in parts per million.
+    pub(crate) const TOLERATED_PPM: u32 = 10_000;
+    /// Inputs that an adapter reads before it looks at the clock again.
+    pub(crate) const INPUTS_PER_WAKE: usize = 128;
+
+    pub(crate) fn new(identity: Identity, params: Params) -> Self {
+        Self {
+            identity,
+            translated: None,
+            params,
+            state: State::Down,
+            node: None,
+            journal: None,
+            apart: 0,
+            keyring: None,
+            starts: 0,
+            alarm: Alarm::default(),
+            streams: BTreeMap::new(),
+            off: false,
+            blocked: false,
+            held: Vec::new(),
+            backlog: VecDeque::new(),
+            backlog_datagrams: 0,
+            outcomes: Vec::new(),
+            answers: Vec::new(),
+            ended_queries: Vec::new(),
+            rejoin: Rejoin::default(),
+            leaving: false,
+            usage: Usage::default(),
+            clock: Clock::default(),
+            cpu: None,
+            working: false,
+            tick_due: false,
+            inputs_since_tick: 0,
+            disk: None,
+            moved: false,
+            past_incarnation: 0,
+            incarnation_before_job: 0,
+            disturbed: Instant::ZERO,
+            ended: Instant::ZERO,
+            started: Instant::ZERO,
+            sends: Sends::default(),
+        }
+    }
+
+    /// Returns `true` if the process exists, even if it is paused.
+    pub(crate) fn is_up(&self) -> bool {
+        matches!(self.state, State::Running | State::Paused)
+    }
+
+    /// Returns `true` if the node is running and not blocked.
+    pub(crate) fn is_reading(&self) -> bool {
+        self.state == State::Running && !self.blocked
+    }
+
+    /// Returns `true` if the node is running, not leaving, and free of faults.
+    pub(crate) fn is_healthy(&self) -> bool {
+        self.state == State::Running
+            && !self.blocked
+            && !self.leaving
+            && self.cpu.is_none()
+            && self.clock.error() <= Self::TOLERATED_PPM
+    }
+
+    /// Prefetches the memory that an event touches; see [`Node::prefetch`].
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        // A word of each cache line.
+        let lines =
+            u64::from(self.journal.is_some()) ^ self.alarm.deadline().as_nanos() ^ self.usage.ticks;
+        std::hint::black_box(lines);
+        if let Some(node) = &self.node {
+            node.prefetch();
+        }
+    }
+
+    /// Returns the node if it is running.
+    pub(crate) fn running(&mut self) -> Option<&mut Node> {
+        let node = self.node.as_deref_mut();
+        node.filter(|_| self.state == State::Running)
+    }
+
+    /// Fires the node's timers.
+    #[inline(always)]
+    pub(crate) fn tick(&mut self, now: Instant) {
+        let now = self.clock.local(now);
+        if let Some(it) = self.running() {
+            it.handle_tick(now);
+        }
+    }
+
+    /// Numbers the packets sent at one instant, so that each gets its own random draws.
+    pub(crate) fn nth_sent(&mut self, now: Instant) -> u32 {
+        if self.sends.at != now {
+            self.sends = Sends { at: now, count: 0 };
+        }
+        self.sends.count += 1;
+        self.sends.count
+    }
+
+    pub(crate) fn respond_with_name(&mut self, query: QueryKey, now: Instant) {
+        let (now, name) = (self.clock.local(now), self.identity.name.clone());
+        if let Some(node) = self.running() {
+            // The response is neither late nor too large.
+            let _ = node.respond(query, name.as_bytes(), now);
+        }
+    }
+
+    /// Returns `true` if an input has to wait. `queued` is set if it comes from the backlog.
+    #[inline(always)]
+    pub(super) fn defers_input(&self, queued: bool) -> bool {
+        match self.state {
+            State::Paused => true,
+            State::Running => self.blocked || self.cpu.is_some() && !queued,
+            State::Down | State::Left => false,
+        }
+    }
+
+    /// Adds an input to the backlog. `index` is the index of this host.
+    pub(super) fn defer(&mut self, input: Occurrence, index: usize, engine: &mut Engine) {
+        self.backlog.push_back(input);
+        self.start_work(index, engine);
+    }
+
+    /// Lets an idle slow processor start on the next input. `index` is the index of this host.
+    pub(crate) fn start_work(&mut self, index: usize, engine: &mut Engine) {
+        let ready = self.is_reading() && !self.working && !self.backlog.is_empty();
+        if let Some(cost) = self.cpu.filter(|_| ready) {
+            self.working = true;
+            let node = index as u32;
+            engine.push_after(cost, node, Occurrence::Work { node });
+        }
+    }
+
+    /// Takes the next input for a slow processor.
+    pub(crate) fn pop_backlog(&mut self) -> Option<Occurrence> {
+        let input = self.backlog.pop_front()?;
+        self.backlog_datagrams -= usize::from(matches!(input, Occurrence::Datagram { .. }));
+        self.inputs_since_tick += 1;
+        Some(input)
+    }
+
+    pub(crate) fn take_backlog(&mut self) -> VecDeque<Occurrence> {
+        self.backlog_datagrams = 0;
+        std::mem::take(&mut self.backlog)
+    }
+
+    /// Returns `true` once if a slow processor has read enough inputs to run its overdue timers.
+    pub(crate) fn take_due_tick(&mut self) -> bool {
+        let has_read = self.backlog.is_empty() || self.inputs_since_tick >= Self::INPUTS_PER_WAKE;
+        if !self.tick_due || !has_read {
+            return false;
+        }
+        self.tick_due = false;
+        self.inputs_since_tick = 0;
+        self.state == State::Running
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Sends {
+    at: Instant,
+    count: u32,
+}

@@ -1,0 +1,119 @@
+//! The machines of a world, and the node that runs on each.
+//!
+//! - `host`, `process`: the state of one machine; starting and stopping its node
+//! - `alarm`, `clock`, `disk`, `usage`: its timer, clock, snapshot and traffic counters
+//! - `sockets`: its datagrams and streams
+//! - `directory`: which host has which address and name
+//! - `clusters`, `rejoin`: which nodes have joined each other, and how a node finds its way back
+
+mod alarm;
+pub(crate) mod clock;
+mod clusters;
+mod directory;
+pub(crate) mod disk;
+mod host;
+mod process;
+mod rejoin;
+mod sockets;
+mod usage;
+
+use std::ops::{Deref, DerefMut};
+
+use serf_core::{Identity, Instant, Node, Params, ProfilePool};
+
+pub(crate) use clusters::Clusters;
+pub(crate) use directory::Directory;
+pub(crate) use host::Host;
+pub use host::State;
+pub(crate) use process::Memory;
+pub(crate) use sockets::Sockets;
+pub use usage::Usage;
+
+use crate::engine::rng::{Domain, derive};
+
+/// All hosts, by node index.
+#[derive(Debug)]
+pub(crate) struct Hosts {
+    all: Vec<Host>,
+    /// The member profiles, which all nodes share.
+    profiles: ProfilePool,
+    /// The sets of nodes that joins have connected.
+    pub(crate) clusters: Clusters,
+    /// Whether every node responds to each query with its name.
+    pub(crate) answering: bool,
+}
+
+impl Deref for Hosts {
+    type Target = [Host];
+
+    #[inline(always)]
+    fn deref(&self) -> &[Host] {
+        &self.all
+    }
+}
+
+impl DerefMut for Hosts {
+    #[inline(always)]
+    fn deref_mut(&mut self) -> &mut [Host] {
+        &mut self.all
+    }
+}
+
+impl Hosts {
+    pub(crate) fn new() -> Self {
+        Self {
+            all: Vec::new(),
+            profiles: ProfilePool::new(),
+            clusters: Clusters::default(),
+            answering: false,
+        }
+    }
+
+    pub(crate) fn push(&mut self, identity: Identity, params: Params) {
+        self.all.push(Host::new(identity, params));
+    }
+
+    /// Declares these nodes a cluster of their own.
+    pub(crate) fn set_apart(&mut self, nodes: impl IntoIterator<Item = usize>) {
+        let apart = self.iter().map(|host| host.apart).max().unwrap_or(0) + 1;
+        for node in nodes {
+            self[node].apart = apart;
+        }
+    }
+
+    /// Returns `true` if two nodes are meant to be in one cluster.
+    pub(crate) fn are_together(&self, one: usize, other: usize) -> bool {
+        self[one].apart == self[other].apart
+    }
+
+    /// Returns the first other node of a node's cluster, or the node itself if it is alone.
+    pub(crate) fn first_peer(&self, node: usize) -> usize {
+        let is_peer = |&other: &usize| other != node && self.are_together(node, other);
+        (0..self.len()).find(is_peer).unwrap_or(node)
+    }
+
+    /// Returns `true` if two nodes have the same cluster, settings, label and keys.
+    pub(crate) fn are_alike(&self, one: usize, other: usize) -> bool {
+        let (one, other) = (&self[one], &self[other]);
+        one.apart == other.apart
+            && one.params == other.params
+            && one.identity.label == other.identity.label
+            && one.keyring == other.keyring
+    }
+
+    /// Creates a node like `node` that knows the members of its cluster among the first `count`
+    /// hosts, for [`Memory::Of`].
+    pub(crate) fn template(&self, node: usize, count: usize, seed: u64, now: Instant) -> Node {
+        let valid = "a world's identities are valid";
+        let host = &self[node];
+        let seed = derive(seed, Domain::Setup, 0, 0);
+        let mut template = Node::new(host.identity.clone(), host.params.clone(), seed, now)
+            .expect(valid)
+            .with_pool(self.profiles.clone());
+        for other in self[..count].iter().filter(|it| it.apart == host.apart) {
+            let wires = other.params.wires;
+            template.acquaint(&other.identity, wires).expect(valid);
+        }
+        template
+    }
+}

@@ -1,0 +1,155 @@
+//! Starting and stopping the process of a node.
+
+use std::time::Duration;
+
+use serf_core::snapshot::State as Snapshot;
+use serf_core::{Instant, Node, StateBatch, Status};
+
+use super::disk::Disk;
+use super::{Directory, Host, Hosts, State};
+use crate::engine::rng::{Domain, derive};
+
+/// The wall time at which every world begins: 1 January 2026.
+const WALL_ORIGIN: Duration = Duration::from_secs(1_767_225_600);
+
+/// The number of peers that a crashed node without a snapshot rejoins through.
+const REMEMBERED_PEERS: usize = 8;
+
+/// What a node knows when it starts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Memory<'a> {
+    Empty,
+    /// The member table of another node, which lists this one as alive.
+    Of(&'a Node),
+    Snapshot(&'a Snapshot),
+}
+
+impl<'a> Memory<'a> {
+    pub(crate) fn snapshot(self) -> Option<&'a Snapshot> {
+        match self {
+            Self::Snapshot(snapshot) => Some(snapshot),
+            Self::Empty | Self::Of(_) => None,
+        }
+    }
+}
+
+/// What a node recovered from its snapshot.
+#[derive(Debug, Default)]
+pub(crate) struct Recovered {
+    /// The snapshot lists no peer to rejoin through.
+    pub(crate) has_no_peers: bool,
+    /// The node's own keys.
+    pub(crate) keys: Option<StateBatch>,
+}
+
+impl Hosts {
+    /// Starts the node of a stopped host. The caller drains it.
+    pub(crate) fn start(
+        &mut self,
+        index: usize,
+        memory: Memory<'_>,
+        seed: u64,
+        now: Instant,
+    ) -> Recovered {
+        self.clusters.start(index);
+        let host = &mut self.all[index];
+        let seed = derive(seed, Domain::Node, index as u64, host.starts);
+        host.reset(now);
+        let now = host.clock.local(now);
+        let twin = match memory {
+            Memory::Of(template) => template.twin(&host.identity.name, seed, now),
+            Memory::Empty | Memory::Snapshot(_) => None,
+        };
+        let create = match host.journal {
+            Some(_) => Node::recorded,
+            None => Node::new,
+        };
+        let mut node = twin.unwrap_or_else(|| {
+            create(host.identity.clone(), host.params.clone(), seed, now)
+                .expect("a world's identities are valid")
+                .with_pool(self.profiles.clone())
+        });
+        if let Some(keys) = &host.keyring {
+            node = node.with_keyring(keys.clone());
+        }
+        node.set_wall_time(WALL_ORIGIN + now.since(Instant::ZERO), now);
+        let mut recovered = Recovered::default();
+        if let Some(snapshot) = memory.snapshot() {
+            node.restore(snapshot);
+            let disk = host.disk.as_ref();
+            recovered.keys = disk.and_then(|disk| disk.restore_key_values(&mut node, now));
+            recovered.has_no_peers = node.rejoin(now).is_err();
+        } else if let Some(disk) = &mut host.disk {
+            **disk = Disk::of(&node);
+        }
+        host.node = Some(Box::new(node));
+        recovered
+    }
+
+    /// Saves what outlives the crash of a node: its keyring, its incarnation and a few peers.
+    pub(crate) fn prepare_crash(&mut self, index: usize, directory: &Directory) {
+        let Some(node) = &self[index].node else {
+            return;
+        };
+        let (incarnation, keyring) = (node.local().incarnation(), node.keyring().cloned());
+        let mut peers: Vec<usize> = node
+            .members()
+            .filter(|member| member.status() == Status::Alive)
+            .filter_map(|member| directory.node_at(self, member.addr()))
+            .filter(|peer| *peer != index)
+            .collect();
+        peers.sort_unstable();
+        // Otherwise all restarted nodes would contact the same few peers.
+        let first = index.checked_rem(peers.len()).unwrap_or(0);
+        peers.rotate_left(first);
+        peers.truncate(REMEMBERED_PEERS);
+        peers.shrink_to_fit();
+        let host = &mut self[index];
+        host.rejoin.former_peers = peers;
+        host.keyring = keyring;
+        host.past_incarnation = host.past_incarnation.max(incarnation);
+    }
+}
+
+impl Host {
+    fn reset(&mut self, now: Instant) {
+        self.past_incarnation = self.highest_incarnation();
+        self.starts += 1;
+        self.started = now;
+        self.state = State::Running;
+        (self.tick_due, self.off, self.leaving) = (false, false, false);
+        self.rejoin.reset();
+        if let Some(journal) = &mut self.journal {
+            journal.clear();
+        }
+    }
+
+    /// Ends the process, with `State::Down` or `State::Left`. The caller closes its sockets.
+    pub(crate) fn stop(&mut self, state: State, now: Instant) {
+        if let Some(disk) = &mut self.disk {
+            disk.end(state == State::Left, now);
+        }
+        self.state = state;
+        self.ended = now;
+        self.leaving = false;
+    }
+
+    /// Writes the snapshot and the journal, after the node has been drained.
+    #[inline(never)]
+    pub(crate) fn persist(&mut self, now: Instant) {
+        if let (Some(disk), Some(node), State::Running) = (&mut self.disk, &self.node, self.state) {
+            disk.settled(node, now);
+        }
+        if let (Some(journal), Some(node)) = (&mut self.journal, &mut self.node) {
+            node.take_journal(journal);
+        }
+    }
+
+    /// Returns the highest incarnation that the node has had under its current name.
+    pub(crate) fn highest_incarnation(&self) -> u32 {
+        // A node that is out on a job may have raised it, but the world has not seen that yet.
+        let current = self.node.as_ref().map(|node| node.incarnation());
+        let current = current.unwrap_or(self.incarnation_before_job);
+        self.past_incarnation.max(current)
+    }
+}

@@ -1,0 +1,148 @@
+//! Which link leads from one node to another.
+
+use std::collections::BTreeMap;
+
+use crate::check::NodeSet;
+use crate::network::Link;
+
+/// From some nodes to others, perhaps the way back, too.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Way {
+    pub(crate) from: NodeSet,
+    pub(crate) to: NodeSet,
+    pub(crate) both_ways: bool,
+}
+
+impl Way {
+    pub(crate) fn leads(&self, from: usize, to: usize) -> bool {
+        self.from.contains(from) && self.to.contains(to)
+            || self.both_ways && self.from.contains(to) && self.to.contains(from)
+    }
+}
+
+/// Link properties between two sets of nodes, for [`World::add_route`](crate::World::add_route).
+#[derive(Debug, Clone, PartialEq)]
+pub struct Route {
+    way: Way,
+    link: Link,
+}
+
+impl Route {
+    /// Creates a route for both directions.
+    pub fn between(
+        one: impl IntoIterator<Item = usize>,
+        other: impl IntoIterator<Item = usize>,
+        link: Link,
+    ) -> Self {
+        let way = Way {
+            from: one.into_iter().collect(),
+            to: other.into_iter().collect(),
+            both_ways: true,
+        };
+        Self { way, link }
+    }
+
+    /// Creates a route for one direction only.
+    pub fn one_way(
+        from: impl IntoIterator<Item = usize>,
+        to: impl IntoIterator<Item = usize>,
+        link: Link,
+    ) -> Self {
+        let mut route = Self::between(from, to, link);
+        route.way.both_ways = false;
+        route
+    }
+}
+
+/// Names a [`Route`] for [`World::remove_route`](crate::World::remove_route).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct RouteId(u32);
+
+/// The links of a network.
+#[derive(Debug, Clone)]
+pub(crate) struct Links {
+    /// Those of which nothing else is said.
+    pub(crate) default: Link,
+    routes: Vec<(RouteId, Route)>,
+    next_route: u32,
+    single: BTreeMap<(usize, usize), Link>,
+}
+
+impl Links {
+    pub(crate) fn new(default: Link) -> Self {
+        Self {
+            default,
+            routes: Vec::new(),
+            next_route: 0,
+            single: BTreeMap::new(),
+        }
+    }
+
+    /// Replaces one link; that counts whatever routes say.
+    pub(crate) fn set(&mut self, from: usize, to: usize, link: Link) {
+        self.single.insert((from, to), link);
+    }
+
+    pub(crate) fn add(&mut self, route: Route) -> RouteId {
+        let id = RouteId(self.next_route);
+        self.next_route += 1;
+        self.routes.push((id, route));
+        id
+    }
+
+    pub(crate) fn remove(&mut self, id: RouteId) {
+        self.routes.retain(|(other, _)| *other != id);
+    }
+
+    pub(crate) fn are_alike(&self) -> bool {
+        self.single.is_empty() && self.routes.is_empty()
+    }
+
+    /// The link from one node to another: of several routes the last one counts.
+    #[inline]
+    pub(crate) fn of(&self, from: usize, to: usize) -> &Link {
+        if self.are_alike() {
+            return &self.default;
+        }
+        let routes = self.routes.iter().rev().map(|(_, route)| route);
+        let route = || {
+            let mut routes = routes.filter(|route| route.way.leads(from, to));
+            routes.next().map(|route| &route.link)
+        };
+        let single = self.single.get(&(from, to));
+        single.or_else(route).unwrap_or(&self.default)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Link> {
+        let routes = self.routes.iter().map(|(_, route)| &route.link);
+        std::iter::once(&self.default)
+            .chain(routes)
+            .chain(self.single.values())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn link(mtu: usize) -> Link {
+        Link { mtu, ..Link::lan() }
+    }
+
+    #[test]
+    fn the_last_route_counts_until_it_is_removed_and_a_single_link_before_all() {
+        let mut links = Links::new(link(1));
+        let both = links.add(Route::between(0..4, 4..8, link(2)));
+        let there = links.add(Route::one_way([0], [4], link(3)));
+        links.set(1, 4, link(4));
+        let mtu = |links: &Links, from, to| links.of(from, to).mtu;
+        assert_eq!(
+            [(0, 4), (4, 0), (1, 4), (0, 1)].map(|it| mtu(&links, it.0, it.1)),
+            [3, 2, 4, 1]
+        );
+        links.remove(there);
+        assert_eq!(mtu(&links, 0, 4), 2);
+        links.remove(both);
+        assert_eq!(mtu(&links, 0, 4), 1);
+    }
+}

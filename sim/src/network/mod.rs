@@ -1,0 +1,281 @@
+//! The network between the hosts: its topology, its faults and the packets in flight.
+//!
+//! - `link`, `links`: the properties of a link, and which link connects two nodes
+//! - `cut`: partitions
+//! - `medium`: regions, uplinks, bursts of loss and replayed datagrams
+//! - `transit`: what happens to one datagram or segment
+//! - `stream`: connections, and their segments in flight
+//! - `buffers`, `forge`: reusable payload buffers; forged datagrams
+
+mod buffers;
+mod cut;
+mod forge;
+pub(crate) mod link;
+mod links;
+mod medium;
+pub(crate) mod stream;
+#[cfg(test)]
+mod tests;
+mod transit;
+
+use std::collections::BTreeMap;
+
+use serf_core::{Instant, Params};
+
+use buffers::Buffers;
+pub use cut::{Cut, CutId, Traffic};
+pub use forge::Forgery;
+use link::Plain;
+pub use link::{Burst, Latency, Link, Ratio};
+use links::Links;
+pub use links::{Route, RouteId};
+use medium::{Bursts, Replays, Uplinks};
+pub use medium::{Regions, Uplink};
+use stream::Streams;
+
+use crate::Faults;
+
+/// The default of [`Builder::stream_chunk`](crate::Builder::stream_chunk).
+pub(crate) const DEFAULT_STREAM_CHUNK: usize = 16_384;
+
+/// The longest lookahead. In a longer window, many nodes would have an earlier input.
+const MAX_LOOKAHEAD_NANOS: u64 = 1_000_000;
+
+/// The network of a world.
+#[derive(Debug, Clone)]
+pub(crate) struct Network {
+    seed: u64,
+    links: Links,
+    /// The fast path, while all links are equal and only add latency.
+    plain: Option<Plain>,
+    /// The minimum latency of all links, in nanoseconds.
+    shortest: u64,
+    cuts: Vec<(CutId, Cut)>,
+    next_cut: u32,
+    regions: Option<Regions>,
+    uplinks: Uplinks,
+    bursts: Bursts,
+    replays: Replays,
+    /// When an old datagram was last replayed.
+    pub(crate) replayed: Option<Instant>,
+    /// The time of the last fault or change that was applied to the network.
+    pub(crate) disturbed: Instant,
+    pub(crate) faults: Faults,
+    pub(crate) streams: Streams,
+    /// The most bytes that a node gets in one stream read.
+    pub(crate) stream_chunk: usize,
+    pub(crate) buffers: Buffers,
+}
+
+/// Whether streams get from one node to another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Passage {
+    /// They do.
+    Passes,
+    /// What is sent is swallowed.
+    Stalls,
+    /// New ones are answered with a refusal; open ones stall.
+    Refused,
+}
+
+/// How well datagrams get from one node to another, from worst to best.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum PathQuality {
+    Poor,
+    /// See [`Link::is_fair`].
+    Fair,
+    Lossless,
+}
+
+impl Network {
+    pub(crate) fn new(seed: u64, default: Link) -> Self {
+        Self {
+            seed,
+            plain: default.plain(),
+            shortest: default.latency.least(),
+            links: Links::new(default),
+            cuts: Vec::new(),
+            next_cut: 0,
+            regions: None,
+            uplinks: Uplinks::default(),
+            bursts: Bursts::default(),
+            replays: Replays::default(),
+            replayed: None,
+            disturbed: Instant::ZERO,
+            faults: Faults::default(),
+            streams: Streams::default(),
+            stream_chunk: DEFAULT_STREAM_CHUNK,
+            buffers: Buffers::default(),
+        }
+    }
+
+    pub(crate) fn set_regions(&mut self, regions: Option<Regions>) {
+        self.regions = regions;
+        self.changed();
+    }
+
+    pub(crate) fn set_uplink(&mut self, node: usize, uplink: Option<Uplink>) {
+        self.uplinks.set(node, uplink);
+        self.changed();
+    }
+
+    /// Returns the time at which the queues of all limited uplinks are empty.
+    pub(crate) fn busy_until(&self) -> Instant {
+        Instant::from_nanos(self.uplinks.busy_until())
+    }
+
+    /// True while anything is cut.
+    pub(crate) fn is_cut(&self) -> bool {
+        !self.cuts.is_empty()
+    }
+
+    /// True while datagrams are stopped between any two nodes.
+    pub(crate) fn stops_datagrams(&self) -> bool {
+        let mut cuts = self.cuts.iter();
+        cuts.any(|(_, cut)| cut.traffic != Traffic::Streams)
+    }
+
+    /// Returns `true` if there is no partition or bandwidth limit, and all links are good enough
+    /// for nodes with these settings.
+    pub(crate) fn is_fair(&self, params: &Params) -> bool {
+        let far = self.regions.as_ref().map_or(0, Regions::farthest);
+        self.cuts.is_empty()
+            && self.uplinks.is_empty()
+            && self.links.iter().all(|link| link.is_fair(far, params))
+    }
+
+    /// Returns a copy of the links, cuts and regions, without the state of packets in flight.
+    pub(crate) fn topology(&self) -> Self {
+        let mut copy = Self::new(self.seed, Link::lan());
+        copy.links = self.links.clone();
+        copy.cuts.clone_from(&self.cuts);
+        copy.set_regions(self.regions.clone());
+        copy
+    }
+
+    /// Rates the path from one node to another, apart from the sender's uplink.
+    pub(crate) fn quality(&self, from: usize, to: usize, params: &Params) -> PathQuality {
+        let link = self.links.of(from, to);
+        let far = || self.regions.as_ref().map_or(0, Regions::farthest);
+        if !self.passes(from, to, Traffic::Datagrams) || !link.is_fair(far(), params) {
+            PathQuality::Poor
+        } else if link.plain().is_some() {
+            PathQuality::Lossless
+        } else {
+            PathQuality::Fair
+        }
+    }
+
+    /// Returns the nodes whose uplink is limited.
+    pub(crate) fn narrow_nodes(&self) -> impl Iterator<Item = usize> {
+        self.uplinks.nodes()
+    }
+
+    /// Returns the share of packets that the default link loses or damages.
+    pub(crate) fn default_harm(&self) -> Ratio {
+        self.links.default.harm()
+    }
+
+    pub(crate) fn set_default(&mut self, link: Link) {
+        self.links.default = link;
+        self.changed();
+    }
+
+    pub(crate) fn set_link(&mut self, from: usize, to: usize, link: Link) {
+        self.links.set(from, to, link);
+        self.changed();
+    }
+
+    pub(crate) fn add_route(&mut self, route: Route) -> RouteId {
+        let id = self.links.add(route);
+        self.changed();
+        id
+    }
+
+    pub(crate) fn remove_route(&mut self, id: RouteId) {
+        self.links.remove(id);
+        self.changed();
+    }
+
+    pub(crate) fn cut(&mut self, cut: Cut) -> CutId {
+        let id = CutId(self.next_cut);
+        self.next_cut += 1;
+        self.cuts.push((id, cut));
+        self.changed();
+        id
+    }
+
+    pub(crate) fn heal(&mut self, id: CutId) {
+        self.cuts.retain(|(other, _)| *other != id);
+        self.changed();
+    }
+
+    pub(crate) fn heal_all(&mut self) {
+        self.cuts.clear();
+        self.changed();
+    }
+
+    fn changed(&mut self) {
+        let same_for_all = self.links.are_alike()
+            && self.cuts.is_empty()
+            && self.regions.is_none()
+            && self.uplinks.is_empty();
+        self.plain = self.links.default.plain().filter(|_| same_for_all);
+        let latencies = self.links.iter().map(|link| link.latency.least());
+        self.shortest = latencies.min().unwrap_or_default();
+    }
+
+    /// Returns the nanoseconds by which nodes may run ahead of the world: no packet is faster.
+    pub(crate) fn lookahead(&self) -> u64 {
+        self.shortest.min(MAX_LOOKAHEAD_NANOS)
+    }
+
+    /// True if traffic of this kind gets from one node to the other. `All` asks for both kinds.
+    pub(crate) fn passes(&self, from: usize, to: usize, traffic: Traffic) -> bool {
+        !self.cuts.iter().any(|(_, cut)| match traffic {
+            Traffic::All => {
+                cut.stops(from, to, Traffic::Datagrams) || cut.stops(from, to, Traffic::Streams)
+            }
+            one => cut.stops(from, to, one),
+        })
+    }
+
+    /// True if datagrams or streams pass both ways.
+    pub(crate) fn connects(&self, one: usize, other: usize) -> bool {
+        let both_ways =
+            |traffic| self.passes(one, other, traffic) && self.passes(other, one, traffic);
+        both_ways(Traffic::Datagrams) || both_ways(Traffic::Streams)
+    }
+
+    pub(crate) fn stream(&self, from: usize, to: usize) -> Passage {
+        let mut stops = self
+            .cuts
+            .iter()
+            .filter(|(_, cut)| cut.stops(from, to, Traffic::Streams))
+            .peekable();
+        if stops.peek().is_none() {
+            Passage::Passes
+        } else if stops.all(|(_, cut)| cut.refuse) {
+            Passage::Refused
+        } else {
+            Passage::Stalls
+        }
+    }
+
+    /// Assigns nodes to groups such that two are in one group if and only if no cut tells them
+    /// apart, and answers the group of each.
+    pub(crate) fn groups(&self, nodes: usize) -> Vec<usize> {
+        let mut seen = BTreeMap::new();
+        (0..nodes)
+            .map(|node| {
+                let sides: Vec<(bool, bool)> = self
+                    .cuts
+                    .iter()
+                    .map(|(_, cut)| (cut.way.from.contains(node), cut.way.to.contains(node)))
+                    .collect();
+                let next = seen.len();
+                *seen.entry(sides).or_insert(next)
+            })
+            .collect()
+    }
+}

@@ -1,0 +1,162 @@
+//! What happens to one datagram or segment on its way.
+//!
+//! Delays are in nanoseconds. `nth` numbers the packets that the sender sends at one instant.
+
+use serf_core::Instant;
+
+use super::medium::Old;
+use super::{Network, Ratio, Traffic};
+use crate::engine::Engine;
+use crate::engine::event::Occurrence;
+use crate::engine::rng::Draws;
+
+impl Network {
+    /// Queues the arrival of a datagram. Returns `false` if it is lost.
+    #[inline(always)]
+    pub(crate) fn transmit(
+        &mut self,
+        path: (usize, usize),
+        payload: Vec<u8>,
+        nth: u32,
+        engine: &mut Engine,
+    ) -> bool {
+        let Some(delay) = self.plain_datagram(path, payload.len(), engine.nanos(), nth) else {
+            return self.transmit_with_faults(path, payload, nth, engine);
+        };
+        let (from, to) = (path.0 as u32, path.1 as u32);
+        engine.push_after(delay, to, Occurrence::Datagram { from, to, payload });
+        true
+    }
+
+    #[inline(never)]
+    fn transmit_with_faults(
+        &mut self,
+        path: (usize, usize),
+        mut payload: Vec<u8>,
+        nth: u32,
+        engine: &mut Engine,
+    ) -> bool {
+        let now = engine.nanos();
+        if let Some((delay, (from, to, payload))) = self.replay(path, &payload, now, nth) {
+            engine.push_after(delay, to, Occurrence::Datagram { from, to, payload });
+        }
+        let [Some(delay), duplicate] = self.datagram(path, &mut payload, now, nth) else {
+            self.buffers.give(payload);
+            return false;
+        };
+        let (from, to) = (path.0 as u32, path.1 as u32);
+        let arrival = |payload| Occurrence::Datagram { from, to, payload };
+        if let Some(delay) = duplicate {
+            let mut copy = self.buffers.take();
+            copy.extend_from_slice(&payload);
+            engine.push_after(delay, to, arrival(copy));
+        }
+        engine.push_after(delay, to, arrival(payload));
+        true
+    }
+
+    /// The fast path of [`datagram`](Self::datagram). Returns `None` if a fault is possible.
+    #[inline]
+    pub(super) fn plain_datagram(
+        &self,
+        (from, to): (usize, usize),
+        len: usize,
+        now: u64,
+        nth: u32,
+    ) -> Option<u64> {
+        let plain = self.plain.as_ref().filter(|plain| len <= plain.mtu)?;
+        let draws = &mut Draws::new(self.seed, from as u32, to as u32, now, nth);
+        Some(plain.sample(draws))
+    }
+
+    /// Returns the delays of a datagram and of its duplicate, if they arrive. May damage it.
+    pub(super) fn datagram(
+        &mut self,
+        (from, to): (usize, usize),
+        payload: &mut Vec<u8>,
+        now: u64,
+        nth: u32,
+    ) -> [Option<u64>; 2] {
+        let waits = self.uplinks.datagram(from, payload.len(), now);
+        let Some(wait) = waits else {
+            self.faults.uplink_overflows += 1;
+            return [None, None];
+        };
+        if !self.passes(from, to, Traffic::Datagrams) {
+            self.faults.cut_datagrams += 1;
+            return [None, None];
+        }
+        let link = self.links.of(from, to);
+        let draws = &mut Draws::new(self.seed, from as u32, to as u32, now, nth);
+        if let Some(burst) = &link.burst
+            && self.bursts.loses(burst, self.seed, (from, to), now, draws)
+        {
+            self.faults.burst_losses += 1;
+            return [None, None];
+        }
+        let mut times = link.datagram(payload.len(), draws, &mut self.faults);
+        link.damage(payload, draws, &mut self.faults);
+        if wait > 0 || self.regions.is_some() {
+            self.faults.uplink_waits += u64::from(wait > 0);
+            let far = self
+                .regions
+                .as_ref()
+                .map_or(0, |it| it.distance(from, to, draws));
+            for time in times.iter_mut().flatten() {
+                *time = time.saturating_add(wait).saturating_add(far);
+            }
+        }
+        times
+    }
+
+    /// Returns an old datagram that is replayed along with this one, and its delay.
+    pub(super) fn replay(
+        &mut self,
+        (from, to): (usize, usize),
+        payload: &[u8],
+        now: u64,
+        nth: u32,
+    ) -> Option<(u64, Old)> {
+        let link = self.links.of(from, to);
+        if link.replay == Ratio::NEVER {
+            return None;
+        }
+        let mut draws = Draws::other(self.seed, from as u32, to as u32, now, nth);
+        let old = link
+            .replay
+            .hits(&mut draws)
+            .then(|| self.replays.pick(&mut draws))
+            .flatten();
+        // A replay must not cross a partition.
+        let old = old
+            .filter(|(from, to, _)| self.passes(*from as usize, *to as usize, Traffic::Datagrams));
+        self.replays.note(from, to, payload, &mut draws);
+        if old.is_some() {
+            self.faults.replayed_datagrams += 1;
+            self.replayed = Some(Instant::from_nanos(now));
+        }
+        Some((link.latency.sample(&mut draws), old?))
+    }
+
+    /// Returns the delay of a segment, and whether the connection breaks with it.
+    pub(crate) fn segment(
+        &mut self,
+        (from, to): (usize, usize),
+        len: usize,
+        now: u64,
+        nth: u32,
+    ) -> (u64, bool) {
+        let link = self.links.of(from, to);
+        let draws = &mut Draws::new(self.seed, from as u32, to as u32, now, nth);
+        let time = link.segment(draws, &mut self.faults);
+        let wait = self.uplinks.segment(from, len, now);
+        let far = self
+            .regions
+            .as_ref()
+            .map_or(0, |it| it.distance(from, to, draws));
+        self.faults.uplink_waits += u64::from(wait > 0);
+        let severed = len > 0 && link.sever.hits(draws);
+        self.faults.severed_streams += u64::from(severed);
+        (time.saturating_add(wait).saturating_add(far), severed)
+    }
+}

@@ -1,0 +1,341 @@
+//! The commands that an application or operator gives to a node.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use serf_core::keyring::Keyring;
+use serf_core::{
+    CommandError, CommandId, Instant, KeyOperation, LamportTime, Node, QueryKey, QueryParams,
+    RespondError, StateBatch, StateScope, Tags,
+};
+
+use super::{World, trace_number};
+use crate::check::{Deed, What};
+use crate::engine::trace::Entry;
+
+impl World {
+    /// Makes a node join through `seeds`. [`World::outcome`] reports the result.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// let new = world.add();
+    /// world.start(new);
+    /// world.join(new, &[0])?;
+    /// world.run_until_converged(Duration::from_secs(60))?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::join`].
+    pub fn join(&mut self, node: usize, seeds: &[usize]) -> Result<CommandId, CommandError> {
+        let addresses: Vec<SocketAddr> = seeds.iter().map(|seed| self.address_of(*seed)).collect();
+        self.command(node, Deed::Join, |it, now| it.join(&addresses, now))
+    }
+
+    /// Like [`World::join`], but also replays the user events that the cluster still has.
+    ///
+    /// # Errors
+    /// See [`World::join`].
+    pub fn join_replaying(
+        &mut self,
+        node: usize,
+        seeds: &[usize],
+    ) -> Result<CommandId, CommandError> {
+        let addresses: Vec<SocketAddr> = seeds.iter().map(|seed| self.address_of(*seed)).collect();
+        self.command(node, Deed::JoinReplaying, |it, now| {
+            it.join_replaying(&addresses, now)
+        })
+    }
+
+    /// Makes a node leave gracefully and then stop.
+    ///
+    /// # Errors
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::leave`].
+    pub fn leave(&mut self, node: usize) -> Result<CommandId, CommandError> {
+        // Set first, because a node without peers stops while the command is drained.
+        let before = std::mem::replace(&mut self.hosts[node].leaving, true);
+        let accepted = self.command(node, Deed::Leave, Node::leave);
+        if accepted.is_err() {
+            self.hosts[node].leaving = before;
+        }
+        accepted
+    }
+
+    /// Makes a node mark a failed member as left or, with `prune`, remove it.
+    ///
+    /// # Errors
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::force_leave`].
+    pub fn force_leave(
+        &mut self,
+        node: usize,
+        member: &str,
+        prune: bool,
+    ) -> Result<CommandId, CommandError> {
+        self.command(node, Deed::ForceLeave, |it, now| {
+            it.force_leave(member, prune, now)
+        })
+    }
+
+    /// Replaces a node's tags until it restarts.
+    ///
+    /// # Errors
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::set_tags`].
+    pub fn set_tags(&mut self, node: usize, tags: &Tags) -> Result<CommandId, CommandError> {
+        let bytes = tags
+            .iter()
+            .map(|(key, value)| key.len() + value.len())
+            .sum();
+        self.observe(
+            node,
+            What::Submitted {
+                bytes,
+                stored: true,
+            },
+        );
+        self.command(node, Deed::SetTags, |it, now| it.set_tags(tags, now))
+    }
+
+    /// Sets a key in a node's state, optionally with a TTL, and returns its version.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// world.set_state(0, "shard", "7", None)?;
+    /// world.run_for(Duration::from_secs(1))?;
+    /// let copy = world.node(2).and_then(|node| node.state("node-0"));
+    /// assert_eq!(copy.unwrap().get("shard"), Some("7"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::set_state`].
+    pub fn set_state(
+        &mut self,
+        node: usize,
+        key: &str,
+        value: &str,
+        ttl: Option<Duration>,
+    ) -> Result<LamportTime, CommandError> {
+        self.write_state(
+            node,
+            StateScope::Local,
+            &StateBatch::new().set(key, value).ttl(ttl),
+        )
+    }
+
+    /// Writes a batch to a node's keys or the cluster's, and returns its version.
+    ///
+    /// # Errors
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::write_state`].
+    pub fn write_state(
+        &mut self,
+        node: usize,
+        scope: StateScope,
+        batch: &StateBatch,
+    ) -> Result<LamportTime, CommandError> {
+        let now = self.local(node);
+        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
+        let version = running.write_state(scope, batch, now)?;
+        self.observe(node, What::Wrote { scope, batch });
+        self.record_deed(node, Deed::SetState);
+        self.drain(node, false);
+        Ok(version)
+    }
+
+    /// Removes a key from a node's state. Returns `false` if it was not set.
+    ///
+    /// # Errors
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::remove_state`].
+    pub fn remove_state(&mut self, node: usize, key: &str) -> Result<bool, CommandError> {
+        let now = self.local(node);
+        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
+        let removed = running.remove_state(key, now)?;
+        if removed {
+            let (scope, batch) = (StateScope::Local, &StateBatch::new().remove(key));
+            self.observe(node, What::Wrote { scope, batch });
+        }
+        self.record_deed(node, Deed::RemoveState);
+        self.drain(node, false);
+        Ok(removed)
+    }
+
+    /// Broadcasts a user event from a node, and returns its Lamport time.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// world.log_events();
+    /// world.user_event(0, "deploy", b"v2")?;
+    /// world.run_for(Duration::from_secs(1))?;
+    /// assert_eq!(world.events().len(), 3);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::user_event`].
+    pub fn user_event(
+        &mut self,
+        node: usize,
+        name: &str,
+        payload: &[u8],
+    ) -> Result<LamportTime, CommandError> {
+        let now = self.local(node);
+        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
+        let ltime = running
+            .user_event(name, payload, false, now)
+            .inspect_err(|error| {
+                if !matches!(error, CommandError::NotRunning | CommandError::TooLarge(_)) {
+                    self.observe(node, What::Refused);
+                }
+            })?;
+        let sent = What::Sent {
+            ltime,
+            name,
+            payload,
+        };
+        self.observe(node, sent);
+        let number = trace_number(Deed::UserEvent);
+        self.engine.record(Entry::Op, node, number);
+        self.drain(node, false);
+        Ok(ltime)
+    }
+
+    /// Sends a direct message. It appears in [`World::events`] at the receiver, and
+    /// [`World::outcome`] reports whether it arrived.
+    ///
+    /// # Errors
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::send`].
+    pub fn send(
+        &mut self,
+        node: usize,
+        member: &str,
+        payload: &[u8],
+    ) -> Result<CommandId, CommandError> {
+        self.note_message(node, payload.len());
+        let now = self.local(node);
+        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
+        let (id, to) = (running.send(member, payload, now)?, member);
+        self.observe(node, What::MessageSent { id, to, payload });
+        self.record_deed(node, Deed::Send);
+        self.drain(node, false);
+        Ok(id)
+    }
+
+    /// Replaces a node's keyring, immediately if it is running. Keyrings survive crashes.
+    pub fn set_keyring(&mut self, node: usize, keys: Keyring) {
+        let now = self.local(node);
+        self.hosts[node].keyring = Some(keys.clone());
+        if let Some(running) = self.hosts[node].running() {
+            running.set_keyring(keys, now);
+            self.record_deed(node, Deed::SetKeyring);
+            self.drain(node, false);
+        }
+    }
+
+    /// Starts a cluster-wide key operation at a node.
+    ///
+    /// # Errors
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::key_operation`].
+    pub fn key_operation(
+        &mut self,
+        node: usize,
+        operation: &KeyOperation,
+    ) -> Result<CommandId, CommandError> {
+        let deed = match operation {
+            KeyOperation::Install(_) => Deed::InstallKey,
+            KeyOperation::Use(_) => Deed::UseKey,
+            KeyOperation::Remove(_) => Deed::RemoveKey,
+            KeyOperation::List => Deed::ListKeys,
+        };
+        self.command(node, deed, |it, now| it.key_operation(operation, now))
+    }
+
+    /// Sends a query from a node, and returns the key for [`World::answers`].
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// world.answer_queries();
+    /// let query = world.query(0, "load", b"", &Default::default())?;
+    /// world.run_for(Duration::from_secs(1))?;
+    /// assert_eq!(world.answers(0, query).count(), 3);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
+    /// [`Node::query`].
+    pub fn query(
+        &mut self,
+        node: usize,
+        name: &str,
+        payload: &[u8],
+        params: &QueryParams,
+    ) -> Result<QueryKey, CommandError> {
+        let now = self.local(node);
+        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
+        let query = running.query(name, payload, params, now)?;
+        self.note_message(node, name.len() + payload.len());
+        self.record_deed(node, Deed::Query);
+        // The node's own answer comes at once.
+        self.observe(node, What::Asked { query, name });
+        self.observe(node, What::Addressed { query, params });
+        self.drain(node, false);
+        Ok(query)
+    }
+
+    /// Sends a node's response to a query.
+    ///
+    /// # Errors
+    /// Returns [`RespondError::PastDeadline`] if the node is not running, or any error of
+    /// [`Node::respond`].
+    pub fn respond(
+        &mut self,
+        node: usize,
+        query: QueryKey,
+        payload: &[u8],
+    ) -> Result<(), RespondError> {
+        self.note_message(node, payload.len());
+        let mut result = Err(RespondError::PastDeadline);
+        let _ = self.command(node, Deed::Respond, |it, now| {
+            result = it.respond(query, payload, now);
+            Ok(())
+        });
+        result
+    }
+
+    fn command<T>(
+        &mut self,
+        node: usize,
+        deed: Deed,
+        run: impl FnOnce(&mut Node, Instant) -> Result<T, CommandError>,
+    ) -> Result<T, CommandError> {
+        let now = self.local(node);
+        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
+        let id = run(running, now)?;
+        self.record_deed(node, deed);
+        self.drain(node, false);
+        Ok(id)
+    }
+
+    fn note_message(&mut self, node: usize, bytes: usize) {
+        let stored = false;
+        self.observe(node, What::Submitted { bytes, stored });
+    }
+
+    /// Returns the time on a node's clock.
+    fn local(&self, node: usize) -> Instant {
+        self.hosts[node].clock.local(self.now())
+    }
+}

@@ -1,0 +1,333 @@
+//! The main loop: takes entries from the queue, delivers them, and applies the nodes' actions.
+
+use std::mem;
+use std::net::SocketAddr;
+
+use serf_core::{Action, CommandId, Event, Instant, Outcome};
+
+use super::World;
+use crate::State;
+use crate::check::What;
+use crate::engine::event::{Occurrence, Planned};
+use crate::engine::job::Written;
+use crate::engine::lookahead::{Lookahead, ROUND_ENTRIES};
+use crate::engine::trace::Entry;
+use crate::hosts::Host;
+
+impl World {
+    /// Processes all entries that are due by `stop`.
+    pub(super) fn run_due(&mut self, stop: u64) {
+        let parallel = self.network.lookahead() > 0 && self.observers.are_local();
+        let Some(mut lookahead) = self.lookahead.take_if(|_| parallel) else {
+            self.run_sequential(stop, u64::MAX);
+            return;
+        };
+        let mut more = true;
+        while more {
+            let start = (self.now(), self.engine.progress());
+            more = if lookahead.is_worthwhile() {
+                self.run_parallel(&mut lookahead, stop)
+            } else {
+                self.run_sequential(stop, ROUND_ENTRIES)
+            };
+            lookahead.end_round(start, &self.engine, self.network.lookahead());
+        }
+        self.lookahead = Some(lookahead);
+    }
+
+    /// Processes up to `limit` entries. Returns `true` if more may be due.
+    fn run_sequential(&mut self, stop: u64, limit: u64) -> bool {
+        for _ in 0..limit {
+            let Some(occurrence) = self.engine.pop_until(stop) else {
+                return false;
+            };
+            if let Some(Occurrence::Wake { node } | Occurrence::Datagram { to: node, .. }) =
+                self.engine.agenda.likely_next()
+            {
+                self.hosts[*node as usize].prefetch();
+            }
+            self.dispatch(occurrence);
+        }
+        true
+    }
+
+    /// Processes one round of entries with lookahead. Returns `true` if more may be due.
+    fn run_parallel(&mut self, lookahead: &mut Lookahead, stop: u64) -> bool {
+        let mut entries = 0;
+        while let Some(soon) = lookahead.pop(&mut self.sockets(), stop, entries < ROUND_ENTRIES) {
+            entries += 1;
+            if soon.ahead {
+                self.apply_job(lookahead, &soon.occurrence);
+            } else {
+                self.dispatch(soon.occurrence);
+            }
+        }
+        entries >= ROUND_ENTRIES
+    }
+
+    /// Applies the actions of a node that has handled this entry early.
+    fn apply_job(&mut self, lookahead: &mut Lookahead, entry: &Occurrence) {
+        let (node, mut output) = lookahead.finish(&mut self.sockets(), entry);
+        let ticked = matches!(entry, Occurrence::Wake { .. });
+        let mut waits = None;
+        for (action, written) in output.actions.drain(..) {
+            waits = self.perform(node, ticked, action, Some(written));
+        }
+        lookahead.recycle(output);
+        match waits {
+            None => self.drain(node, ticked),
+            Some(true) => self.hosts[node].persist(self.engine.now()),
+            Some(false) => {}
+        }
+    }
+
+    // Inlined with its callees: for the most frequent entries, calls cost as much as the work.
+    #[inline(always)]
+    fn dispatch(&mut self, occurrence: Occurrence) {
+        let (receiver, ticked) = match occurrence {
+            Occurrence::Wake { node } => (self.sockets().wake(node as usize), true),
+            Occurrence::Datagram { from, to, payload } => {
+                let (from, to) = (from as usize, to as usize);
+                let receiver = self.sockets().receive_datagram(from, to, payload, false);
+                (receiver, false)
+            }
+            other => return self.dispatch_rare(other),
+        };
+        if let Some(node) = receiver {
+            self.drain_inline(node, ticked);
+        }
+    }
+
+    #[inline(never)]
+    pub(super) fn dispatch_rare(&mut self, occurrence: Occurrence) {
+        self.engine.set_sender(None);
+        match occurrence {
+            Occurrence::Work { node } => self.finish_slow_input(node as usize),
+            Occurrence::Planned(planned) => match *planned {
+                Planned::Once(op) => self.apply(op),
+                Planned::Begin { id, op } => {
+                    self.lasting.begin(id, op.clone());
+                    self.apply(op);
+                }
+                Planned::End { id, op } => {
+                    if let Some(op) = self.lasting.end(id, op) {
+                        self.apply(op);
+                    }
+                }
+            },
+            input => self.deliver(input, false),
+        }
+    }
+
+    fn deliver(&mut self, input: Occurrence, queued: bool) {
+        if let Some(node) = self.sockets().receive(input, queued) {
+            self.drain(node, false);
+        }
+    }
+
+    /// Ticks a running node if its deadline has passed.
+    pub(super) fn tick_if_due(&mut self, node: usize) {
+        let host = &self.hosts[node];
+        if host.state == State::Running && host.alarm.deadline() <= self.now() {
+            self.tick(node);
+        }
+    }
+
+    fn tick(&mut self, node: usize) {
+        self.hosts[node].tick(self.engine.now());
+        self.hosts[node].usage.ticks += 1;
+        self.engine.record(Entry::Tick, node, 0);
+        self.drain(node, true);
+    }
+
+    /// Delivers the input that a slow processor has spent its time on.
+    fn finish_slow_input(&mut self, node: usize) {
+        let host = &mut self.hosts[node];
+        host.working = false;
+        // Whatever has changed the host in the meantime takes care of the backlog.
+        if !host.is_reading() || host.cpu.is_none() {
+            return;
+        }
+        if let Some(input) = host.pop_backlog() {
+            self.network.faults.slow_inputs += 1;
+            self.deliver(input, true);
+        }
+        if self.hosts[node].take_due_tick() {
+            self.tick(node);
+        }
+        self.hosts[node].start_work(node, &mut self.engine);
+    }
+
+    /// Delivers the backlog of a node that can read again, in batches with a tick between them.
+    pub(super) fn read_backlog(&mut self, node: usize) {
+        let host = &mut self.hosts[node];
+        if host.cpu.is_some() && !host.backlog.is_empty() {
+            host.tick_due = host.alarm.deadline() <= self.engine.now();
+            return host.start_work(node, &mut self.engine);
+        }
+        let mut backlog = host.take_backlog();
+        self.network.faults.late_inputs += backlog.len() as u64;
+        loop {
+            for input in backlog.drain(..backlog.len().min(Host::INPUTS_PER_WAKE)) {
+                self.sockets().receive(input, true);
+            }
+            // Draining first updates the deadline.
+            self.drain(node, false);
+            self.tick_if_due(node);
+            if backlog.is_empty() {
+                return;
+            }
+        }
+    }
+
+    /// Applies a node's actions until it waits.
+    pub(super) fn drain(&mut self, node: usize, ticked: bool) {
+        self.drain_inline(node, ticked);
+    }
+
+    #[inline(always)]
+    fn drain_inline(&mut self, node: usize, ticked: bool) {
+        debug_assert!(self.network.buffers.next.is_empty());
+        while let Some(running) = self.hosts[node].running() {
+            let action = running.poll_action(&mut self.network.buffers.next);
+            match self.perform(node, ticked, action, None) {
+                Some(false) => return,
+                Some(true) => break,
+                None => {}
+            }
+        }
+        self.hosts[node].persist(self.engine.now());
+    }
+
+    /// Applies one action. Once the node waits, returns whether it has anything to persist.
+    #[inline(always)]
+    fn perform(
+        &mut self,
+        node: usize,
+        ticked: bool,
+        action: Action,
+        written: Option<Written>,
+    ) -> Option<bool> {
+        match action {
+            // These two own nothing, but the compiler would still call the drop glue.
+            Action::SendDatagram { to } => {
+                mem::forget(action);
+                let written = self.payload(written);
+                self.send_datagram(node, to, written);
+            }
+            Action::Wait(until) => {
+                mem::forget(action);
+                return Some(self.wait(node, until, ticked));
+            }
+            other => self.perform_rare(node, other, written),
+        }
+        None
+    }
+
+    /// Returns the payload of an action: a job's, or what the node has just written.
+    #[inline(always)]
+    fn payload(&mut self, written: Option<Written>) -> Written {
+        match written {
+            Some(written) => written,
+            None => Written::new(self.network.buffers.take_written()),
+        }
+    }
+
+    #[inline(always)]
+    fn send_datagram(&mut self, from: usize, to: SocketAddr, written: Written) {
+        let Written { bytes, hash } = written;
+        let len = bytes.len() as u64;
+        self.engine.record(Entry::SendDatagram, from, len);
+        self.engine.trace.number(hash);
+        self.observe(from, What::Datagram { to, bytes: &bytes });
+        self.sockets().send_datagram(from, to, bytes);
+    }
+
+    /// Sets a node's alarm. Returns whether the node has anything to persist.
+    #[inline(always)]
+    fn wait(&mut self, node: usize, until: Option<Instant>, ticked: bool) -> bool {
+        let number = until.map_or(u64::MAX, Instant::as_nanos);
+        self.engine.record(Entry::Wait, node, number);
+        let host = &mut self.hosts[node];
+        let until = until.map(|until| host.clock.world(until));
+        host.alarm.set(until, &mut self.engine.agenda, node as u32);
+        let persists = host.disk.is_some() || host.journal.is_some();
+        self.observe(node, What::Waits { until, ticked });
+        if until.is_none() {
+            self.stop(node, State::Left);
+        }
+        persists
+    }
+
+    #[inline(never)]
+    fn perform_rare(&mut self, node: usize, action: Action, written: Option<Written>) {
+        match action {
+            Action::SendDatagram { .. } | Action::Wait(_) => {}
+            Action::OpenStream { id, to } => {
+                self.engine.record(Entry::OpenStream, node, id.as_u64());
+                self.sockets().open_stream(node, id, to);
+            }
+            Action::WriteStream { id } => {
+                let Written { bytes, hash } = self.payload(written);
+                self.engine.record(Entry::WriteStream, node, id.as_u64());
+                self.engine.trace.number(hash);
+                if let Some(to) = self.sockets().count_write(node, id, bytes.len()) {
+                    self.observe(node, What::Streamed { to, bytes: &bytes });
+                }
+                self.sockets().write_stream(node, id, bytes);
+            }
+            Action::CloseStream { id, abort } => {
+                self.engine.record(Entry::CloseStream, node, id.as_u64());
+                self.sockets().close_stream(node, id, abort);
+            }
+            Action::Event(event) => self.emit(node, &event),
+            Action::Answer { query, answer } => {
+                self.engine.record(Entry::Answer, node, query.id.into());
+                let answered = What::Answered {
+                    query,
+                    answer: &answer,
+                };
+                self.observe(node, answered);
+                self.hosts[node].answers.push((query, answer));
+            }
+            Action::QueryEnded { query, summary } => {
+                self.engine.record(Entry::QueryEnded, node, query.id.into());
+                self.hosts[node].ended_queries.push((query, summary));
+            }
+            Action::Done { id, outcome } => self.complete(node, id, outcome),
+        }
+    }
+
+    fn emit(&mut self, node: usize, event: &Event) {
+        self.engine.record(Entry::Event, node, 0);
+        self.engine.trace.event(event);
+        let (now, answering) = (self.now(), self.hosts.answering);
+        let host = &mut self.hosts[node];
+        if let (true, Event::Query(query)) = (answering, event) {
+            host.respond_with_name(query.key, now);
+        }
+        if let Some(disk) = &mut host.disk {
+            disk.event(event, now);
+        }
+        self.observers.views_changed |= matches!(event, Event::Member(_));
+        self.observe(node, What::Event(event));
+    }
+
+    fn complete(&mut self, node: usize, id: CommandId, outcome: Outcome) {
+        self.engine.record(Entry::Done, node, id.as_u64());
+        match &outcome {
+            Outcome::Join { contacted, .. } if contacted.is_empty() => self.retry_join(node),
+            Outcome::Join { contacted, .. } => {
+                for addr in contacted {
+                    if let Some(other) = self.node_at(*addr) {
+                        self.hosts.clusters.join(node, other);
+                    }
+                }
+                self.hosts[node].rejoin.seeds.clear();
+            }
+            &Outcome::Sent(result) => self.observe(node, What::MessageEnded { id, result }),
+            _ => {}
+        }
+        self.hosts[node].outcomes.push((id, outcome));
+    }
+}

@@ -1,0 +1,255 @@
+//! Read-only access to a world.
+
+use std::net::SocketAddr;
+
+use serf_core::{Answer, CommandId, Instant, Name, Node, Outcome, QueryKey, QuerySummary};
+
+use super::{Logged, World};
+use crate::check::Views;
+use crate::network::{Network, Traffic};
+use crate::{Faults, State, TraceHash, Usage};
+
+impl World {
+    /// Returns the seed.
+    #[must_use]
+    pub fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    /// Returns the simulated time, which starts at zero.
+    #[must_use]
+    pub fn now(&self) -> Instant {
+        self.engine.now()
+    }
+
+    /// Returns the number of nodes, running or not.
+    #[must_use]
+    #[expect(
+        clippy::len_without_is_empty,
+        reason = "nobody asks whether a world is empty"
+    )]
+    pub fn len(&self) -> usize {
+        self.hosts.len()
+    }
+
+    /// Returns the state of a node's process.
+    ///
+    /// # Panics
+    /// Panics if the index is out of range, as do all methods that take one.
+    #[must_use]
+    pub fn state(&self, node: usize) -> State {
+        self.hosts[node].state
+    }
+
+    /// Returns a node's protocol state, or `None` while it is down.
+    #[must_use]
+    pub fn node(&self, node: usize) -> Option<&Node> {
+        self.hosts[node].node.as_deref()
+    }
+
+    /// Returns a node's name.
+    #[must_use]
+    pub fn name(&self, node: usize) -> &Name {
+        &self.hosts[node].identity.name
+    }
+
+    /// Returns the index of the node with this name. In a conflict, it is the earliest owner that
+    /// is still running.
+    #[must_use]
+    pub fn index_of(&self, name: &Name) -> Option<usize> {
+        self.directory.owner(name)
+    }
+
+    /// Returns how many running nodes list `member` with this status.
+    #[must_use]
+    pub fn holders(&self, member: usize, status: serf_core::Status) -> usize {
+        let name = self.name(member);
+        self.running()
+            .filter(|node| {
+                let known = self.node(*node).and_then(|it| it.member(name));
+                known.is_some_and(|known| known.status() == status)
+            })
+            .count()
+    }
+
+    /// Returns the indices of the running nodes.
+    pub fn running(&self) -> impl Iterator<Item = usize> + '_ {
+        (0..self.len()).filter(|node| self.state(*node) == State::Running)
+    }
+
+    /// Returns the answers to a node's query so far.
+    pub fn answers(&self, node: usize, query: QueryKey) -> impl Iterator<Item = &Answer> {
+        let answers = self.hosts[node].answers.iter();
+        answers.filter_map(move |(key, answer)| (*key == query).then_some(answer))
+    }
+
+    /// Returns the summary of a query, or `None` until it ends.
+    #[must_use]
+    pub fn query_summary(&self, node: usize, query: QueryKey) -> Option<QuerySummary> {
+        let mut ended = self.hosts[node].ended_queries.iter().rev();
+        ended
+            .find(|(key, _)| *key == query)
+            .map(|(_, summary)| *summary)
+    }
+
+    /// Returns the outcome of a command, or `None` until it completes.
+    #[must_use]
+    pub fn outcome(&self, node: usize, command: CommandId) -> Option<&Outcome> {
+        let mut outcomes = self.hosts[node].outcomes.iter().rev();
+        outcomes
+            .find(|(id, _)| *id == command)
+            .map(|(_, outcome)| outcome)
+    }
+
+    /// Returns a node's traffic counters.
+    #[must_use]
+    pub fn usage(&self, node: usize) -> Usage {
+        self.hosts[node].usage
+    }
+
+    /// Returns the sum of all nodes' traffic counters.
+    #[must_use]
+    pub fn total_usage(&self) -> Usage {
+        self.hosts.iter().fold(Usage::default(), |mut sum, host| {
+            sum += host.usage;
+            sum
+        })
+    }
+
+    /// Returns how often each fault has occurred.
+    #[must_use]
+    pub fn faults(&self) -> &Faults {
+        &self.network.faults
+    }
+
+    /// Returns all nodes' events since [`World::log_events`] was called, in order.
+    #[must_use]
+    pub fn events(&self) -> &[Logged] {
+        self.observers.events()
+    }
+
+    /// Returns the hash of every input and action so far.
+    #[must_use]
+    pub fn trace_hash(&self) -> TraceHash {
+        self.engine.trace.hash()
+    }
+
+    /// Returns the number of queue entries processed.
+    #[must_use]
+    pub fn occurrences(&self) -> u64 {
+        self.engine.progress().entries
+    }
+
+    /// Returns the numbers of pending queue entries and of open connections.
+    #[must_use]
+    pub fn pending(&self) -> (usize, usize) {
+        (self.engine.agenda.len(), self.network.streams.len())
+    }
+
+    /// Compares every node's view of the cluster with the truth.
+    #[must_use]
+    pub fn views(&self) -> Views {
+        Views::of(self)
+    }
+
+    /// Returns a node's journal since its last start, for a [replay](crate::replay::Replay), or
+    /// `None` if it is not recording.
+    #[must_use]
+    pub fn journal(&self, node: usize) -> Option<&[u8]> {
+        self.hosts[node].journal.as_deref()
+    }
+
+    /// Returns `true` if both nodes are running and no partition blocks streams from `from` to
+    /// `to`.
+    ///
+    /// Use this to subject your service's traffic to the same faults. A request needs both
+    /// directions.
+    #[must_use]
+    pub fn reaches(&self, from: usize, to: usize) -> bool {
+        let runs = |node| self.state(node) == State::Running;
+        runs(from) && runs(to) && self.network.passes(from, to, Traffic::Streams)
+    }
+
+    /// Returns the time of the last fault or disruptive command, or `None` while a fault lasts.
+    ///
+    /// Lasting faults include partitions, paused, slow or leaving nodes, uplink backlogs, and links
+    /// that are too lossy or slow for the nodes' settings.
+    #[must_use]
+    pub fn quiet_since(&self) -> Option<Instant> {
+        if !self.network.is_fair(&self.params) {
+            return None;
+        }
+        let mut since = self.network.disturbed.max(self.network.busy_until());
+        if since > self.engine.now() {
+            return None;
+        }
+        for host in self.hosts.iter() {
+            if host.is_up() && !host.is_healthy() {
+                return None;
+            }
+            since = since.max(host.disturbed);
+        }
+        Some(since)
+    }
+
+    /// Returns the node whose datagram or stream caused the current action.
+    pub(crate) fn told_by(&self) -> Option<usize> {
+        self.engine.sender()
+    }
+
+    pub(crate) fn network(&self) -> &Network {
+        &self.network
+    }
+
+    pub(crate) fn is_blocked(&self, node: usize) -> bool {
+        self.hosts[node].blocked
+    }
+
+    pub(crate) fn is_leaving(&self, node: usize) -> bool {
+        self.hosts[node].leaving
+    }
+
+    pub(crate) fn is_anybody_leaving(&self) -> bool {
+        self.hosts.iter().any(|host| host.leaving)
+    }
+
+    pub(crate) fn address_of(&self, node: usize) -> SocketAddr {
+        self.hosts[node].identity.addr
+    }
+
+    /// Returns the node that listens on an address.
+    pub(crate) fn node_at(&self, addr: SocketAddr) -> Option<usize> {
+        self.directory.node_at(&self.hosts, addr)
+    }
+
+    /// Identifies the set of nodes that joins have connected with this one since it started.
+    pub(crate) fn cluster_of(&self, node: usize) -> u32 {
+        self.hosts.clusters.of(node)
+    }
+
+    /// Returns `true` if two nodes are meant to be in one cluster.
+    pub(crate) fn is_together(&self, one: usize, other: usize) -> bool {
+        self.hosts.are_together(one, other)
+    }
+
+    /// Returns `true` if two nodes have ever had the same name.
+    pub(crate) fn has_name_conflicts(&self) -> bool {
+        self.directory.has_conflicts
+    }
+
+    /// Returns `true` if another node has the same name.
+    pub(crate) fn is_contested(&self, node: usize) -> bool {
+        self.directory.is_contested(&self.hosts, node)
+    }
+
+    /// Returns `true` if a node has changed its address or shared its name. It can then reclaim
+    /// the name with any incarnation.
+    pub(crate) fn has_moved(&self, node: usize) -> bool {
+        self.hosts[node].moved
+    }
+
+    /// Returns the highest incarnation that any node has announced under this node's name.
+    pub(crate) fn highest_claimed(&self, node: usize) -> u32 {
+        self.directory.highest_claimed(&self.hosts, node)
+    }
+}

@@ -1,0 +1,239 @@
+//! Starting, stopping, suspending and slowing nodes.
+
+use std::time::Duration;
+
+use serf_core::snapshot::State as Snapshot;
+use serf_core::{Instant, StateScope};
+
+use super::World;
+use crate::check::{Deed, What};
+use crate::engine::event::Occurrence;
+use crate::hosts::Memory;
+use crate::network::link::nanos;
+use crate::{Op, State};
+
+impl World {
+    /// Starts a stopped node with the same name and address, no state and a new seed.
+    ///
+    /// The node has no peers until it joins. Does nothing if it is already running.
+    pub fn start(&mut self, node: usize) {
+        self.start_with(node, Memory::Empty);
+    }
+
+    /// Starts a stopped node. Returns `false` if its snapshot lists no peer to rejoin through.
+    pub(super) fn start_with(&mut self, node: usize, memory: Memory<'_>) -> bool {
+        if self.hosts[node].is_up() {
+            return true;
+        }
+        self.set_translated(node, self.hosts[node].translated.is_some());
+        self.directory.claim_name(&self.hosts, node);
+        let (is_first, now) = (self.hosts[node].starts == 0, self.now());
+        self.network.faults.restarts += u64::from(!is_first);
+        self.network.faults.late_starts += u64::from(is_first && now > Instant::ZERO);
+        let recovered = self.hosts.start(node, memory, self.seed, now);
+        self.record_deed(node, Deed::Start);
+        let (params, snapshot) = (&self.hosts[node].params.clone(), memory.snapshot());
+        self.observe(node, What::Started { params, snapshot });
+        if let Some(batch) = &recovered.keys {
+            let scope = StateScope::Local;
+            self.observe(node, What::Wrote { scope, batch });
+        }
+        self.drain(node, false);
+        !recovered.has_no_peers
+    }
+
+    /// Crashes a node together with its host. Until it starts again, connections to it time out
+    /// instead of being refused or reset.
+    pub fn power_off(&mut self, node: usize) {
+        self.hosts[node].off = true;
+        self.crash(node);
+    }
+
+    /// Kills a node's process. Its state is lost and its streams are reset. Datagrams in flight
+    /// still arrive.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// world.crash(2);
+    /// world.run_until_converged(Duration::from_secs(60))?;
+    /// assert_eq!(world.holders(2, serf_core::Status::Failed), 2);
+    /// world.restore(2);
+    /// world.run_until_converged(Duration::from_secs(60))?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn crash(&mut self, node: usize) {
+        if self.hosts[node].is_up() {
+            self.record_deed(node, Deed::Crash);
+            self.network.faults.crashes += 1;
+            self.hosts.prepare_crash(node, &self.directory);
+            self.stop(node, State::Down);
+            self.hosts[node].node = None;
+            self.hosts[node].incarnation_before_job = 0;
+        }
+    }
+
+    /// Ends the process of a node that has crashed or left.
+    pub(super) fn stop(&mut self, node: usize, state: State) {
+        // Held messages are with the operating system already.
+        self.sockets().release(node);
+        self.hosts[node].stop(state, self.engine.now());
+        for input in self.sockets().close_all(node) {
+            match input {
+                Occurrence::Datagram { payload, .. } => self.network.buffers.give(payload),
+                // It now finds the socket closed.
+                segment => self.dispatch_rare(segment),
+            }
+        }
+        self.directory.release_name(&self.hosts, node);
+        self.observers.views_changed = true;
+        if let (Some(replay), State::Left) = (self.hosts[node].rejoin.after_leave.take(), state) {
+            // Other nodes may have run ahead by this much.
+            let after = Duration::from_nanos(self.network.lookahead());
+            self.schedule(after, Op::ComeBack { node, replay });
+        }
+    }
+
+    /// Calls [`World::crash`] and [`World::start`] in the same instant.
+    pub fn restart(&mut self, node: usize) {
+        self.crash(node);
+        self.start(node);
+    }
+
+    /// Restarts a stopped node and rejoins its cluster, retrying until a peer answers.
+    ///
+    /// A node that [keeps a snapshot](World::keep_snapshot) restores its clocks and peers from it.
+    /// Any other node [starts](World::start) empty, and joins through some of its former peers and
+    /// a node that stayed up.
+    pub fn restore(&mut self, node: usize) {
+        if self.hosts[node].is_up() {
+            return;
+        }
+        if let Some(disk) = &mut self.hosts[node].disk {
+            let snapshot = disk.open();
+            return self.restore_from(node, &snapshot);
+        }
+        self.start(node);
+        let mut seeds = std::mem::take(&mut self.hosts[node].rejoin.former_peers);
+        self.network.faults.restores += u64::from(!seeds.is_empty());
+        self.hosts.add_live_peer(node, &mut seeds, &self.network);
+        self.rejoin(node, seeds, false);
+    }
+
+    fn restore_from(&mut self, node: usize, snapshot: &Snapshot) {
+        self.network.faults.snapshots += 1;
+        let seeds = vec![self.hosts.live_peer(node, &self.network)];
+        if self.start_with(node, Memory::Snapshot(snapshot)) {
+            // The peers in the snapshot may all be gone.
+            let rejoin = &mut self.hosts[node].rejoin;
+            (rejoin.seeds, rejoin.any_peer) = (seeds, true);
+        } else if self.len() > 1 {
+            self.rejoin(node, seeds, false);
+        }
+    }
+
+    /// Starts a stopped node without state, and joins through a node that stayed up.
+    ///
+    /// `replay` requests earlier user events. A leaving node restarts once it has left, and a
+    /// running node only joins.
+    pub fn come_back(&mut self, node: usize, replay: bool) {
+        if self.hosts[node].leaving {
+            self.hosts[node].rejoin.after_leave = Some(replay);
+            return;
+        }
+        self.start(node);
+        let seeds = vec![self.hosts.live_peer(node, &self.network)];
+        self.rejoin(node, seeds, replay);
+    }
+
+    /// Joins through `seeds`, or through any live peer if none of them answers.
+    fn rejoin(&mut self, node: usize, seeds: Vec<usize>, replay: bool) {
+        self.hosts[node].rejoin.any_peer = true;
+        self.apply(Op::Join {
+            node,
+            seeds,
+            retry: true,
+            replay,
+        });
+    }
+
+    /// Schedules the retry of a join that reached no seed, if one is planned.
+    pub(super) fn retry_join(&mut self, node: usize) {
+        if let Some((after, join)) = self.hosts.retry_join(node, self.seed, &self.network) {
+            self.schedule(after, join);
+        }
+    }
+
+    /// Suspends a node, as a debugger or hypervisor would. Datagrams queue up to the size of a
+    /// socket buffer.
+    pub fn pause(&mut self, node: usize) {
+        if self.state(node) == State::Running {
+            self.record_deed(node, Deed::Pause);
+            self.network.faults.pauses += 1;
+            self.hosts[node].state = State::Paused;
+        }
+    }
+
+    /// Resumes a paused node. Like an adapter, it reads a batch of queued inputs before it runs its
+    /// timers.
+    pub fn resume(&mut self, node: usize) {
+        if self.state(node) != State::Paused {
+            return;
+        }
+        self.record_deed(node, Deed::Resume);
+        self.hosts[node].state = State::Running;
+        if self.hosts[node].blocked {
+            self.tick_if_due(node);
+        } else {
+            self.read_backlog(node);
+        }
+    }
+
+    /// Delays all messages to and from a node until [`World::unblock`].
+    ///
+    /// Incoming datagrams queue up to the size of a socket buffer. Unlike a paused node, a blocked
+    /// node keeps running its timers, so it suspects its peers.
+    pub fn block(&mut self, node: usize) {
+        let up = self.hosts[node].is_up();
+        if up && !self.hosts[node].blocked {
+            self.record_deed(node, Deed::Block);
+            self.network.faults.blocks += 1;
+            self.hosts[node].blocked = true;
+        }
+    }
+
+    /// Releases a blocked node's messages, outgoing ones first.
+    pub fn unblock(&mut self, node: usize) {
+        if !self.hosts[node].blocked {
+            return;
+        }
+        self.record_deed(node, Deed::Unblock);
+        self.sockets().release(node);
+        if self.state(node) == State::Running {
+            self.read_backlog(node);
+        }
+    }
+
+    /// Sets a node's processing time per input. `None` removes the delay.
+    ///
+    /// Datagrams queue up to the size of a socket buffer. Timers run when the queue is empty, or
+    /// after 128 inputs.
+    pub fn set_cpu(&mut self, node: usize, per_input: Option<Duration>) {
+        self.record_deed(node, Deed::SetCpu);
+        self.network.faults.slow_downs += u64::from(per_input.is_some());
+        self.hosts[node].cpu = per_input.map(nanos);
+        if per_input.is_none() && self.hosts[node].is_reading() {
+            self.read_backlog(node);
+        }
+    }
+
+    /// Sets a node's clock drift in parts per million, from -900,000 (slow) to 1,000,000 (fast).
+    pub fn set_clock_rate(&mut self, node: usize, ppm: i32) {
+        self.record_deed(node, Deed::SetClockRate);
+        self.network.faults.clock_drifts += u64::from(ppm != 0);
+        let now = self.engine.now();
+        self.hosts[node].clock.set_rate(now, ppm);
+        // The deadline falls on another simulated time now.
+        self.drain(node, false);
+    }
+}
