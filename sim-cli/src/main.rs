@@ -15,6 +15,7 @@ mod output;
 mod arguments;
 mod bench;
 mod compare;
+mod coverage;
 mod distribution;
 mod explore;
 mod interrupt;

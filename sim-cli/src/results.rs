@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serf_sim::scenario::{Report, TAIL, Wrong};
 
+use crate::coverage::Coverage;
 use crate::distribution::{Numbers, share};
 use crate::run::say_checks;
 use crate::stored::FORMAT;
@@ -41,6 +42,9 @@ pub(crate) struct Results {
     /// The numbers of all seeds; the first version of these files had none.
     #[serde(default)]
     pub(crate) numbers: Numbers,
+    /// Derived from `faults` and `checks` by [`Results::sort`].
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub(crate) coverage: Option<Coverage>,
 }
 
 /// The seeds from the first up to but without the end that leave the rest `nth` when divided by
@@ -159,6 +163,7 @@ impl Results {
             _ => *part,
         });
         self.parts = parts.collect();
+        self.coverage = Coverage::of(&self.faults, &self.checks);
         self.seeds.sort_unstable();
         self.failures.sort_by_key(|failed| failed.seed);
     }
@@ -189,6 +194,9 @@ impl Results {
             sayln!("  repeat it: {}", failed.repeat);
         }
         self.print_numbers();
+        if let Some(coverage) = &self.coverage {
+            coverage.print();
+        }
         if checks {
             say_checks(&self.checks);
         }

@@ -66,6 +66,13 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
             trial = candidate;
         }
     }
+    for nth in (0..trial.host_faults.len()).rev() {
+        let mut candidate = trial.clone();
+        candidate.host_faults.remove(nth);
+        if fails(&candidate) {
+            trial = candidate;
+        }
+    }
     let shrunk = scenario::shrink(&trial.scenario, args.tries, &mut |smaller| {
         let mut candidate = trial.clone();
         candidate.scenario.clone_from(smaller);
@@ -78,7 +85,7 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
     write(&path, &small.to_toml())?;
     sayln!(
         "{path}: faults {}, nodes {}, lasts {}; tried {}\nrepeat it: serf-sim run {}",
-        small.faults.len(),
+        small.faults.len() + small.host_faults.len(),
         small.cluster.nodes,
         small.lasts,
         shrunk.tried,

@@ -87,4 +87,16 @@ faults! {
     translations,
     /// Forged datagrams.
     forged_datagrams,
+    /// Hosts that lost power.
+    power_losses,
+    /// Processes that stopped in good order without leaving.
+    shutdowns,
+    /// Datagrams sent over a link that differs from the default one.
+    link_fault_datagrams,
+    /// Connections that a partition rejected.
+    rejected_streams,
+    /// Times that a wall clock was set wrong.
+    wrong_wall_clocks,
+    /// Times that a node's message queue became full.
+    full_queues,
 }

@@ -218,3 +218,25 @@ fn files_are_read_as_people_save_them_or_refused_with_the_cause() {
         );
     }
 }
+
+#[test]
+fn a_sweep_reports_what_it_judged_and_what_it_never_exercised() {
+    let directory = directory();
+    write(directory.path(), "busy.toml", BUSY);
+    let text = said(
+        directory.path(),
+        &["explore", "busy.toml", "--seeds", "0..2"],
+    );
+    assert_eq!(line(&text, "  events judged:")[..2], ["100.0", "%"]);
+    assert!(!text.contains("writes judged"), "{text}");
+    for (kind, absent, present) in [
+        ("features", "cluster keys", "user events"),
+        ("faults", "pauses", "crashes"),
+    ] {
+        let never = line(&text, &format!("  {kind} never exercised:")).join(" ");
+        assert!(
+            never.contains(absent) && !never.contains(present),
+            "{never}"
+        );
+    }
+}

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serf_core::{Event, Instant, StateScope};
 
+use super::clock_skew::MAX_SKEW;
 use super::ledger::uses_native_wire;
 use super::{Check, Observation, Tally, Wants, What, sees_alive, settled, settling_time};
 use crate::world::World;
@@ -16,7 +17,10 @@ use crate::world::World;
 /// - Between healthy nodes, a write or a later one is visible within the
 ///   [settling time](super::settling_time), and all agree on a key that has been quiet for as long.
 ///
-/// If clocks drift, the order is not judged. Scenarios with `state.cluster` work enable this check.
+/// The order is not judged if clocks drift, or for a key that was written with a wrong wall clock.
+/// Once such a write is less than a minute ahead, the order of other keys may be off by a minute.
+///
+/// Scenarios with `state.cluster` work enable this check.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterKeys {
     keys: BTreeMap<String, History>,
@@ -24,6 +28,8 @@ pub struct ClusterKeys {
     comparisons: u64,
     /// Each write can push the hybrid clock a microsecond ahead of real time.
     tolerance: Duration,
+    /// From when nodes may follow a wall clock that was ahead.
+    skewed_from: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -31,6 +37,10 @@ struct History {
     writes: Vec<Write>,
     /// By node: the time of the latest write that it has shown or made.
     floors: BTreeMap<usize, Instant>,
+    /// Whether a node with a wrong wall clock has written the key.
+    skewed: bool,
+    /// The number of writes that had been made when nodes were last found to agree.
+    converged: usize,
 }
 
 #[derive(Debug, Clone)]
@@ -48,14 +58,17 @@ impl ClusterKeys {
             .and_then(|it| it.cluster_state())
             .unwrap_or_default();
         let drifts = world.faults().clock_drifts > 0;
+        let skewed = self.skewed_from.is_some_and(|from| from <= world.now());
+        let tolerance = self.tolerance + if skewed { MAX_SKEW } else { Duration::ZERO };
         for (key, history) in &mut self.keys {
+            let ordered = !drifts && !history.skewed;
             let (shown, floor) = (copy.get(key), history.floors.get(&node).copied());
             if shown.is_none() && floor.is_none() {
                 continue;
             }
             let too_old = history
                 .writes
-                .partition_point(|it| !drifts && Some(it.at + self.tolerance) < floor);
+                .partition_point(|it| ordered && Some(it.at + tolerance) < floor);
             let Some(write) = history.writes[too_old..]
                 .iter()
                 .find(|it| it.text.as_deref() == shown)
@@ -90,12 +103,18 @@ impl Check for ClusterKeys {
         let (at, node) = (seen.at, seen.node);
         match seen.what {
             What::Wrote { scope, batch } if scope != StateScope::Local => {
+                let offset = seen.world.hosts[node].wall_offset;
+                if offset > 0 {
+                    let from = at + Duration::from_millis(offset as u64).saturating_sub(MAX_SKEW);
+                    self.skewed_from = Some(self.skewed_from.map_or(from, |it| it.min(from)));
+                }
                 for (key, text, _) in batch.iter().filter(|it| it.2.is_none()) {
                     self.tolerance += Duration::from_micros(1);
                     let history = self.keys.entry(key.to_owned()).or_default();
                     let text = text.map(str::to_owned);
                     history.writes.push(Write { at, text, node });
                     history.floors.insert(node, at);
+                    history.skewed |= offset != 0;
                 }
             }
             What::Started { .. } => {
@@ -147,11 +166,13 @@ impl Check for ClusterKeys {
                 }
                 if history.writes.last().is_some_and(overdue)
                     && let Some(&peer) = peers.first()
-                    && copy(peer).get(key) != copy(node).get(key)
                 {
-                    return Err(format!(
-                        "nodes {peer} and {node} still disagree on {key} after {bound:?}"
-                    ));
+                    if copy(peer).get(key) != copy(node).get(key) {
+                        return Err(format!(
+                            "nodes {peer} and {node} still disagree on {key} after {bound:?}"
+                        ));
+                    }
+                    history.converged = history.writes.len();
                 }
             }
             self.compare(world, node)?;
@@ -161,8 +182,10 @@ impl Check for ClusterKeys {
 
     fn tally(&self) -> Tally {
         let writes: usize = self.keys.values().map(|it| it.writes.len()).sum();
+        let converged: usize = self.keys.values().map(|it| it.converged).sum();
         vec![
             ("writes", writes as u64),
+            ("writes judged for convergence", converged as u64),
             ("copies compared", self.comparisons),
         ]
     }

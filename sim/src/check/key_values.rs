@@ -221,6 +221,10 @@ impl Check for KeyValues {
             let Some(histories) = self.histories.get_mut(member) else {
                 continue;
             };
+            // The writes of earlier processes must be gone, which the same comparison shows.
+            for earlier in histories.iter_mut().filter(|it| it.process != process) {
+                earlier.converged = earlier.models.len() - 1;
+            }
             let current = histories.iter_mut().find(|it| it.process == process);
             let models = current.map_or(&unwritten[..], |history| {
                 history.converged = history.models[1..].partition_point(|(at, _)| overdue(*at));

@@ -1,12 +1,16 @@
 //! Invariants that are checked while a world runs.
 //!
-//! All checks except [`KeyValues`], [`ClusterKeys`], [`Freshness`] and [`Messages`] are on by default; see
+//! [`Admission`], [`Backpressure`], [`ClockSkew`], [`ClusterKeys`], [`Freshness`], [`KeyValues`],
+//! [`Messages`] and [`QueryOutcomes`] are optional. All others are on by default; see
 //! [`Builder::unchecked`](crate::Builder::unchecked). They never affect the simulation, and they
 //! work incrementally, so they scale to 10,000 nodes. [`World::tallies`](crate::World::tallies)
 //! shows how much each one judged.
 
+mod admission;
 mod agreement;
+mod backpressure;
 mod bounds;
+mod clock_skew;
 mod clocks;
 mod cluster_keys;
 mod deadlines;
@@ -21,6 +25,7 @@ mod messages;
 mod node_set;
 mod packets;
 mod queries;
+mod query_outcomes;
 mod reachability;
 mod returns;
 mod rows;
@@ -40,8 +45,11 @@ use serf_core::{
 
 use crate::world::World;
 
+pub use admission::Admission;
 pub use agreement::Agreement;
+pub use backpressure::Backpressure;
 pub use bounds::Bounds;
+pub use clock_skew::ClockSkew;
 pub use clocks::Clocks;
 pub use cluster_keys::ClusterKeys;
 pub use deadlines::Deadlines;
@@ -56,6 +64,7 @@ pub use messages::Messages;
 pub(crate) use node_set::NodeSet;
 pub use packets::Packets;
 pub use queries::Queries;
+pub use query_outcomes::QueryOutcomes;
 pub use returns::Returns;
 pub use traffic::Traffic;
 pub(crate) use views::Truth;

@@ -16,8 +16,8 @@ const NAMED: usize = 5;
 ///
 /// A correct view lists as alive exactly the running nodes that the node is connected to, itself
 /// included, at their current addresses. Nodes of one [cluster](World::set_apart) are connected if
-/// a chain of links passes datagrams or streams both ways. Paused and leaving nodes may have any
-/// status.
+/// a chain of links passes datagrams or streams both ways. Paused, leaving and
+/// [refused](World::refuse) nodes may have any status.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Views {
     /// The number of running nodes compared.
@@ -119,6 +119,7 @@ impl Truth {
                 State::Running if world.is_leaving(node) || world.is_blocked(node) => {
                     Role::Unsettled
                 }
+                State::Running if world.hosts[node].refused => Role::Unsettled,
                 State::Running => Role::Running,
                 State::Paused => Role::Unsettled,
                 State::Down | State::Left => Role::Gone,

@@ -238,6 +238,22 @@ pub enum Op {
         /// The payload.
         payload: Vec<u8>,
     },
+    /// See [`World::shut_down`](crate::World::shut_down).
+    ShutDown(usize),
+    /// See [`World::set_wall_clock_offset`](crate::World::set_wall_clock_offset).
+    SetWallClockOffset {
+        /// The node's index.
+        node: usize,
+        /// How far the clock is ahead, in milliseconds.
+        millis: i64,
+    },
+    /// See [`World::set_queue_full`](crate::World::set_queue_full).
+    SetQueueFull {
+        /// The node's index.
+        node: usize,
+        /// Whether the queue is full.
+        full: bool,
+    },
 }
 
 const _: () = assert!(size_of::<Occurrence>() <= 32, "an event is four words");

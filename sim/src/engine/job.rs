@@ -77,7 +77,9 @@ impl Job {
             let action = self.node.poll_action(&mut payload);
             let last = matches!(
                 action,
-                Action::Wait(_) | Action::OpenStream { .. } | Action::Event(Event::Query(_))
+                Action::Wait(_)
+                    | Action::OpenStream { .. }
+                    | Action::Event(Event::Query(_) | Event::Newcomer(_))
             );
             let written = match action {
                 Action::SendDatagram { .. } | Action::WriteStream { .. } => {

@@ -44,10 +44,14 @@ impl Lasting {
 fn kind(op: &Op) -> (Discriminant<Op>, usize) {
     match op {
         // A node is down until the last of its absences ends, whatever their causes.
-        Op::Leave(node) | Op::PowerOff(node) => (discriminant(&Op::Crash(0)), *node),
+        Op::Leave(node) | Op::PowerOff(node) | Op::ShutDown(node) => {
+            (discriminant(&Op::Crash(0)), *node)
+        }
         Op::Crash(node) | Op::Pause(node) | Op::Block(node) => (discriminant(op), *node),
         Op::SetCpu { node, .. }
         | Op::SetClockRate { node, .. }
+        | Op::SetWallClockOffset { node, .. }
+        | Op::SetQueueFull { node, .. }
         | Op::SetUplink { node, .. }
         | Op::SetTranslated { node, .. } => (discriminant(op), *node),
         network => (discriminant(network), 0),

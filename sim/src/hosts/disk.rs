@@ -1,9 +1,10 @@
-//! What the disk of a node has: its snapshot, written as the adapters write it.
+//! The files of a node, written as the runtime writes them: its snapshot, its own keys, the
+//! cluster's keys and, at an orderly end, its event cursors.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::snapshot::{Record, Recorder, Replay, State};
+use serf_core::snapshot::{EventCursors, Record, Recorder, Replay, State};
 use serf_core::{ClusterState, Event, Instant, Node, NodeState, StateBatch, Status};
 
 /// How often the clocks of the node are looked at.
@@ -26,6 +27,7 @@ pub(crate) struct Disk {
     left: bool,
     own_state: Option<Arc<NodeState>>,
     cluster_state: Option<Arc<ClusterState>>,
+    cursors: Option<EventCursors>,
 }
 
 impl Disk {
@@ -42,6 +44,7 @@ impl Disk {
             left: false,
             own_state: None,
             cluster_state: None,
+            cursors: None,
         }
     }
 
@@ -90,7 +93,13 @@ impl Disk {
         self.append(&records, now);
         self.flush(now);
         self.left = true;
+    }
+
+    /// Writes what is pending, and the event cursors.
+    pub(crate) fn close(&mut self, node: &Node, now: Instant) {
         self.save_key_values(node);
+        self.end(true, now);
+        self.cursors = self.recorder.cursors(node);
     }
 
     /// The process ends: without a word, or after everything has been written.
@@ -113,10 +122,20 @@ impl Disk {
         (self.own_state, self.cluster_state) = (node.own_state(), node.cluster_state());
     }
 
-    /// Gives a restarted node its saved keys. Returns its own as a batch, for the checks.
-    pub(crate) fn restore_key_values(&self, node: &mut Node, now: Instant) -> Option<StateBatch> {
+    /// Restores a node from all files. Returns its own keys as a batch, for the checks.
+    pub(crate) fn restore(
+        &mut self,
+        node: &mut Node,
+        snapshot: &State,
+        now: Instant,
+    ) -> Option<StateBatch> {
         if let Some(cluster) = &self.cluster_state {
             node.restore_cluster_state(cluster, now);
+        }
+        node.restore(snapshot);
+        // Cursors are valid for one start.
+        if let Some(cursors) = self.cursors.take() {
+            node.restore_event_cursors(&cursors);
         }
         let values = self.own_state.as_ref()?.durable();
         let own: NodeState = values

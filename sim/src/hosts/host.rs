@@ -65,6 +65,16 @@ pub(crate) struct Host {
     pub(crate) apart: u32,
     /// The keyring for the next start.
     pub(crate) keyring: Option<Keyring>,
+    /// Whether the node has an admission rule.
+    pub(crate) has_rule: bool,
+    /// Whether admission rules refuse the node.
+    pub(crate) refused: bool,
+    /// How far the wall clock is ahead, in milliseconds.
+    pub(crate) wall_offset: i64,
+    /// Whether the node has yet to notice a change of `wall_offset`.
+    pub(crate) wall_jumped: bool,
+    /// When the message queue last had room again, or the far future while it is full.
+    pub(crate) queue_full_until: Option<Instant>,
     /// The number of starts. Each has a seed of its own.
     pub(crate) starts: u64,
     pub(crate) streams: BTreeMap<StreamId, (ConnectionId, Side)>,
@@ -113,6 +123,11 @@ impl Host {
             journal: None,
             apart: 0,
             keyring: None,
+            has_rule: false,
+            refused: false,
+            wall_offset: 0,
+            wall_jumped: false,
+            queue_full_until: None,
             starts: 0,
             alarm: Alarm::default(),
             streams: BTreeMap::new(),
@@ -153,13 +168,18 @@ impl Host {
         self.state == State::Running && !self.blocked
     }
 
-    /// Returns `true` if the node is running, not leaving, and free of faults.
+    /// Returns `true` if the node is running, neither leaving nor refused, and free of faults.
     pub(crate) fn is_healthy(&self) -> bool {
         self.state == State::Running
             && !self.blocked
             && !self.leaving
+            && !self.refused
             && self.cpu.is_none()
             && self.clock.error() <= Self::TOLERATED_PPM
+    }
+
+    pub(crate) fn is_queue_full(&self) -> bool {
+        self.queue_full_until == Some(Instant::FAR_FUTURE)
     }
 
     /// Prefetches the memory that an event touches; see [`Node::prefetch`].
@@ -203,6 +223,14 @@ impl Host {
         if let Some(node) = self.running() {
             // The response is neither late nor too large.
             let _ = node.respond(query, name.as_bytes(), now);
+        }
+    }
+
+    pub(crate) fn judge_newcomer(&mut self, name: &str, refused: bool, now: Instant) {
+        let now = self.clock.local(now);
+        let verdict = if refused { Err("refused") } else { Ok(()) };
+        if let Some(node) = self.running() {
+            node.admit(name, verdict, now);
         }
     }
 

@@ -55,7 +55,7 @@ impl Hosts {
         let host = &mut self.all[index];
         let seed = derive(seed, Domain::Node, index as u64, host.starts);
         host.reset(now);
-        let now = host.clock.local(now);
+        let (wall_time, now) = (host.wall_time(now), host.clock.local(now));
         let twin = match memory {
             Memory::Of(template) => template.twin(&host.identity.name, seed, now),
             Memory::Empty | Memory::Snapshot(_) => None,
@@ -72,12 +72,15 @@ impl Hosts {
         if let Some(keys) = &host.keyring {
             node = node.with_keyring(keys.clone());
         }
-        node.set_wall_time(WALL_ORIGIN + now.since(Instant::ZERO), now);
+        if host.has_rule {
+            node.ask_of_newcomers();
+        }
+        node.pause_messages(host.is_queue_full());
+        node.set_wall_time(wall_time, now);
         let mut recovered = Recovered::default();
         if let Some(snapshot) = memory.snapshot() {
-            node.restore(snapshot);
-            let disk = host.disk.as_ref();
-            recovered.keys = disk.and_then(|disk| disk.restore_key_values(&mut node, now));
+            let disk = host.disk.as_mut();
+            recovered.keys = disk.and_then(|disk| disk.restore(&mut node, snapshot, now));
             recovered.has_no_peers = node.rejoin(now).is_err();
         } else if let Some(disk) = &mut host.disk {
             **disk = Disk::of(&node);
@@ -86,12 +89,12 @@ impl Hosts {
         recovered
     }
 
-    /// Saves what outlives the crash of a node: its keyring, its incarnation and a few peers.
+    /// Saves what outlives the crash of a node: its incarnation and a few peers.
     pub(crate) fn prepare_crash(&mut self, index: usize, directory: &Directory) {
         let Some(node) = &self[index].node else {
             return;
         };
-        let (incarnation, keyring) = (node.local().incarnation(), node.keyring().cloned());
+        let incarnation = node.local().incarnation();
         let mut peers: Vec<usize> = node
             .members()
             .filter(|member| member.status() == Status::Alive)
@@ -106,7 +109,6 @@ impl Hosts {
         peers.shrink_to_fit();
         let host = &mut self[index];
         host.rejoin.former_peers = peers;
-        host.keyring = keyring;
         host.past_incarnation = host.past_incarnation.max(incarnation);
     }
 }
@@ -118,6 +120,7 @@ impl Host {
         self.started = now;
         self.state = State::Running;
         (self.tick_due, self.off, self.leaving) = (false, false, false);
+        self.wall_jumped = false;
         self.rejoin.reset();
         if let Some(journal) = &mut self.journal {
             journal.clear();
@@ -126,12 +129,45 @@ impl Host {
 
     /// Ends the process, with `State::Down` or `State::Left`. The caller closes its sockets.
     pub(crate) fn stop(&mut self, state: State, now: Instant) {
-        if let Some(disk) = &mut self.disk {
-            disk.end(state == State::Left, now);
+        if state == State::Left {
+            self.close_files(now);
+        } else if let Some(disk) = &mut self.disk {
+            disk.end(false, now);
+        }
+        if let Some(node) = &self.node {
+            self.keyring = node.keyring().cloned();
         }
         self.state = state;
         self.ended = now;
         self.leaving = false;
+    }
+
+    /// Writes everything that a process saves when it ends in good order.
+    pub(crate) fn close_files(&mut self, now: Instant) {
+        if let (Some(disk), Some(node)) = (&mut self.disk, &self.node) {
+            disk.close(node, now);
+        }
+    }
+
+    /// Returns the time since 1970 that the wall clock shows.
+    pub(crate) fn wall_time(&self, now: Instant) -> Duration {
+        let correct = WALL_ORIGIN + self.clock.local(now).since(Instant::ZERO);
+        let offset = Duration::from_millis(self.wall_offset.unsigned_abs());
+        if self.wall_offset < 0 {
+            correct.saturating_sub(offset)
+        } else {
+            correct + offset
+        }
+    }
+
+    /// Passes a jump of the wall clock on to the node, if it is running.
+    pub(crate) fn sync_wall_clock(&mut self, now: Instant) {
+        let (jumped, wall_time, now) =
+            (self.wall_jumped, self.wall_time(now), self.clock.local(now));
+        if let Some(node) = self.running().filter(|_| jumped) {
+            node.set_wall_time(wall_time, now);
+            self.wall_jumped = false;
+        }
     }
 
     /// Writes the snapshot and the journal, after the node has been drained.

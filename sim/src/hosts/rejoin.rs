@@ -38,7 +38,8 @@ impl Hosts {
     pub(crate) fn live_peer(&self, node: usize, network: &Network) -> usize {
         let mut best = None;
         for other in (0..self.len()).filter(|other| *other != node) {
-            let available = self[other].is_reading() && !self[other].leaving;
+            let available =
+                self[other].is_reading() && !self[other].leaving && !self[other].refused;
             if !available || !self.are_together(node, other) || !network.connects(node, other) {
                 continue;
             }

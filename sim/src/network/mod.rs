@@ -114,6 +114,10 @@ impl Network {
         self.changed();
     }
 
+    pub(crate) fn has_regions(&self) -> bool {
+        self.regions.is_some()
+    }
+
     pub(crate) fn set_uplink(&mut self, node: usize, uplink: Option<Uplink>) {
         self.uplinks.set(node, uplink);
         self.changed();

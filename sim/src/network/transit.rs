@@ -87,6 +87,7 @@ impl Network {
             return [None, None];
         }
         let link = self.links.of(from, to);
+        self.faults.link_fault_datagrams += u64::from(!std::ptr::eq(link, &self.links.default));
         let draws = &mut Draws::new(self.seed, from as u32, to as u32, now, nth);
         if let Some(burst) = &link.burst
             && self.bursts.loses(burst, self.seed, (from, to), now, draws)

@@ -1,7 +1,8 @@
-//! Swarm mode: scenarios that nobody described.
+//! Random scenarios, for swarm testing.
 
 mod faults;
 mod load;
+mod operations;
 mod people;
 
 use std::time::Duration;
@@ -47,6 +48,8 @@ struct Draw {
     flips: bool,
     /// The node that the others of a cluster apart join through.
     door: Option<usize>,
+    /// Replaces the profile that is drawn.
+    profile: Option<Profile>,
 }
 
 impl Draw {
@@ -61,6 +64,7 @@ impl Draw {
             nodes: 0,
             flips: true,
             door: None,
+            profile: None,
         }
     }
 
@@ -232,7 +236,7 @@ impl Draw {
     fn config(&mut self) -> Settings {
         let profile = self.pick(&[Profile::Lan, Profile::Lan, Profile::Local]);
         let mut config = Settings {
-            profile,
+            profile: self.profile.unwrap_or(profile),
             ..Settings::default()
         };
         if self.one_in(3) {

@@ -27,6 +27,8 @@ pub struct Live {
     scenario: Scenario,
     /// The number of `[[work]]` entries of the file that are not in `scenario`.
     workloads: usize,
+    /// The number of `[[fault]]` entries that `scenario` does not hold.
+    host_faults: usize,
     seed: u64,
     world: World,
     /// How long it has run since all had joined.
@@ -86,6 +88,7 @@ impl Live {
         let hops = world.find_check::<Ripples>().map_or(0, Ripples::count);
         Ok(Self {
             workloads: trial.workloads.len(),
+            host_faults: trial.host_faults.len(),
             scenario: trial.scenario,
             seed,
             world,
@@ -287,6 +290,7 @@ impl Live {
         let scenario = self.scenario();
         let mut all = vec![("lasts".to_owned(), scenario.lasts.to_string())];
         for (nth, fault) in scenario.faults.iter().enumerate().skip(faults) {
+            let nth = nth + self.host_faults;
             all.push((format!("fault.{nth}"), inline(toml::Value::try_from(fault))));
         }
         for (nth, work) in scenario.work.iter().enumerate().skip(work) {

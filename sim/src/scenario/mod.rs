@@ -28,13 +28,17 @@
 //! Times count from when all nodes have joined, unless `cluster.cold` is set. The standard
 //! [checks](crate::check) apply in addition to the expectations.
 
+mod admission;
 mod builtin;
+mod checks;
 mod cluster;
+mod coverage;
 mod draw;
 mod effect;
 mod expect;
 mod fault;
 mod group;
+mod host_fault;
 mod judge;
 mod keys;
 mod live;
@@ -69,6 +73,7 @@ pub use fault::{
     Partition, Poison, Restart, ReuseAddress, RotateKey, Slander, Slow, Stutter, Traffic, Whom,
 };
 pub use group::{Group, Speaks};
+pub use host_fault::HostFault;
 pub use live::{Frame, Live};
 pub use load::{Load, LoadResult, Missed};
 pub use network::{BurstLoss, Distances, Network, Times};
@@ -159,6 +164,8 @@ impl Scenario {
         if trial.region_tags
             || trial.state_visible_within.is_some()
             || !trial.workloads.is_empty()
+            || !trial.host_faults.is_empty()
+            || trial.admission.is_some()
             || !is_default(&trial.settings)
         {
             let problem = "some keys of this file do not fit in a `Scenario`";

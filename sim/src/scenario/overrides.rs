@@ -6,6 +6,8 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue, Error, ValueDeserializer};
 
+use super::admission::Rule;
+use super::host_fault::{HostFault, HostFaultKind};
 use super::settings::MoreSettings;
 use super::workload::Options;
 use super::{Invalid, Scenario, Span, Trial, Workload, not_toml};
@@ -13,7 +15,8 @@ use super::{Invalid, Scenario, Span, Trial, Workload, not_toml};
 /// The requirement that [`Expect`](super::Expect) has no field for, in the table `expect`.
 const TAKEN_FOR_FAILED: &str = "taken_for_failed";
 
-/// Parses a scenario without validating it. All work is in `workloads`, in the order of the file.
+/// Parses a scenario without validating it. All work is in `workloads` and all faults are in
+/// `host_faults`, in the order of the file.
 /// Numbers stay the digits that they are until they are read: none is too large.
 pub(super) fn parse(text: &str, overrides: &[(&str, &str)]) -> Result<Trial, Invalid> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
@@ -53,7 +56,16 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
     }
     let (mut region_tags, mut state_visible_within) = (false, None);
     let (mut settings, mut options) = (MoreSettings::default(), Vec::new());
+    let (mut admission, mut kinds) = (None, Vec::new());
     if let DeValue::Table(table) = root.get_mut() {
+        if let Some(value) = table.remove("admission") {
+            admission = Some(Rule::deserialize(ValueDeserializer::from(value))?);
+        }
+        if let Some(DeValue::Array(faults)) = table.get_mut("fault").map(Spanned::get_mut) {
+            for entry in faults.iter_mut() {
+                kinds.push(extract(entry, HostFaultKind::KEYS)?);
+            }
+        }
         if let Some(DeValue::Table(expect)) = table.get_mut("expect").map(Spanned::get_mut)
             && let Some(value) = expect.remove("state_visible_within")
         {
@@ -75,7 +87,12 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
     }
     let mut scenario = Scenario::deserialize(ValueDeserializer::from(root))?;
     let work = std::mem::take(&mut scenario.work).into_iter().zip(options);
+    let faults = std::mem::take(&mut scenario.faults).into_iter().zip(kinds);
     Ok(Trial {
+        admission,
+        host_faults: faults
+            .map(|(schedule, kind)| HostFault { schedule, kind })
+            .collect(),
         scenario,
         taken_for_failed: most,
         region_tags,

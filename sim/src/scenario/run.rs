@@ -12,10 +12,7 @@ use super::report::Report;
 use super::{Recorder, Scenario, Trial, keys};
 use crate::Failure;
 use crate::Op;
-use crate::check::{
-    Check, ClusterKeys, Delivery, FalseFailures, Freshness, KeyValues, Messages, Queries, Truth,
-    settling_time,
-};
+use crate::check::{Check, Queries, Truth, settling_time};
 use crate::engine::rng::{Domain, generator};
 use crate::hosts::Usage;
 use crate::world::World;
@@ -106,40 +103,7 @@ impl Trial {
             .stream_chunk(self.network.stream_chunk())
             .check(Recorder::default())
             .check(Reach::default());
-        for name in self.expect.unchecked.iter().map(|check| check.name()) {
-            builder = builder.without(name);
-        }
-        if self.expect.no_false_failure {
-            let strict = FalseFailures::none();
-            // It sees to all that the usual one sees to.
-            builder = builder
-                .without(FalseFailures::default().name())
-                .check(strict);
-        }
-        let delivered = self.expect.delivered_to_all_within;
-        let caught_up = self.expect.caught_up_within;
-        if delivered.or(caught_up).is_some() {
-            let within = delivered.map(|it| Delivery::within(it.0));
-            let delivery = within.unwrap_or_default();
-            builder = builder.check(match caught_up {
-                Some(bound) => delivery.caught_up_within(bound.0),
-                None => delivery,
-            });
-        }
-        if let Some(bound) = self.expect.answered_by_all_within {
-            builder = builder.check(Queries::within(bound.0));
-        }
-        for options in self.workloads.iter().map(|it| &it.options) {
-            builder = match &options.state {
-                Some(writes) if writes.cluster => builder.check(ClusterKeys::default()),
-                Some(_) => builder.check(KeyValues::default()),
-                None if options.message.is_some() => builder.check(Messages::default()),
-                None => builder,
-            };
-        }
-        if let Some(deadline) = self.state_visible_within {
-            builder = builder.check(Freshness::within(deadline.0));
-        }
+        builder = self.with_checks(builder);
         for check in checks {
             builder = builder.boxed_check(check);
         }
@@ -162,12 +126,10 @@ impl Trial {
                 }
             }
         }
-        let asks = self.faults.iter().any(|fault| fault.query.is_some());
-        let mut work = self
-            .work
-            .iter()
-            .chain(self.workloads.iter().map(|it| &it.work));
-        if asks || work.any(|work| work.query.is_some()) {
+        if let Some(rule) = &self.admission {
+            rule.apply(&mut world, seed);
+        }
+        if self.has_queries() {
             world.answer_queries();
         }
         let regions = self.network.regions(self.cluster.nodes);
@@ -307,6 +269,9 @@ impl Trial {
         for fault in &self.faults {
             let rng = &mut draws(seed, fault);
             fault.plan(&mut Plan::of(fault, world, &self.network, rng));
+        }
+        for fault in &self.host_faults {
+            fault.plan(world, &self.network, &mut draws(seed, fault));
         }
         for work in &self.work {
             work.plan(world, self.lasts.0, &mut draws(seed, work));

@@ -5,6 +5,8 @@ use std::ops::Deref;
 
 use serf_core::Params;
 
+use super::HostFault;
+use super::admission::Rule;
 use super::settings::MoreSettings;
 use super::{Invalid, Progress, Report, Scenario, Span, Workload, is_default, overrides};
 use crate::check::{Check, Freshness};
@@ -25,6 +27,9 @@ pub struct Trial {
     pub workloads: Vec<Workload>,
     /// `cluster.region_tags`: whether nodes start with a `region` tag that numbers their region.
     pub region_tags: bool,
+    /// The `[[fault]]` entries that [`Scenario::faults`] cannot express.
+    pub host_faults: Vec<HostFault>,
+    pub(super) admission: Option<Rule>,
     pub(super) settings: MoreSettings,
 }
 
@@ -36,6 +41,8 @@ impl From<Scenario> for Trial {
             state_visible_within: None,
             region_tags: false,
             workloads: Vec::new(),
+            host_faults: Vec::new(),
+            admission: None,
             settings: MoreSettings::default(),
         }
     }
@@ -77,7 +84,10 @@ impl Trial {
             entry.validate(&format!("work.{nth}"), nodes, &params)?;
             plain.work.push(entry.plain());
         }
-        plain.validate_with(&params)?;
+        if let Some(rule) = &trial.admission {
+            rule.validate(&trial.cluster)?;
+        }
+        trial.sort_faults(&mut plain, &params)?;
         for (nth, entry) in all.into_iter().enumerate() {
             entry.try_query(&format!("work.{nth}"), nodes, &params)?;
             if is_default(&entry.options) {
@@ -87,6 +97,33 @@ impl Trial {
             }
         }
         Ok(trial)
+    }
+
+    /// Validates the faults, which are all in `host_faults` after parsing, and moves those that
+    /// fit to the scenario. `plain` is the scenario with all of its work.
+    fn sort_faults(&mut self, plain: &mut Scenario, params: &Params) -> Result<(), Invalid> {
+        let all = std::mem::take(&mut self.host_faults);
+        for (nth, entry) in all.iter().enumerate() {
+            entry.validate(&format!("fault.{nth}"), plain.cluster.nodes)?;
+            plain.faults.push(entry.plain());
+        }
+        plain
+            .validate_with(params)
+            .map_err(|Invalid(mut message)| {
+                for (nth, entry) in all.iter().enumerate().filter(|it| !is_default(&it.1.kind)) {
+                    let key = |kind| format!("fault.{nth}.{kind}");
+                    message = message.replace(&key("pause"), &key(entry.kind()));
+                }
+                Invalid(message)
+            })?;
+        for entry in all {
+            if is_default(&entry.kind) {
+                self.scenario.faults.push(entry.schedule);
+            } else {
+                self.host_faults.push(entry);
+            }
+        }
+        Ok(())
     }
 
     /// Returns the node settings that `[config]` describes.
@@ -115,6 +152,13 @@ impl Trial {
         if !self.workloads.is_empty() {
             text.push('\n');
             text += &toml::to_string(&BTreeMap::from([("work", &self.workloads)])).expect(valid);
+        }
+        if !self.host_faults.is_empty() {
+            text.push('\n');
+            text += &toml::to_string(&BTreeMap::from([("fault", &self.host_faults)])).expect(valid);
+        }
+        if let Some(rule) = &self.admission {
+            insert(&mut text, "admission", &toml::to_string(rule).expect(valid));
         }
         if let Some(most) = self.taken_for_failed {
             insert(&mut text, "expect", &format!("taken_for_failed = {most}\n"));

@@ -301,6 +301,10 @@ impl World {
     fn emit(&mut self, node: usize, event: &Event) {
         self.engine.record(Entry::Event, node, 0);
         self.engine.trace.event(event);
+        if let Event::Newcomer(member) = event {
+            let refused = self.refuses(node, member.name());
+            self.hosts[node].judge_newcomer(member.name(), refused, self.engine.now());
+        }
         let (now, answering) = (self.now(), self.hosts.answering);
         let host = &mut self.hosts[node];
         if let (true, Event::Query(query)) = (answering, event) {

@@ -232,6 +232,12 @@ impl World {
         self.hosts.are_together(one, other)
     }
 
+    /// Returns `true` if a node has an admission rule that refuses this name.
+    pub(crate) fn refuses(&self, node: usize, name: &Name) -> bool {
+        let is_refused = |other: usize| other != node && self.hosts[other].refused;
+        self.hosts[node].has_rule && self.index_of(name).is_some_and(is_refused)
+    }
+
     /// Returns `true` if two nodes have ever had the same name.
     pub(crate) fn has_name_conflicts(&self) -> bool {
         self.directory.has_conflicts

@@ -45,6 +45,7 @@ impl World {
     /// Crashes a node together with its host. Until it starts again, connections to it time out
     /// instead of being refused or reset.
     pub fn power_off(&mut self, node: usize) {
+        self.network.faults.power_losses += u64::from(self.hosts[node].is_up());
         self.hosts[node].off = true;
         self.crash(node);
     }
@@ -64,13 +65,27 @@ impl World {
     /// ```
     pub fn crash(&mut self, node: usize) {
         if self.hosts[node].is_up() {
-            self.record_deed(node, Deed::Crash);
             self.network.faults.crashes += 1;
-            self.hosts.prepare_crash(node, &self.directory);
-            self.stop(node, State::Down);
-            self.hosts[node].node = None;
-            self.hosts[node].incarnation_before_job = 0;
+            self.kill(node);
         }
+    }
+
+    /// Stops a node without leaving, as `Handle::shutdown` does. Peers see a crash, but its
+    /// [snapshot](World::keep_snapshot) is complete and includes the event cursors.
+    pub fn shut_down(&mut self, node: usize) {
+        if self.hosts[node].is_up() {
+            self.network.faults.shutdowns += 1;
+            self.hosts[node].close_files(self.engine.now());
+            self.kill(node);
+        }
+    }
+
+    fn kill(&mut self, node: usize) {
+        self.record_deed(node, Deed::Crash);
+        self.hosts.prepare_crash(node, &self.directory);
+        self.stop(node, State::Down);
+        self.hosts[node].node = None;
+        self.hosts[node].incarnation_before_job = 0;
     }
 
     /// Ends the process of a node that has crashed or left.
@@ -182,6 +197,7 @@ impl World {
         }
         self.record_deed(node, Deed::Resume);
         self.hosts[node].state = State::Running;
+        self.hosts[node].sync_wall_clock(self.engine.now());
         if self.hosts[node].blocked {
             self.tick_if_due(node);
         } else {
@@ -224,6 +240,30 @@ impl World {
         self.hosts[node].cpu = per_input.map(nanos);
         if per_input.is_none() && self.hosts[node].is_reading() {
             self.read_backlog(node);
+        }
+    }
+
+    /// Sets a host's wall clock ahead by `millis`, or behind if that is negative. It stays so across
+    /// restarts. Timers are unaffected.
+    pub fn set_wall_clock_offset(&mut self, node: usize, millis: i64) {
+        self.network.faults.wrong_wall_clocks += u64::from(millis != 0);
+        let host = &mut self.hosts[node];
+        (host.wall_offset, host.wall_jumped) = (millis, true);
+        host.sync_wall_clock(self.engine.now());
+    }
+
+    /// Sets whether a node's application lacks room for direct messages. It stays so across
+    /// restarts. Senders retry, and then fail with
+    /// [`QueueFull`](serf_core::StreamFailure::QueueFull).
+    pub fn set_queue_full(&mut self, node: usize, full: bool) {
+        let (now, host) = (self.engine.now(), &mut self.hosts[node]);
+        if full == host.is_queue_full() {
+            return;
+        }
+        self.network.faults.full_queues += u64::from(full);
+        host.queue_full_until = Some(if full { Instant::FAR_FUTURE } else { now });
+        if let Some(node) = &mut host.node {
+            node.pause_messages(full);
         }
     }
 

@@ -77,6 +77,20 @@ impl World {
         self.hosts.set_apart(nodes);
     }
 
+    /// Gives a node an admission rule from its next start. The rule admits every newcomer that is
+    /// not [refused](World::refuse).
+    pub fn set_admission_rule(&mut self, node: usize) {
+        self.hosts[node].has_rule = true;
+    }
+
+    /// Makes all [admission rules](World::set_admission_rule) refuse a node.
+    ///
+    /// Nodes without a rule may list it with any status. While it runs, the world is not
+    /// [quiet](World::quiet_since).
+    pub fn refuse(&mut self, node: usize) {
+        self.hosts[node].refused = true;
+    }
+
     /// Makes every node respond to each query with its own name.
     pub fn answer_queries(&mut self) {
         self.hosts.answering = true;

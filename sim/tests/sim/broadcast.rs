@@ -223,7 +223,7 @@ fn invalid_workloads_are_refused_by_key() {
 #[test]
 fn random_scenarios_cover_the_workloads_and_survive_a_round_trip() {
     let mut all = String::new();
-    for seed in 0..200 {
+    for seed in 0..400 {
         let trial = Trial::draw(seed, None);
         let text = trial.to_toml();
         assert_eq!(Trial::parse(&text), Ok(trial), "seed {seed}");
@@ -240,6 +240,13 @@ fn random_scenarios_cover_the_workloads_and_survive_a_round_trip() {
         "regions",
         "payload = 9000",
         "mtu = 1232",
+        "fault.restart",
+        "shutdown",
+        "\"wan\"",
+        "fault.link.latency",
+        "[admission]",
+        "wall_clock",
+        "full_queue",
     ] {
         assert!(all.contains(key), "{key}");
     }

@@ -8,6 +8,7 @@ mod chronicle;
 mod detector;
 mod faults;
 mod gaps;
+mod host_faults;
 mod layer;
 mod lifeguard;
 mod live;

@@ -133,6 +133,7 @@ impl Sockets<'_> {
             None => false,
             Some((at, _)) if at > self.engine.nanos() => false,
             Some((_, Segment::Dial)) if way == Passage::Refused => {
+                self.network.faults.rejected_streams += 1;
                 self.network.streams.take(connection, to);
                 self.send_refusal(connection);
                 false

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Draw;
 use crate::scenario::workload::{Message, Options, Writes};
 use crate::scenario::{
-    Event, Fault, Nodes, Query, Scenario, Span, Trial, Whom, Work, Workload, effect,
+    Event, Fault, Nodes, Profile, Query, Scenario, Span, Trial, Whom, Work, Workload, effect,
 };
 
 /// Operations times nodes in one stream of work. This keeps large clusters quick to simulate.
@@ -14,24 +14,41 @@ const DELIVERY_BUDGET: usize = 6_000;
 impl Trial {
     /// Generates the random scenario that `serf-sim explore` runs for a seed.
     ///
-    /// It extends [`Scenario::draw`] with sustained load, bursts, large events, key-value writes,
-    /// query acks and filters, power loss and a path MTU. `nodes` fixes the cluster size.
+    /// It extends [`Scenario::draw`] to every kind of fault and work, admission rules and the `wan`
+    /// profile. One seed in a hundred has 100 to 300 nodes, unless `nodes` fixes the cluster size.
     #[must_use]
     pub fn draw(seed: u64, nodes: Option<usize>) -> Self {
-        let mut scenario = nodes.map_or_else(
-            || Scenario::draw(seed),
-            |nodes| Scenario::draw_for(seed, nodes),
-        );
+        let mut operations = Draw::apart(seed, 17);
+        let large = operations.large_cluster().filter(|_| nodes.is_none());
+        let mut base = Draw::new(seed);
+        base.profile = operations.one_in(10).then_some(Profile::Wan);
+        let mut scenario = base.scenario(seed, nodes.or(large).map(|it| it.max(2)));
         let mut draw = Draw::apart(seed, 16);
         draw.nodes = scenario.cluster.nodes - scenario.cluster.late;
+        operations.nodes = draw.nodes;
         draw.conditions(&mut scenario);
+        operations.slow_links(&mut scenario);
+        operations.rolling_restart(&mut scenario);
+        if large.is_some() {
+            Draw::thin_out(&mut scenario);
+        }
         draw.events(&mut scenario);
         effect::leave_out_idle(&mut scenario);
-        Self {
-            workloads: draw.workloads(&scenario),
+        let mut workloads = draw.workloads(&scenario);
+        // It adds nodes, which a fixed size rules out.
+        let admission = nodes.is_none().then(|| operations.admission(&mut scenario));
+        let host_faults = operations.host_faults(&workloads);
+        workloads.extend(operations.overload(&mut scenario));
+        let mut trial = Self {
+            admission: admission.flatten(),
+            host_faults,
+            workloads,
             region_tags: scenario.network.regions.is_some() && !draw.one_in(3),
             ..scenario.into()
-        }
+        };
+        trial.fit_duration();
+        operations.quiet_queries(&mut trial);
+        trial
     }
 }
 

@@ -85,7 +85,7 @@ impl Links {
 
 impl Kind for Links {
     const COURSE: Course = Course::Lasting;
-    const COUNTED: &'static [&'static str] = &[];
+    const COUNTED: &'static [&'static str] = &["link_fault_datagrams"];
     const DIVIDES: bool = true;
 
     fn nodes_mut(&mut self) -> Vec<&mut Nodes> {

@@ -29,6 +29,9 @@ pub struct Restart {
     /// once it has left.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub leave: bool,
+    /// Whether nodes [shut down](crate::World::shut_down) in good order instead of crashing.
+    #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
+    pub shutdown: bool,
     /// How they come back, unless they leave.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub back: Back,
@@ -55,6 +58,7 @@ impl Restart {
             down,
             every: None,
             leave: false,
+            shutdown: false,
             back: Back::default(),
             tags: None,
         }
@@ -95,6 +99,9 @@ impl Kind for Restart {
             };
             return case.refuse(".every", Span(self.every()), accepted);
         }
+        if self.leave && self.shutdown {
+            return case.refuse(".shutdown", true, "no value with `leave`");
+        }
         if self.leave && self.back != Back::default() {
             let back = format!("{:?}", self.back).to_lowercase();
             return case.refuse(
@@ -115,22 +122,16 @@ impl Kind for Restart {
         let at_once = self.at_once.of(world).max(1);
         for some in plan.pick(&self.nodes).chunks(at_once) {
             for &node in some {
-                let (go, back) = match (self.leave, self.back) {
-                    (true, _) => (
-                        Op::Leave(node),
-                        Op::ComeBack {
-                            node,
-                            replay: false,
-                        },
-                    ),
-                    (_, Back::Empty) => (
-                        Op::Crash(node),
-                        Op::ComeBack {
-                            node,
-                            replay: false,
-                        },
-                    ),
-                    _ => (Op::Crash(node), Op::Restore(node)),
+                let go = match (self.leave, self.shutdown) {
+                    (true, _) => Op::Leave(node),
+                    (_, true) => Op::ShutDown(node),
+                    _ => Op::Crash(node),
+                };
+                let back = if self.leave || self.back == Back::Empty {
+                    let replay = false;
+                    Op::ComeBack { node, replay }
+                } else {
+                    Op::Restore(node)
                 };
                 let away = plan.world.schedule_begin(at, go);
                 let end = at + self.down.0;

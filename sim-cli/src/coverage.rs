@@ -1,0 +1,84 @@
+//! What a sweep has put to the test, and what it has not.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serf_sim::Faults;
+use serf_sim::scenario::Report;
+
+/// For each kind of operation: the counters of those that were judged, and those that add up to all.
+const OPERATIONS: [(&str, &[&str], &[&str]); 3] = [
+    (
+        "events",
+        &["events judged"],
+        &["events judged", "events not judged"],
+    ),
+    ("queries", &["query outcomes judged"], &["queries sent"]),
+    ("writes", &["writes judged for convergence"], &["writes"]),
+];
+
+/// Derived from the counters of a sweep.
+#[derive(Debug, Clone, Default, Serialize)]
+pub(crate) struct Coverage {
+    /// The kinds of operations that occurred.
+    operations: BTreeMap<&'static str, Judged>,
+    features_never_exercised: Vec<String>,
+    faults_never_exercised: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, Serialize)]
+struct Judged {
+    judged: u64,
+    total: u64,
+}
+
+impl Coverage {
+    /// Returns `None` for results of a version that did not record features.
+    pub(crate) fn of(
+        faults: &BTreeMap<String, u64>,
+        checks: &BTreeMap<String, BTreeMap<String, u64>>,
+    ) -> Option<Self> {
+        let sum = |names: &[&str]| {
+            let counters = checks.values().flatten();
+            let named = counters.filter(|(name, _)| names.contains(&name.as_str()));
+            named.map(|(_, count)| count).sum()
+        };
+        let operations = OPERATIONS.into_iter().map(|(name, judged, total)| {
+            let (judged, total) = (sum(judged), sum(total));
+            (name, Judged { judged, total })
+        });
+        let features = checks.get(Report::FEATURES)?.iter();
+        let all_faults = Faults::default();
+        Some(Self {
+            operations: operations.filter(|(_, it)| it.total > 0).collect(),
+            features_never_exercised: features
+                .filter(|(_, seeds)| **seeds == 0)
+                .map(|(name, _)| name.clone())
+                .collect(),
+            faults_never_exercised: all_faults
+                .iter()
+                .filter(|(name, _)| !faults.contains_key(*name))
+                .map(|(name, _)| name.to_owned())
+                .collect(),
+        })
+    }
+
+    pub(crate) fn print(&self) {
+        sayln!("\ncoverage:");
+        for (name, Judged { judged, total }) in &self.operations {
+            // Rounded down, so that 100 % means all.
+            let percent = (judged * 1_000 / total) as f64 / 10.0;
+            sayln!("  {name} judged: {percent:.1} % ({judged} of {total})");
+        }
+        for (kind, names) in [
+            ("features", &self.features_never_exercised),
+            ("faults", &self.faults_never_exercised),
+        ] {
+            if names.is_empty() {
+                sayln!("  all {kind} were exercised");
+            } else {
+                sayln!("  {kind} never exercised: {}", names.join(", "));
+            }
+        }
+    }
+}

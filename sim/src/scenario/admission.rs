@@ -1,0 +1,48 @@
+//! `[admission]`: nodes with a rule that refuses some newcomers.
+
+use serde::{Deserialize, Serialize};
+
+use super::work::{all, is_all};
+use super::{Cluster, Invalid, Nodes};
+use crate::World;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Rule {
+    /// The nodes that have the rule.
+    #[serde(default = "all", skip_serializing_if = "is_all")]
+    pub(super) nodes: Nodes,
+    /// The nodes that it refuses. It admits all others.
+    pub(super) refuse: Option<Nodes>,
+}
+
+impl Rule {
+    pub(super) fn validate(&self, cluster: &Cluster) -> Result<(), Invalid> {
+        self.nodes.validate("admission.nodes", cluster.nodes)?;
+        let Some(refuse) = &self.refuse else {
+            return Ok(());
+        };
+        refuse.validate("admission.refuse", cluster.nodes)?;
+        // The initial nodes have to form a cluster before the scenario begins.
+        let is_late = |node: &usize| *node >= cluster.nodes - cluster.late;
+        match refuse.fixed(cluster.nodes) {
+            Some(nodes) if nodes.iter().all(is_late) => Ok(()),
+            _ => Err(Invalid::new(
+                "admission.refuse",
+                refuse,
+                "a fixed set of nodes that start late (`cluster.late`)",
+            )),
+        }
+    }
+
+    /// Configures a world whose nodes have not started.
+    pub(super) fn apply(&self, world: &mut World, seed: u64) {
+        let (count, rng) = (world.len(), &mut super::run::draws(seed, self));
+        for node in self.nodes.pick(count, rng) {
+            world.set_admission_rule(node);
+        }
+        for node in self.refuse.iter().flat_map(|it| it.pick(count, rng)) {
+            world.refuse(node);
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Which checks a scenario enables.
+
+use super::Trial;
+use super::coverage::Coverage;
+use crate::Builder;
+use crate::check::{
+    Admission, Backpressure, Check, ClockSkew, ClusterKeys, Delivery, FalseFailures, Freshness,
+    KeyValues, Messages, Queries, QueryOutcomes,
+};
+
+impl Trial {
+    /// Adds and removes checks according to the expectations, work and faults.
+    pub(super) fn with_checks(&self, mut builder: Builder) -> Builder {
+        for name in self.expect.unchecked.iter().map(|check| check.name()) {
+            builder = builder.without(name);
+        }
+        if self.expect.no_false_failure {
+            let strict = FalseFailures::none();
+            // It sees to all that the usual one sees to.
+            builder = builder
+                .without(FalseFailures::default().name())
+                .check(strict);
+        }
+        let delivered = self.expect.delivered_to_all_within;
+        let caught_up = self.expect.caught_up_within;
+        if delivered.or(caught_up).is_some() {
+            let within = delivered.map(|it| Delivery::within(it.0));
+            let delivery = within.unwrap_or_default();
+            builder = builder.check(match caught_up {
+                Some(bound) => delivery.caught_up_within(bound.0),
+                None => delivery,
+            });
+        }
+        if let Some(bound) = self.expect.answered_by_all_within {
+            builder = builder.check(Queries::within(bound.0));
+        }
+        for options in self.workloads.iter().map(|it| &it.options) {
+            builder = match &options.state {
+                Some(writes) if writes.cluster => builder.check(ClusterKeys::default()),
+                Some(_) => builder.check(KeyValues::default()),
+                None if options.message.is_some() => builder.check(Messages::default()),
+                None => builder,
+            };
+        }
+        if let Some(deadline) = self.state_visible_within {
+            builder = builder.check(Freshness::within(deadline.0));
+        }
+        let has_fault = |kind| self.host_faults.iter().any(|it| it.kind() == kind);
+        if has_fault("wall_clock") {
+            builder = builder.check(ClockSkew::default());
+        }
+        if has_fault("full_queue") {
+            builder = builder.check(Backpressure::default());
+        }
+        if self.admission.is_some() {
+            builder = builder.check(Admission::default());
+        }
+        if self.has_queries() && !self.expect.unchecked.contains(&super::Standard::Queries) {
+            builder = builder.check(QueryOutcomes::default());
+        }
+        builder.check(Coverage::default())
+    }
+
+    pub(super) fn has_queries(&self) -> bool {
+        let workloads = self.workloads.iter().map(|it| &it.work);
+        let mut work = self.work.iter().chain(workloads);
+        self.faults.iter().any(|it| it.query.is_some()) || work.any(|it| it.query.is_some())
+    }
+}

@@ -1,0 +1,252 @@
+//! Adds to a random scenario what only a [`Trial`] draws: rolling restarts, slow links, admission
+//! rules, wrong wall clocks, full queues, overload and large clusters.
+
+use std::time::Duration;
+
+use super::Draw;
+use crate::check::settling_time;
+use crate::scenario::admission::Rule;
+use crate::scenario::host_fault::{HostFault, HostFaultKind, WallClock};
+use crate::scenario::workload::Options;
+use crate::scenario::{
+    Back, BurstLoss, Crash, Event, Fault, Join, Links, Nodes, Part, Query, Restart, Scenario,
+    Share, Span, Times, Trial, Whom, Work, Workload,
+};
+
+/// The most faults in a large cluster, where each costs time quadratic in its size.
+const LARGE_CLUSTER_FAULTS: usize = 3;
+
+/// The longest rolling restart.
+const RESTART_MILLIS: u64 = 60_000;
+
+/// How long a run goes on once everything must have settled: three full checks.
+const TAIL: Duration = Duration::from_secs(15);
+
+impl Draw {
+    /// Returns the size of a large cluster, for one seed in a hundred.
+    pub(super) fn large_cluster(&mut self) -> Option<usize> {
+        // The smaller sizes are likelier.
+        let widest = 1 + self.below(200);
+        let nodes = 100 + self.below(widest) as usize;
+        self.one_in(100).then_some(nodes)
+    }
+
+    /// Reduces the faults and work of a large cluster. Key changes and joins depend on each other,
+    /// so they stay.
+    pub(super) fn thin_out(scenario: &mut Scenario) {
+        let mut count = 0;
+        scenario.faults.retain(|fault| {
+            let stays = matches!(fault.kind(), "rotate" | "keys" | "join" | "query");
+            count += usize::from(!stays);
+            stays || count <= LARGE_CLUSTER_FAULTS
+        });
+        for work in scenario.work.iter_mut().filter(|it| it.join.is_none()) {
+            work.every = work.every.max(Span(Duration::from_secs(3)));
+        }
+    }
+
+    pub(super) fn rolling_restart(&mut self, scenario: &mut Scenario) {
+        // A cluster that is set apart needs its first node to stay, as the main one needs node 0.
+        if self.nodes < 2 || scenario.groups.iter().any(|it| it.apart) || !self.one_in(8) {
+            return;
+        }
+        let (count, batches) = (self.nodes - 1, 1 + self.below(12));
+        let down = self.span(100, RESTART_MILLIS / batches);
+        let mut restart = Restart::new(Nodes::range(1, self.nodes), down);
+        restart.at_once = Part::Count(count.div_ceil(batches as usize));
+        restart.every = self
+            .one_in(2)
+            .then_some(Span(Duration::from_millis(RESTART_MILLIS / batches)));
+        match self.below(5) {
+            0 => restart.leave = true,
+            1 => restart.back = Back::Empty,
+            2 => restart.back = Back::Snapshot,
+            3 => (restart.back, restart.shutdown) = (Back::Snapshot, true),
+            _ => {}
+        }
+        if self.one_in(2) {
+            restart.tags = Some([("version".to_owned(), "2".to_owned())].into());
+        }
+        scenario.faults.push(Fault {
+            at: self.span(0, 80_000),
+            restart: Some(restart),
+            ..Fault::default()
+        });
+    }
+
+    pub(super) fn slow_links(&mut self, scenario: &mut Scenario) {
+        if self.nodes < 2 || !self.one_in(8) {
+            return;
+        }
+        let latency = match self.below(3) {
+            0 => Times::Constant(self.span(5, 3_000)),
+            1 => Times::Uniform {
+                from: Span::default(),
+                to: self.span(5, 3_000),
+            },
+            _ => Times::LogNormal {
+                median: self.span(5, 500),
+                sigma: 0.1 + self.share(1.5).0,
+            },
+        };
+        let burst = self.one_in(4).then(|| BurstLoss {
+            every: self.span(1_000, 20_000),
+            lasts: self.span(100, 5_000),
+            loss: Share(1.0),
+        });
+        let links = Links {
+            one_way: self.one_in(3),
+            latency: Some(latency),
+            burst,
+            ..Links::new(self.some())
+        };
+        scenario.faults.push(Fault {
+            link: Some(links),
+            ..self.period()
+        });
+    }
+
+    /// Gives some or all nodes an admission rule, and adds nodes that it refuses. Those try to join,
+    /// and stop before the end, because the checks make no promises about them.
+    pub(super) fn admission(&mut self, scenario: &mut Scenario) -> Option<Rule> {
+        if self.nodes < 2 || !self.one_in(8) {
+            return None;
+        }
+        let nodes = self.pick(&[true, false]).then(|| self.some());
+        let (first, count) = (scenario.cluster.nodes, 1 + self.below(2) as usize);
+        let refused = Nodes::range(first, first + count);
+        scenario.cluster.nodes += count;
+        scenario.cluster.late += count;
+        let (at, stay) = (self.span(0, 60_000), self.span(1_000, 80_000));
+        let join = Join {
+            nodes: refused.clone(),
+            replay: self.one_in(2),
+            through: None,
+        };
+        scenario.faults.push(Fault {
+            at,
+            join: Some(join),
+            ..Fault::default()
+        });
+        let mut stop = Fault {
+            at: Span(at.0 + stay.0),
+            ..Fault::default()
+        };
+        let (back, leaves) = (Back::default(), self.one_in(2));
+        match refused.clone() {
+            nodes if leaves => stop.leave = Some(Whom { nodes }),
+            nodes => stop.crash = Some(Crash { nodes, back }),
+        }
+        scenario.faults.push(stop);
+        Some(Rule {
+            nodes: nodes.unwrap_or(Nodes::All),
+            refuse: Some(refused),
+        })
+    }
+
+    /// Draws faults that overlap with the work that they affect.
+    pub(super) fn host_faults(&mut self, workloads: &[Workload]) -> Vec<HostFault> {
+        let mut faults = Vec::new();
+        for Workload { work, options } in workloads {
+            let mut kind = HostFaultKind::default();
+            if self.nodes < 2 || !self.one_in(2) {
+                continue;
+            } else if options.message.is_some() {
+                kind.full_queue = Some(Whom { nodes: self.some() });
+            } else if options.state.is_some() {
+                let seconds = self.pick(&[5, 70, 3_600, 30 * 86_400]);
+                let (offset, ahead) = (Span(Duration::from_secs(seconds)), !self.one_in(3));
+                kind.wall_clock = Some(WallClock {
+                    nodes: self.some(),
+                    ahead: ahead.then_some(offset),
+                    behind: (!ahead).then_some(offset),
+                });
+            } else {
+                continue;
+            }
+            let schedule = Fault {
+                at: Span(work.from.0 + self.span(0, 5_000).0),
+                ..self.period()
+            };
+            faults.push(HostFault { schedule, kind });
+        }
+        faults
+    }
+
+    /// Has one node of a small cluster send more at once than its broadcast queues accept.
+    pub(super) fn overload(&mut self, scenario: &mut Scenario) -> Option<Workload> {
+        // Nodes on the memberlist wire format cannot send events larger than a packet.
+        if !(2..=8).contains(&self.nodes) || !scenario.groups.is_empty() || !self.one_in(8) {
+            return None;
+        }
+        scenario.config.user_event_size_limit = Some(9_216);
+        let (from, every) = (self.span(0, 90_000), Span(Duration::from_secs(1)));
+        let (nodes, payload) = (Nodes::All, 9_000);
+        Some(Workload {
+            work: Work {
+                from,
+                until: Some(Span(from.0 + every.0)),
+                every,
+                event: Some(Event { nodes, payload }),
+                ..Work::default()
+            },
+            options: Options {
+                burst: Some(150),
+                ..Options::default()
+            },
+        })
+    }
+
+    /// Adds a few queries to the quiet end of a run, where no member has an excuse for silence.
+    pub(super) fn quiet_queries(&mut self, trial: &mut Trial) {
+        if trial.expect.answered_by_all_within.is_some() || !self.one_in(3) {
+            return;
+        }
+        let until = trial.lasts.0 - TAIL;
+        let query = Query {
+            nodes: Nodes::All,
+            payload: 10,
+            timeout: None,
+            relays: self.pick(&[0, 2]),
+        };
+        trial.scenario.work.push(Work {
+            from: Span(until - Duration::from_secs(30)),
+            until: Some(Span(until)),
+            every: Span(Duration::from_secs(10)),
+            query: Some(query),
+            ..Work::default()
+        });
+    }
+
+    fn period(&mut self) -> Fault {
+        Fault {
+            at: self.span(0, 90_000),
+            lasts: Some(self.span(500, 60_000)),
+            ..Fault::default()
+        }
+    }
+}
+
+impl Trial {
+    /// Ends the run soon after the settling time, which depends on the final number of nodes.
+    pub(super) fn fit_duration(&mut self) {
+        let params = self.params().expect("drawn within bounds");
+        let settling = settling_time(&params, self.cluster.nodes);
+        let settling = settling.expect("drawn with both intervals");
+        let work = self
+            .work
+            .iter()
+            .chain(self.workloads.iter().map(|it| &it.work));
+        let busy = work.filter_map(|it| it.until).max().unwrap_or_default();
+        let settled = self.calm_from().max(busy.0) + settling;
+        let scenario = &mut self.scenario;
+        if let Some(bound) = &mut scenario.expect.converged_within {
+            *bound = Span(settling);
+        }
+        for last_query in scenario.faults.iter_mut().filter(|it| it.query.is_some()) {
+            last_query.at = Span(settled);
+        }
+        let answering = scenario.expect.answered_by_all_within.unwrap_or_default();
+        scenario.lasts = Span(settled + answering.0 + TAIL);
+    }
+}
