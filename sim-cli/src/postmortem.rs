@@ -1,10 +1,10 @@
-//! `serf-sim postmortem`: what the journals and logs of several nodes say together.
+//! `serf-sim postmortem`: reconstructs an incident from the journals and logs of several nodes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use serf_core::keyring::Key;
-use serf_sim::postmortem::{Case, Condition, Postmortem, Witness};
+use serf_sim::postmortem::{Case, Condition, Postmortem, Reproduction, Witness};
 
 use crate::log;
 use crate::page;
@@ -29,7 +29,8 @@ pub(crate) struct Args {
     /// Write an HTML report to this file
     #[arg(long, value_name = "FILE.html")]
     report: Option<String>,
-    /// Write a scenario that models the start of the incident to this file
+    /// Write a scenario that models the incident to this file, run it, and report whether it
+    /// reproduces the failures
     #[arg(long, value_name = "FILE.toml")]
     scenario: Option<String>,
 }
@@ -44,17 +45,130 @@ pub(crate) fn postmortem(args: &Args) -> Result<Verdict, BadInput> {
     }
     let found = Postmortem::of(witnesses);
     print(&found);
+    let reconstruction = args
+        .scenario
+        .as_deref()
+        .map(|path| reconstruct(&found, path));
+    let reconstruction = reconstruction.transpose()?;
     if let Some(path) = &args.report {
-        write(path, &page::postmortem(&found))?;
-    }
-    if let Some(path) = &args.scenario {
-        write(path, &found.scenario().to_toml())?;
-        sayln!("\nsimulate the incident: serf-sim run {}", quoted(path));
+        write(path, &page::postmortem(&found, reconstruction.as_ref()))?;
     }
     Ok(Verdict::Held)
 }
 
-/// What a journal says, or a log.
+/// How the scenario compares with the incident, as the terminal, the scenario file and the report
+/// show it.
+pub(crate) struct Reconstruction {
+    /// `None` if neither the incident nor the simulation had a failure.
+    pub(crate) reproduces: Option<bool>,
+    pub(crate) verdict: String,
+    pub(crate) faults: Vec<String>,
+    /// A header and one row per failure, or nothing.
+    pub(crate) failures: Vec<Vec<String>>,
+}
+
+/// Runs the scenario, and writes it to `path` with the result as a comment.
+fn reconstruct(found: &Postmortem, path: &str) -> Result<Reconstruction, BadInput> {
+    // A large cluster takes long to simulate, and the user may not wait for it.
+    let unverified = found.scenario().to_toml();
+    write(
+        path,
+        &commented(
+            "This scenario has not been compared with the incident.",
+            &unverified,
+        ),
+    )?;
+    let run = found
+        .reproduce()
+        .map_err(|error| BadInput(format!("cannot run the scenario in '{path}': {error}")))?;
+    let result = Reconstruction::of(found, &run);
+    let text = result.text();
+    let offset = found.scenario_start();
+    let times =
+        format!("These are the times of the records. The scenario starts at {offset:.2} s.");
+    write(
+        path,
+        &commented(&format!("{text}\n{times}"), &run.scenario.to_toml()),
+    )?;
+    sayln!("\n{text}\nrun the scenario: serf-sim run {}", quoted(path));
+    Ok(result)
+}
+
+impl Reconstruction {
+    fn of(found: &Postmortem, run: &Reproduction) -> Self {
+        let (missing, extra) = (run.missing(), run.extra());
+        let matching = run.failures.len() - missing - extra;
+        let counts = format!("Failures: {matching} matching, {missing} missing, {extra} extra");
+        let seed = match run.seeds {
+            1 => format!("seed {}", run.scenario.seed),
+            seeds => format!("seed {}, the best of {seeds}", run.scenario.seed),
+        };
+        let reproduces = (!run.failures.is_empty()).then(|| run.reproduces());
+        let verdict = match reproduces {
+            Some(true) if missing + extra > 0 => format!(
+                "The scenario reproduces the incident, except for differences by chance: the \
+                 smaller side of a partition probes a random part of the larger one. {counts} \
+                 ({seed})."
+            ),
+            Some(true) => format!("The scenario reproduces the incident. {counts} ({seed})."),
+            Some(false) => {
+                format!("The scenario does NOT reproduce the incident. {counts} ({seed}).")
+            }
+            None => "There is nothing to reproduce: no member was marked as failed.".to_owned(),
+        };
+        let time = |at: Option<f64>| at.map_or("-".to_owned(), |at| format!("{at:.2}"));
+        let rows = run.failures.iter().map(|it| {
+            let result = match (it.recorded, it.simulated) {
+                (None, _) if it.by_chance => "extra by chance",
+                (_, None) if it.by_chance => "missing by chance",
+                (None, _) => "extra",
+                (_, None) => "missing",
+                _ => "matches",
+            };
+            vec![
+                it.member.to_string(),
+                time(it.recorded),
+                time(it.simulated),
+                result.to_owned(),
+            ]
+        });
+        let header = ["failed member", "incident [s]", "simulation [s]", "result"];
+        let header = reproduces.map(|_| header.map(str::to_owned).to_vec());
+        let mut faults = found.faults();
+        if faults.is_empty() {
+            faults.push("none found in the records".to_owned());
+        }
+        Self {
+            reproduces,
+            verdict,
+            faults,
+            failures: header.into_iter().chain(rows).collect(),
+        }
+    }
+
+    fn text(&self) -> String {
+        let faults: String = self
+            .faults
+            .iter()
+            .map(|it| format!("fault: {it}\n"))
+            .collect();
+        match self.failures.is_empty() {
+            true => format!("{}\n", self.verdict),
+            false => format!("{}\n\n{faults}\n{}", self.verdict, columns(&self.failures)),
+        }
+    }
+}
+
+/// Puts a comment before a TOML document. Comments cannot hold the control characters of names.
+fn commented(comment: &str, toml: &str) -> String {
+    let line = |line: &str| format!("# {}", line.replace(char::is_control, "?"));
+    let lines = comment
+        .lines()
+        .map(|it| format!("{}\n", line(it).trim_end()));
+    format!("{}\n{toml}", lines.collect::<String>())
+}
+
+/// Reads a journal or a log.
 fn read(path: &Path, keys: &[Key]) -> Result<Witness, BadInput> {
     let shown = path.display();
     let bytes =
@@ -106,11 +220,11 @@ fn print(found: &Postmortem) {
     }
 }
 
-/// What the network between those who tell of it was like.
+/// Describes the network between the witnesses.
 pub(crate) fn network(found: &Postmortem) -> String {
     match (found.latency(), found.loss()) {
         (Some(latency), Some(loss)) => format!(
-            "median latency between them: {} ms; loss between healthy nodes: {} %",
+            "median latency between them: {} ms; loss outside the incident: {} %",
             number(latency.as_secs_f64() * 1_000.0),
             number((loss * 1_000.0).round() / 10.0)
         ),
@@ -129,7 +243,7 @@ pub(crate) fn title(case: &Case) -> String {
     )
 }
 
-/// How the member was.
+/// Describes the member's condition.
 pub(crate) fn condition(case: &Case) -> String {
     match case.condition {
         Condition::Unknown => {

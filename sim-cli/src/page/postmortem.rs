@@ -1,4 +1,4 @@
-//! What the journals and logs of several nodes say together.
+//! The report of `serf-sim postmortem`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -8,18 +8,18 @@ use serf_sim::postmortem::{Case, Condition, Postmortem};
 use super::chart::{RIGHT, WIDE};
 use super::scale::{Scale, TIMES, label};
 use super::{escaped, shell};
-use crate::postmortem::{condition, network, title};
+use crate::postmortem::{Reconstruction, condition, network, title};
 
 const ROW: f64 = 26.0;
 
 /// Where rows begin, after the names of their nodes.
 const LEFT: f64 = 150.0;
 
-/// Rows that are shown; those who were taken for failed come first.
+/// The maximum number of rows. Members that were marked as failed come first.
 const ROWS: usize = 60;
 
 /// The whole page.
-pub(crate) fn postmortem(found: &Postmortem) -> String {
+pub(crate) fn postmortem(found: &Postmortem, reconstruction: Option<&Reconstruction>) -> String {
     let names: BTreeSet<&str> = found
         .witnesses()
         .iter()
@@ -48,13 +48,45 @@ pub(crate) fn postmortem(found: &Postmortem) -> String {
         .copied()
         .chain(names.difference(&failed).copied());
     let rows: Vec<&str> = rows.take(ROWS).collect();
+    let scenario = reconstruction.map(scenario).unwrap_or_default();
     shell(
         "postmortem",
-        &[head, timeline(found, &rows), stories(found)].concat(),
+        &[head, timeline(found, &rows), scenario, stories(found)].concat(),
     )
 }
 
-/// A row for each member: when it tells of itself, how it was, and when it was taken for failed.
+/// Shows the inferred faults, and whether they reproduce the failures.
+fn scenario(it: &Reconstruction) -> String {
+    let (class, badge) = match it.reproduces {
+        Some(true) => ("held", "reproduced"),
+        Some(false) => ("failed", "not reproduced"),
+        None => ("stopped", "no failures"),
+    };
+    let faults = it.faults.iter();
+    let faults: String = faults
+        .map(|it| format!("<p class=\"note\">Fault: {}</p>\n", escaped(it)))
+        .collect();
+    let rows = it.failures.iter().enumerate().map(|(nth, row)| {
+        let tag = if nth == 0 { "th" } else { "td" };
+        let cells = row.iter().enumerate().map(|(column, text)| {
+            let style = match (nth, column, text.as_str()) {
+                (0, 0, _) => " style=\"text-align: left; padding: 0\"",
+                (_, 1.., "missing" | "extra") => " class=\"wrong\"",
+                _ => "",
+            };
+            format!("<{tag}{style}>{}</{tag}>", escaped(text))
+        });
+        format!("<tr>{}</tr>\n", cells.collect::<String>())
+    });
+    format!(
+        "<figure class=\"wide\"><h2>Scenario <span class=\"verdict {class}\">{badge}</span></h2>\n\
+         <p>{}</p>\n{faults}<table>\n{}</table></figure>\n",
+        escaped(&it.verdict),
+        rows.collect::<String>()
+    )
+}
+
+/// Draws a row for each member, with its records, its condition and its failures.
 fn timeline(found: &Postmortem, rows: &[&str]) -> String {
     let spans = (0..found.witnesses().len()).map(|nth| found.span(nth));
     let (low, high) = spans.fold((0.0_f64, 1.0_f64), |all, it| {
@@ -68,7 +100,8 @@ fn timeline(found: &Postmortem, rows: &[&str]) -> String {
     };
     let height = rows.len() as f64 * ROW + 40.0;
     let mut out = format!(
-        "<figure class=\"wide\"><h2>Members marked as failed</h2>\n<p class=\"note\">A line \
+        "<figure class=\"wide\"><h2>Members marked as failed</h2>\n<p class=\"note\" \
+         style=\"max-width: none\">A line \
          is a journal or log. <span class=\"key fault\"></span> stalled or partitioned <span \
          class=\"key rightly\"></span> marked as failed while down or stalled <span \
          class=\"key wrongly\"></span> marked as failed while running, or state \

@@ -56,6 +56,15 @@ fn journals_of_several_nodes_become_a_story_a_page_and_a_scenario() {
     }
     let page = std::fs::read_to_string(place.path().join("page.html")).unwrap();
     assert!(page.contains("node-5 was marked as failed from") && page.contains("<svg"));
+    let scenario = std::fs::read_to_string(place.path().join("again.toml")).unwrap();
+    for text in [&said, &page, &scenario] {
+        let verdict =
+            "The scenario reproduces the incident. Failures: 1 matching, 0 missing, 0 extra";
+        assert!(
+            text.contains(verdict) && text.contains("pause of node-5"),
+            "{text}"
+        );
+    }
     let (code, said, _) = run("run again.toml");
     assert_eq!(code, Some(0), "{said}");
     assert!(
@@ -66,6 +75,45 @@ fn journals_of_several_nodes_become_a_story_a_page_and_a_scenario() {
     let (code, _, wrong) = run("postmortem 1 again.toml");
     assert_eq!(code, Some(2));
     assert!(wrong.contains("cannot replay 'again.toml'"), "{wrong}");
+}
+
+/// `db` is marked as failed although its log shows no trouble, so no fault explains it. The later
+/// crash of `cache` is reproduced.
+#[test]
+fn a_scenario_that_does_not_reproduce_the_incident_says_so_everywhere() {
+    let place = tempfile::tempdir().unwrap();
+    let write_log = |name: &str, lines: &[(&str, &str)]| {
+        let joins =
+            ["app", "cache", "db", "web"].map(|it| format!("EventMemberJoin: {it} 10.0.0.1"));
+        let joins = joins.iter().map(|it| ("00:00", it.as_str()));
+        let lines = joins.chain(lines.iter().copied());
+        let lines = lines.map(|(at, text)| format!("2026/12/23 04:{at} [INFO] serf: {text}\n"));
+        std::fs::write(place.path().join(name), lines.collect::<String>()).unwrap();
+    };
+    let event = "Received event: deploy";
+    write_log("db", &[("00:20", event), ("00:30", event)]);
+    write_log(
+        "web",
+        &[
+            ("00:20", "EventMemberFailed: db 10.0.0.1"),
+            ("00:25", "EventMemberJoin: db 10.0.0.1"),
+            ("01:00", "Suspect cache has failed, no acks received"),
+            ("01:04", "EventMemberFailed: cache 10.0.0.1"),
+        ],
+    );
+    let args = "postmortem web db --report page.html --scenario again.toml";
+    let (code, said, wrong) = run(place.path(), args);
+    assert_eq!((code, wrong.as_str()), (Some(0), ""), "{said}");
+    let read = |name| std::fs::read_to_string(place.path().join(name)).unwrap();
+    for text in [said, read("again.toml"), read("page.html")] {
+        let verdict = "does NOT reproduce the incident. Failures: 1 matching, 1 missing, 0 extra";
+        assert!(text.contains(verdict), "{text}");
+        for row in [["db", "20.00", "missing"], ["cache", "64.00", "matches"]] {
+            let is_row = |line: &str| row.iter().all(|cell| line.contains(cell));
+            assert!(text.lines().any(is_row), "{row:?}: {text}");
+        }
+    }
+    assert_eq!(run(place.path(), "run again.toml").0, Some(0));
 }
 
 /// Two agents of ours, one with JSON, and two of HashiCorp's wrote these logs. A fifth one was killed, then one

@@ -17,6 +17,7 @@ mod much_news;
 mod news;
 mod owners;
 mod postmortem;
+mod reconstruction;
 mod replay;
 mod scenarios;
 mod states;

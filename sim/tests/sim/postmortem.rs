@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use serf_core::{Config, Name};
 use serf_sim::postmortem::{Condition, Postmortem, Witness};
 use serf_sim::scenario::{Nodes, Trial};
 use serf_sim::{Cut, World};
@@ -118,4 +119,31 @@ fn who_kept_no_journal_is_a_crash_as_far_as_anybody_knows() {
     assert_eq!((case.condition, case.over_at), (Condition::Unknown, None));
     let crash = found.scenario().faults[0].crash.clone().unwrap();
     assert_eq!(crash.nodes, Nodes::these(&[5]));
+}
+
+#[test]
+fn a_log_that_is_silent_behind_a_partition_is_not_a_pause() {
+    let log = |name: &str, other: &str, suspected: u64| {
+        let lines = [
+            (0, format!("EventMemberJoin: {other} 10.0.0.1")),
+            (
+                suspected,
+                format!("Suspect {other} has failed, no acks received"),
+            ),
+            (
+                suspected + 4,
+                format!("EventMemberFailed: {other} 10.0.0.1"),
+            ),
+            (60, format!("EventMemberJoin: {other} 10.0.0.1")),
+        ];
+        let lines = lines
+            .iter()
+            .map(|(at, text)| (Duration::from_secs(*at), text.as_str()));
+        Witness::read_log(Name::new(name).unwrap(), Config::lan(), lines).unwrap()
+    };
+    let found = Postmortem::of(vec![log("a", "b", 20), log("b", "a", 30)]);
+    assert_eq!(
+        found.faults(),
+        ["19.00 s to 60.00 s: partition that drops traffic between b and the others"]
+    );
 }

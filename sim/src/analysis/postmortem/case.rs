@@ -260,8 +260,8 @@ impl Inquiry<'_> {
         });
     }
 
-    /// What the member's own journals say about the time before it was taken for failed; or its logs, if there
-    /// are no journals.
+    /// Returns the member's condition before the failure, from its own journals or else its logs.
+    /// Partitions need all journals, so `Postmortem::of` adds them later.
     fn condition(
         &self,
         accused: Nanos,
@@ -287,18 +287,13 @@ impl Inquiry<'_> {
             let felt =
                 |(from, until): &(Nanos, Nanos)| *from <= failed && *until >= accused - BEFORE;
             let seconds = |at| self.clocks.seconds_of(at);
-            if let Some((from, until)) = it.still.iter().map(span).find(felt) {
+            let stalls = it.still.iter().map(span).filter(felt);
+            let overlap = |(from, until): &(Nanos, Nanos)| failed.min(*until) - accused.max(*from);
+            if let Some((from, until)) = stalls.max_by_key(overlap) {
                 return Condition::StoodStill(seconds(from), seconds(until));
             }
-            if let Some((from, until)) = it.deaf.iter().map(span).find(felt) {
+            if let Some((from, until)) = it.deaf.iter().map(span).rfind(felt) {
                 deaf = Some(Condition::HeardNobody(seconds(from), seconds(until)));
-            }
-            let others = self.witnesses.iter().enumerate();
-            let others = others.filter(|(_, other)| by.contains(&other.name));
-            let others: Vec<usize> = others.map(|(nth, _)| nth).collect();
-            let cut = self.clocks.cut(nth, &others, (accused - BEFORE, failed));
-            if let Some((from, until)) = cut {
-                deaf.get_or_insert(Condition::CutOff(seconds(from), seconds(until)));
             }
             kept = true;
             ended = ended.max(common(it.ended));
@@ -321,21 +316,34 @@ impl Inquiry<'_> {
         let seconds = |at| self.clocks.seconds_of(at);
         let goes_on = log.goes_on(accused - self.clocks.common(nth, 0));
         let goes_on = goes_on.map(|at| self.clocks.common(nth, at));
-        if goes_on.is_none_or(|at| at > failed) {
-            return Condition::Silent(seconds(accused), goes_on.map(seconds));
-        }
         let until = over.unwrap_or(Nanos::MAX);
-        let blames = |(at, _, event): &(Nanos, bool, Event)| {
-            let within = (accused - BEFORE..=until).contains(&self.clocks.common(nth, *at));
-            within
-                && matches!(event, Event::Member(it) if it.kind == MemberEventKind::Failed && by.contains(it.member.name()))
+        let about_accusers = self.witnesses[nth]
+            .events
+            .iter()
+            .filter_map(|(at, _, event)| match event {
+                Event::Member(it) if by.contains(it.member.name()) => Some((
+                    self.clocks.common(nth, *at),
+                    it.kind == MemberEventKind::Failed,
+                )),
+                _ => None,
+            });
+        let marks_since = |since| {
+            let mut changes = about_accusers.clone();
+            changes.any(|(at, failed)| failed && (since..=until).contains(&at))
         };
-        match self.witnesses[nth].events.iter().any(blames) {
-            true => {
-                let until = over.unwrap_or(self.clocks.common(nth, self.witnesses[nth].ended));
-                Condition::CutOff(seconds(accused), seconds(until))
-            }
-            false => Condition::Well,
+        // A partitioned node logs nothing before it notices, or after it has marked the other side.
+        let has_marked = about_accusers
+            .clone()
+            .rfind(|it| it.0 <= accused)
+            .is_some_and(|it| it.1);
+        let silent = goes_on.is_none_or(|at| at > failed);
+        if has_marked || marks_since(if silent { accused } else { accused - BEFORE }) {
+            let until = over.unwrap_or(self.clocks.common(nth, self.witnesses[nth].ended));
+            Condition::CutOff(seconds(accused), seconds(until.max(failed)))
+        } else if silent {
+            Condition::Silent(seconds(accused), goes_on.map(seconds))
+        } else {
+            Condition::Well
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Each journal has times by the clock of its node, which starts with the node. A datagram that one
-//! node sent and another one got says how the two clocks differ; where there are none, `failures` does.
+//! Aligns the witnesses' clocks. A journal's clock starts with its node, so the offsets are estimated
+//! from datagrams that appear in two journals. Logs are aligned by `failures`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::failures::apart;
 use super::witness::{Nanos, Witness};
 
-/// What brings the clocks of all witnesses together, and what the network between them was like.
+/// The offsets from each witness's clock to a common clock.
 #[derive(Debug, Default)]
 pub(super) struct Clocks {
     /// What to add to the times of each witness; `None` if nothing compares it with the others.
@@ -15,14 +15,7 @@ pub(super) struct Clocks {
     /// When the first journal begins.
     zero: Nanos,
     pub(super) latency: Option<Duration>,
-    pub(super) loss: Option<f64>,
-    /// From one witness to another: when a datagram was sent, by the clock of all, and whether it
-    /// arrived.
-    traffic: BTreeMap<(usize, usize), Vec<(Nanos, bool)>>,
 }
-
-/// So many datagrams that were lost one after the other are no chance: nothing gets through.
-const CUT: usize = 6;
 
 impl Clocks {
     pub(super) fn of(witnesses: &[Witness]) -> Self {
@@ -42,49 +35,7 @@ impl Clocks {
         took.sort_unstable();
         let middle = took.get(took.len() / 2);
         clocks.latency = middle.map(|it| Duration::from_nanos(it.unsigned_abs()));
-        clocks.traffic = traffic(witnesses, &clocks);
-        clocks.loss = clocks.loss();
         clocks
-    }
-
-    /// The share of datagrams that got lost by chance.
-    fn loss(&self) -> Option<f64> {
-        let (mut all, mut lost) = (0, 0);
-        for sent in self.traffic.values() {
-            for run in sent.chunk_by(|one, other| one.1 == other.1) {
-                let arrived = run[0].1;
-                if arrived || run.len() < CUT {
-                    all += run.len();
-                    lost += if arrived { 0 } else { run.len() };
-                }
-            }
-        }
-        (all > 0).then(|| lost as f64 / all as f64)
-    }
-
-    /// From when to when nothing passed between a witness and others, if that began before `until` and
-    /// was not over by `from`.
-    pub(super) fn cut(
-        &self,
-        witness: usize,
-        others: &[usize],
-        (from, until): (Nanos, Nanos),
-    ) -> Option<(Nanos, Nanos)> {
-        let ways = others
-            .iter()
-            .flat_map(|other| [(witness, *other), (*other, witness)]);
-        let sent = ways.filter_map(|way| self.traffic.get(&way)).flatten();
-        let mut sent: Vec<(Nanos, bool)> = sent.copied().collect();
-        sent.sort_unstable();
-        let mut place = 0;
-        for run in sent.chunk_by(|one, other| one.1 == other.1) {
-            place += run.len();
-            let next = sent.get(place).or(run.last()).map_or(0, |it| it.0);
-            if !run[0].1 && run.len() >= CUT && run[0].0 <= until && next >= from {
-                return Some((run[0].0, next));
-            }
-        }
-        None
     }
 
     pub(super) fn is_aligned(&self, witness: usize) -> bool {
@@ -95,17 +46,17 @@ impl Clocks {
         self.shifts[witness].unwrap_or_default()
     }
 
-    /// The time of a witness by the clock of all.
+    /// Converts a witness's time to the common clock.
     pub(super) fn common(&self, witness: usize, at: Nanos) -> Nanos {
         at + self.shift(witness)
     }
 
-    /// The same in seconds since the first journal begins.
+    /// Converts a witness's time to seconds since the earliest record.
     pub(super) fn seconds(&self, witness: usize, at: Nanos) -> f64 {
         self.seconds_of(self.common(witness, at))
     }
 
-    /// Seconds since the first journal begins, of a time by the clock of all.
+    /// Converts a time on the common clock to seconds since the earliest record.
     pub(super) fn seconds_of(&self, at: Nanos) -> f64 {
         (at - self.zero) as f64 / 1e9
     }
@@ -117,11 +68,7 @@ type Ways = BTreeMap<(usize, usize), Vec<Nanos>>;
 fn ways(witnesses: &[Witness]) -> Ways {
     let mut ways = Ways::new();
     for (from, sender) in witnesses.iter().enumerate() {
-        let mut sent = sender.sent.clone();
-        sent.sort_unstable();
-        for same in sent.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1)) {
-            // What went the same way twice, word for word, says nothing.
-            let &[(mark, addr, at)] = same else { continue };
+        for (mark, addr, at) in sender.sent_once() {
             let others = witnesses.iter().enumerate();
             for (to, witness) in others.filter(|(to, it)| *to != from && it.addr == addr) {
                 let mut got = witness.got(mark, sender.addr);
@@ -174,28 +121,4 @@ fn by_datagrams(shifts: &mut [Option<Nanos>], first: usize, ways: &Ways) {
             known.push(to);
         }
     }
-}
-
-/// What witnesses sent each other while both were well.
-fn traffic(witnesses: &[Witness], clocks: &Clocks) -> BTreeMap<(usize, usize), Vec<(Nanos, bool)>> {
-    let mut traffic = BTreeMap::<_, Vec<_>>::new();
-    for (to, witness) in witnesses.iter().enumerate() {
-        for (from, other) in witnesses.iter().enumerate() {
-            if from == to || !(clocks.is_aligned(from) && clocks.is_aligned(to)) {
-                continue;
-            }
-            for (mark, addr, at) in &other.sent {
-                let common = clocks.common(from, *at);
-                let there = common - clocks.shift(to);
-                if *addr == witness.addr && witness.is_well(there) && other.is_well(*at) {
-                    let arrived = witness.got(*mark, other.addr).next().is_some();
-                    traffic
-                        .entry((from, to))
-                        .or_default()
-                        .push((common, arrived));
-                }
-            }
-        }
-    }
-    traffic
 }

@@ -1,6 +1,6 @@
 //! What the plain log of an agent says, ours or HashiCorp's. It has the words of memberlist and Serf, and no datagrams.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
@@ -64,6 +64,9 @@ impl Witness {
             heard: Vec::new(),
             still: Vec::new(),
             deaf: Vec::new(),
+            names: BTreeMap::new(),
+            dials: Vec::new(),
+            late_acks: Vec::new(),
             log: Some(log),
         })
     }

@@ -1,26 +1,39 @@
 //! Reconstructs an incident from the [journals](serf_core::journal) or logs of several real nodes.
 //!
 //! The result shows which members were marked as failed, by which nodes and why, and can be turned
-//! into a scenario.
+//! into a scenario. [`Postmortem::reproduce`] runs that scenario and compares it with the incident.
 //!
 //! - `witness`, `log`: read one journal or log
-//! - `clocks`, `failures`: estimate clock offsets and network conditions
+//! - `clocks`, `failures`: estimate clock offsets and latency
 //! - `case`: build a timeline for each failure
-//! - `again`: build the scenario
+//! - `evidence`: merge all observations on the common clock
+//! - `outage`, `sides`: infer the faults, and the sides of a partition
+//! - `loss`: estimate the packet loss outside those faults
+//! - `scenario`, `reproduction`: build the scenario, run it and compare the failures
 
-mod again;
 mod case;
 mod clocks;
+mod evidence;
 mod failures;
 mod log;
+mod loss;
+mod outage;
+mod reproduction;
+mod scenario;
+mod sides;
 mod witness;
 
 use std::time::Duration;
 
+use serf_core::Name;
+
 pub use case::{Case, Condition};
+pub use reproduction::{Comparison, Reproduction};
 pub use witness::Witness;
 
 use clocks::Clocks;
+use evidence::Evidence;
+use outage::Outage;
 
 /// The combined analysis of several journals and logs. Times are seconds since the earliest one
 /// began.
@@ -29,6 +42,10 @@ pub struct Postmortem {
     witnesses: Vec<Witness>,
     clocks: Clocks,
     cases: Vec<Case>,
+    /// All members, sorted. A member's index is its node number in the scenario.
+    names: Vec<Name>,
+    outages: Vec<Outage>,
+    loss: Option<f64>,
 }
 
 impl Postmortem {
@@ -36,11 +53,17 @@ impl Postmortem {
     #[must_use]
     pub fn of(witnesses: Vec<Witness>) -> Self {
         let clocks = Clocks::of(&witnesses);
-        let cases = case::all(&witnesses, &clocks);
+        let mut cases = case::all(&witnesses, &clocks);
+        let evidence = Evidence::of(&witnesses, &clocks);
+        let outages = outage::infer(&evidence, &cases);
+        outage::mark_partitioned(&mut cases, &outages, &evidence);
         Self {
             witnesses,
             clocks,
             cases,
+            loss: loss::estimate(&evidence, &outages),
+            names: evidence.names,
+            outages,
         }
     }
 
@@ -71,11 +94,11 @@ impl Postmortem {
         self.clocks.latency
     }
 
-    /// Returns the datagram loss between healthy witnesses, or `None` if they exchanged no
-    /// datagrams.
+    /// Returns the datagram loss between witnesses outside the incident, from 0 to 1, or `None` if
+    /// they exchanged too few datagrams.
     #[must_use]
     pub fn loss(&self) -> Option<f64> {
-        self.clocks.loss
+        self.loss
     }
 
     /// Returns the failures in chronological order.

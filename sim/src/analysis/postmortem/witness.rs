@@ -1,25 +1,25 @@
-//! What one journal says; `log` makes the same of a log.
+//! Extracts what one node observed from its journal. `log` does the same for a log.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serf_core::journal::Input;
 use serf_core::keyring::Key;
-use serf_core::{Action, Config, Event, Instant, Name};
+use serf_core::{Action, Config, Event, Instant, Member, Name, StreamFailure};
 
 use super::log::Log;
 use crate::replay::{Replay, Step, Stop, mark};
 
-/// Nanoseconds by the node's own clock, or by that of all.
+/// Nanoseconds on a node's own clock, or on the common clock.
 pub(super) type Nanos = i64;
 
 const SECOND: Nanos = 1_000_000_000;
 
-/// A node that wakes up so much later than it wanted to has stood still.
+/// A node that misses its deadline by this much has stalled.
 const LATE: Nanos = SECOND;
 
-/// A node that gets no datagram for so long hears nobody: in a cluster each is probed once a probe
-/// interval on average.
+/// A node that receives no datagram for this long is isolated, because it is normally probed once
+/// per probe interval.
 const DEAF: Nanos = 5 * SECOND;
 
 /// A node whose journal or log is available.
@@ -35,19 +35,34 @@ pub struct Witness {
     pub members: BTreeSet<Name>,
     pub(super) began: Nanos,
     pub(super) ended: Nanos,
-    /// What it told its application, and whether a deadline made it do so, not something that came.
+    /// Its events, and whether a timer caused them.
     pub(super) events: Vec<(Nanos, bool, Event)>,
-    /// Marks of datagrams that it sent, to whom, and when.
+    /// The hash, destination and time of each datagram that it sent.
     pub(super) sent: Vec<(u64, SocketAddr, Nanos)>,
-    /// Marks of datagrams that it got, from whom, and when; sorted. From nobody if no member has that
-    /// address: it may have been translated on the way.
+    /// The hash, source and time of each datagram that it received, sorted. The source is `None`
+    /// if no member has that address, as happens behind a NAT.
     pub(super) heard: Vec<(u64, Option<SocketAddr>, Nanos)>,
-    /// From when to when it stood still.
+    /// The intervals in which it was stalled.
     pub(super) still: Vec<(Nanos, Nanos)>,
-    /// From when to when it ran, and no datagram came.
+    /// The intervals in which it ran but received no datagram.
     pub(super) deaf: Vec<(Nanos, Nanos)>,
-    /// If this is not a journal but a log.
+    /// The member at each address.
+    pub(super) names: BTreeMap<SocketAddr, Name>,
+    /// The start, destination and result of each outgoing connection attempt.
+    pub(super) dials: Vec<(Nanos, SocketAddr, Dial)>,
+    /// The time and source of each ack that arrived after its ping had timed out.
+    pub(super) late_acks: Vec<(Nanos, SocketAddr)>,
+    /// Set if the source is a log.
     pub(super) log: Option<Log>,
+}
+
+/// The result of a connection attempt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Dial {
+    /// It was accepted at this time, which can be long after it began.
+    Opened(Nanos),
+    Refused,
+    Unanswered,
 }
 
 impl Witness {
@@ -71,11 +86,17 @@ impl Witness {
             heard: Vec::new(),
             still: Vec::new(),
             deaf: Vec::new(),
+            names: BTreeMap::new(),
+            dials: Vec::new(),
+            late_acks: Vec::new(),
             log: None,
         };
         it.know(&replay);
         let (mut wakes, mut heard, mut ticked) = (None, began, false);
+        // The index in `dials` of each stream that is still connecting.
+        let mut dialling = BTreeMap::<u64, usize>::new();
         let stop = loop {
+            let stale_acks = replay.node().counters().dropped_stale_acks;
             let step = match replay.step() {
                 Ok(Some(step)) => step,
                 Ok(None) => break None,
@@ -87,7 +108,7 @@ impl Witness {
                 Step::Input(input) => {
                     if let Some(due) = wakes.take().filter(|due| now - due > LATE) {
                         it.still.push((due, now));
-                        // Nobody hears who stands still.
+                        // A stall does not count as isolation.
                         heard = heard.max(now);
                     }
                     ticked = matches!(input, Input::Tick);
@@ -95,6 +116,19 @@ impl Witness {
                         it.silence(heard, now);
                         heard = now;
                         it.heard.push((mark(bytes), Some(from), now));
+                        if replay.node().counters().dropped_stale_acks > stale_acks {
+                            it.late_acks.push((now, from));
+                        }
+                    }
+                    let answer = match input {
+                        Input::Opened(id) => Some((id, Dial::Opened(now))),
+                        Input::Failed(id, StreamFailure::Refused) => Some((id, Dial::Refused)),
+                        _ => None,
+                    };
+                    if let Some((id, result)) = answer
+                        && let Some(nth) = dialling.remove(&id)
+                    {
+                        it.dials[nth].2 = result;
                     }
                 }
                 Step::Actions(actions) => {
@@ -102,7 +136,16 @@ impl Witness {
                     for ((action, _), mark) in actions.into_iter().zip(marks) {
                         match action {
                             Action::SendDatagram { to } => it.sent.push((*mark, to, now)),
-                            Action::Event(event) => it.events.push((now, ticked, event)),
+                            Action::OpenStream { id, to } => {
+                                dialling.insert(id.as_u64(), it.dials.len());
+                                it.dials.push((now, to, Dial::Unanswered));
+                            }
+                            Action::Event(event) => {
+                                if let Event::Member(change) = &event {
+                                    it.add_member(&change.member);
+                                }
+                                it.events.push((now, ticked, event));
+                            }
                             Action::Wait(until) => wakes = until.map(nanos),
                             _ => {}
                         }
@@ -112,9 +155,8 @@ impl Witness {
         };
         it.silence(heard, it.ended);
         it.know(&replay);
-        let addrs: BTreeSet<_> = replay.node().members().map(|it| it.addr()).collect();
         for (_, from, _) in &mut it.heard {
-            *from = from.filter(|from| addrs.contains(from));
+            *from = from.filter(|from| it.names.contains_key(from));
         }
         it.heard.sort_unstable();
         Ok((it, stop))
@@ -127,11 +169,16 @@ impl Witness {
     }
 
     fn know(&mut self, replay: &Replay<'_>) {
-        let members = replay.node().members();
-        self.members.extend(members.map(|it| it.name().clone()));
+        replay.node().members().for_each(|it| self.add_member(&it));
     }
 
-    /// When it got a datagram of this mark that may be from there. Gossip of others has the same bytes.
+    fn add_member(&mut self, member: &Member) {
+        self.members.insert(member.name().clone());
+        self.names.insert(member.addr(), member.name().clone());
+    }
+
+    /// Returns the arrival times of datagrams with this hash that may be from `from`. The source
+    /// matters because different nodes gossip identical bytes.
     pub(super) fn got(&self, mark: u64, from: SocketAddr) -> impl Iterator<Item = Nanos> {
         [Some(from), None].into_iter().flat_map(move |from| {
             let first = self.heard.partition_point(|it| (it.0, it.1) < (mark, from));
@@ -140,13 +187,19 @@ impl Witness {
         })
     }
 
-    /// True if it ran then, and heard others.
-    pub(super) fn is_well(&self, at: Nanos) -> bool {
-        let ill = self.still.iter().chain(&self.deaf);
-        (self.began..=self.ended).contains(&at)
-            && !ill
-                .into_iter()
-                .any(|(from, until)| (*from..=*until).contains(&at))
+    /// Returns `true` if it was recording and not stalled at this time.
+    pub(super) fn is_running(&self, at: Nanos) -> bool {
+        let stalled = |(from, until): &(Nanos, Nanos)| (*from..=*until).contains(&at);
+        (self.began..=self.ended).contains(&at) && !self.still.iter().any(stalled)
+    }
+
+    /// Returns the hash, destination and time of the datagrams that it sent only once. A repeated
+    /// datagram cannot be matched with its arrival.
+    pub(super) fn sent_once(&self) -> Vec<(u64, SocketAddr, Nanos)> {
+        let mut sent = self.sent.clone();
+        sent.sort_unstable();
+        let copies = sent.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1));
+        copies.filter(|it| it.len() == 1).map(|it| it[0]).collect()
     }
 }
 
