@@ -204,9 +204,10 @@ pub enum Outcome {
         /// The number of copies acknowledged by children, or sent by gossip, so far.
         packets: u32,
     },
-    /// End of [`Node::key_operation`](crate::Node::key_operation).
+    /// The result of [`Node::key_operation`](crate::Node::key_operation).
     Keys(KeyReport),
-    /// End of [`Node::send`](crate::Node::send): the member has acknowledged the message, or why it could
-    /// not be brought over a stream. It may have arrived all the same, if only the ack was lost.
+    /// The result of [`Node::send`](crate::Node::send): `Ok` if the member acknowledged the
+    /// message, or else the reason why delivery over a stream failed. After an error, the message
+    /// may still have arrived if only the ack was lost.
     Sent(Result<(), StreamFailure>),
 }

@@ -193,11 +193,14 @@ pub struct Config {
     pub verify_incoming: bool,
     /// Whether to encrypt outgoing traffic when a keyring is set.
     pub verify_outgoing: bool,
-    /// Bytes that the state of a node may have, that of each other one included: keys, values, and 32 for
-    /// each key. The same for all nodes of a cluster, or some refuse what others say. At most 1 MiB, and
-    /// never more than half of `max_stream_message`. Zero: this node has none, and hears of none.
+    /// The maximum size of one member's state in bytes: its keys and values, plus 32 bytes per key.
+    /// It applies to this node and to its copies of the others, so use the same value on all nodes,
+    /// or some will reject their peers' writes.
+    ///
+    /// At most 1 MiB, and never more than half of `max_stream_message`. With zero, the node has no
+    /// state and receives none.
     pub state_size_limit: usize,
-    /// Bytes that the states of all nodes may have together. What is above is turned away and counted.
+    /// The maximum total size of all members' state in bytes. The excess is dropped and counted.
     pub state_total_limit: usize,
     /// Whether to hold a vote when another node claims this node's name, and to stop after losing
     /// it. If disabled, both nodes keep running.

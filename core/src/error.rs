@@ -52,19 +52,19 @@ pub enum CommandError {
         /// The version in use.
         spoken: u8,
     },
-    /// A message, to a name that no member has here.
+    /// The receiver of a direct message is not a known member.
     UnknownMember {
         /// The name.
         name: String,
     },
-    /// A message, to a member that has failed or left.
+    /// The receiver of a direct message has failed or left.
     MemberGone {
         /// The member.
         name: Name,
-        /// What has become of it.
+        /// The member's status.
         status: Status,
     },
-    /// A message, to a member that would not understand it.
+    /// The receiver does not support direct messages.
     NoMessages {
         /// The member.
         name: Name,
@@ -76,18 +76,18 @@ pub enum CommandError {
         /// The address.
         addr: SocketAddr,
     },
-    /// A key in the state of a node is empty, or too long.
+    /// A state key is empty or too long.
     BadStateKey {
-        /// Its bytes.
+        /// The key's length in bytes.
         size: usize,
-        /// The most that it may have.
+        /// The maximum length in bytes.
         limit: usize,
     },
-    /// The state of the node would be too large.
+    /// The node's state would exceed its size limit.
     StateTooLarge {
-        /// What it would count for, in bytes.
+        /// The size in bytes after the write.
         size: usize,
-        /// At most how many.
+        /// The limit in bytes.
         limit: usize,
     },
     /// Too many commands of this kind are in progress.
@@ -141,8 +141,8 @@ impl fmt::Display for CommandError {
             Self::MemberGone { name, status } => write!(f, "the member '{name}' has {status}"),
             Self::NoMessages { name } => write!(
                 f,
-                "the member '{name}' does not take messages: it is an agent of HashiCorp's or of an older \
-                 release, or its tags take all the room in which it would say so"
+                "the member '{name}' does not take messages: it runs HashiCorp's agent or an older \
+                 release, or its tags are too large for it to advertise support"
             ),
             Self::TooManyFilters { count, limit } => {
                 write!(f, "the query has {count} filters; the limit is {limit}")
@@ -166,7 +166,7 @@ impl fmt::Display for CommandError {
             Self::BadStateKey { size, limit } => {
                 write!(
                     f,
-                    "a key in the state of a node has 1 to {limit} bytes, this one {size}"
+                    "a state key must have 1 to {limit} bytes, but this one has {size}"
                 )
             }
             Self::StateTooLarge { size, limit } => write!(

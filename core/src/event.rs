@@ -29,7 +29,7 @@ pub enum Event {
     Message {
         /// The member.
         from: Name,
-        /// What it says.
+        /// The application's payload.
         payload: Arc<[u8]>,
     },
     /// At least one user event with a Lamport time in `from..until` was lost.

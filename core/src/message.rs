@@ -93,19 +93,20 @@ pub enum Message<'a> {
     /// A digest from an older release, superseded by [`Checksums`](Self::Checksums). Native wire
     /// format only.
     Digest(Digest),
-    /// What an application says to this member alone; on the native wire only.
+    /// An application's message to one member. Native wire format only.
     Direct(Direct<'a>),
-    /// The direct message with this id has arrived.
+    /// Acknowledges the direct message with this id.
     DirectAck(u64),
-    /// What the sender holds of the state of all; on the native wire only.
+    /// A digest of the sender's copy of all members' state. Native wire format only.
     StateDigest(StateDigest<'a>),
-    /// What has changed in the state of a member; on the native wire only.
+    /// Changes to one member's state. Native wire format only.
     State(StateDelta<'a>),
     /// A request to confirm that a member refuses connections. Native wire format only.
     IndirectDial(IndirectPing<'a>),
     /// Confirms that a member refuses connections. Native wire format only.
     Refused(Nack),
-    /// This member, the sender, has more news of members than packets hold. On the native wire only.
+    /// The named sender has more membership updates than fit in its packets. Native wire format
+    /// only.
     BatchOffer(RawName<'a>),
     /// Payloads of the broadcast tree or of repair. Native wire format only.
     Hop(Hop<'a>),
@@ -138,18 +139,18 @@ impl Digest {
     }
 }
 
-/// What an application says to one member.
+/// An application's message to one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Direct<'a> {
-    /// Comes back in the ack; with the sender's name it is the message's identity.
+    /// The id, echoed in the ack. Together with the sender's name, it identifies the message.
     pub id: u64,
-    /// Who is meant.
+    /// The receiver's name.
     #[serde(borrow)]
     pub target: RawName<'a>,
     /// The sender's name.
     #[serde(borrow)]
     pub from: RawName<'a>,
-    /// What is said.
+    /// The application's payload.
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub payload: &'a [u8],
 }
@@ -260,32 +261,33 @@ pub enum StreamMessage<'a> {
     /// The response to [`BatchRequest`](Self::BatchRequest): membership updates, as a packet of any
     /// length.
     Batch(&'a [u8]),
-    /// What an application says to this member alone. It is answered by an ack, whose number is the
+    /// An application's message to one member. The response is an ack whose sequence number is the
     /// lower half of the id.
     Direct(Direct<'a>),
-    /// A list of [`StateVersion`]s: what the sender knows of the state of all. It wants what it misses.
+    /// A list of [`StateVersion`]s that describes the sender's copy of all members' state, and
+    /// requests the missing changes.
     StateVersions(&'a [u8]),
-    /// A list of [`StateDelta`]s: what the other side was missing.
+    /// A list of [`StateDelta`]s with the changes that the peer was missing.
     State(&'a [u8]),
 }
 
 /// A full state exchange (push/pull), readable one entry at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sync<'a> {
-    /// True if the exchange is a join: a new connection between clusters.
+    /// Whether the push/pull is a join, which connects two clusters.
     pub join: bool,
     /// The versions of all members known to the sender, so that the receiver can check
     /// compatibility before it merges.
     pub versions: VersionRange,
     /// The number of entries.
     pub count: u32,
-    /// The encoded entries; `SyncEntries` of the wire on which they came iterates over them.
+    /// The encoded entries. Iterate over them with the `SyncEntries` of their wire format.
     pub entries: &'a [u8],
     /// The encoded state of the Serf layer.
     pub user_state: &'a [u8],
 }
 
-/// One member in a state exchange.
+/// One member in a push/pull.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SyncEntry<'a> {
     /// The member's state at the sender.
@@ -297,15 +299,15 @@ pub struct SyncEntry<'a> {
     pub alive: Alive<'a>,
 }
 
-/// A member's state in a state exchange.
+/// A member's state in a push/pull.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SyncState {
     /// The member is alive.
     Alive,
     /// The member is suspected.
     Suspect,
-    /// Failed.
+    /// The member has failed.
     Dead,
-    /// Left.
+    /// The member has left.
     Left,
 }

@@ -244,9 +244,9 @@ pub enum Input<'a> {
     },
     /// [`Node::send`].
     Send {
-        /// To whom.
+        /// The receiver's name.
         member: &'a str,
-        /// What.
+        /// The payload.
         payload: &'a [u8],
     },
     /// [`Node::set_state`].
@@ -255,7 +255,7 @@ pub enum Input<'a> {
         key: &'a str,
         /// Its new value.
         value: &'a str,
-        /// For how long it is good.
+        /// The time to live.
         ttl: Option<Duration>,
     },
     /// [`Node::remove_state`].

@@ -114,7 +114,7 @@ pub struct Damage {
     pub kind: DamageKind,
 }
 
-/// What is wrong with a journal.
+/// The kind of damage to a journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DamageKind {

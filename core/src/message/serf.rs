@@ -108,7 +108,7 @@ pub struct Query<'a> {
     /// The filters that select the targets.
     #[serde(borrow, with = "crate::wire::native::field::filters")]
     pub filters: Filters<'a>,
-    /// Whether acks are wanted, and whether the query is passed on.
+    /// Whether acks are requested, and whether the query is rebroadcast.
     pub flags: QueryFlags,
     /// The number of members that relay a copy of each ack and response.
     pub relay_factor: u8,
@@ -140,9 +140,9 @@ impl Query<'_> {
 /// [`append_tag_filter`](crate::wire::native::append_tag_filter) build the native form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Filters<'a> {
-    /// As on the native wire.
+    /// The native encoding.
     Native(&'a [u8]),
-    /// As on the memberlist wire: a list of byte strings in msgpack.
+    /// The memberlist encoding: a MessagePack list of byte strings.
     Memberlist(&'a [u8]),
 }
 
@@ -167,27 +167,27 @@ impl<'a> Filters<'a> {
     }
 }
 
-/// One condition on the members that a query is for.
+/// A condition that a query's targets must meet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Filter<'a> {
-    /// Passes the members of these names.
+    /// Matches the members with these names.
     Nodes(Names<'a>),
-    /// Passes the members with a tag whose value the expression matches.
+    /// Matches the members whose tag value matches a regular expression.
     Tag {
-        /// The key of the tag. A member without it counts as having it with an empty value.
+        /// The tag's key. A missing tag counts as empty.
         key: &'a str,
         /// A regular expression; it need not match the whole value.
         pattern: &'a str,
     },
 }
 
-/// The names in a filter. It ends early where they cannot be read.
+/// An iterator over the names in a filter. It stops at the first invalid one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Names<'a> {
-    /// As on the native wire.
+    /// The native encoding.
     Native(native::Names<'a>),
-    /// As on the memberlist wire.
+    /// The memberlist encoding.
     Memberlist(memberlist::Names<'a>),
 }
 
@@ -214,7 +214,7 @@ pub struct QueryResponse<'a> {
     /// The responder's name.
     #[serde(borrow)]
     pub from: RawName<'a>,
-    /// Whether it is an ack, and whether the asker understands the native wire.
+    /// Whether this is an ack, and whether the requester supports the native wire format.
     pub flags: QueryFlags,
     /// The answer; empty in an ack.
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
@@ -259,7 +259,7 @@ pub struct Relay<'a> {
 pub enum StateEntry<'a> {
     /// The sender's clocks. They come before everything else.
     Clocks(Clocks),
-    /// When a member was last heard to join or leave.
+    /// A member's latest join or leave.
     Member(MemberTime<'a>),
     /// A recent event.
     Event(UserEvent<'a>),
@@ -276,14 +276,14 @@ pub struct Clocks {
     pub query: LamportTime,
 }
 
-/// What is known of the joins and leaves of a member.
+/// A member's latest join or leave intent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberTime<'a> {
     /// The member.
     #[serde(borrow)]
     pub name: RawName<'a>,
-    /// The time of the latest intent about it.
+    /// The Lamport time of the intent.
     pub ltime: LamportTime,
-    /// True if it left.
+    /// Whether the member has left.
     pub left: bool,
 }

@@ -6,29 +6,29 @@ use serde::{Deserialize, Serialize};
 use super::RawName;
 use crate::serf::clock::LamportTime;
 
-/// What the sender of a ping or an ack holds of the state of all live members, in one number.
+/// A hash of the sender's copy of all live members' state, piggybacked on a ping or an ack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateDigest<'a> {
     /// The sender.
     #[serde(borrow)]
     pub from: RawName<'a>,
-    /// The same at all who hold the same.
+    /// The hash, which is equal on nodes with equal copies.
     pub digest: u32,
 }
 
-/// How far somebody knows the state of a member.
+/// The version of a node's copy of one member's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateVersion<'a> {
     /// The member.
     #[serde(borrow)]
     pub node: RawName<'a>,
-    /// Its generation: a member that has lost its memory begins a new one.
+    /// The generation. A member that has lost its state starts a new one.
     pub generation: u64,
-    /// All changes up to this version are known.
+    /// The copy has all changes up to this version.
     pub upto: LamportTime,
 }
 
-/// What has changed in the state of a member after one version and up to another.
+/// The changes to a member's state after version `since`, up to and including `upto`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateDelta<'a> {
     /// The member.
@@ -36,11 +36,11 @@ pub struct StateDelta<'a> {
     pub node: RawName<'a>,
     /// Its generation.
     pub generation: u64,
-    /// Changes up to this version are not in here. At zero, all is.
+    /// Changes up to this version are omitted. Zero means that the delta has the full state.
     pub since: LamportTime,
     /// The last version.
     pub upto: LamportTime,
-    /// The encoded [changes](StateChange). In a packet, none means that there is something new which has
+    /// The encoded [changes](StateChange). In a packet, an empty list means that new changes have
     /// to be fetched.
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub changes: &'a [u8],
@@ -53,8 +53,8 @@ pub struct StateChange<'a> {
     pub version: LamportTime,
     /// The key.
     pub key: &'a str,
-    /// Its value; none if it was removed.
+    /// The value, or `None` if the key was removed.
     pub value: Option<&'a str>,
-    /// For how many milliseconds from now it is good; zero if for good.
+    /// The remaining time to live in milliseconds. Zero means that the value never expires.
     pub ttl: u64,
 }

@@ -251,15 +251,20 @@ impl Node {
         )
     }
 
-    /// Sends a message to one member, whose application is told it as
-    /// [`Event::Message`](crate::Event::Message): once, also if it takes several tries. Ends with
-    /// [`Outcome::Sent`]. Messages may overtake each other.
+    /// Sends a direct message to one member, which delivers it once as
+    /// [`Event::Message`](crate::Event::Message), even if it is retransmitted. Completes with
+    /// [`Outcome::Sent`]. Messages may be reordered.
     ///
     /// # Errors
-    /// No such member is known, or it has failed or left; it does not understand such messages, as
-    /// agents of HashiCorp's and the first release do not; the payload has more than 8 MiB, or than
-    /// [`max_stream_message`](crate::Config::max_stream_message) leaves room for; 256 messages are under
-    /// way to this member, or four of the largest; the node is leaving.
+    /// Fails if:
+    ///
+    /// - the member is unknown, has failed or has left;
+    /// - the member does not support direct messages, like HashiCorp's agents and the first
+    ///   release;
+    /// - the payload exceeds 8 MiB, or does not fit in
+    ///   [`max_stream_message`](crate::Config::max_stream_message);
+    /// - 256 messages, or four of the maximum size, are in flight to the member;
+    /// - the node is leaving.
     ///
     /// [`Outcome::Sent`]: crate::Outcome::Sent
     pub fn send(
@@ -297,15 +302,17 @@ impl Node {
         }
     }
 
-    /// Sets a key in this node's state, which all members are told of, and those who join later. Only the
-    /// change is sent. With `ttl`, the key is removed everywhere after that time, unless it is set again
-    /// before. Answers the version of the change.
+    /// Sets a key in this node's state, and returns the version of the change.
     ///
-    /// The whole state may have [`state_size_limit`](crate::Config::state_size_limit) bytes. It reaches
-    /// members of this version and later ones, on the native wire.
+    /// The change alone is replicated to all members, including those that join later. With `ttl`,
+    /// the key expires on every node after that time, unless it is set again.
+    ///
+    /// The whole state is limited to [`state_size_limit`](crate::Config::state_size_limit) bytes.
+    /// It reaches only members of this version or later that use the native wire format.
     ///
     /// # Errors
-    /// The key is empty or has more than 256 bytes; there is no room; the node is leaving.
+    /// Fails if the key is empty or longer than 256 bytes, a size limit would be exceeded, or the
+    /// node is leaving.
     pub fn set_state(
         &mut self,
         key: &str,
@@ -322,10 +329,10 @@ impl Node {
         )
     }
 
-    /// Removes a key from this node's state. False if it is not there.
+    /// Removes a key from this node's state. Returns `false` if the key was not set.
     ///
     /// # Errors
-    /// The node is leaving.
+    /// Fails if the node is leaving.
     pub fn remove_state(&mut self, key: &str, now: Instant) -> Result<bool, CommandError> {
         self.tape.input(Some(now), || Input::RemoveState { key });
         self.cx.advance(now);
@@ -420,11 +427,11 @@ impl Node {
         self.states.restore_cluster(saved, &mut self.cx);
     }
 
-    /// Goes on with the state that this node had before it was restarted, instead of what it has now. The
-    /// values keep their versions, so that one that was older than another member's still is.
+    /// Replaces this node's state with the one that it saved before a restart. The values keep
+    /// their versions, so one that was older than another member's value stays older.
     ///
     /// # Errors
-    /// A key cannot be one; there is no room; the node is leaving.
+    /// Fails if a key is invalid, a size limit would be exceeded, or the node is leaving.
     pub fn restore_state(&mut self, saved: &NodeState, now: Instant) -> Result<(), CommandError> {
         self.tape
             .input(Some(now), || Input::RestoreState(Cow::Borrowed(saved)));

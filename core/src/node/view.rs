@@ -236,8 +236,8 @@ impl Node {
         self.serf.keyring_changes()
     }
 
-    /// The state of a member, this node included, as it is known here; `None` if nothing is. What is
-    /// returned does not change, and is cheap to take.
+    /// Returns the local copy of a member's state, or `None` if there is none. The member may be
+    /// this node. The result is an immutable snapshot, and is cheap to obtain.
     #[must_use]
     pub fn state(&self, member: &str) -> Option<Arc<NodeState>> {
         let slot = self.members.table().find(member.into())?;
@@ -250,13 +250,13 @@ impl Node {
         self.states.cluster().cloned()
     }
 
-    /// The state of this node itself.
+    /// Returns this node's own state.
     #[must_use]
     pub fn own_state(&self) -> Option<Arc<NodeState>> {
         self.states.state_of(self.cx.me).cloned()
     }
 
-    /// The states of all members that have one, whatever their status.
+    /// Returns the state of each member that has one, regardless of its status.
     pub fn states(&self) -> impl Iterator<Item = (Name, Arc<NodeState>)> + '_ {
         let states = self.states.iter();
         states.filter_map(|(slot, state)| {

@@ -117,9 +117,9 @@ pub struct Query {
     pub payload: Arc<[u8]>,
     /// The address to which responses are sent.
     pub source: SocketAddr,
-    /// Who asks; `None` if the asker is too old to tell.
+    /// The requester's name, or `None` if its release is too old to send it.
     pub source_name: Option<Name>,
-    /// For how long the asker listens, from the arrival of the query on.
+    /// How long the requester accepts responses, counted from the query's arrival.
     pub timeout: Duration,
     /// The filters it was sent with, all of which this node passes. Not serialized.
     #[serde(skip)]

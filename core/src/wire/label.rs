@@ -9,7 +9,7 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The first byte of a packet or stream that has a label. Nothing else begins with it.
+/// The first byte of a labelled packet or stream. No other data starts with it.
 pub const FIRST_BYTE: u8 = 244;
 
 /// The name of a cluster: up to 255 bytes, or none.
@@ -85,10 +85,10 @@ impl Label {
     }
 }
 
-/// A label that is too long.
+/// The error for a label that exceeds [`Label::MAX_LEN`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LabelTooLong {
-    /// How many bytes it has.
+    /// The label's length in bytes.
     pub len: usize,
 }
 
@@ -105,25 +105,25 @@ impl fmt::Display for LabelTooLong {
 
 impl core::error::Error for LabelTooLong {}
 
-/// A packet or stream that is not for this cluster.
+/// The reason why a packet or stream has the wrong label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LabelError {
     /// The header is incomplete. On a stream, wait for more data.
     Partial,
     /// The header contains an empty label.
     Empty,
-    /// There is no label where there should be one.
+    /// The expected label is missing.
     Absent,
-    /// The label of another cluster, or one where there should be none.
+    /// The label is another cluster's, or none was expected.
     Other,
 }
 
 impl fmt::Display for LabelError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Partial => "cut short in the label",
-            Self::Empty => "a label of no length",
-            Self::Absent => "no label where there should be one",
+            Self::Partial => "a truncated label",
+            Self::Empty => "an empty label",
+            Self::Absent => "a missing label",
             Self::Other => "the label of another cluster",
         })
     }

@@ -124,7 +124,7 @@ pub struct UnknownWires;
 
 impl fmt::Display for UnknownWires {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("no such choice of wires (accepted are auto, native and memberlist)")
+        f.write_str("unknown wire format: expected auto, native or memberlist")
     }
 }
 

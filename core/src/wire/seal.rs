@@ -27,16 +27,16 @@ use super::label::Label;
 use super::native::Frame;
 use crate::serf::keyring::{Key, Keyring};
 
-/// How many bytes the envelope of a packet adds.
+/// The number of bytes that encryption adds to a packet.
 pub const PACKET_OVERHEAD: usize = 1 + NONCE_LEN + TAG_LEN;
 
-/// How many bytes the envelope of a frame on a stream adds.
+/// The number of bytes that encryption adds to a stream frame.
 pub const FRAME_OVERHEAD: usize = FRAME_HEADER + PACKET_OVERHEAD;
 
-/// The first byte of a sealed frame on a stream. No frame of either wire begins with it.
+/// The first byte of an encrypted frame. No plaintext frame of either wire format starts with it.
 pub const FRAME_FIRST_BYTE: u8 = 10;
 
-/// Bytes in a nonce.
+/// The length of a nonce in bytes.
 pub const NONCE_LEN: usize = 12;
 
 const TAG_LEN: usize = 16;
@@ -155,7 +155,7 @@ impl Sealer {
         nonce
     }
 
-    /// Seals the packet that `buf` holds from `start` on. `nonce` must never be used again.
+    /// Encrypts the packet in `buf[start..]` in place. `nonce` must never be reused.
     pub fn seal_packet(
         &self,
         buf: &mut Vec<u8>,
@@ -189,8 +189,7 @@ impl Sealer {
         self.seal(0, buf, start, version, nonce, label.as_bytes());
     }
 
-    /// Seals the frame of a stream that `buf` holds from `start` on. `nonce` must never be used
-    /// again.
+    /// Encrypts the stream frame in `buf[start..]` in place. `nonce` must never be reused.
     pub fn seal_frame(
         &self,
         buf: &mut Vec<u8>,
@@ -293,7 +292,7 @@ impl Sealer {
         self.open(packet, label.as_bytes())
     }
 
-    /// Opens a whole frame of a stream in place; its end is found by [`frame`]. Bytes after it are
+    /// Decrypts a complete stream frame in place. Use [`frame`] to find its end. Trailing bytes are
     /// ignored.
     ///
     /// # Errors
@@ -437,21 +436,21 @@ fn wipe_stack() {
     [0_u8; 16 << 10].zeroize();
 }
 
-/// A packet or frame that cannot be opened.
+/// The reason why a packet or frame cannot be decrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SealError {
-    /// A frame that is not sealed.
+    /// The frame is not encrypted.
     Plain,
-    /// Shorter than an envelope with nothing in it.
+    /// The data is shorter than an empty envelope.
     TooShort {
-        /// Its length in bytes.
+        /// The length in bytes.
         len: usize,
     },
     /// The frame's declared length exceeds the limit.
     TooLarge {
-        /// Its length in bytes, header included.
+        /// The length in bytes, including the header.
         len: u64,
-        /// The most bytes accepted.
+        /// The limit in bytes.
         cap: usize,
     },
     /// The encryption version is unknown, or the data is not encrypted.

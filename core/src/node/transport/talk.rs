@@ -200,7 +200,7 @@ impl Transport {
             StreamFailure::Incompatible => Some("incompatible protocol versions"),
             StreamFailure::NotAdmitted => Some(BANNED),
             StreamFailure::QueueFull => Some(QUEUE_FULL),
-            StreamFailure::Declined => Some("the message is for or from nobody known here"),
+            StreamFailure::Declined => Some("the sender or receiver of the message is unknown"),
             _ => None,
         };
         match reason.filter(|_| inbound) {

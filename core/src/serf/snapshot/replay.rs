@@ -25,7 +25,7 @@ pub struct Replay {
 }
 
 impl Replay {
-    /// The most lines that are listed as skipped; further ones are only counted.
+    /// The maximum number of skipped lines that are listed. Further ones are only counted.
     pub const MAX_SKIPPED: usize = 16;
 
     /// Creates a parser. With `rejoin_after_leave`, a leave record does not clear the state.
@@ -140,7 +140,7 @@ pub struct Skipped {
     pub line: u64,
     /// Where it begins, in bytes from the start.
     pub offset: u64,
-    /// What is wrong with it.
+    /// The reason why the line was skipped.
     pub reason: SkipReason,
 }
 

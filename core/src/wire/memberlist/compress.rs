@@ -221,19 +221,19 @@ impl fmt::Debug for Compressor {
     }
 }
 
-/// A compressed message that cannot be decompressed.
+/// The reason why a message cannot be decompressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InflateError {
     /// The compression algorithm is unknown.
     Algorithm(u64),
     /// The decompressed size exceeds the limit.
     TooLarge {
-        /// The most bytes accepted.
+        /// The limit in bytes.
         cap: usize,
     },
     /// The message is empty.
     Empty,
-    /// Cut short, or not compressed at all.
+    /// The data is truncated or not compressed.
     Malformed,
 }
 
@@ -241,11 +241,10 @@ impl fmt::Display for InflateError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Algorithm(number) => write!(f, "compressed by an unknown algorithm {number}"),
-            Self::TooLarge { cap } => write!(
-                f,
-                "a compressed message of more than {cap} bytes in plain form"
-            ),
-            Self::Empty => f.write_str("a compressed message with nothing in it"),
+            Self::TooLarge { cap } => {
+                write!(f, "a message that decompresses to more than {cap} bytes")
+            }
+            Self::Empty => f.write_str("an empty compressed message"),
             Self::Malformed => f.write_str("a compressed message that cannot be decompressed"),
         }
     }

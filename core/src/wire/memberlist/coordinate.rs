@@ -11,7 +11,7 @@ use crate::wire::native::CoordinateError;
 /// The version of the payload.
 const VERSION: u8 = 1;
 
-/// Appends the payload of an ack: 130 bytes.
+/// Appends a coordinate as the 130-byte payload of an ack.
 pub fn write_coordinate(out: &mut Vec<u8>, coordinate: &Coordinate) {
     out.push(VERSION);
     append_map_len(out, 4);
@@ -28,10 +28,10 @@ pub fn write_coordinate(out: &mut Vec<u8>, coordinate: &Coordinate) {
     }
 }
 
-/// Reads the payload of an ack. What it gives is [valid](Coordinate::is_valid).
+/// Decodes a [valid](Coordinate::is_valid) coordinate from an ack's payload.
 ///
 /// # Errors
-/// See [`CoordinateError`]; a coordinate of other than eight dimensions is malformed.
+/// See [`CoordinateError`]. A coordinate is malformed unless it has eight dimensions.
 pub fn read_coordinate(payload: &[u8]) -> Result<Coordinate, CoordinateError> {
     let (&version, body) = payload.split_first().ok_or(CoordinateError::Absent)?;
     if version != VERSION {

@@ -11,40 +11,40 @@ use crate::wire::msgpack::Fault;
 pub enum MessageError {
     /// The message is empty.
     Empty,
-    /// Of a type that is not known, or does not belong there.
+    /// The message type is unknown, or not allowed in this position.
     Unknown {
-        /// Its number.
+        /// The message type.
         kind: u8,
     },
-    /// A message of Serf of a type that is not known, or does not belong there.
+    /// The Serf message type is unknown, or not allowed in this position.
     UnknownSerf {
-        /// Its number.
+        /// The Serf message type.
         kind: u8,
     },
-    /// Cut short.
+    /// The message is truncated.
     Truncated,
-    /// Bytes behind the last message of a compound, where there should be none.
+    /// Unexpected bytes follow the last message of a compound.
     Trailing {
-        /// How many they are.
+        /// The number of trailing bytes.
         len: usize,
     },
     /// A field has the wrong type or an invalid value.
     Malformed,
     /// A member's versions are not six bytes.
     Versions {
-        /// How many they are.
+        /// The length in bytes.
         len: usize,
     },
     /// An IP address is neither 4 nor 16 bytes.
     Address {
-        /// How many it has.
+        /// The length in bytes.
         len: usize,
     },
-    /// Compressed, and cannot be decompressed.
+    /// The message cannot be decompressed.
     Inflate(InflateError),
-    /// Containers in containers, deeper than [`MAX_DEPTH`](super::MAX_DEPTH).
+    /// Compound or compressed messages are nested deeper than [`MAX_DEPTH`](super::MAX_DEPTH).
     TooDeep,
-    /// One message too many: a packet has at most [`MAX_PARTS`](super::MAX_PARTS).
+    /// The packet has more than [`MAX_PARTS`](super::MAX_PARTS) messages.
     TooMany,
 }
 
@@ -54,8 +54,8 @@ impl fmt::Display for MessageError {
             Self::Empty => f.write_str("an empty message"),
             Self::Unknown { kind } => write!(f, "a message of unknown type {kind}"),
             Self::UnknownSerf { kind } => write!(f, "a Serf message of unknown type {kind}"),
-            Self::Truncated => f.write_str("a message that was cut short"),
-            Self::Trailing { len } => write!(f, "{len} bytes behind the last message"),
+            Self::Truncated => f.write_str("a truncated message"),
+            Self::Trailing { len } => write!(f, "{len} bytes after the last message"),
             Self::Malformed => f.write_str("a malformed message"),
             Self::Versions { len } => {
                 write!(f, "a member with {len} bytes of versions, there must be 6")
@@ -87,7 +87,7 @@ impl From<InflateError> for MessageError {
     }
 }
 
-/// A packet that cannot be read.
+/// The reason why a packet cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PacketError {
@@ -95,9 +95,9 @@ pub enum PacketError {
     Empty,
     /// The checksum does not match.
     Corrupt,
-    /// A compound whose table of lengths is cut short.
+    /// A compound's length table is truncated.
     Truncated,
-    /// Compressed, and cannot be decompressed.
+    /// The packet cannot be decompressed.
     Inflate(InflateError),
 }
 
@@ -106,7 +106,7 @@ impl fmt::Display for PacketError {
         match self {
             Self::Empty => f.write_str("an empty packet"),
             Self::Corrupt => f.write_str("a damaged packet"),
-            Self::Truncated => f.write_str("a packet that was cut short"),
+            Self::Truncated => f.write_str("a truncated packet"),
             Self::Inflate(error) => error.fmt(f),
         }
     }
@@ -120,20 +120,20 @@ impl From<InflateError> for PacketError {
     }
 }
 
-/// A message on a stream that cannot be read.
+/// The reason why a stream message cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StreamError {
     /// The actual or declared length exceeds the limit.
     TooLarge {
-        /// Its length in bytes, as far as it is known.
+        /// The length in bytes, as far as it is known.
         len: u64,
-        /// The most bytes accepted.
+        /// The limit in bytes.
         cap: usize,
     },
-    /// Compressed, and cannot be decompressed.
+    /// The message cannot be decompressed.
     Inflate(InflateError),
-    /// The message cannot be read.
+    /// The message is invalid.
     Message(MessageError),
 }
 

@@ -12,9 +12,9 @@ use crate::wire::msgpack::{Reader, append_text};
 /// and a member's port to the local port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Origin {
-    /// Where the bytes came from.
+    /// The source address of the packet or stream.
     pub from: SocketAddr,
-    /// The port at which this node itself listens.
+    /// The port on which this node listens.
     pub own_port: u16,
 }
 

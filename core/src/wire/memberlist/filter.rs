@@ -75,7 +75,7 @@ pub struct FilterEntries<'a> {
 }
 
 impl<'a> FilterEntries<'a> {
-    /// The filters in the memberlist form of [`Filters`]; without any bytes there are none.
+    /// Creates an iterator over the memberlist encoding of [`Filters`]. Empty input has no filters.
     #[must_use]
     pub fn new(filters: &'a [u8]) -> Self {
         let mut list = Reader::new(filters);
@@ -131,7 +131,7 @@ fn read_filter(filter: &[u8]) -> Result<Filter<'_>, MessageError> {
     }
 }
 
-/// The names in a node filter. It ends early where they cannot be read.
+/// An iterator over the names in a node filter. It stops at the first invalid one.
 #[derive(Debug, Clone)]
 pub struct Names<'a> {
     reader: Reader<'a>,

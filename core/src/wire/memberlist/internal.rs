@@ -22,7 +22,7 @@ use crate::wire::msgpack::{
 /// The request of a key operation. `Debug` omits the key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct KeyRequest<'a> {
-    /// The key itself; empty where all keys are to be listed.
+    /// The key, which is empty in a list request.
     pub key: &'a [u8],
 }
 
@@ -39,7 +39,7 @@ pub struct KeyResponse<'a> {
     pub done: bool,
     /// An error or warning message.
     pub message: &'a str,
-    /// The keys that were to be listed, in base64 and in the order of the ring.
+    /// The listed keys, in base64 and in keyring order.
     pub keys: Keys<'a>,
     /// The primary key in base64. Set only in list responses, and not by older releases.
     pub primary: &'a str,
@@ -54,7 +54,7 @@ impl fmt::Debug for KeyResponse<'_> {
     }
 }
 
-/// Keys in base64, readable one at a time; it ends early where they cannot be read.
+/// An iterator over base64 keys. It stops at the first one that cannot be decoded.
 #[derive(Clone, Copy)]
 pub struct Keys<'a> {
     reader: Reader<'a>,
@@ -111,8 +111,8 @@ pub fn read_key_request(payload: &[u8]) -> Result<KeyRequest<'_>, MessageError> 
     .map(|()| KeyRequest { key })
 }
 
-/// Appends the payload of a response to [`KeyRequest`]. `keys` are those that were to be listed, if
-/// they were; [`KeyResponse`] says what the rest means.
+/// Appends the payload of a response to a [`KeyRequest`]. `keys` are the results of a list request.
+/// [`KeyResponse`] describes the other arguments.
 pub fn write_key_response<'k>(
     out: &mut Vec<u8>,
     done: bool,
@@ -140,7 +140,7 @@ pub fn write_key_response<'k>(
     append_bool(out, done);
 }
 
-/// Reads the payload of a response to [`KeyRequest`].
+/// Decodes the payload of a response to a [`KeyRequest`].
 ///
 /// # Errors
 /// See [`MessageError`].

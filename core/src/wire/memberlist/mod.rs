@@ -1,4 +1,4 @@
-//! The memberlist wire: what the reference system speaks (wire-protocol reference, sections 1 to 7).
+//! The memberlist wire format of HashiCorp's Serf (wire-protocol reference, sections 1 to 7).
 //!
 //! ```text
 //! packet     = checksum? message
@@ -16,35 +16,39 @@
 //!            | 8 | { UserMsgLen } | Serf message
 //! ```
 //!
-//! Records are [msgpack](https://msgpack.org) maps keyed by the names of the fields. What is written is
-//! what a Serf agent of version 0.9.4 writes, byte for byte; what is read is what any release
-//! writes or accepts. As there, bytes after a record are ignored. Numbers outside records are
-//! big-endian. `core/tests/vectors` has bytes that the reference system wrote: each of them is read to
-//! what it says, and written again byte for byte wherever there is only one way to write it.
+//! Records are [MessagePack](https://msgpack.org) maps keyed by field name. The encoder's output is
+//! byte for byte that of Serf 0.9.4, and the decoder accepts everything that any release writes or
+//! accepts. As in memberlist, bytes after a record are ignored. Integers outside records are
+//! big-endian. `core/tests/vectors` holds bytes written by HashiCorp's Serf. Tests decode each
+//! vector, and re-encode it byte for byte wherever the encoding is unique.
 //!
-//! The same [messages](crate::message) go in and come out as on the native wire, so that a node
-//! decides without knowing who speaks what. What a message of an older release leaves out is filled in
-//! on reading, from where it came ([`Origin`]). Only two things are good for one wire alone: a message
-//! in encoded form, and the coordinate in an ack. A packet has as many bytes as a native one at most,
-//! checksum included, and at most [`MAX_WRITTEN_PARTS`] messages.
+//! This format carries the same [messages](crate::message) as the native one, so a node's decisions
+//! do not depend on a peer's format. Fields that older releases omit are filled in from the
+//! message's [`Origin`]. Only two values are specific to a format: an encoded message, and the
+//! coordinate in an ack. A packet has the same size limit as a native one, including the checksum,
+//! and at most [`MAX_WRITTEN_PARTS`] messages.
 //!
-//! # Bounds on what is read
+//! # Decoding limits
 //!
-//! Messages borrow from the packet, and reading them allocates nothing, with two exceptions. A
-//! compressed packet is decompressed into a buffer that is used again and again, to at most
-//! [`MAX_INFLATED`] bytes; on a stream the bound is the caller's. A packet with compounds or
-//! compressed messages inside a compound, which no release sends, is taken apart into such a
-//! buffer as well: at most [`MAX_PARTS`] messages, nested at most [`MAX_DEPTH`] deep; all that a
-//! packet can make a node take is 2 MiB, once. Within
-//! records neither depth nor declared lengths matter: nothing recurses, and lengths are only
-//! believed as far as there are bytes. Whatever is refused has an error of its own kind.
+//! Messages borrow from the packet, and decoding does not allocate, with two exceptions:
 //!
-//! # The source
+//! - A compressed packet is decompressed into a reusable buffer of at most [`MAX_INFLATED`] bytes.
+//!   On a stream, the caller sets the limit.
+//! - A compound that contains compounds or compressed messages, which no release sends, is also
+//!   unpacked into such a buffer. It may have at most [`MAX_PARTS`] messages, nested at most
+//!   [`MAX_DEPTH`] deep.
 //!
-//! `packet` reads packets and `write` writes them; `compress`, `message`, `serf`, `filter` and
-//! `coordinate` are for what is in them, `internal` for the payloads of Serf's own queries. For
-//! streams, `frame` tells where a message ends, and `stream`, `sync` and `state` are for what it
-//! says.
+//! In total, packets can make a node allocate 2 MiB, once. Nesting and declared lengths within
+//! records need no limit, because the decoder does not recurse and checks each length against the
+//! remaining input. Each reason for a rejection has its own error variant.
+//!
+//! # Modules
+//!
+//! - `packet`, `write`: decode and encode packets
+//! - `compress`, `message`, `serf`, `filter`, `coordinate`: the contents of packets
+//! - `internal`: the payloads of Serf's internal queries
+//! - `frame`: finds the end of a stream message
+//! - `stream`, `sync`, `state`: the contents of stream messages
 
 mod compress;
 mod coordinate;

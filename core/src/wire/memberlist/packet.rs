@@ -22,17 +22,17 @@ pub const MAX_INFLATED: usize = 256 * 1024;
 /// The maximum nesting of compound and compressed messages. No release nests deeper than two.
 pub const MAX_DEPTH: usize = 4;
 
-/// The most messages in a packet with nested compounds. A single compound has at most 255.
+/// The maximum number of messages in a packet with nested compounds. A single compound has at most
+/// 255.
 pub const MAX_PARTS: usize = 1024;
 
 const CRC_LEN: usize = 4;
 
-/// Checks and unpacks a packet, from which label and seal have been removed already. The messages
-/// are decoded one by one as the result is iterated over; they borrow from `packet` or, if it is
-/// compressed, from `unpacker`.
+/// Verifies and unpacks an unlabelled, decrypted packet, and returns an iterator over its messages.
+/// They are decoded lazily and borrow from `packet`, or from `unpacker` if it is compressed.
 ///
 /// # Errors
-/// See [`PacketError`]. What is wrong with single messages shows when it is their turn.
+/// See [`PacketError`]. The iterator reports errors in individual messages.
 pub fn read_packet<'a>(
     packet: &'a [u8],
     origin: Origin,
@@ -229,11 +229,11 @@ impl Flattening<'_> {
     }
 }
 
-/// The messages of a packet, in the order in which they were written.
+/// An iterator over a packet's messages, in the order in which they were written.
 ///
-/// A message that cannot be read is an `Err`, and the next one follows. Only when a length runs
-/// past the end of the packet, or there are bytes behind the last message, is that `Err` the last
-/// item. There are at most 256 items, or [`MAX_PARTS`] where compounds are nested.
+/// An invalid message yields an `Err` and iteration continues. The `Err` is the last item only if a
+/// length exceeds the packet, or bytes follow the last message. There are at most 256 items, or
+/// [`MAX_PARTS`] if compounds are nested.
 #[derive(Debug, Clone)]
 pub struct Messages<'a> {
     parts: Parts<'a>,
@@ -242,14 +242,14 @@ pub struct Messages<'a> {
 }
 
 impl<'a> Messages<'a> {
-    /// How many of the messages so far had bytes behind them, which were ignored.
+    /// Returns the number of messages so far whose trailing bytes were ignored.
     #[must_use]
     pub const fn trailed(&self) -> u64 {
         self.trailed
     }
 
-    /// The next message as it came, for [`read_message`](super::read_message) and, to pass it on as it is, for
-    /// [`PacketWriter::push_encoded`](super::PacketWriter::push_encoded).
+    /// Returns the next message undecoded, for [`read_message`](super::read_message), or to forward
+    /// it unchanged with [`PacketWriter::push_encoded`](super::PacketWriter::push_encoded).
     #[inline]
     pub fn next_encoded(&mut self) -> Option<Result<&'a [u8], MessageError>> {
         self.parts.next()

@@ -15,10 +15,10 @@ use crate::wire::msgpack::{
 /// Everything but the entries: type, keys, and lengths and clocks at their longest.
 const OVERHEAD: usize = 2 + 62 + 3 * 9 + 3 * 5;
 
-/// Collects Serf's part of a state exchange.
+/// Collects the Serf layer's push/pull state.
 ///
-/// It is not written before its [`finish`](Self::finish), as in this form the number of entries
-/// comes before them.
+/// Nothing is written until [`finish`](Self::finish), because this format puts the number of
+/// entries before them.
 #[derive(Debug)]
 pub struct StateWriter {
     clocks: Clocks,
@@ -117,13 +117,15 @@ impl StateWriter {
     }
 }
 
-/// The entries of Serf's part of a state exchange: the clocks, the members, the events.
+/// An iterator over the Serf layer's push/pull state: the clocks, then the members, then the
+/// events.
 ///
-/// An entry that cannot be read is an `Err`. Where the rest of its kind is lost with it, the next
-/// kind follows. There are never more items than bytes.
+/// An invalid entry yields an `Err`. If the remaining entries of its kind are lost with it,
+/// iteration continues with the next kind. There is at most one item per input byte.
 ///
-/// That a member left is told apart from when; to bring the two together, the places of the names
-/// of those who left are kept in order: four bytes for each, which has at least two in `state`.
+/// The format lists the members that left separately from their Lamport times. To join the two, the
+/// iterator keeps a sorted index of those names. It takes four bytes per name, and each name takes
+/// at least two bytes of `state`.
 #[derive(Debug, Clone)]
 pub struct StateEntries<'a> {
     state: &'a [u8],
@@ -165,10 +167,10 @@ impl<'a> List<'a> {
 }
 
 impl<'a> StateEntries<'a> {
-    /// The entries of the user state of a [`Sync`](crate::message::Sync).
+    /// Creates an iterator over the user state of a [`Sync`](crate::message::Sync).
     ///
     /// # Errors
-    /// It is not Serf's, or so broken that nothing can be read.
+    /// Fails if the state is not Serf's, or is too malformed to yield any entry.
     pub fn new(state: &'a [u8]) -> Result<Self, MessageError> {
         let (&kind, body) = state.split_first().ok_or(MessageError::Empty)?;
         if kind != kind::STATE {

@@ -13,12 +13,11 @@ use super::sync::{append_sync, read_sync};
 use crate::message::StreamMessage;
 use crate::wire::msgpack::{Reader, append_map_len, append_text, append_uint, record};
 
-/// Reads a whole message, from which label and seal have been removed already; its end is found by
-/// [`Framing`](super::Framing). Bytes after it are ignored. In plain form it may have at most `cap`
-/// bytes.
+/// Decodes a complete unlabelled, decrypted message. Use [`Framing`](super::Framing) to find its
+/// end. Trailing bytes are ignored. `cap` is the maximum decompressed size in bytes.
 ///
 /// # Errors
-/// Anything wrong with the message; see [`StreamError`].
+/// Fails if the message is invalid; see [`StreamError`].
 pub fn read_stream_message<'a>(
     received: &'a [u8],
     origin: Origin,
@@ -55,10 +54,9 @@ fn read_refusal<'a>(reader: &mut Reader<'a>) -> Result<&'a str, MessageError> {
     .map(|()| text)
 }
 
-/// Appends a whole message to `buf` and returns its length. A [`Sync`](crate::message::Sync) is
-/// written with the entries that it holds in encoded form; to build one see
-/// [`SyncWriter`](super::SyncWriter). With a compressor it is compressed, even where that makes it
-/// longer, as the reference system does on streams.
+/// Appends a complete message to `buf` and returns its length in bytes. The entries of a
+/// [`Sync`](crate::message::Sync) must already be encoded; use [`SyncWriter`](super::SyncWriter) to
+/// build one. As in memberlist, a compressor is applied even if the result is larger.
 pub fn write_stream_message(
     buf: &mut Vec<u8>,
     message: &StreamMessage<'_>,

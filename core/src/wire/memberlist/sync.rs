@@ -214,7 +214,7 @@ pub struct SyncEntries<'a> {
 }
 
 impl<'a> SyncEntries<'a> {
-    /// The entries of `sync`.
+    /// Creates an iterator over the entries of `sync`.
     #[must_use]
     pub fn new(sync: &Sync<'a>, origin: Origin) -> Self {
         Self {
@@ -247,7 +247,7 @@ impl core::iter::FusedIterator for SyncEntries<'_> {}
 /// Appends a push/pull message to the caller's buffer. Call [`finish`](Self::finish) to complete
 /// it.
 #[derive(Debug)]
-#[must_use = "a state exchange without `finish` has no header"]
+#[must_use = "a push/pull without `finish` has no header"]
 pub struct SyncWriter<'b> {
     buf: &'b mut Vec<u8>,
     start: usize,
@@ -258,8 +258,8 @@ pub struct SyncWriter<'b> {
 }
 
 impl<'b> SyncWriter<'b> {
-    /// Begins a message whose header and entries together take at most `budget` bytes; the user
-    /// state comes on top of that.
+    /// Starts a message whose header and entries take at most `budget` bytes. The user state does
+    /// not count against the budget.
     pub fn new(buf: &'b mut Vec<u8>, join: bool, budget: usize) -> Self {
         let start = buf.len();
         // The length of the header is only known in the end.
@@ -273,15 +273,15 @@ impl<'b> SyncWriter<'b> {
         }
     }
 
-    /// Adds a member. If it does not fit in what is left of the budget, leaves the message as it
-    /// is and returns false. On this wire the intent of the member goes into the user state, with
+    /// Adds a member. Returns `false` and changes nothing if it exceeds the remaining budget. In
+    /// this format, the member's intent belongs in the user state; add it with
     /// [`push_member`](super::StateWriter::push_member).
     #[must_use = "false means that the entry is not in the message"]
     pub fn push(&mut self, entry: &SyncEntry<'_>) -> bool {
         self.push_entry(entry.state, &entry.alive)
     }
 
-    /// Adds a member as [`push`](Self::push) would.
+    /// Like [`push`](Self::push), but takes the member's profile.
     #[must_use = "false means that the entry is not in the message"]
     pub fn push_profile(&mut self, state: SyncState, incarnation: u32, profile: &Profile) -> bool {
         self.push_entry(state, &announcement(incarnation, profile))

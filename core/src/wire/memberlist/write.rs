@@ -9,8 +9,8 @@ use crate::member::Profile;
 use crate::message::{Message, SerfMessage};
 use crate::secret;
 
-/// The most messages that are written in one packet: with more than 127, older peers read the
-/// table of lengths wrongly.
+/// The maximum number of messages written to one packet. Older peers misread the length table of a
+/// compound with more than 127.
 pub const MAX_WRITTEN_PARTS: usize = 127;
 
 /// Checksum with its type.
@@ -31,8 +31,8 @@ pub struct PacketWriter<'b> {
 }
 
 impl<'b> PacketWriter<'b> {
-    /// Begins a packet of at most `budget` bytes, headers included. Only members whose newest
-    /// protocol is 5 or later understand one with a checksum.
+    /// Starts a packet of at most `budget` bytes, including headers. `crc` adds a checksum, which
+    /// only members that support protocol version 5 or later understand.
     pub fn new(buf: &'b mut Vec<u8>, budget: usize, crc: bool) -> Self {
         let start = buf.len();
         buf.resize(start + if crc { CRC_HEADER } else { 0 }, 0);
@@ -55,15 +55,14 @@ impl<'b> PacketWriter<'b> {
         self.push_with(|out| append_message(out, message))
     }
 
-    /// Adds a message that is encoded already, by [`append_message`] or by the member that it
-    /// came from, byte by byte: fields that only later versions know survive. Otherwise like
-    /// [`push`](Self::push).
+    /// Like [`push`](Self::push), for a message encoded by [`append_message`] or by a peer. The
+    /// bytes are copied verbatim, which preserves fields of newer versions.
     #[must_use = "false means that the message is not in the packet"]
     pub fn push_encoded(&mut self, message: &[u8]) -> bool {
         self.push_with(|out| out.extend_from_slice(message))
     }
 
-    /// Adds the announcement of a member. Otherwise like [`push`](Self::push).
+    /// Like [`push`](Self::push), for a member's alive message.
     #[must_use = "false means that the message is not in the packet"]
     pub fn push_alive(&mut self, incarnation: u32, profile: &Profile) -> bool {
         self.push(&Message::Alive(announcement(incarnation, profile)))
@@ -96,7 +95,7 @@ impl<'b> PacketWriter<'b> {
         self.limit.saturating_sub(self.buf.len() + headers)
     }
 
-    /// True if the packet holds no message yet.
+    /// Returns `true` if the packet has no messages.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.count == 0

@@ -15,7 +15,7 @@ use crate::serf::coordinate::{CompactCoordinate, Coordinate};
 /// The version of the payload.
 const VERSION: u8 = 1;
 
-/// Appends the payload of an ack: 45 bytes.
+/// Appends a coordinate as the 45-byte payload of an ack.
 pub fn write_coordinate(out: &mut Vec<u8>, coordinate: &Coordinate) {
     append(out, &(VERSION, CompactCoordinate::from(coordinate)));
 }
@@ -37,16 +37,16 @@ pub fn read_coordinate(payload: &[u8]) -> Result<Coordinate, CoordinateError> {
     Ok(coordinate)
 }
 
-/// An ack that brought no coordinate that could be used.
+/// The reason why an ack has no usable coordinate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CoordinateError {
     /// The payload is empty, because the sender has coordinates disabled.
     Absent,
-    /// It is of another version.
+    /// The coordinate's version is unknown.
     Version(u8),
-    /// Cut short.
+    /// The payload is truncated or malformed.
     Malformed,
-    /// A number in it is not finite, or beyond what is accepted.
+    /// A component is not finite, or is out of range.
     Invalid,
 }
 

@@ -60,7 +60,7 @@ pub struct FilterEntries<'a> {
 }
 
 impl<'a> FilterEntries<'a> {
-    /// The filters in the native form of [`Filters`](crate::message::Filters).
+    /// Creates an iterator over the native encoding of [`Filters`](crate::message::Filters).
     #[must_use]
     pub const fn new(filters: &'a [u8]) -> Self {
         Self { rest: filters }
@@ -106,10 +106,10 @@ fn read_tag(fields: &[u8]) -> Option<Filter<'_>> {
     })
 }
 
-/// The names in a node filter. They fill it to its end, so this is the one place where later
-/// versions cannot append a field; they would need another kind of filter.
+/// An iterator over the names in a node filter. It stops at a length that exceeds the input.
 ///
-/// It ends early where a length runs past the end.
+/// The names extend to the end of the filter, so this is the only structure to which later versions
+/// cannot append a field. They would need a new kind of filter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Names<'a> {
     rest: &'a [u8],

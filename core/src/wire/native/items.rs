@@ -26,7 +26,7 @@ pub struct Items<'a, T> {
 }
 
 impl<'a, T> Items<'a, T> {
-    /// The values in an encoded list.
+    /// Creates an iterator over the values in an encoded list.
     #[must_use]
     pub const fn new(list: &'a [u8]) -> Self {
         Self {

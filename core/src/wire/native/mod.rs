@@ -1,4 +1,4 @@
-//! The native wire: postcard in a checksummed envelope.
+//! The native wire format: postcard in a checksummed envelope.
 //!
 //! ```text
 //! packet  = first byte | checksum | message*
@@ -12,47 +12,48 @@
 //! filter = length (varint) | kind | fields
 //! ```
 //!
-//! * The **first byte** is [`FIRST_BYTE`]: its upper half says that this is the native wire, its
-//!   lower half which version of it. No message of memberlist begins with any byte of that range.
-//! * The **checksum** is the lower half of the 64-bit XXH3 hash of all bytes after it. It is there
-//!   against damage, not against attackers.
-//! * Numbers of fixed size are little-endian. **Fields** are the structs of
-//!   [`message`](crate::message) in [postcard](https://postcard.jamesmunns.com/wire-format): numbers
-//!   are varints (7 bits to a byte, low ones first), texts and byte strings a length and bytes. An
-//!   address is a byte string of 6 (IPv4) or 18 bytes (IPv6): the IP, then the port.
-//! * In an **entry** the state is 0 (alive), 1 (suspect), 2 (dead) or 3 (left), and the intent is twice
-//!   its time, plus one for a join.
+//! * The **first byte** is [`FIRST_BYTE`]. Its upper half identifies the native format, and its
+//!   lower half is the version. No memberlist message starts with a byte in that range.
+//! * The **checksum** is the lower half of the 64-bit XXH3 hash of all following bytes. It detects
+//!   corruption, not tampering.
+//! * Fixed-size integers are little-endian. **Fields** are the structs of
+//!   [`message`](crate::message) in [postcard](https://postcard.jamesmunns.com/wire-format):
+//!   integers are varints (7 bits per byte, least significant first), and strings and byte strings
+//!   have a length prefix. An address is a byte string of 6 (IPv4) or 18 bytes (IPv6): the IP
+//!   address, then the port.
+//! * In an **entry**, the state is 0 (alive), 1 (suspect), 2 (dead) or 3 (left). The intent is
+//!   twice its Lamport time, plus one for a join.
 //!
-//! A packet has at most [`packet_budget`](crate::Config::packet_budget) bytes; only an answer to a
-//! query may need more, where `query_response_size_limit` is raised. A frame has at most
-//! [`max_stream_message`](crate::Config::max_stream_message); a larger one is refused as soon as its
-//! header is there.
+//! A packet has at most [`packet_budget`](crate::Config::packet_budget) bytes. Only a query
+//! response can exceed that, if `query_response_size_limit` is raised. A frame has at most
+//! [`max_stream_message`](crate::Config::max_stream_message) bytes, and a larger one is rejected as
+//! soon as its header arrives.
 //!
 //! | kind | message | fields |
 //! |---:|---|---|
 //! | 1 | ping | seq, target, source address, source name |
 //! | 2 | indirect ping | seq, target, target address, nack wanted, source address, source name |
-//! | 3 | ack | seq, payload: the sender's coordinate, empty if passed on |
+//! | 3 | ack | seq, payload: the sender's coordinate, empty if forwarded |
 //! | 4 | nack | seq |
 //! | 5 | suspect | incarnation, name, from |
 //! | 6 | alive | incarnation, name, address, versions (6 bytes), metadata |
 //! | 7 | dead | incarnation, name, from |
 //! | 8 | sync | on streams only |
 //! | 9 to 14 | leave intent, join intent, user event, query, query response, relay | as in [`message`](crate::message) |
-//! | 15 | refusal | on streams only: why, as text |
+//! | 15 | refusal | on streams only: the reason, as text |
 //! | 16 | digest | members, events, since, until |
 //! | 17 | indirect dial | as in an indirect ping |
 //! | 18 | direct | id, target, sender's name, payload |
-//! | 19 | direct ack | id of what has arrived; on streams an ack with its lower half |
+//! | 19 | direct ack | id of the received message; on streams, an ack with the id's lower half |
 //! | 20 | state digest | name, digest |
-//! | 21 | state | of a member: name, generation, since, up to, list of changes; on streams a list of such |
+//! | 21 | state | of a member: name, generation, since, up to, list of changes; on streams, a list of these |
 //! | 22 | state versions | on streams only: a list of name, generation, up to |
-//! | 23 | event offer | time, hash, name of who has it |
-//! | 24 | event request | on streams only: time, hash; the answer is the user event |
+//! | 23 | event offer | time, hash, name of the holder |
+//! | 24 | event request | on streams only: time, hash; the response is the user event |
 //! | 26 | refused | seq |
 //! | 27 | batch | on streams only: a packet of any length |
-//! | 28 | batch offer | name of who has much news |
-//! | 29 | batch request | on streams only: a Bloom filter; the answer is a batch of what is not in it |
+//! | 28 | batch offer | name of the member with many updates |
+//! | 29 | batch request | on streams only: a Bloom filter; the response is a batch of the updates that are not in it |
 //! | 30 | hop | seq (u32), target (u32), source address, list of span, members, payload; see `message/broadcast.rs` |
 //! | 31 | hop ack | seq (u32), partial |
 //! | 32 | checksums | of members, events, state and gossiped events |
@@ -60,47 +61,50 @@
 //! Kinds from 30 on go only to members that advertise the broadcast tree. They supersede kinds 16, 20
 //! to 24, 27 and 29.
 //!
-//! Kinds from 16 on only go to members who say that they [understand](crate::member::Profile) them. A list
-//! has the length of each item in front of it; later versions may append fields to an item.
+//! Kinds from 16 on go only to members that [advertise support](crate::member::Profile) for them.
+//! Each item of a list has a length prefix, so later versions can append fields to an item.
 //!
-//! A **Bloom filter** is a salt and then *n* words, of eight bytes each. With *x* = hash × salt modulo 2⁶⁴,
-//! a hash has three bits in the word (*x* >> 32) × *n* >> 32: those whose numbers are the six bits of *x* from
-//! bit 14, 20 and 26 on. The hash of a piece of news is that of `node/dissemination/storm.rs`.
+//! A **Bloom filter** is a salt followed by *n* words of eight bytes each. With *x* = hash × salt
+//! modulo 2⁶⁴, a hash sets three bits in word (*x* >> 32) × *n* >> 32. Their positions are the
+//! six-bit fields of *x* that start at bits 14, 20 and 26. `node/dissemination/storm.rs` defines
+//! the hash of an update.
 //!
-//! Pings and acks go over streams, too. Metadata is what the reference system writes: 0xff and a
-//! msgpack map of strings, 512 bytes at most; what follows it says that this wire is understood
-//! (`docs/protocol.md`, "Wire formats").
+//! Pings and acks are also sent over streams. Metadata has the same encoding as in HashiCorp's
+//! Serf: 0xff and a MessagePack map of strings, at most 512 bytes. The bytes after the map
+//! advertise support for the native format (`docs/protocol.md`, "Wire formats").
 //!
-//! The messages of a packet, for example, after its five bytes of header:
+//! Examples of messages, as they follow a packet's five-byte header:
 //!
 //! ```text
 //! 03 04 ac 02                                   nack, seq 300
 //! 15 06 07 02 6e 31 06 0a 01 02 03 0a 1f        alive, incarnation 7, "n1", 10.1.2.3:7946,
 //!    01 05 02 02 05 05 02 ff 80                 versions, metadata of two bytes: no tags
-//! 06 07 01 01 61 01 62                          dead, incarnation 1, "a", says "b"
+//! 06 07 01 01 61 01 62                          dead, incarnation 1, "a", from "b"
 //! ```
 //!
-//! # How later versions add to it
+//! # Extending the format
 //!
-//! Within one version of the format the bytes of a known message never change. What is added must
-//! be readable as nothing by those who do not know it:
+//! Within one version of the format, the encoding of a known message never changes. Older readers
+//! must be able to ignore every addition:
 //!
 //! * A message or state entry of an **unknown kind** is skipped by its length. A filter of an
-//!   unknown kind does not pass.
-//! * Bytes **after the known fields** of a message, of an entry, or of the user state are ignored.
-//!   A later field goes there: its sender appends it, and a reader that knows it looks whether any
-//!   bytes are left, since older senders leave it out. Fields are never inserted, reordered,
-//!   retyped or removed; one that lost its meaning stays. So they are not counted either: during an
-//!   upgrade every message may have some. A packet ends where its last message does, and bytes after
-//!   a frame are counted, since nothing is ever added there.
+//!   unknown kind matches no member.
+//! * Bytes **after the known fields** of a message, an entry or the user state are ignored. New
+//!   fields go there: the sender appends them, and a reader that knows them checks whether any
+//!   bytes remain, because older senders omit them. Fields are never inserted, reordered, retyped
+//!   or removed, even when they become obsolete. These bytes are not counted as errors, because any
+//!   message may have them during an upgrade. A packet ends with its last message. Bytes after a
+//!   frame are counted, because nothing is ever added there.
 //!
-//! Anything else is a new version, which is a new first byte.
+//! Any other change requires a new version, and so a new first byte.
 //!
-//! # The source
+//! # Modules
 //!
-//! `packet` and `stream` write and read whole packets and frames; `serf`, `state`, `filter` and
-//! `coordinate` are for what Serf adds, `items` is for lists. Below them are `field` and `sized`, and `alive` and
-//! `probe`, which are written by hand because most messages are of these kinds.
+//! - `packet`, `stream`: complete packets and frames
+//! - `serf`, `state`, `filter`, `coordinate`: the Serf layer's additions
+//! - `items`: lists
+//! - `field`, `sized`: the underlying encodings
+//! - `alive`, `probe`: hand-written codecs for the most frequent messages
 
 mod alive;
 mod coordinate;

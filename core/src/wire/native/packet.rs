@@ -29,7 +29,7 @@ pub struct PacketWriter<'b> {
 }
 
 impl<'b> PacketWriter<'b> {
-    /// Begins a packet of at most `budget` bytes, header included.
+    /// Starts a packet of at most `budget` bytes, including the header.
     #[inline]
     pub fn new(buf: &'b mut Vec<u8>, budget: usize) -> Self {
         let start = buf.len();
@@ -61,14 +61,14 @@ impl<'b> PacketWriter<'b> {
         announced.append_sized(self.buf, self.limit, kind::ALIVE, incarnation)
     }
 
-    /// How many bytes of the budget are left. A message takes its length (one byte, from 128
-    /// bytes on two), its kind (one byte) and its fields.
+    /// Returns the remaining budget in bytes. A message needs its length (one byte, or two from 128
+    /// bytes), its kind (one byte) and its fields.
     #[must_use]
     pub fn remaining(&self) -> usize {
         self.limit.saturating_sub(self.buf.len())
     }
 
-    /// True if the packet holds no message yet.
+    /// Returns `true` if the packet has no messages.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.buf.len() == self.start + HEADER_LEN
@@ -89,7 +89,7 @@ impl<'b> PacketWriter<'b> {
     }
 }
 
-/// Appends a message without the length that it has in a packet: its kind and its fields.
+/// Appends a message's kind and fields, without the length prefix that it has in a packet.
 #[inline(always)]
 pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
     match message {
@@ -148,11 +148,11 @@ fn message_min_len(message: &Message<'_>) -> usize {
     }
 }
 
-/// Checks the envelope of a packet. The messages are decoded one by one as the result is iterated
-/// over; they borrow from `packet`.
+/// Verifies a packet's envelope and returns an iterator over its messages. They are decoded lazily
+/// and borrow from `packet`.
 ///
 /// # Errors
-/// The packet is of another protocol, of a version that this one does not know, or damaged.
+/// Fails if the protocol or version is unknown, or the packet is corrupt.
 #[inline]
 pub fn read_packet(packet: &[u8]) -> Result<Messages<'_>, PacketError> {
     let (&first, rest) = packet.split_first().ok_or(PacketError::Foreign)?;
@@ -163,14 +163,14 @@ pub fn read_packet(packet: &[u8]) -> Result<Messages<'_>, PacketError> {
     }
 }
 
-/// A packet that cannot be read.
+/// The reason why a packet cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PacketError {
-    /// Its first byte is not one of this wire, or it is empty.
+    /// The packet is empty, or its first byte does not belong to the native format.
     Foreign,
-    /// It is of another version of this wire.
+    /// The version of the native format is unknown.
     Version(u8),
-    /// It is shorter than its header, or the checksum does not match.
+    /// The packet is shorter than its header, or the checksum does not match.
     Corrupt,
 }
 
@@ -238,10 +238,10 @@ impl<'a> Iterator for Messages<'a> {
 
 impl core::iter::FusedIterator for Messages<'_> {}
 
-/// Reads a message without the length that it has in a packet: its kind and its fields.
+/// Decodes a message's kind and fields, without the length prefix that it has in a packet.
 ///
 /// # Errors
-/// It is of a kind that this version does not know, or malformed.
+/// Fails if the kind is unknown or the message is malformed.
 #[inline(always)]
 pub fn read_message(message: &[u8]) -> Result<Message<'_>, MessageError> {
     match message.split_first() {
@@ -283,7 +283,7 @@ fn read_other(message: &[u8]) -> Result<Message<'_>, MessageError> {
 pub enum MessageError {
     /// The kind is unknown, and may belong to a newer version.
     Unknown {
-        /// Its number.
+        /// The unknown kind.
         kind: u8,
     },
     /// The message is truncated or has an invalid field.

@@ -17,10 +17,10 @@ mod kind {
     pub(super) const EVENT: u8 = 3;
 }
 
-/// Writes Serf's part of a state exchange at the end of a buffer that the caller owns.
+/// Appends the Serf layer's push/pull state to the caller's buffer.
 ///
-/// Bytes already in the buffer stay as they are. There is no end to be written: the state is
-/// complete, and can be handed to [`SyncWriter::finish`](super::SyncWriter::finish), at any time.
+/// Existing bytes in the buffer are unchanged. The state has no terminator, so it can be passed to
+/// [`SyncWriter::finish`](super::SyncWriter::finish) at any time.
 #[derive(Debug)]
 pub struct StateWriter<'b> {
     buf: &'b mut Vec<u8>,
@@ -51,8 +51,7 @@ impl<'b> StateWriter<'b> {
         Self { buf, limit }
     }
 
-    /// Adds a member. If it does not fit in what is left of the budget, leaves the state as it is
-    /// and returns false.
+    /// Adds a member. Returns `false` and changes nothing if it exceeds the remaining budget.
     #[must_use = "false means that the member is not in the state"]
     pub fn push_member(&mut self, member: &MemberTime<'_>) -> bool {
         append_sized(self.buf, self.limit, |out| {
@@ -79,7 +78,7 @@ pub struct StateEntries<'a> {
 }
 
 impl<'a> StateEntries<'a> {
-    /// The entries of the user state of a [`Sync`](crate::message::Sync).
+    /// Creates an iterator over the user state of a [`Sync`](crate::message::Sync).
     #[must_use]
     pub const fn new(user_state: &'a [u8]) -> Self {
         Self { rest: user_state }

@@ -26,9 +26,9 @@ const MAX_FRAME: usize = 1 << 30;
 pub enum Frame {
     /// More bytes are needed.
     Partial,
-    /// All bytes are there.
+    /// The frame is complete.
     Complete {
-        /// The length of the frame with its header. Bytes after it are not part of it.
+        /// The frame's length in bytes, including the header and excluding any trailing bytes.
         len: usize,
     },
 }
@@ -56,10 +56,10 @@ pub fn frame(received: &[u8], cap: usize) -> Result<Frame, StreamError> {
     }
 }
 
-/// Reads a whole frame. Bytes after it are ignored.
+/// Decodes a complete frame. Trailing bytes are ignored.
 ///
 /// # Errors
-/// Anything wrong with the frame or with the message in it; see [`StreamError`].
+/// Fails if the frame or its message is invalid; see [`StreamError`].
 pub fn read_stream_message(received: &[u8]) -> Result<StreamMessage<'_>, StreamError> {
     let Frame::Complete { len } = frame(received, usize::MAX)? else {
         return Err(StreamError::Malformed);
@@ -88,8 +88,8 @@ pub fn read_stream_message(received: &[u8]) -> Result<StreamMessage<'_>, StreamE
     .ok_or(StreamError::Malformed)
 }
 
-/// Appends a whole frame to `buf` and returns its length. A [`Sync`] is written with the entries
-/// that it holds in encoded form; to build one see [`SyncWriter`].
+/// Appends a complete frame to `buf` and returns its length in bytes. The entries of a [`Sync`]
+/// must already be encoded; use [`SyncWriter`] to build one.
 pub fn write_stream_message(buf: &mut Vec<u8>, message: &StreamMessage<'_>) -> usize {
     let start = begin_frame(buf);
     match message {
@@ -186,9 +186,9 @@ pub struct SyncWriter<'b> {
 }
 
 impl<'b> SyncWriter<'b> {
-    /// Begins a frame whose header and entries together take at most `budget` bytes; the user
-    /// state comes on top of that. Budgets above 1 GiB count as 1 GiB. `versions` is the range of
-    /// all members that the sender knows.
+    /// Starts a frame whose header and entries take at most `budget` bytes. The user state does not
+    /// count against the budget, which is capped at 1 GiB. `versions` is the version range of all
+    /// members that the sender knows.
     pub fn new(buf: &'b mut Vec<u8>, join: bool, versions: VersionRange, budget: usize) -> Self {
         let start = begin_frame(buf);
         buf.extend_from_slice(&[0; 1 + SYNC_HEADER_LEN]);
@@ -252,7 +252,7 @@ pub struct SyncEntries<'a> {
 }
 
 impl<'a> SyncEntries<'a> {
-    /// The entries of `sync`.
+    /// Creates an iterator over the entries of `sync`.
     #[must_use]
     pub fn new(sync: &Sync<'a>) -> Self {
         Self { rest: sync.entries }
@@ -295,25 +295,25 @@ impl<'a> Iterator for SyncEntries<'a> {
 
 impl core::iter::FusedIterator for SyncEntries<'_> {}
 
-/// A frame that cannot be read.
+/// The reason why a frame cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamError {
-    /// Its first byte is not one of this wire.
+    /// The first byte does not belong to the native format.
     Foreign,
-    /// It is of another version of this wire.
+    /// The version of the native format is unknown.
     Version(u8),
     /// The frame's declared length exceeds the limit.
     TooLarge {
-        /// Its length in bytes, header included.
+        /// The length in bytes, including the header.
         len: u64,
-        /// The most bytes accepted.
+        /// The limit in bytes.
         cap: usize,
     },
     /// The checksum does not match.
     Corrupt,
-    /// The message is of a kind that this version does not know.
+    /// The message's kind is unknown.
     Unknown {
-        /// Its number.
+        /// The unknown kind.
         kind: u8,
     },
     /// The message is truncated or has an invalid field.
