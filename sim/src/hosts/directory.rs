@@ -42,6 +42,12 @@ impl Directory {
         Identity::new(name, initial_address(node))
     }
 
+    /// Returns a node's address. For an index without a node, it is one that no host listens on.
+    pub(crate) fn address_of(hosts: &[Host], node: usize) -> SocketAddr {
+        let current = hosts.get(node).map(|host| host.identity.addr);
+        current.unwrap_or_else(|| initial_address(node))
+    }
+
     /// Returns the source address that other nodes see on a node's datagrams.
     #[inline(always)]
     pub(crate) fn source_of(&self, hosts: &[Host], node: usize) -> SocketAddr {

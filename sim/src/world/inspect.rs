@@ -6,6 +6,7 @@ use serf_core::{Answer, CommandId, Instant, Name, Node, Outcome, QueryKey, Query
 
 use super::{Logged, World};
 use crate::check::Views;
+use crate::hosts::Directory;
 use crate::network::{Network, Traffic};
 use crate::{Faults, State, TraceHash, Usage};
 
@@ -214,7 +215,7 @@ impl World {
     }
 
     pub(crate) fn address_of(&self, node: usize) -> SocketAddr {
-        self.hosts[node].identity.addr
+        Directory::address_of(&self.hosts, node)
     }
 
     /// Returns the node that listens on an address.
