@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use super::command::{Failure, Run};
 use super::output::{complain, say_lines};
 use super::remote::tags;
-use super::{Failure, Run};
 use crate::config::RawConfig;
 use crate::daemon::{Source, run};
 use crate::duration::GoDuration;
@@ -111,7 +111,7 @@ pub(super) struct Agent {
     /// Wire format: auto (negotiated per member), native or memberlist [default: auto]
     #[arg(long, value_name = "WIRE")]
     wire: Option<String>,
-    /// Do not compress memberlist streams
+    /// Do not compress traffic in memberlist's format
     #[arg(long)]
     disable_compression: bool,
     /// Accept plaintext even when a key is set, to enable encryption in a running cluster

@@ -5,9 +5,9 @@ use std::process::ExitCode;
 
 use jiff::Timestamp;
 
+use super::command::{Failure, Run};
 use super::output::{Format, complain, say, say_json};
 use super::remote::{Remote, failed, failed_unless_known};
-use super::{Failure, Run};
 use crate::rpc::Client;
 use crate::text;
 

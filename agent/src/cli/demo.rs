@@ -4,8 +4,8 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use super::command::{Failure, Run};
 use super::output::say;
-use super::{Failure, Run};
 use crate::config::RawConfig;
 use crate::daemon::{Source, run};
 use crate::demo::Demo;

@@ -4,10 +4,10 @@ use std::process::ExitCode;
 
 use clap::ArgAction;
 
+use super::command::{Failure, Run};
 use super::output::say;
 use super::remote::{Remote, name_and_payload};
 use super::sign::Sign;
-use super::{Failure, Run};
 use crate::signing::{Kind, Message};
 
 /// Sends a user event to all members of the cluster.

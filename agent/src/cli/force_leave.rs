@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use serf_core::Name;
 
+use super::command::{Failure, Run};
 use super::output::complain;
 use super::remote::{Remote, failed};
-use super::{Failure, Run};
 use crate::rpc::Client;
 use crate::rpc::protocol::MembersFilteredRequest;
 

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
+use super::command::{Failure, Run};
 use super::output::{Format, say, say_json};
 use super::remote::{Remote, failed};
-use super::{Failure, Run};
 
 /// Shows statistics of a running agent.
 #[derive(Debug, clap::Parser)]

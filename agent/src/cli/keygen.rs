@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use serf_core::keyring::Key;
 
+use super::command::{Failure, Run};
 use super::output::say;
-use super::{Failure, Run};
 
 /// Generates an encryption key and prints it in base64.
 #[derive(Debug, clap::Parser)]

@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 
+use super::command::{Failure, Run};
 use super::output::{Format, complain, fail, say, say_json, say_table};
 use super::remote::Remote;
-use super::{Failure, Run};
 use crate::rpc::client::KeyFailure;
 use crate::rpc::protocol::KeyResponse;
 

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
+use super::command::{Failure, Run};
 use super::output::say;
 use super::remote::{Remote, failed};
-use super::{Failure, Run};
 
 /// Makes a running agent leave its cluster gracefully and exit.
 #[derive(Debug, clap::Parser)]

@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 
+use super::command::{Failure, Run};
 use super::output::{Format, say, say_json, say_table};
 use super::remote::{Remote, failed, tags};
-use super::{Failure, Run};
 use crate::rpc::protocol::{Member, MembersFilteredRequest};
 
 /// Lists the cluster members known to a running agent.

@@ -2,6 +2,7 @@
 
 mod agent;
 mod ban;
+mod command;
 mod demo;
 mod event;
 mod flags;
@@ -29,37 +30,8 @@ mod why;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches};
-
-use output::fail;
-use output::{complain_lines, say, say_lines};
-
-/// One command of the command line.
-pub(crate) trait Run: CommandFactory + FromArgMatches {
-    /// Whether it takes no notice of its arguments, whatever they are.
-    const IGNORES_ARGUMENTS: bool = false;
-
-    /// Whether flags may also stand behind other arguments.
-    const FLAGS_ANYWHERE: bool = false;
-
-    /// Carries it out. `Err` is printed and means exit code 1.
-    fn run(self) -> impl Future<Output = Result<ExitCode, Failure>>;
-}
-
-/// Why a command failed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Failure {
-    /// In these words.
-    Message(String),
-    /// The arguments make no sense: these words (if any), then the command's help.
-    Usage(String),
-}
-
-impl From<String> for Failure {
-    fn from(text: String) -> Self {
-        Self::Message(text)
-    }
-}
+use command::{Failure, Run};
+use output::{complain_lines, fail, say, say_lines};
 
 /// An entry in the list of commands.
 struct Entry {
@@ -102,7 +74,7 @@ const COMMANDS: &[Entry] = &[
     Entry::of::<render::Render>("render", "Renders a template with an agent's current data"),
     Entry::of::<rtt::Rtt>("rtt", "Estimates the round-trip time between two members"),
     Entry::of::<service::Service>("service", "Lists, registers and drains services"),
-    Entry::of::<state::State>("state", "Gets or sets per-node key-value state"),
+    Entry::of::<state::State>("state", "Gets, sets or watches key-value state"),
     Entry::of::<tags::Tags>("tags", "Changes the tags of a running agent"),
     Entry::of::<version::Version>("version", "Prints the version"),
     Entry::of::<why::Why>("why", "Shows a member's status changes and their causes"),

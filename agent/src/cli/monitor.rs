@@ -4,10 +4,10 @@ use std::process::ExitCode;
 
 use rmpv::Value;
 
+use super::command::{Failure, Run, interrupts};
 use super::go_syntax::Alone;
 use super::output::say;
 use super::remote::{Remote, failed};
-use super::{Failure, Run};
 use crate::rpc::codec::Decode;
 use crate::rpc::protocol::LogRecord;
 
@@ -37,16 +37,15 @@ impl Run for Monitor {
             .monitor(&self.log_level)
             .await
             .map_err(failed("Error starting monitor"))?;
+        let mut interrupts = interrupts()?;
         loop {
             let more = tokio::select! {
                 record = log.next() => record.map(print_line),
                 record = events.next() => record.map(|record| print_event(&record)),
-                signal = tokio::signal::ctrl_c() => {
-                    if signal.is_ok() {
-                        // The agent notices the closed connection in any case.
-                        let _ = client.stop(log.handle()).await;
-                        let _ = client.stop(events.handle()).await;
-                    }
+                _ = interrupts.recv() => {
+                    // The agent notices the closed connection in any case.
+                    let _ = client.stop(log.handle()).await;
+                    let _ = client.stop(events.handle()).await;
                     return Ok(ExitCode::SUCCESS);
                 }
             };

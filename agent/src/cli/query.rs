@@ -5,10 +5,10 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 
+use super::command::{Failure, Run, interrupts};
 use super::output::{Format, complain, say, say_bytes, say_json};
 use super::remote::{Remote, failed, name_and_payload, tags};
 use super::sign::Sign;
-use super::{Failure, Run};
 use crate::duration::GoDuration;
 use crate::rpc::codec::Bytes;
 use crate::rpc::protocol::{QueryRecord, QueryRequest, query};
@@ -88,6 +88,7 @@ impl Run for Query {
         };
         let asked = client.query(&request).await;
         let mut replies = asked.map_err(self.sign.failed("Error sending query"))?;
+        let mut interrupts = interrupts()?;
         if format == Format::Text {
             say(format_args!("Query '{name}' dispatched"));
         }
@@ -114,7 +115,7 @@ impl Run for Query {
         };
         tokio::select! {
             over = collecting => over?,
-            _ = tokio::signal::ctrl_c() => return Ok(ExitCode::FAILURE),
+            _ = interrupts.recv() => return Ok(ExitCode::FAILURE),
         }
         match format {
             Format::Json => say_json(&answers),

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Instant;
 
+use super::command::{Failure, Run, interrupts};
 use super::output::say;
 use super::remote::{Remote, failed};
-use super::{Failure, Run};
 use crate::rpc::protocol::{QueryRequest, query};
 
 /// Tests network reachability by asking all members for an acknowledgement. Exits with 0 only if
@@ -54,6 +54,7 @@ impl Run for Reachability {
         };
         let asked = client.query(&request).await;
         let mut replies = asked.map_err(failed("Error sending query"))?;
+        let mut interrupts = interrupts()?;
         say("Starting reachability test...");
         let mut last = began;
         let collecting = async {
@@ -72,7 +73,7 @@ impl Run for Reachability {
         };
         tokio::select! {
             over = collecting => over?,
-            _ = tokio::signal::ctrl_c() => {
+            _ = interrupts.recv() => {
                 say("Test interrupted");
                 return Ok(ExitCode::FAILURE);
             }

@@ -7,7 +7,7 @@ use crate::rpc::client::ClientOptions;
 use crate::rpc::protocol::error;
 use crate::rpc::{Client, ClientError};
 
-use super::Failure;
+use super::command::Failure;
 
 /// The agent's address if it is nowhere else.
 const ADDRESS: &str = "127.0.0.1:7373";

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
+use super::command::{Failure, Run};
 use super::output::say_document;
 use super::remote::{Remote, failed_unless_known};
-use super::{Failure, Run};
 use crate::template;
 
 /// Prints what a running agent would make of a template now. Nothing is written or run.

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
+use super::command::{Failure, Run};
 use super::output::say;
 use super::remote::{Remote, failed};
-use super::{Failure, Run};
 
 /// Estimates the round-trip time between two members from their network coordinates.
 #[derive(Debug, clap::Parser)]

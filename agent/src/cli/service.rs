@@ -8,9 +8,9 @@ use std::process::ExitCode;
 use serde_json::json;
 use serf_tokio::files::json_text;
 
+use super::command::{Failure, Run};
 use super::output::{Format, complain, say, say_json, say_table};
 use super::remote::{Remote, failed, failed_unless_known};
-use super::{Failure, Run};
 use crate::catalogue::take_instances;
 use crate::rpc::protocol::{ServiceInstance, error};
 use crate::rpc::{Client, ClientError};

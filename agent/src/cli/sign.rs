@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::Failure;
+use super::command::Failure;
 use super::remote::failed;
 use crate::rpc::{Client, ClientError};
 use crate::signing::{self, Message, TRAILER_LEN};

@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use serde::Serialize;
 use serf_core::StateScope;
 
+use super::command::{Failure, Run};
 use super::output::{Format, complain_lines, say, say_bytes, say_json};
 use super::remote::{Remote, failed_unless_known};
-use super::{Failure, Run};
 use crate::duration::GoDuration;
 use crate::rpc::codec::Decode;
 use crate::rpc::protocol::{StateEntry, StateRequest};

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
+use super::command::{Failure, Run};
 use super::output::say;
 use super::remote::{Remote, failed, tags};
-use super::{Failure, Run};
 
 /// Changes the tags of a running agent. Deletions are applied first.
 #[derive(Debug, clap::Parser)]

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use serf_core::{BUILD, Versions};
 
+use super::command::{Failure, Run};
 use super::output::say;
-use super::{Failure, Run};
 
 /// Prints the program version, the protocol version and the build.
 #[derive(Debug, clap::Parser)]

@@ -5,9 +5,9 @@ use std::process::ExitCode;
 use jiff::Timestamp;
 use serde::Serialize;
 
+use super::command::{Failure, Run};
 use super::output::{Format, say, say_json, say_table};
 use super::remote::{Remote, failed_unless_known};
-use super::{Failure, Run};
 use crate::rpc::protocol::Happening;
 
 /// Shows recent status changes of one or all members and their causes, oldest first. The history is
