@@ -1,8 +1,9 @@
 //! The state that the parts of a running agent share.
 
+pub(crate) mod accepted;
 pub(crate) mod announcer;
 pub(crate) mod events;
-mod health;
+pub(crate) mod health;
 pub(crate) mod join;
 pub(crate) mod key_age;
 mod lossy;
@@ -34,7 +35,6 @@ use key_age::KeyAge;
 use story::Stories;
 
 pub(crate) use join::describe as describe_join_error;
-pub(crate) use story::tell;
 
 /// Events that a slow subscriber may fall behind before it loses some.
 pub(crate) const EVENTS_KEPT: usize = 512;

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_tokio::{StateBatch, StateChanges, StateScope, StateValue, States, Stopped};
+use serf_tokio::{Handle, StateBatch, StateChanges, StateScope, StateValue, States, Stopped};
 
-use super::Agent;
 use crate::refusal;
 
 /// A key of a member with its value, for people and programs.
@@ -68,63 +67,60 @@ impl Wanted {
     }
 }
 
-impl Agent {
-    /// Deletes and sets keys in one batch. A key that is in both is set.
-    pub(crate) async fn change_state(
-        &self,
-        scope: StateScope,
-        set: BTreeMap<String, String>,
-        delete: Vec<String>,
-        ttl: Option<Duration>,
-    ) -> Result<(), String> {
-        let batch = delete
-            .into_iter()
-            .fold(StateBatch::new().ttl(ttl), StateBatch::remove);
-        let batch = set
-            .into_iter()
-            .fold(batch, |batch, (key, value)| batch.set(key, value));
-        let written = self.handle.write_state(scope, batch).await;
-        written.map(drop).map_err(|error| refusal::of_call(&error))
-    }
+/// Deletes and sets keys in one batch. A key that is in both is set.
+pub(crate) async fn change_state(
+    node: &Handle,
+    scope: StateScope,
+    set: BTreeMap<String, String>,
+    delete: Vec<String>,
+    ttl: Option<Duration>,
+) -> Result<(), String> {
+    let batch = delete
+        .into_iter()
+        .fold(StateBatch::new().ttl(ttl), StateBatch::remove);
+    let batch = set
+        .into_iter()
+        .fold(batch, |batch, (key, value)| batch.set(key, value));
+    let written = node.write_state(scope, batch).await;
+    written.map(drop).map_err(|error| refusal::of_call(&error))
+}
 
-    /// Watches the cluster's keys, or else the members'.
-    pub(crate) async fn watch_state(
-        &self,
-        cluster: bool,
-        prefix: &str,
-    ) -> Result<StateChanges, Stopped> {
-        if cluster {
-            self.handle.watch_cluster_state(prefix).await
-        } else {
-            self.handle.watch_state(prefix).await
-        }
+/// Watches the cluster's keys, or else the members'.
+pub(crate) async fn watch_state(
+    node: &Handle,
+    cluster: bool,
+    prefix: &str,
+) -> Result<StateChanges, Stopped> {
+    if cluster {
+        node.watch_cluster_state(prefix).await
+    } else {
+        node.watch_state(prefix).await
     }
+}
 
-    /// Applies the configured defaults if they have changed, and logs those that a set value overrides.
-    pub(crate) async fn configure_state(
-        &self,
-        before: &BTreeMap<String, String>,
-        now: &BTreeMap<String, String>,
-    ) -> Result<(), String> {
-        if before == now {
-            return Ok(());
-        }
-        let set = self.handle.set_state_defaults(now.clone()).await;
-        set.map_err(|error| refusal::of_call(&error))?;
-        let states = self.handle.states().await.map_err(|it| it.to_string())?;
-        let cluster = states.cluster();
-        let own = self
-            .handle
-            .state(self.handle.name())
-            .await
-            .map_err(|it| it.to_string())?
-            .unwrap_or_default();
-        for (key, default) in now {
-            let overridden = |it: &StateValue| it.text() != default || cluster.supersedes(key, it);
-            if own.value(key).is_some_and(overridden) {
-                tracing::info!(target: "agent", "State key {key:?} was set or deleted, which overrides its configured default");
-            }
-        }
-        Ok(())
+/// Applies the configured defaults if they have changed, and logs those that a set value overrides.
+pub(crate) async fn configure_state(
+    node: &Handle,
+    before: &BTreeMap<String, String>,
+    now: &BTreeMap<String, String>,
+) -> Result<(), String> {
+    if before == now {
+        return Ok(());
     }
+    let set = node.set_state_defaults(now.clone()).await;
+    set.map_err(|error| refusal::of_call(&error))?;
+    let states = node.states().await.map_err(|it| it.to_string())?;
+    let cluster = states.cluster();
+    let own = node
+        .state(node.name())
+        .await
+        .map_err(|it| it.to_string())?
+        .unwrap_or_default();
+    for (key, default) in now {
+        let overridden = |it: &StateValue| it.text() != default || cluster.supersedes(key, it);
+        if own.value(key).is_some_and(overridden) {
+            tracing::info!(target: "agent", "State key {key:?} was set or deleted, which overrides its configured default");
+        }
+    }
+    Ok(())
 }

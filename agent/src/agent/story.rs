@@ -6,8 +6,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serf_core::{Cause, Event, Name};
 
-use crate::rpc::protocol::Happening;
-
 /// Entries kept of all members together.
 const KEPT: usize = 1024;
 
@@ -30,6 +28,18 @@ struct Entry {
     since: i64,
     time: i64,
     count: u64,
+}
+
+/// Something that happened to a member, once or several times in a row.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Happening {
+    pub(crate) node: String,
+    pub(crate) event: String,
+    pub(crate) cause: String,
+    /// The first and the last time, in milliseconds since 1970.
+    pub(crate) since: i64,
+    pub(crate) time: i64,
+    pub(crate) count: u64,
 }
 
 impl Stories {
@@ -66,7 +76,7 @@ impl Stories {
             return;
         }
         let of_it = |entry: &Entry| entry.of == of;
-        if entries.iter().filter(|entry| of_it(entry)).count() >= KEPT_OF_ONE {
+        if last.is_some() && entries.iter().filter(|entry| of_it(entry)).count() >= KEPT_OF_ONE {
             let oldest = entries.iter().position(of_it);
             entries.remove(oldest.unwrap_or_default());
         } else if entries.len() >= KEPT {

@@ -1,45 +1,18 @@
 //! The single point at which events and queries pass signature verification.
 
-use serf_core::{Event, NoAnswer, UserEvent};
-use serf_tokio::{Events, Lagged};
-use tokio::sync::broadcast::{self, error::RecvError};
+use serf_core::{Event, NoAnswer};
 
 use super::Agent;
+use super::accepted::AcceptedEvents;
 use crate::signing::Signed;
 
-/// The node's events, with only accepted user events and without queries.
-#[derive(Debug)]
-pub(crate) struct VerifiedEvents {
-    node: Events,
-    accepted: broadcast::Receiver<UserEvent>,
-}
-
-impl VerifiedEvents {
-    /// Returns the next event, or `None` once the node has stopped. Cancel safe.
-    pub(crate) async fn next(&mut self) -> Option<Result<Event, Lagged>> {
-        loop {
-            tokio::select! {
-                event = self.node.next() => match event {
-                    Some(Ok(Event::User(_) | Event::Query(_))) => {}
-                    other => return other,
-                },
-                event = self.accepted.recv() => return match event {
-                    Ok(event) => Some(Ok(Event::User(event))),
-                    Err(RecvError::Lagged(missed)) => Some(Err(Lagged { missed })),
-                    Err(RecvError::Closed) => None,
-                },
-            }
-        }
-    }
-}
-
 impl Agent {
-    /// Subscribes to uncoalesced events. Use this instead of `Handle::events`, which also yields
-    /// messages that the agent refuses.
-    pub(crate) fn verified_events(&self) -> VerifiedEvents {
-        VerifiedEvents {
-            node: self.handle.events(),
-            accepted: self.accepted.subscribe(),
+    /// Returns the source of uncoalesced events. Use this instead of `Handle::events`, which also
+    /// yields messages that the agent refuses.
+    pub(crate) fn accepted_events(&self) -> AcceptedEvents {
+        AcceptedEvents {
+            node: self.handle.clone(),
+            user_events: self.accepted.clone(),
         }
     }
 

@@ -3,6 +3,7 @@
 
 mod catalogue;
 mod console;
+mod http;
 mod network;
 mod node;
 mod reaper;

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use serf_tokio::files::load_keyring;
 use serf_tokio::{Keyring, Options};
-use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::console::{Console, listen_addr, local_addr, shown_addr};
 use super::signals::{Caught, Signals};
 use super::source::{Loaded, Source, host_name};
-use super::{catalogue, network, node, reaper, supervisor};
+use super::{catalogue, http, network, node, reaper, supervisor};
 use crate::agent::announcer::Announcer;
+use crate::agent::state::configure_state;
 use crate::agent::{Agent, NODE_EVENTS_KEPT, events, join, key_age, pings, snapshot};
 use crate::config::{Join, Settings, interfaces};
 use crate::demo::Demo;
@@ -26,7 +26,7 @@ use crate::service::{Announcement, Services};
 use crate::syslog::Syslog;
 use crate::telemetry::{self, Sinks};
 use crate::template::Templates;
-use crate::{discovery, dns, http};
+use crate::{discovery, dns};
 
 /// How long a leave may take that a signal asked for.
 const LEAVE_LIMIT: Duration = Duration::from_secs(3);
@@ -141,8 +141,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     let announcer = Announcer::new(handle.clone(), services, loaded.own_tags(), settings);
     let catalogue = catalogue::start(handle.clone(), settings, discovery);
     let agent = Agent::new(handle, log, handlers, settings, announcer, catalogue);
-    agent
-        .configure_state(&BTreeMap::new(), &loaded.state)
+    configure_state(&agent.handle, &BTreeMap::new(), &loaded.state)
         .await
         .map_err(|error| format!("Failed to start the Serf agent: state: {error}"))?;
     let bans = agent.bans.start().await;
@@ -192,20 +191,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     let handlers = handlers.run(telemetry, node, agent.events.clone());
     let handlers = tokio::spawn(handlers);
     if let Some(addr) = &settings.http_addr {
-        let listener = TcpListener::bind(listen_addr(addr)).await;
-        let listener = listener
-            .map_err(|error| format!("Error starting HTTP listener: listen tcp {addr}: {error}"))?;
-        let shown = shown_addr(addr, listener.local_addr().ok());
-        tracing::info!(target: "agent", "HTTP listener at {shown}");
-        let access = http::Access {
-            token: match &demo {
-                Some(demo) => demo.token.clone(),
-                None => discovery.http_auth.clone(),
-            },
-            names: http::names(&settings.node_name, addr, discovery.dns.as_ref()),
-        };
-        http::start(listener, Arc::clone(&agent), access, demo)
-            .map_err(|error| format!("Error starting HTTP listener: {error}"))?;
+        http::start(addr, &agent, discovery, demo).await?;
     }
 
     if let Some((addr, domain)) = &discovery.dns {
@@ -422,7 +408,7 @@ impl Started {
             if let Err(error) = agent.announcer.reload(discovery.services, tags).await {
                 tracing::error!(target: "agent", "Failed to update tags: {error}");
             }
-            if let Err(error) = agent.configure_state(&state_before, &state).await {
+            if let Err(error) = configure_state(&agent.handle, &state_before, &state).await {
                 tracing::error!(target: "agent", "Failed to update the state: {error}");
             }
         });

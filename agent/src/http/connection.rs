@@ -13,15 +13,13 @@ use hyper::service::service_fn;
 use hyper::{Method, Request};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 use tokio::time::{sleep, timeout};
 
-use super::answer::{Answer, Long, STALLED};
-use super::{Server, answer};
+use super::answer::{Answer, STALLED};
+use super::limits::READ_TIMEOUT;
+use super::routes::{Server, answer};
 use crate::places::Places;
-
-/// How long a client may take for the head of its next request.
-pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a request may wait for its response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
@@ -32,48 +30,8 @@ const IDLE_GRACE: Duration = Duration::from_secs(1);
 /// The size limit of a request head, in bytes.
 const MAX_HEAD: usize = 8192;
 
-/// Responses that may be in memory at once. Their size grows with the cluster.
-const MAX_BUFFERED_RESPONSES: usize = 32;
-
 /// The pause after a failed accept, such as for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// Separate limits for each kind of client, so that no kind locks out another.
-pub(super) struct Limits {
-    connections: Places,
-    responses: Arc<Semaphore>,
-    /// The node counts its members for each request for statistics, so it gets one at a time.
-    pub(super) stats: Mutex<()>,
-    pub(super) followers: Streams,
-    pub(super) queries: Streams,
-}
-
-impl Limits {
-    /// Shares out a little over half of the process's file `descriptors`.
-    pub(super) fn new(descriptors: usize) -> Self {
-        Self {
-            connections: Places::new(descriptors / 4),
-            responses: Arc::new(Semaphore::new(MAX_BUFFERED_RESPONSES)),
-            stats: Mutex::new(()),
-            followers: Streams(Arc::new(Semaphore::new(descriptors / 4))),
-            queries: Streams(Arc::new(Semaphore::new(descriptors / 8))),
-        }
-    }
-}
-
-/// A limit on concurrent streaming responses.
-pub(super) struct Streams(Arc<Semaphore>);
-
-impl Streams {
-    /// Counts `work` against the limit until it ends. Returns `None` if the limit is reached.
-    pub(super) fn admit(&self, work: impl Future<Output = ()> + Send + 'static) -> Option<Long> {
-        let permit = Arc::clone(&self.0).try_acquire_owned().ok()?;
-        Some(Box::pin(async move {
-            work.await;
-            drop(permit);
-        }))
-    }
-}
 
 /// Accepts connections forever. Past the limit, they wait in the listen queue.
 pub(super) async fn accept(listener: TcpListener, server: Arc<Server>) {
@@ -148,7 +106,7 @@ async fn expired(mut activity: watch::Receiver<bool>, connections: &Places) {
 }
 
 /// Answers a request. Listings take turns; health checks and writes do not queue behind them.
-async fn respond(request: Request<Incoming>, server: &Arc<Server>) -> Answer {
+async fn respond(request: Request<Incoming>, server: &Server) -> Answer {
     if request.method() == Method::POST || request.uri().path() == "/healthz" {
         return answer(request, server).await;
     }

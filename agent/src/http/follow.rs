@@ -16,13 +16,14 @@ use serf_core::{Event, Name};
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::Server;
 use super::answer::{Answer, STALLED, failed, stream, written};
+use super::limits::Streams;
 use super::read::milliseconds;
-use super::roster::Members;
-use crate::agent::tell;
+use super::roster::{Members, Roster};
+use crate::agent::accepted::AcceptedEvents;
+use crate::agent::story::tell;
 use crate::catalogue::Trust;
-use crate::near::DISTANCE_LIFETIME;
+use crate::near::{DISTANCE_LIFETIME, Near};
 
 /// The shortest time between two frames. A change after a quiet period is sent at once.
 const FRAME_INTERVAL: Duration = Duration::from_millis(5);
@@ -32,6 +33,9 @@ const EVENT_BACKLOG: usize = 512;
 
 /// What all followers share.
 pub(super) struct Feed {
+    local: Name,
+    roster: Arc<Roster>,
+    near: Arc<Near>,
     /// `None` while there are no followers.
     frames: watch::Sender<Option<Arc<Frame>>>,
     events: broadcast::Sender<Bytes>,
@@ -39,8 +43,11 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(local: Name, roster: Arc<Roster>, near: Arc<Near>) -> Self {
         Self {
+            local,
+            roster,
+            near,
             frames: watch::Sender::new(None),
             events: broadcast::Sender::new(EVENT_BACKLOG),
             subscribed: Notify::new(),
@@ -97,13 +104,12 @@ impl Frame {
     }
 }
 
-pub(super) fn changes(server: &Arc<Server>, method: &Method) -> Answer {
+pub(super) fn changes(feed: &Arc<Feed>, followers: &Streams, method: &Method) -> Answer {
     let (reply, client) = stream("text/event-stream", 1);
     if *method == Method::HEAD {
         return reply.into();
     }
-    let followers = &server.limits.followers;
-    let work = followers.admit(follow(Arc::clone(server), client));
+    let work = followers.admit(follow(Arc::clone(feed), client));
     if work.is_none() {
         let error = "too many clients are following changes; try again later";
         return failed(StatusCode::SERVICE_UNAVAILABLE, error).into();
@@ -112,8 +118,7 @@ pub(super) fn changes(server: &Arc<Server>, method: &Method) -> Answer {
 }
 
 /// Forwards the feed to one client until it disconnects or stalls.
-async fn follow(server: Arc<Server>, mut client: Sender<Bytes>) {
-    let feed = &server.feed;
+async fn follow(feed: Arc<Feed>, mut client: Sender<Bytes>) {
     let (mut frames, mut events) = (feed.frames.subscribe(), feed.events.subscribe());
     frames.mark_changed();
     feed.subscribed.notify_one();
@@ -135,31 +140,30 @@ async fn follow(server: Arc<Server>, mut client: Sender<Bytes>) {
 }
 
 /// Fills the feed whenever it has followers, until the node stops.
-pub(super) async fn publish(server: Arc<Server>) {
+pub(super) async fn publish(feed: Arc<Feed>, events: AcceptedEvents) {
     loop {
-        server.feed.subscribed.notified().await;
+        feed.subscribed.notified().await;
         tokio::select! {
             biased;
-            () = server.feed.frames.closed() => {}
-            () = publish_events(&server) => return,
-            _ = publish_frames(&server) => return,
+            () = feed.frames.closed() => {}
+            () = publish_events(&feed, &events) => return,
+            _ = publish_frames(&feed) => return,
         }
-        server.feed.frames.send_replace(None);
+        feed.frames.send_replace(None);
     }
 }
 
-async fn publish_events(server: &Server) {
-    let node = &server.agent.handle;
-    let mut events = server.agent.verified_events();
+async fn publish_events(feed: &Feed, events: &AcceptedEvents) {
+    let mut events = events.subscribe();
     while let Some(event) = events.next().await {
-        if let Some(text) = event.ok().and_then(|it| describe(node.name(), &it)) {
-            let _ = server.feed.events.send(text.into());
+        if let Some(text) = event.ok().and_then(|it| describe(&feed.local, &it)) {
+            let _ = feed.events.send(text.into());
         }
     }
 }
 
-async fn publish_frames(server: &Server) -> Option<()> {
-    let mut snapshots = server.agent.catalogue().snapshots();
+async fn publish_frames(feed: &Feed) -> Option<()> {
+    let mut snapshots = feed.roster.snapshots.clone();
     snapshots
         .wait_for(|it| !it.directory.hosts.is_empty())
         .await
@@ -169,11 +173,11 @@ async fn publish_frames(server: &Server) -> Option<()> {
     loop {
         let began = Instant::now();
         let snapshot = Arc::clone(&snapshots.borrow_and_update());
-        let members = server.roster.current();
+        let members = feed.roster.current();
         // In a large cluster, listing the members may use a fifth of the time.
         let pause = FRAME_INTERVAL.max(began.elapsed() * 4);
         if distances_due <= began {
-            let near = server.near.of(members.keys().map(String::as_str)).await;
+            let near = feed.near.of(members.keys().map(String::as_str)).await;
             let near = near
                 .iter()
                 .map(|(name, it)| (name.clone(), milliseconds(*it).into()));
@@ -185,7 +189,7 @@ async fn publish_frames(server: &Server) -> Option<()> {
             "alone": snapshot.trust == Trust::Alone,
         });
         number += 1;
-        server.feed.frames.send_replace(Some(Arc::new(Frame {
+        feed.frames.send_replace(Some(Arc::new(Frame {
             number,
             members,
             cluster,

@@ -12,6 +12,7 @@ use super::answer::{Reply, failed, json};
 use super::params::Params;
 use super::roster::{Entry, Roster, timestamp};
 use crate::agent::state::Wanted;
+use crate::agent::story::Happening;
 use crate::catalogue::{Host, Snapshot, Trust};
 use crate::near::Near;
 
@@ -223,7 +224,7 @@ pub(super) async fn states(roster: &Roster, node: &Handle, query: Option<&str>) 
         Ok(states) => states,
         Err(stopped) => return failed(StatusCode::SERVICE_UNAVAILABLE, stopped.to_string()),
     };
-    // There may be many, and this thread is the node's.
+    // There may be many, and other clients share this thread.
     let answer = move || json(StatusCode::OK, &wanted.find(&states));
     let answer = tokio::task::spawn_blocking(answer).await;
     answer
@@ -244,7 +245,7 @@ pub(super) async fn why(roster: &Roster, query: Option<&str>) -> Reply {
         let text = format!("unknown member '{node}'");
         return failed(StatusCode::NOT_FOUND, text);
     }
-    let tell = |it: crate::rpc::protocol::Happening| {
+    let tell = |it: Happening| {
         json!({
             "time": timestamp(it.time), "node": it.node, "event": it.event, "cause": it.cause,
             "count": it.count, "since": timestamp(it.since),

@@ -69,7 +69,7 @@ impl Service {
 
 /// The catalogue, joined with the history of its members.
 pub(super) struct Roster {
-    snapshots: Snapshots,
+    pub(super) snapshots: Snapshots,
     pub(super) stories: Arc<Stories>,
     cache: Mutex<(Arc<Directory>, Arc<Members>)>,
 }

@@ -1,18 +1,18 @@
 //! Routes that send events and queries, and set key-value state. All need the token.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::{Request, StatusCode};
 use serde_json::{Value, json};
-use serf_tokio::{Answer as Reported, Answers};
+use serf_tokio::{Answer as Reported, Answers, Handle};
 use tokio::time::timeout;
 
 use super::answer::{Answer, Reply, STALLED, WAITING, failed, json, stream, written};
+use super::limits::{READ_TIMEOUT, Streams};
 use super::params::Params;
-use super::{READ_TIMEOUT, Server};
+use crate::agent::state::change_state;
 use crate::demo::Demo;
 use crate::duration::GoDuration;
 use crate::rpc::codec;
@@ -26,7 +26,7 @@ const MAX_BODY: usize = 16 << 10;
 const MAX_VALUE: usize = 1 << 20;
 
 /// Sends a user event to all members. Its payload is the body.
-pub(super) async fn event(server: &Server, request: Request<Incoming>) -> Reply {
+pub(super) async fn event(node: &Handle, request: Request<Incoming>) -> Reply {
     let sent = async {
         let params = params(&request, &["name", "coalesce"])?;
         let name = params.needed("name")?;
@@ -40,14 +40,14 @@ pub(super) async fn event(server: &Server, request: Request<Incoming>) -> Reply 
             }
         };
         let payload = body(request).await?;
-        let sent = server.agent.handle.user_event(name, &payload, coalesce);
+        let sent = node.user_event(name, &payload, coalesce);
         sent.await.map_err(|error| error.to_string())
     };
     done(sent.await.map(drop))
 }
 
 /// Sets a key in the state of this node, whose value is the body, or removes it.
-pub(super) async fn state(server: &Server, request: Request<Incoming>) -> Reply {
+pub(super) async fn state(node: &Handle, request: Request<Incoming>) -> Reply {
     let changed = async {
         let params = params(&request, &["key", "ttl", "delete", "scope"])?;
         if let Some(key) = params.last("delete") {
@@ -55,10 +55,7 @@ pub(super) async fn state(server: &Server, request: Request<Incoming>) -> Reply 
                 return Err("delete cannot be combined with key or ttl".to_owned());
             }
             let delete = vec![key.to_owned()];
-            return server
-                .agent
-                .change_state(params.scope()?, BTreeMap::new(), delete, None)
-                .await;
+            return change_state(node, params.scope()?, BTreeMap::new(), delete, None).await;
         }
         let key = params.needed("key")?.to_owned();
         let ttl = match params.last("ttl").map(str::parse::<GoDuration>) {
@@ -70,10 +67,7 @@ pub(super) async fn state(server: &Server, request: Request<Incoming>) -> Reply 
         let value = String::from_utf8(value.to_vec());
         let value = value.map_err(|_| "the value is not UTF-8".to_owned())?;
         let set = BTreeMap::from([(key, value)]);
-        server
-            .agent
-            .change_state(params.scope()?, set, Vec::new(), ttl)
-            .await
+        change_state(node, params.scope()?, set, Vec::new(), ttl).await
     };
     done(changed.await)
 }
@@ -91,7 +85,7 @@ pub(super) async fn demo(demo: &Demo, query: Option<&str>) -> Reply {
 }
 
 /// Asks the members something. The answers are objects, each on a line of its own, as they come.
-pub(super) async fn query(server: &Arc<Server>, request: Request<Incoming>) -> Answer {
+pub(super) async fn query(node: &Handle, queries: &Streams, request: Request<Incoming>) -> Answer {
     let refuse = |why: String| failed(StatusCode::BAD_REQUEST, why).into();
     let asked = async {
         let params = params(&request, &["name", "node", "tag", "timeout"])?;
@@ -129,7 +123,7 @@ pub(super) async fn query(server: &Arc<Server>, request: Request<Incoming>) -> A
     // Its place first: what is asked should be heard.
     let (reply, mut sender) = stream("application/x-ndjson", WAITING);
     let (begin, begun) = tokio::sync::oneshot::channel::<Answers>();
-    let work = server.limits.queries.admit(async move {
+    let work = queries.admit(async move {
         let Ok(mut answers) = begun.await else { return };
         while let Some(answer) = answers.next().await {
             for line in lines(answer) {
@@ -148,7 +142,7 @@ pub(super) async fn query(server: &Arc<Server>, request: Request<Incoming>) -> A
         )
         .into();
     }
-    match ask(&server.agent.handle, question).await {
+    match ask(node, question).await {
         // Whoever waits for it is in the same answer.
         Ok(answers) => drop(begin.send(answers)),
         Err(why) => return refuse(why),

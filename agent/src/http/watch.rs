@@ -6,18 +6,24 @@ use http_body_util::channel::Sender;
 use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
 use serde_json::json;
-use serf_tokio::{StateChanges, StateScope};
+use serf_tokio::{Handle, StateChanges, StateScope};
 use tokio::time::timeout;
 
-use super::Server;
 use super::answer::{Answer, STALLED, failed, stream};
 use super::follow::encode;
+use super::limits::Streams;
 use super::params::Params;
+use crate::agent::state::watch_state;
 
 /// After this much silence a comment is sent, which reveals a client that has gone.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
-pub(super) async fn states(server: &Server, method: &Method, query: Option<&str>) -> Answer {
+pub(super) async fn states(
+    node: &Handle,
+    followers: &Streams,
+    method: &Method,
+    query: Option<&str>,
+) -> Answer {
     let params = Params::parse(query, &["prefix", "scope"]);
     let (scope, params) = match params.and_then(|it| Ok((it.scope()?, it))) {
         Ok(parsed) => parsed,
@@ -28,14 +34,10 @@ pub(super) async fn states(server: &Server, method: &Method, query: Option<&str>
         return reply.into();
     }
     let prefix = params.last("prefix").unwrap_or_default();
-    let Ok(changes) = server
-        .agent
-        .watch_state(scope == StateScope::Cluster, prefix)
-        .await
-    else {
+    let Ok(changes) = watch_state(node, scope == StateScope::Cluster, prefix).await else {
         return failed(StatusCode::SERVICE_UNAVAILABLE, "the node has stopped").into();
     };
-    let work = server.limits.followers.admit(forward(changes, client));
+    let work = followers.admit(forward(changes, client));
     if work.is_none() {
         let error = "too many clients are following changes; try again later";
         return failed(StatusCode::SERVICE_UNAVAILABLE, error).into();

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::agent::describe_join_error;
-use crate::agent::state::Wanted;
+use crate::agent::state::{Wanted, change_state, watch_state};
 use crate::handler::EventFilter;
 use crate::log::{Level, UnknownLevel};
 use crate::refusal;
@@ -278,9 +278,18 @@ impl Connection {
         match self.agent.handle.members().await {
             Ok(members) => {
                 let member = members.iter().find(|member| member.name().as_str() == node);
+                let history = self.agent.stories.of(&node).into_iter();
+                let history = history.map(|it| msg::Happening {
+                    node: it.node,
+                    time: it.time,
+                    event: it.event,
+                    cause: it.cause,
+                    count: it.count,
+                    since: it.since,
+                });
                 let response = msg::HistoryResponse {
                     status: member.map_or_else(String::new, |member| member.status().to_string()),
-                    history: self.agent.stories.of(&node),
+                    history: history.collect(),
                 };
                 self.reply_with("", &response).await
             }
@@ -322,10 +331,7 @@ impl Connection {
             Err(why) => return self.reply(&why).await,
         };
         let delete = request.delete.unwrap_or_default();
-        let done = self
-            .agent
-            .change_state(scope, request.set, delete, ttl)
-            .await;
+        let done = change_state(&self.agent.handle, scope, request.set, delete, ttl).await;
         self.reply_result(done).await
     }
 
@@ -338,7 +344,7 @@ impl Connection {
         if let Some(full) = self.full() {
             return self.reply(&full).await;
         }
-        match self.agent.watch_state(cluster, &request.prefix).await {
+        match watch_state(&self.agent.handle, cluster, &request.prefix).await {
             Ok(changes) => {
                 self.reply("").await?;
                 let output = self.output.clone();

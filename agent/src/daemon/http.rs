@@ -1,0 +1,44 @@
+//! Connects the HTTP server to the parts of the agent that it needs.
+
+use std::sync::Arc;
+
+use tokio::net::TcpListener;
+
+use super::console::{listen_addr, shown_addr};
+use crate::agent::Agent;
+use crate::config::Discovery;
+use crate::demo::Demo;
+use crate::http::{self, Access, Backend};
+
+pub(super) async fn start(
+    addr: &str,
+    agent: &Arc<Agent>,
+    discovery: &Discovery,
+    demo: Option<Arc<Demo>>,
+) -> Result<(), String> {
+    let listener = TcpListener::bind(listen_addr(addr)).await;
+    let listener = listener
+        .map_err(|error| format!("Error starting HTTP listener: listen tcp {addr}: {error}"))?;
+    let shown = shown_addr(addr, listener.local_addr().ok());
+    tracing::info!(target: "agent", "HTTP listener at {shown}");
+    let access = Access {
+        token: match &demo {
+            Some(demo) => demo.token.clone(),
+            None => discovery.http_auth.clone(),
+        },
+        names: http::names(agent.handle.name(), addr, discovery.dns.as_ref()),
+    };
+    let (for_health, for_metrics) = (Arc::clone(agent), Arc::clone(agent));
+    let backend = Backend {
+        snapshots: agent.catalogue().snapshots(),
+        stories: Arc::clone(&agent.stories),
+        events: agent.accepted_events(),
+        node: agent.handle.clone(),
+        announcer: Arc::clone(&agent.announcer),
+        health: Box::new(move |stats| for_health.health(stats)),
+        metrics: Box::new(move |stats| for_metrics.read(stats)),
+        demo,
+    };
+    http::start(listener, backend, access)
+        .map_err(|error| format!("Error starting HTTP listener: {error}"))
+}

@@ -1,0 +1,52 @@
+//! Bounds on the resources that clients hold.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Mutex, Semaphore};
+
+use super::answer::Long;
+use crate::places::Places;
+
+/// How long a client may take to send the head of a request, or its body.
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Responses that may be in memory at once. Their size grows with the cluster.
+const MAX_BUFFERED_RESPONSES: usize = 32;
+
+/// Separate limits for each kind of client, so that no kind locks out another.
+pub(super) struct Limits {
+    pub(super) connections: Places,
+    pub(super) responses: Arc<Semaphore>,
+    /// The node counts its members for each request for statistics, so it gets one at a time.
+    pub(super) stats: Mutex<()>,
+    pub(super) followers: Streams,
+    pub(super) queries: Streams,
+}
+
+impl Limits {
+    /// Shares out a little over half of the process's file `descriptors`.
+    pub(super) fn new(descriptors: usize) -> Self {
+        Self {
+            connections: Places::new(descriptors / 4),
+            responses: Arc::new(Semaphore::new(MAX_BUFFERED_RESPONSES)),
+            stats: Mutex::new(()),
+            followers: Streams(Arc::new(Semaphore::new(descriptors / 4))),
+            queries: Streams(Arc::new(Semaphore::new(descriptors / 8))),
+        }
+    }
+}
+
+/// A limit on concurrent streaming responses.
+pub(super) struct Streams(Arc<Semaphore>);
+
+impl Streams {
+    /// Counts `work` against the limit until it ends. Returns `None` if the limit is reached.
+    pub(super) fn admit(&self, work: impl Future<Output = ()> + Send + 'static) -> Option<Long> {
+        let permit = Arc::clone(&self.0).try_acquire_owned().ok()?;
+        Some(Box::pin(async move {
+            work.await;
+            drop(permit);
+        }))
+    }
+}

@@ -1,0 +1,143 @@
+//! Checks a request's method, path and access, and passes it to its handler.
+
+use std::sync::Arc;
+
+use hyper::body::Incoming;
+use hyper::{Method, Request, StatusCode};
+use serf_tokio::{Handle, Stats};
+
+use super::answer::{Answer, Reply, failed, json, not_allowed, respond, text};
+use super::follow::{self, Feed};
+use super::guard::Access;
+use super::limits::Limits;
+use super::roster::Roster;
+use super::{page, read, send, services, watch};
+use crate::agent::announcer::Announcer;
+use crate::agent::health::Health;
+use crate::demo::Demo;
+use crate::near::Near;
+use crate::telemetry::{self, Reading};
+
+/// Derives a report from the node's statistics.
+pub(crate) type Report<T> = Box<dyn Fn(&Stats) -> T + Send + Sync>;
+
+/// What connections share.
+pub(super) struct Server {
+    pub(super) node: Handle,
+    pub(super) announcer: Arc<Announcer>,
+    pub(super) health: Report<Health>,
+    pub(super) metrics: Report<Vec<Reading>>,
+    pub(super) access: Access,
+    pub(super) demo: Option<Arc<Demo>>,
+    pub(super) near: Arc<Near>,
+    pub(super) roster: Arc<Roster>,
+    pub(super) feed: Arc<Feed>,
+    pub(super) limits: Limits,
+}
+
+/// Paths that are for reading.
+const READ: [&str; 10] = [
+    "/",
+    "/metrics",
+    "/healthz",
+    "/v1/members",
+    "/v1/services",
+    "/v1/states",
+    "/v1/states/changes",
+    "/v1/targets",
+    "/v1/why",
+    "/v1/changes",
+];
+
+/// Paths that change something, or ask others.
+const CHANGES: [&str; 8] = [
+    "/v1/event",
+    "/v1/query",
+    "/v1/service",
+    "/v1/service/register",
+    "/v1/service/deregister",
+    "/v1/service/pass",
+    "/v1/service/fail",
+    "/v1/state",
+];
+
+/// Stops and starts nodes, where there is a [`Demo`].
+const DEMO: &str = "/v1/demo";
+
+pub(super) async fn answer(request: Request<Incoming>, server: &Server) -> Answer {
+    let path = request.uri().path().to_owned();
+    let demo = server.demo.as_ref().filter(|_| path == DEMO);
+    let changes = CHANGES.contains(&path.as_str()) || demo.is_some();
+    let accepted = match *request.method() {
+        Method::GET | Method::HEAD => !changes,
+        Method::POST => changes,
+        _ => false,
+    };
+    if !accepted {
+        return not_allowed(if changes { "POST" } else { "GET" }).into();
+    }
+    if !changes && !READ.contains(&path.as_str()) {
+        let paths = [&READ[..], &CHANGES].concat().join(", ");
+        return failed(
+            StatusCode::NOT_FOUND,
+            format!("unknown path: expected one of {paths}"),
+        )
+        .into();
+    }
+    if matches!(path.as_str(), "/metrics" | "/healthz") {
+        return own(&path, server).await.into();
+    }
+    let access = &server.access;
+    if let Err(why) = access.admit(request.headers(), path == "/") {
+        return failed(StatusCode::FORBIDDEN, why.to_string()).into();
+    }
+    if changes && let Err(why) = access.admit_change(request.headers()) {
+        return failed(StatusCode::FORBIDDEN, why.to_string()).into();
+    }
+    let query = request.uri().query();
+    if let Some(demo) = demo {
+        return send::demo(demo, query).await.into();
+    }
+    let (node, limits) = (&server.node, &server.limits);
+    match path.as_str() {
+        "/" => page::page(server.demo.as_ref().map_or("", |demo| &demo.token)).into(),
+        "/v1/members" => read::members(&server.roster, &server.near, query)
+            .await
+            .into(),
+        "/v1/services" => read::services(&server.roster, query).await.into(),
+        "/v1/states" => read::states(&server.roster, node, query).await.into(),
+        "/v1/targets" => read::targets(&server.roster, query).await.into(),
+        "/v1/why" => read::why(&server.roster, query).await.into(),
+        "/v1/changes" => follow::changes(&server.feed, &limits.followers, request.method()),
+        "/v1/states/changes" => {
+            watch::states(node, &limits.followers, request.method(), query).await
+        }
+        "/v1/event" => send::event(node, request).await.into(),
+        "/v1/query" => send::query(node, &limits.queries, request).await,
+        "/v1/state" => send::state(node, request).await.into(),
+        _ => services::change(&server.announcer, request).await.into(),
+    }
+}
+
+/// How the node itself is. Collectors and balancers ask this, by whatever name.
+async fn own(path: &str, server: &Server) -> Reply {
+    let _turn = server.limits.stats.lock().await;
+    let node = match server.node.stats().await {
+        Ok(node) => node,
+        Err(stopped) => return text(StatusCode::SERVICE_UNAVAILABLE, format!("{stopped}\n")),
+    };
+    if path == "/metrics" {
+        let kind = "text/plain; version=0.0.4; charset=utf-8";
+        let mut readings = (server.metrics)(&node);
+        let snapshot = Arc::clone(&server.roster.snapshots.borrow());
+        readings.extend(telemetry::of_members(&snapshot.directory.hosts));
+        readings.extend(telemetry::of_catalogue(&snapshot));
+        return respond(StatusCode::OK, kind, telemetry::render(&readings));
+    }
+    let health = (server.health)(&node);
+    let status = match health.is_ready() {
+        true => StatusCode::OK,
+        false => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    json(status, &health)
+}
