@@ -1,6 +1,6 @@
 //! Whether the node does what it is there for, for load balancers and supervisors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -9,11 +9,12 @@ use serf_core::{Event, Name};
 use serf_tokio::Stats;
 use tokio::time::Instant;
 
-/// How long a member counts as out of reach for datagrams after it was found so.
+/// How long a probe that was answered only over TCP is remembered, and how many are.
 const REMEMBERED: Duration = Duration::from_secs(60);
-
-/// Members that are remembered so.
 const KEPT: usize = 256;
+
+/// How many such probes indicate a filter. A member that restarts during a probe causes one.
+const ONE_WAY_PROBES: usize = 3;
 
 /// A local health score from which on a node is of doubtful use: half of what it can be.
 const UNWELL: u8 = 4;
@@ -58,32 +59,44 @@ impl Health {
 /// Signs of trouble that no number tells of.
 #[derive(Debug, Default)]
 pub(crate) struct Signs {
-    /// When members were last found not to answer to datagrams.
-    unreached: Mutex<BTreeMap<Name, Instant>>,
+    /// The latest probes that were answered only over TCP, oldest first.
+    unreached: Mutex<VecDeque<(Name, Instant)>>,
 }
 
 impl Signs {
     /// Takes note of an event, if it is a sign of trouble.
     pub(crate) fn note(&self, event: &Event) {
-        let Event::DatagramsLost { member } = event else {
-            return;
-        };
-        let mut unreached = self
-            .unreached
-            .lock()
-            .expect("nothing panics with this lock");
-        if unreached.len() < KEPT || unreached.contains_key(member.name()) {
-            unreached.insert(member.name().clone(), Instant::now());
+        if let Event::DatagramsLost { member } = event {
+            self.record(member.name().clone(), Instant::now());
         }
     }
 
-    fn unreached(&self) -> usize {
-        let mut unreached = self
+    fn record(&self, member: Name, now: Instant) {
+        let mut probes = self
             .unreached
             .lock()
             .expect("nothing panics with this lock");
-        unreached.retain(|_, since| since.elapsed() < REMEMBERED);
-        unreached.len()
+        if probes.len() == KEPT {
+            probes.pop_front();
+        }
+        probes.push_back((member, now));
+    }
+
+    /// Returns the number of members that datagrams do not reach.
+    fn unreached(&self, now: Instant) -> usize {
+        let mut probes = self
+            .unreached
+            .lock()
+            .expect("nothing panics with this lock");
+        probes.retain(|(_, time)| now - *time < REMEMBERED);
+        if probes.len() < ONE_WAY_PROBES {
+            return 0;
+        }
+        probes
+            .iter()
+            .map(|(member, _)| member)
+            .collect::<BTreeSet<_>>()
+            .len()
     }
 
     /// The health of a node with these numbers.
@@ -92,7 +105,7 @@ impl Signs {
             alive: stats.alive,
             failed: stats.failed,
             score: stats.health_score,
-            unreached: self.unreached(),
+            unreached: self.unreached(Instant::now()),
             cannot_decrypt: stats.cannot_decrypt,
             leaving,
         })
@@ -157,6 +170,16 @@ fn judge(state: &State) -> Health {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_repeated_loss_of_datagrams_degrades_health() {
+        let (signs, now) = (Signs::default(), Instant::now());
+        for (member, unreached) in [("a", 0), ("b", 0), ("a", 2)] {
+            signs.record(Name::new(member).unwrap(), now);
+            assert_eq!(signs.unreached(now), unreached);
+        }
+        assert_eq!(signs.unreached(now + REMEMBERED), 0);
+    }
 
     #[test]
     fn a_node_with_company_is_ready_and_otherwise_the_reasons_are_named() {
