@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use list::BanList;
 
-const STATE_KEY: &str = "_serf/bans";
+pub(crate) const STATE_KEY: &str = "_serf/bans";
 
 const FILE_KIND: &str = "ban list";
 

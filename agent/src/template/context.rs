@@ -8,7 +8,8 @@ use minijinja::{Error, ErrorKind, State};
 use serf_core::{NodeState, StateValue, Tags};
 
 use super::remote::{mask, unmask};
-use crate::catalogue::{AllStates, Endpoint, Host, LastEvent, Snapshot};
+use crate::bans;
+use crate::catalogue::{AllStates, Endpoint, Host, LastEvent, RECORD_PREFIX, Snapshot};
 
 /// Returns the variables for `snapshot`. A field that a [`Record`] does not have reads as `fallback`.
 pub(super) fn variables(snapshot: &Arc<Snapshot>, fallback: Option<&'static str>) -> Value {
@@ -153,17 +154,24 @@ fn tags(tags: &Tags) -> Value {
     Value::from_pairs(tags.iter().map(|(key, value)| (mask(key), mask(value))))
 }
 
+/// Agents keep their own records in the state. A template that lists keys must not write them.
+fn is_visible(key: &str) -> bool {
+    !key.starts_with(RECORD_PREFIX) && key != bans::STATE_KEY
+}
+
 /// The key-value state of one member.
 #[derive(Debug)]
 struct MemberState(Arc<NodeState>);
 
 impl Object for MemberState {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
-        Some(mask(self.0.get(&unmask(key.as_str()?))?).into())
+        let key = unmask(key.as_str().filter(|key| is_visible(key))?);
+        Some(mask(self.0.get(&key)?).into())
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
-        Enumerator::Values(self.0.iter().map(|(key, _)| mask(key).into()).collect())
+        let keys = self.0.iter().filter(|(key, _)| is_visible(key));
+        Enumerator::Values(keys.map(|(key, _)| mask(key).into()).collect())
     }
 }
 
@@ -179,6 +187,7 @@ impl NewestState {
         self.values.get_or_init(|| {
             let newest = self.states.all_newest().into_iter();
             newest
+                .filter(|(key, _)| is_visible(key))
                 .map(|(key, (_, value))| (key.to_owned(), value.clone()))
                 .collect()
         })

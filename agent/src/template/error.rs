@@ -26,6 +26,10 @@ pub(crate) enum Error {
     TooManySteps { template: String, steps: u64 },
     #[error("{template} renders to more than {mebibytes} MiB")]
     TooLarge { template: String, mebibytes: usize },
+    #[error("{template} has more than {tokens} names, literals and operators")]
+    TooLong { template: String, tokens: usize },
+    #[error("cannot start a thread to render on: {0}")]
+    Thread(io::Error),
     #[error("not changed, as `{command}` fails: {output}")]
     Check { command: String, output: String },
     #[error("written, but `{command}` fails: {output}")]

@@ -2,7 +2,7 @@
 //!
 //! - `task`: one for each template; decides when to write, and runs the check and the command
 //! - `source`, `file`: reading the template, writing the destination
-//! - `render`, `context`: the engine and its limits, the variables
+//! - `render`, `nesting`, `context`: the engine, its limits, the variables
 //! - `filters`, `strict`, `remote`: added filters, stricter built-in ones, text from other members
 //! - `verify`: `-check-config`
 
@@ -10,6 +10,7 @@ mod context;
 mod error;
 mod file;
 mod filters;
+mod nesting;
 mod remote;
 mod render;
 mod source;

@@ -7,7 +7,7 @@ use minijinja::syntax::SyntaxConfig;
 use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, Value};
 
 use super::error::Error;
-use super::{context, filters, remote, strict};
+use super::{context, filters, nesting, remote, strict};
 use crate::catalogue::Snapshot;
 
 /// The steps that any rendering may take. A step is one instruction or 64 bytes of data, so this
@@ -38,6 +38,7 @@ pub(super) fn environment(steps: u64) -> Environment<'static> {
     minijinja_contrib::add_to_environment(&mut environment);
     strict::install(&mut environment);
     filters::install(&mut environment);
+    nesting::install(&mut environment);
     environment
 }
 
@@ -56,6 +57,17 @@ pub(super) fn evaluate(
     steps: u64,
 ) -> Result<String, Error> {
     let environment = environment(steps);
+    nesting::confine(&environment, name, source, |source| {
+        run(&environment, name, source, variables)
+    })
+}
+
+fn run(
+    environment: &Environment<'_>,
+    name: &str,
+    source: &str,
+    variables: Value,
+) -> Result<String, Error> {
     let compiled = environment.template_from_named_str(name, source)?;
     strict::check_comparisons(&compiled)?;
     let mut output = Bounded(Vec::new());
@@ -64,7 +76,10 @@ pub(super) fn evaluate(
     };
     let (template, mebibytes) = (name.to_owned(), MAX_OUTPUT_MEBIBYTES);
     Err(match error.kind() {
-        ErrorKind::OutOfFuel => Error::TooManySteps { template, steps },
+        ErrorKind::OutOfFuel => Error::TooManySteps {
+            template,
+            steps: environment.fuel().unwrap_or_default(),
+        },
         ErrorKind::WriteFailure => Error::TooLarge {
             template,
             mebibytes,

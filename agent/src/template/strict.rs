@@ -9,6 +9,7 @@ use minijinja::{Environment, Error, ErrorKind, State, Template, Value, escape_fo
 use minijinja_contrib::pycompat::unknown_method_callback;
 
 use super::context::Record;
+use super::nesting::descend;
 use super::remote::{escape_json, on_real_text};
 
 /// Filters that look for white space or line breaks.
@@ -22,9 +23,6 @@ const WRITING_FILTERS: [&str; 11] = [
 
 /// Filters that compare items, optionally by an attribute.
 const ORDERING_FILTERS: [&str; 5] = ["groupby", "max", "min", "sort", "unique"];
-
-/// How deeply a value that is written may be nested.
-const MAX_DEPTH: usize = 128;
 
 /// Replaces built-in filters and methods with their strict forms.
 pub(super) fn install(environment: &mut Environment<'static>) {
@@ -177,11 +175,7 @@ pub(super) fn require_defined(state: &State, value: &Value) -> Result<(), Error>
 }
 
 fn visit(state: &State, value: &Value, depth: usize) -> Result<(), Error> {
-    state.consume_fuel(1)?;
-    if depth > MAX_DEPTH {
-        let detail = format!("a value is nested more than {MAX_DEPTH} levels deep");
-        return Err(Error::new(ErrorKind::InvalidOperation, detail));
-    }
+    descend(state, depth)?;
     let items = || value.try_iter().into_iter().flatten();
     match value.kind() {
         // The engine's own test names the expression, and allows an `if` without `else`.

@@ -62,6 +62,10 @@ fn cluster() -> Arc<Snapshot> {
                 ("json", "{\n\"k\\n\": [\"v\\n\"]}", 1),
             ],
         ),
+        state(
+            "lb",
+            &[("_serf/bans", "{}", 1), ("serf/service/api-1", "{}", 2)],
+        ),
         state("w2", &[("max", "20", 5), ("k\r\n", "\u{2028}\\n", 1)]),
     ];
     let event = LastEvent {
@@ -129,6 +133,11 @@ fn variables_describe_the_cluster() {
         {{ ["a", "b" if false] | join }}{{ "," if false }} => a
     "#,
     );
+}
+
+#[test]
+fn the_records_of_agents_are_not_among_the_keys() {
+    renders(r#"{{ state | select("search", "serf") | list }} {{ node.state | list }} => [] []"#);
 }
 
 #[test]
@@ -251,4 +260,73 @@ fn runaway_templates_are_stopped() {
     });
     let large = "{% set x = 'x' * 99999 %}{% for a in range(999) %}{{ x }}{% endfor %} => 32 MiB";
     fails(large, |source| render("t.j2", source, &cluster()));
+}
+
+#[test]
+fn namespaces_hold_data() {
+    renders(
+        r#"
+        {% set n = namespace(l=[]) %}{% for m in members %}{%- set n.l = n.l + [m] -%}{% endfor %}{{ n.l[1].name }} => w1
+        {% set n = namespace(i=1) %}{% set n.i = n.i + 2 * 3 - n.i if n.i else 9 %}{{ n.i }} => 6
+        {% set n = namespace() %}{% set n.a, n.b = "é", (2, 3), %}{{ n.a }}{{ n.b + (4,) }} => é(2, 3, 4)
+        {% set n = namespace() %}{% set n.d = {"a": [1, 2][1:]} %}{{ n.d | to_json }} => {"a": [2]}
+        {% set n = namespace() %}{% set n.s | upper %}a{% endset %}{{ n.s }} => A
+        {% set n = namespace() %}{% set n.g = members | groupby("status") | first %}{{ n.g.grouper }} => alive
+        {% set n = namespace() %}{% set n.s = state.text %}{{ n.s }} => a\nb
+        {% macro m(n) %}{% set n.x = 1 %}{% endmacro %}{% set n = namespace() %}{{ m(n) }}{{ n.x }} => 1
+        {% raw %}{% set n.x = 1 %}{% endraw %} => {% set n.x = 1 %}
+    "#,
+    );
+    // Copying the list for each item would take two million steps.
+    let append = "{% set n = namespace(l=[]) %}{% for i in range(2000) %}{% set n.l = n.l + [i] %}{% endfor %}";
+    evaluate("t.j2", append, variables(&cluster(), None), 200_000).unwrap();
+}
+
+#[test]
+fn a_loop_cannot_nest_values_without_bound() {
+    let table = r#"
+        {% set n.x = namespace(x=n.x) %} => only data
+        {% set n.x = {"self": [n]} %} => only data
+        {% set n.x = cycler([n.x]) %} => only data
+        {% set n.x | default(n, true) %}{% endset %} => only data
+        {% set n.x = [n.x] %} => 128 levels
+        {% set n.x = n.x + [n.x[-1:]] %} => 128 levels
+        {% set y = {"x": n.x} %}{% set i, n.x = 1, y %} => 128 levels
+        {% set n.x = n.x | zip([1]) %} => 128 levels
+    "#;
+    let repeat = |body: &str| {
+        "{% set n = namespace(x=[1]) %}{% for i in range(20000) %}".to_owned()
+            + body
+            + "{% endfor %}"
+    };
+    fails(table, |body| render("t.j2", &repeat(body), &cluster()));
+    fails(table, |body| verify("t.j2", &repeat(body)));
+    let slices = repeat("{% set n.x = n.x[:] %}") + "{{ n.x | first }}";
+    assert_eq!(render("t.j2", &slices, &cluster()).unwrap(), "1");
+}
+
+#[test]
+fn long_chains_in_the_source_do_not_overflow_the_stack() {
+    let render = |source: String| render("t.j2", &source, &cluster()).map_err(|it| it.to_string());
+    let branches = |count| {
+        format!(
+            "{{% if 0 %}}{}{{% else %}}1{{% endif %}}",
+            "{% elif 0 %}".repeat(count)
+        )
+    };
+    assert_eq!(render(branches(5_000)).unwrap(), "1");
+    assert!(
+        render(branches(25_000))
+            .unwrap_err()
+            .contains("more than 100000")
+    );
+    verify("t.j2", &branches(5_000)).unwrap();
+    assert_eq!(
+        render(format!("{{{{ {}1 }}}}", "-".repeat(5_000))).unwrap(),
+        "1"
+    );
+    assert_eq!(
+        render(format!("{{{{ 1{} }}}}", "|abs".repeat(5_000))).unwrap(),
+        "1"
+    );
 }

@@ -4,6 +4,7 @@
 //! checked by rendering it for a sample cluster that has everything the template mentions.
 
 use std::collections::BTreeSet;
+use std::error::Error as _;
 use std::sync::Arc;
 
 use minijinja::machinery::{Instruction, get_compiled_template};
@@ -13,6 +14,7 @@ use serf_core::{LamportTime, Name, NodeState, Status, Tags};
 
 use super::context::variables;
 use super::error::Error;
+use super::nesting::{BadValue, confine};
 use super::render::{BASE_STEPS, environment, evaluate};
 use crate::catalogue::{Directory, Host, Instance, LastEvent, Snapshot};
 
@@ -31,25 +33,9 @@ const OBJECT_METHODS: [&str; 4] = ["changed", "cycle", "next", "reset"];
 /// Checks `source` without a cluster. `name` appears in errors.
 pub(crate) fn verify(name: &str, source: &str) -> Result<(), Error> {
     let environment = environment(BASE_STEPS);
-    let template = environment.template_from_named_str(name, source)?;
-    let compiled = &get_compiled_template(&template).instructions;
-    let code: Vec<_> = (0..).map_while(|index| compiled.get(index)).collect();
-    let mentioned = code.iter().filter_map(|instruction| match instruction {
-        Instruction::GetAttr(name) => Some(*name),
-        Instruction::LoadConst(value) => value.as_str(),
-        _ => None,
-    });
-    let sample = Arc::new(sample(&mentioned.collect()));
-    if let Some((index, kind, unknown)) =
-        unknown_name(&code, &environment, &variables(&sample, None))
-    {
-        return Err(Error::Unknown {
-            kind,
-            name: unknown.to_owned(),
-            template: name.to_owned(),
-            line: compiled.get_line(index as u32).unwrap_or(1),
-        });
-    }
+    let sample = confine(&environment, name, source, |source| {
+        check_names(&environment, name, source)
+    })?;
     let trial = |fallback| evaluate(name, source, variables(&sample, fallback), BASE_STEPS);
     let error = match trial(None) {
         Err(Error::Render(error)) => error,
@@ -61,6 +47,7 @@ pub(crate) fn verify(name: &str, source: &str) -> Result<(), Error> {
         | ErrorKind::UnknownTest
         | ErrorKind::TooManyArguments
         | ErrorKind::MissingArgument => true,
+        _ if error.source().is_some_and(|it| it.is::<BadValue>()) => true,
         // If the error stays when records have every field, the sample's values may have caused it.
         _ => !trial(Some(SAMPLE)).is_err_and(|it| it.to_string() == error.to_string()),
     };
@@ -69,6 +56,34 @@ pub(crate) fn verify(name: &str, source: &str) -> Result<(), Error> {
     } else {
         Ok(())
     }
+}
+
+/// Rejects unknown names, and returns a sample cluster for the template.
+fn check_names(
+    environment: &Environment<'_>,
+    name: &str,
+    source: &str,
+) -> Result<Arc<Snapshot>, Error> {
+    let template = environment.template_from_named_str(name, source)?;
+    let compiled = &get_compiled_template(&template).instructions;
+    let code: Vec<_> = (0..).map_while(|index| compiled.get(index)).collect();
+    let mentioned = code.iter().filter_map(|instruction| match instruction {
+        Instruction::GetAttr(name) => Some(*name),
+        Instruction::LoadConst(value) => value.as_str(),
+        _ => None,
+    });
+    let sample = Arc::new(sample(&mentioned.collect()));
+    if let Some((index, kind, unknown)) =
+        unknown_name(&code, environment, &variables(&sample, None))
+    {
+        return Err(Error::Unknown {
+            kind,
+            name: unknown.to_owned(),
+            template: name.to_owned(),
+            line: compiled.get_line(index as u32).unwrap_or(1),
+        });
+    }
+    Ok(sample)
 }
 
 /// Returns the index, kind and name of the first use of something that does not exist.
