@@ -13,9 +13,11 @@ TICK_MS = 1000 / os.sysconf("SC_CLK_TCK")
 class Agent:
     """A running agent, and when it said what."""
 
-    def __init__(self, program: str, name: str, ip: str, args: Sequence[str] = ()) -> None:
+    def __init__(
+        self, program: str, name: str, ip: str, args: Sequence[str] = (), wrapper: Sequence[str] = ()
+    ) -> None:
         self.name, self.ip, self.started = name, ip, time.monotonic()
-        command = [program, "agent", "-node", name, "-bind", ip, "-rpc-addr", f"{ip}:7373", *args]
+        command = [*wrapper, program, "agent", "-node", name, "-bind", ip, "-rpc-addr", f"{ip}:7373", *args]
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         self.lines: list[tuple[float, str]] = []
         threading.Thread(target=self._read, daemon=True).start()
@@ -108,11 +110,11 @@ class Rpc:
         self.socket.sendall(b"\x82\xa7Command\xa7members\xa3Seq\x01")
         return self._take(2)
 
-    def event(self, name: str) -> None:
-        """Sends a user event without payload; the name has 255 bytes at most."""
+    def event(self, name: str, payload: bytes = b"") -> None:
+        """Sends a user event. Its name and payload have at most 255 bytes each."""
         self.socket.sendall(
             b"\x82\xa7Command\xa5event\xa3Seq\x02\x83\xa4Name\xd9" + bytes([len(name)]) + name.encode()
-            + b"\xa7Payload\xa0\xa8Coalesce\xc2"
+            + b"\xa7Payload\xda\x00" + bytes([len(payload)]) + payload + b"\xa8Coalesce\xc2"
         )
         self._take(1)
 

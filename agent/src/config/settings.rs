@@ -194,6 +194,8 @@ impl Settings {
             protocol.wires = Wires::Memberlist;
         }
         protocol.compress_streams = !raw.disable_compression;
+        // Without this, an agent sends more to HashiCorp's agents than they do to each other.
+        protocol.compress_packets = !raw.disable_compression;
         protocol.verify_incoming = !raw.accept_unencrypted;
         protocol.verify_outgoing = !raw.send_unencrypted;
         let runtime = raw.runtime.parse();
@@ -435,7 +437,11 @@ mod tests {
         assert_eq!(settings.node_name, "host");
         assert_eq!(settings.bind, "0.0.0.0:7946");
         assert_eq!(settings.rpc_addr, "127.0.0.1:7373");
-        assert_eq!(settings.protocol, Config::lan());
+        let protocol = Config {
+            compress_packets: true,
+            ..Config::lan()
+        };
+        assert_eq!(settings.protocol, protocol);
         assert_eq!(settings.log_level, Level::Info);
         assert_eq!(settings.retry_join.interval, Duration::from_secs(30));
         assert_eq!(settings.retry_join.max_retries, None);
@@ -460,6 +466,7 @@ mod tests {
         assert_eq!(protocol.query_size_limit, 100);
         assert_eq!(protocol.query_response_size_limit, 200);
         assert_eq!(protocol.wires, Wires::Memberlist);
+        assert!(!protocol.compress_packets);
         assert!(!protocol.compress_streams && !protocol.verify_incoming);
         assert!(!protocol.verify_outgoing);
         assert_eq!(all.label.as_bytes(), b"test");
