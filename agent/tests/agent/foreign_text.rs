@@ -44,9 +44,13 @@ fn on_a_terminal_what_others_say_neither_ends_lines_nor_colours_them() {
         &format!("force-leave '{EVIL}x'"),
         &format!("rtt '{EVIL}'"),
     ] {
-        let mut command = on_terminal(&alpha, line);
-        let output = command.stdin(Stdio::null()).output().unwrap();
-        assert_harmless(&stdout(&output));
+        // An ack can miss the deadline of its query.
+        let text = eventually(line, || {
+            let mut command = on_terminal(&alpha, line);
+            let text = stdout(&command.stdin(Stdio::null()).output().unwrap());
+            text.contains("web9").then(|| text.clone()).ok_or(text)
+        });
+        assert_harmless(&text);
     }
     let monitor = Process::of(&mut on_terminal(&alpha, "monitor"));
     monitor.wait_for("web9");
@@ -122,28 +126,41 @@ fn known_lines_of_errors_end_as_scripts_expect() {
 fn answers_to_queries_are_printed_as_the_bytes_that_they_are() {
     let handler = "-event-handler=query:q=printf 'K\\366ln\\n\\n'";
     let agent = Agent::start(Which::Ours, "alpha", &[handler]);
-    let output = agent
-        .run(Which::Ours, "query", &["-timeout=1s", "q"])
-        .stdout;
     let answer = b"Response from 'alpha': K\xf6ln\n\n";
-    let found = output.windows(answer.len()).any(|bytes| bytes == answer);
-    assert!(found, "{}", String::from_utf8_lossy(&output));
+    eventually("an answer in time", || {
+        let output = agent
+            .run(Which::Ours, "query", &["-timeout=1s", "q"])
+            .stdout;
+        let found = output.windows(answer.len()).any(|bytes| bytes == answer);
+        found
+            .then_some(())
+            .ok_or_else(|| String::from_utf8_lossy(&output).into_owned())
+    });
 }
 
 #[test]
 fn a_query_says_on_standard_error_who_did_not_answer() {
     let agent = Agent::start(Which::Ours, "alpha", &["-event-handler=query:q=echo x"]);
-    let ask = |name| stderr(&agent.run(Which::Ours, "query", &[name]));
-    assert_eq!(ask("q"), "");
-    assert_eq!(
-        ask("other"),
-        "No answer from alpha: no handler said anything\n"
-    );
+    for (name, expected) in [
+        ("q", ""),
+        ("other", "No answer from alpha: no handler said anything\n"),
+    ] {
+        eventually("an answer in time", || {
+            let text = stderr(&agent.run(Which::Ours, "query", &["-timeout=1s", name]));
+            (text == expected).then_some(()).ok_or(text)
+        });
+    }
 }
 
 #[test]
 fn pings_for_a_node_that_had_the_address_before_are_logged() {
-    let alpha = Agent::start(Which::Ours, "alpha", &["-profile=local"]);
+    let scratch = Scratch::new("misdirected");
+    // It must go on pinging, however long the next agent takes to start.
+    let config = scratch.write(
+        "patient.json",
+        r#"{"refusal_timeout": "0s", "profile": "wan"}"#,
+    );
+    let alpha = Agent::start(Which::Ours, "alpha", &["-config-file", &config]);
     let join = alpha.ip.to_string();
     let before = Agent::start(Which::Ours, "before", &["-profile=local", "-join", &join]);
     let ip = before.ip;

@@ -1,6 +1,6 @@
 //! What event handlers are told, of ours and of the reference agent: the same bytes, but for one variable.
 
-use crate::support::{Agent, Scratch, Which, eventually};
+use crate::support::{Agent, Scratch, Which, concurrently, eventually};
 
 /// What a handler of this agent was given for each kind of event: its variables, then its input.
 fn handled(which: Which, scratch: &Scratch) -> Vec<(String, String)> {
@@ -63,7 +63,7 @@ fn handled(which: Which, scratch: &Scratch) -> Vec<(String, String)> {
 #[test]
 fn handlers_of_both_agents_are_told_the_same_bytes() {
     let scratch = Scratch::new("handler-input");
-    let [ours, reference] = Which::BOTH.map(|which| handled(which, &scratch));
+    let [ours, reference] = concurrently(Which::BOTH, |which| handled(which, &scratch));
     assert_eq!(ours, reference);
     let (_, text) = &ours[1];
     let line = "be\\tta\\nx,y\tIP-2\tr\\t1\\n2,3|4\trole=r\\t1\\n2,3|4\n";

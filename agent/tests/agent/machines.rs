@@ -1,6 +1,8 @@
 //! Machines as agents find them: without IPv4, without a network yet, and containers whose first
 //! process the agent is. Each test has namespaces of its own, which end with it.
 
+use std::fs::File;
+use std::io::Write as _;
 use std::net::TcpListener;
 use std::process::Command;
 
@@ -137,6 +139,24 @@ fn the_first_process_of_a_container_reaps_what_handlers_leave_behind() {
         let children = std::fs::read_to_string(path).unwrap();
         children.is_empty().then_some(()).ok_or(children)
     });
+}
+
+#[serf_test_macros::needs(namespaces)]
+#[test]
+fn an_agent_that_found_only_itself_joins_the_addresses_that_its_seed_name_gains() {
+    let scratch = Scratch::new("machines-islands");
+    let island = crate::support::Agent::start(Which::Ours, "island", &[]);
+    let ip = fresh_ip();
+    let hosts = scratch.write("hosts", &format!("{ip} seeds.test\n"));
+    let before = format!("mount --bind {hosts} /etc/hosts");
+    let args = format!("-bind={ip} -rpc-addr={ip}:7373 -retry-join=seeds.test");
+    let agent = agent_in(&[], &before, &args);
+    agent.wait_for("Join completed");
+    // In place, so that a lookup never finds the file empty and asks a name server.
+    let mut file = File::options().append(true).open(&hosts).unwrap();
+    file.write_all(format!("{} seeds.test\n", island.ip).as_bytes())
+        .unwrap();
+    island.wait_for_members(&[("alpha", "alive"), ("island", "alive")]);
 }
 
 fn run_kill(process: &str) {

@@ -1,12 +1,14 @@
 //! Many members that an agent hears of at once, and that do not answer.
 
+use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use crate::support::{Agent, Process, Scratch, Which, eventually};
 use rmpv::Value;
 
-const MEMBERS: u16 = 20_000;
+/// More than the agent can coalesce at once.
+const MEMBERS: u16 = serf_core::coalesce::MAX_WAITING as u16 + 1000;
 
 fn map(entries: &[(&str, Value)]) -> Vec<u8> {
     let entries = entries
@@ -49,18 +51,22 @@ fn handlers_hear_of_every_member_of_a_large_cluster() {
     let handler = format!("-event-handler=member-join=cat >> {file}");
     let agent = Agent::start(Which::Ours, "alpha", &[&handler]);
     tell(&agent, MEMBERS);
-    eventually("all members", || {
-        let told = std::fs::read_to_string(&file).unwrap_or_default();
-        let mut names: Vec<_> = told
-            .lines()
-            .filter_map(|it| it.split('\t').next())
-            .collect();
-        names.sort_unstable();
-        names.dedup();
-        let count = names.len();
-        let all = count == usize::from(MEMBERS) + 1;
-        all.then_some(()).ok_or_else(|| format!("{count} told"))
-    });
+    // This takes seconds of processor time, so only a lack of progress is a failure.
+    let (mut names, mut read) = (BTreeSet::new(), 0);
+    while names.len() <= usize::from(MEMBERS) {
+        let told = eventually(&format!("more than {} members", names.len()), || {
+            let told = std::fs::read_to_string(&file).unwrap_or_default();
+            let end = told.rfind('\n').filter(|end| *end > read);
+            end.map(|end| told[read..=end].to_owned())
+                .ok_or_else(|| "none".to_owned())
+        });
+        read += told.len();
+        names.extend(
+            told.lines()
+                .map(|line| line.split('\t').next().unwrap().to_owned()),
+        );
+    }
+    assert_eq!(names.len(), usize::from(MEMBERS) + 1);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use crate::support::{Agent, Scratch, Which, eventually, fresh_ip, stdout};
+use crate::support::{Agent, Scratch, Which, concurrently, eventually, fresh_ip, stdout};
 
 /// What one place in the cluster keeps while the agents on it change.
 struct Place {
@@ -53,14 +53,15 @@ impl Place {
     }
 }
 
-/// All see all; an event and a query from each, by each command line in turn, reach all.
-fn holds_together(places: &[Place], round: &str) {
+/// All see all; an event and a query from each, by either command line, reach all.
+fn holds_together(places: &[Place; 3], round: &str) {
     let mut names: Vec<_> = places.iter().map(|place| (place.name, "alive")).collect();
     names.sort_unstable();
     for place in places {
         place.agent().wait_for_members(&names);
     }
-    for (sender, which) in places.iter().zip(Which::BOTH.into_iter().cycle()) {
+    concurrently([0, 1, 2], |index| {
+        let (sender, which) = (&places[index], Which::BOTH[index % 2]);
         let payload = format!("{round}-from-{}", sender.name);
         let event = ["-coalesce=false", "deploy", &payload];
         let output = sender.agent().run(which, "event", &event);
@@ -86,7 +87,7 @@ fn holds_together(places: &[Place], round: &str) {
                 Err(format!("{}: nothing from {} in {text}", round, place.name))
             })
         });
-    }
+    });
     // Our agents show which wire they speak to whom.
     for place in places.iter().filter(|place| place.which() == Which::Ours) {
         for other in places.iter().filter(|other| other.name != place.name) {

@@ -308,7 +308,12 @@ fn what_the_reference_pushes_to_statsd_is_pushed_under_the_same_names_and_types(
         ];
         let other = Agent::start(which, "beta", &other);
         agent.run(Which::Ours, "event", &["-coalesce=false", "de ploy:x"]);
-        agent.run(Which::Ours, "query", &["-timeout=300ms", "load"]);
+        eventually("a response in time", || {
+            let text = stdout(&agent.run(Which::Ours, "query", &["-timeout=300ms", "load"]));
+            text.contains("Total Responses: 1")
+                .then_some(())
+                .ok_or(text)
+        });
         other.run(Which::Ours, "tags", &["-set=a=b"]);
         drop(other);
         let mut names = BTreeSet::new();

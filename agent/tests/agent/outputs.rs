@@ -3,7 +3,7 @@
 use std::io::pipe;
 use std::process::{Command, Stdio};
 
-use crate::support::{Agent, Process, Which, eventually, fresh_ip};
+use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip};
 
 /// What a pipe holds on Linux unless told otherwise.
 const PIPE: usize = 64 * 1024;
@@ -27,13 +27,16 @@ fn agent(output: impl FnOnce(&mut Command)) -> Agent {
 #[test]
 fn a_standard_output_that_nobody_reads_does_not_hold_up_the_agent() {
     let (_nobody_reads, full) = pipe().unwrap();
+    let scratch = Scratch::new("outputs");
+    let config = scratch.write("large.json", r#"{"user_event_size_limit": 9000}"#);
     // Of the shell's outputs only the agent's is full.
     let mut agent = agent(|command| {
         let args: Vec<_> = command.get_args().map(ToOwned::to_owned).collect();
         let program = command.get_program().to_owned();
         *command = Command::new("/bin/sh");
         command.args(["-c", "exec \"$0\" \"$@\" >&2"]).arg(program);
-        command.args(args).stderr(Stdio::from(full));
+        command.args(args).args(["-config-file", &config]);
+        command.stderr(Stdio::from(full));
     });
     let run = |args: &[&str]| {
         let rpc = ["-rpc-addr", &agent.rpc_addr];
@@ -44,7 +47,7 @@ fn a_standard_output_that_nobody_reads_does_not_hold_up_the_agent() {
         other => Err(format!("{other:?}")),
     });
     // The log has the payload of each.
-    let payload = "x".repeat(400);
+    let payload = "x".repeat(8000);
     for _ in 0..PIPE / payload.len() + 1 {
         assert_eq!(
             run(&["event", "-coalesce=false", "deploy", &payload]),

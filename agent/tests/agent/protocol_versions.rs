@@ -2,7 +2,7 @@
 
 use std::process::Output;
 
-use crate::support::{Agent, Which, eventually, reference_is_installed, stdout};
+use crate::support::{Agent, Which, concurrently, eventually, reference_is_installed, stdout};
 
 /// What a command printed, without what comes after the common words of its errors and without
 /// the address of the agent, and its exit code.
@@ -18,9 +18,10 @@ fn told(agent: &Agent, output: &Output) -> (String, Option<i32>) {
 #[serf_test_macros::needs(reference)]
 #[test]
 fn each_version_does_and_refuses_the_same_as_in_the_reference() {
-    for version in ["2", "3", "4", "5", "0", "-1"] {
+    concurrently(["2", "3", "4", "5", "0", "-1"], |version| {
         let flag = format!("-protocol={version}");
-        let agents = Which::BOTH.map(|which| Agent::start(which, "alpha", &[&flag, "-tag=role=w"]));
+        let agents = Which::BOTH
+            .map(|which| Agent::start(which, "alpha", &["-profile=local", &flag, "-tag=role=w"]));
         for args in [
             &["members", "-detailed"][..],
             &["members", "-format=json"],
@@ -32,21 +33,27 @@ fn each_version_does_and_refuses_the_same_as_in_the_reference() {
             &["event", "deploy"],
             &["force-leave", "nobody"],
         ] {
-            let [ours, reference] = agents.each_ref().map(|agent| {
-                let output = agent.run(Which::Reference, args[0], &args[1..]);
-                told(agent, &output)
-            });
             // The reference lists tags in random order.
             let sorted = |text: &str| {
                 let mut letters: Vec<char> = text.chars().collect();
                 letters.sort_unstable();
                 letters
             };
-            let context = format!("{version} {args:?}: {ours:?} {reference:?}");
-            assert_eq!(ours.1, reference.1, "{context}");
-            assert_eq!(sorted(&ours.0), sorted(&reference.0), "{context}");
+            // On a busy machine, either agent's ack can miss the deadline of its query.
+            eventually(&format!("the same result of {version} {args:?}"), || {
+                let [ours, reference] = concurrently(agents.each_ref(), |agent| {
+                    told(agent, &agent.run(Which::Reference, args[0], &args[1..]))
+                });
+                let same = ours.1 == reference.1 && sorted(&ours.0) == sorted(&reference.0);
+                let context = format!("{ours:?} {reference:?}");
+                assert!(
+                    same || matches!(args[0], "query" | "reachability" | "keys"),
+                    "{version} {args:?}: {context}"
+                );
+                same.then_some(()).ok_or(context)
+            });
         }
-    }
+    });
 }
 
 #[test]

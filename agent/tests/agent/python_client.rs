@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::support::{Agent, Which};
+use crate::support::{Agent, Which, concurrently};
 
 const SCRIPT: &str = r#"
 import sys
@@ -36,7 +36,7 @@ fn serfclient_sees_no_difference() {
     let python = serf_test_support::python_with_serfclient().expect("serfclient is not installed");
     let scratch = crate::support::Scratch::new("python");
     let config = scratch.write("auth.json", r#"{"rpc_auth": "s3cr3t"}"#);
-    let [ours, reference] = Which::BOTH.map(|which| {
+    let [ours, reference] = concurrently(Which::BOTH, |which| {
         let args = ["-config-file", &config, "-tag", "role=web"];
         let agent = Agent::start(which, "alpha", &args);
         let output = Command::new(python)

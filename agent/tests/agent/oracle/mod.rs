@@ -5,7 +5,7 @@ mod questions;
 
 use std::process::Output;
 
-use crate::support::{Agent, Process, Which, eventually, fresh_ip, stdout};
+use crate::support::{Agent, Process, Which, concurrently, eventually, fresh_ip, stdout};
 
 /// The reference lists members and tags in random order, and does not know of wires.
 fn normalised(text: &str) -> Vec<String> {
@@ -269,9 +269,10 @@ fn both_force_leave_commands_declare_failed_members_as_left() {
     let args = ["-profile=local", "-join", &join];
     let mut members = ["one", "two"].map(|name| Agent::start(Which::Ours, name, &args));
     seed.wait_for_members(&[("one", "alive"), ("seed", "alive"), ("two", "alive")]);
-    for member in &mut members {
-        member.process.kill();
-    }
+    // One at a time: an isolated crash is detected sooner.
+    members[0].process.kill();
+    seed.wait_for_members(&[("one", "failed"), ("seed", "alive"), ("two", "alive")]);
+    members[1].process.kill();
     seed.wait_for_members(&[("one", "failed"), ("seed", "alive"), ("two", "failed")]);
     for (which, name) in [(Which::Ours, "one"), (Which::Reference, "two")] {
         let output = seed.run(which, "force-leave", &[name]);
@@ -309,13 +310,7 @@ fn tokens_are_asked_for_and_checked_alike() {
 
 /// What both commands make of it at the same time, for those that take a while.
 fn both<T: Send>(run: impl Fn(Which) -> T + Sync) -> [T; 2] {
-    std::thread::scope(|scope| {
-        let running = Which::BOTH.map(|which| {
-            let run = &run;
-            scope.spawn(move || run(which))
-        });
-        running.map(|thread| thread.join().unwrap())
-    })
+    concurrently(Which::BOTH, run)
 }
 
 /// Until they do: what comes back of a query depends on when.
@@ -376,7 +371,7 @@ fn agents_start_and_end_alike() {
     let skip = scratch.write("skip.json", r#"{"skip_leave_on_interrupt": true}"#);
     let tags = scratch.write("tags.json", "{}");
     let snapshot = scratch.path("snapshot");
-    for (args, signal, code) in [
+    let cases = [
         (&["-tag=a=b", "-profile=wan", "-protocol=3"][..], "INT", 0),
         (
             &["-advertise=192.0.2.1", "-role=web", "-disable-compression"],
@@ -396,7 +391,8 @@ fn agents_start_and_end_alike() {
             0,
         ),
         (&["-tags-file", &tags, "-replay", "extra"], "INT", 0),
-    ] {
+    ];
+    concurrently(cases, |(args, signal, code)| {
         let ip = fresh_ip();
         let [ours, reference] = Which::BOTH.map(|which| {
             let mut agent = Agent::start_at(which, ip, "alpha", args);
@@ -413,5 +409,5 @@ fn agents_start_and_end_alike() {
             lines
         });
         assert_eq!(ours, reference, "{args:?}");
-    }
+    });
 }

@@ -17,6 +17,9 @@ pub use serf_test_support::fresh_ip;
 /// Longest wait for anything that is expected to happen.
 const PATIENCE: Duration = Duration::from_secs(60);
 
+/// Checks of a condition back off to this, as most of them start a process.
+const LONGEST_PAUSE: Duration = Duration::from_millis(100);
+
 /// Which implementation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Which {
@@ -66,14 +69,27 @@ pub fn stderr(output: &Output) -> String {
 
 /// Tries until the check answers something; panics with the last complaint.
 pub fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T, String>) -> T {
-    let start = Instant::now();
+    let (start, mut pause) = (Instant::now(), Duration::from_millis(5));
     loop {
         match check() {
             Ok(value) => return value,
             Err(complaint) if start.elapsed() > PATIENCE => panic!("{what}: {complaint}"),
-            Err(_) => std::thread::sleep(Duration::from_millis(50)),
+            Err(_) => std::thread::sleep(pause),
         }
+        pause = LONGEST_PAUSE.min(pause * 2);
     }
+}
+
+/// Runs the cases at the same time, for those that mostly wait.
+pub fn concurrently<C: Send, T: Send, const N: usize>(
+    cases: [C; N],
+    run: impl Fn(C) -> T + Sync,
+) -> [T; N] {
+    std::thread::scope(|scope| {
+        let run = &run;
+        let running = cases.map(|case| scope.spawn(move || run(case)));
+        running.map(|thread| thread.join().unwrap())
+    })
 }
 
 /// A directory of its own, removed when dropped.
