@@ -4,6 +4,8 @@
 //! and spawns [`EventLoop::run`]. There are no `Send` bounds: the loop's future is `Send` if the
 //! runtime's types are.
 //!
+//! An adapter for a simulated network also implements [`Simulated`], and calls [`start_simulated`].
+//!
 //! To write a custom loop, use [`Driver`], which needs no timer or sockets. Without a runtime, use
 //! `serf_core::Node`.
 
@@ -15,28 +17,13 @@ use std::sync::Arc;
 use std::time::Instant as SystemInstant;
 
 use futures_lite::future;
-use serf_core::Node;
-use tracing::warn;
-
-use crate::address::Host;
-use crate::advertise;
-use crate::clock::WallClock;
-use crate::command;
-use crate::error::BindError;
-use crate::events::{self, Events};
-use crate::files::load_keyring;
-use crate::handle::{Handle, Shared};
-use crate::keeper::Keeper;
-use crate::options::{Checked, DEFAULT_PORT, Options};
-use crate::recorder::Recorder;
-use crate::reload::StoredKeys;
-use crate::seeds::SeedWatcher;
 
 pub use crate::clock::Clock;
 pub use crate::command::{Command, Commands};
 pub use crate::driver::{Driver, Io};
 pub use crate::event_loop::EventLoop;
 pub use crate::sockets::{Sockets, canonical, sendable, stream_failure};
+pub use crate::start::{Bound, Simulated, Started, start, start_simulated};
 pub use crate::streams::Task;
 pub use crate::tasks::tasks;
 pub use serf_core::{Instant, StreamId, StreamInput};
@@ -168,17 +155,6 @@ pub trait Timer {
     fn fired(&mut self) -> impl Future<Output = ()>;
 }
 
-/// A node whose event loop has not been spawned yet.
-#[derive(Debug)]
-pub struct Started<R: Runtime> {
-    /// The handle for `bind` to return.
-    pub handle: Handle,
-    /// A subscription that begins with the node's first event.
-    pub events: Events,
-    /// The loop to spawn with [`EventLoop::run`].
-    pub event_loop: EventLoop<R>,
-}
-
 /// A pending host name lookup.
 pub type Resolving = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
 
@@ -213,118 +189,4 @@ impl fmt::Debug for Resolver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Resolver")
     }
-}
-
-/// Validates the options, binds the sockets, selects the advertised address and seeds a node. The
-/// caller runs its event loop.
-///
-/// # Errors
-/// Fails if an option is invalid or a socket or file cannot be opened.
-pub async fn start<R: Runtime>(
-    runtime: R,
-    options: Options,
-    resolver: Resolver,
-) -> Result<Started<R>, BindError> {
-    let options = options.check()?;
-    let sockets = Sockets::bind(resolve_bind(&options, &resolver).await?)?;
-    let bind_addr = sockets.addr;
-    let explicit = options.advertise.as_ref();
-    let explicit = explicit.and_then(|address| address.literal(bind_addr.port()));
-    let both = sockets.udp.local_addr().is_ok_and(|addr| addr.is_ipv6());
-    let advertise_addr = advertise::choose(explicit, bind_addr, both, advertise::interfaces)?;
-    let seed = match options.seed {
-        Some(seed) => seed,
-        None => {
-            let mut seed = [0; 32];
-            getrandom::fill(&mut seed).map_err(BindError::Entropy)?;
-            seed
-        }
-    };
-    let clock = runtime.clock();
-    let identity = options.identity(advertise_addr);
-    let keys = match (options.keyring, &options.keyring_file) {
-        (None, Some(path)) => Some(load_keyring(path)?),
-        (keys, _) => keys,
-    };
-    let (asker, commands) = command::channel();
-    let saves_keyring = options.keyring_file.is_some();
-    let keyring_file = options.keyring_file;
-    let (keeper, remembered) = Keeper::open(
-        options.snapshot.as_deref(),
-        options.rejoin_after_leave,
-        keyring_file.map(|path| (StoredKeys::new(path, keys.as_ref()), asker.downgrade())),
-    )?;
-    let recorder = Recorder::open(options.record)?;
-    let make = match recorder.records() {
-        true => Node::recorded,
-        false => Node::new,
-    };
-    let mut node = make(identity, options.params, seed, clock.now()).map_err(BindError::Refused)?;
-    if options.admission.is_some() {
-        node.ask_of_newcomers();
-    }
-    if let Some(keys) = keys {
-        node = node.with_keyring(keys);
-    }
-    if saves_keyring {
-        node = node.with_saved_keyring();
-    }
-    WallClock::new().sync(&mut node, clock.now());
-    if let Some(remembered) = &remembered {
-        if let Some(cluster) = &remembered.cluster {
-            node.restore_cluster_state(cluster, clock.now());
-        }
-        node.restore(&remembered.snapshot);
-        if let Some(cursors) = &remembered.cursors {
-            node.restore_event_cursors(cursors);
-        }
-        if let Some(state) = &remembered.state
-            && let Err(error) = node.restore_state(state, clock.now())
-        {
-            warn!(%error, "starting without the saved key-value state");
-        }
-    }
-    let (publisher, subscriptions) = events::channel(options.event_capacity);
-    let (mut driver, end) = Driver::new(node, clock, publisher, keeper, recorder);
-    driver.admission = options.admission;
-    if remembered.is_some() {
-        driver.rejoin();
-    }
-    let has_admission_rule = driver.admission.is_some();
-    let (seed_names, seeds) = SeedWatcher::new(asker.downgrade(), resolver.clone());
-    let event_loop = EventLoop::new(runtime, driver, commands, seeds, sockets)?;
-    let handle = Handle::new(Shared {
-        name: options.name,
-        bind_addr,
-        advertise_addr,
-        advertise_chosen: explicit.is_none(),
-        asker,
-        subscriptions,
-        end,
-        resolver,
-        seed_names,
-        has_admission_rule,
-    });
-    Ok(Started {
-        events: handle.events(),
-        handle,
-        event_loop,
-    })
-}
-
-async fn resolve_bind(options: &Checked, resolver: &Resolver) -> Result<SocketAddr, BindError> {
-    let port = options.bind.port.unwrap_or(DEFAULT_PORT);
-    let name = match &options.bind.host {
-        Host::Ip(ip) => return Ok(SocketAddr::new(*ip, port)),
-        Host::Name(name) => name.clone(),
-    };
-    let found = resolver.resolve(name, port).await;
-    let first = found.and_then(|found| {
-        let first = found.into_iter().next();
-        first.ok_or_else(|| io::Error::other("no addresses"))
-    });
-    first.map_err(|source| BindError::Unresolved {
-        address: options.bind_text.clone(),
-        source,
-    })
 }

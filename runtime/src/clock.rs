@@ -14,6 +14,7 @@ const WALL_TOLERANCE: Duration = Duration::from_millis(2);
 pub struct Clock {
     read: fn() -> SystemInstant,
     start: SystemInstant,
+    wall: fn() -> Duration,
 }
 
 impl Clock {
@@ -27,7 +28,14 @@ impl Clock {
     #[must_use]
     pub fn reading(read: fn() -> SystemInstant) -> Self {
         let start = read();
-        Self { read, start }
+        let wall = || SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        Self { read, start, wall }
+    }
+
+    /// Takes the time since 1970 from `wall` instead of the system.
+    #[must_use]
+    pub fn with_wall(self, wall: fn() -> Duration) -> Self {
+        Self { wall, ..self }
     }
 
     /// Reads the clock.
@@ -51,7 +59,7 @@ impl Default for Clock {
     }
 }
 
-/// Keeps a node's wall time in step with the system's.
+/// Keeps a node's wall time in step with its clock's.
 #[derive(Debug)]
 pub(crate) struct WallClock {
     /// The wall time at [`Instant::ZERO`], as the node has it.
@@ -67,12 +75,12 @@ impl WallClock {
         }
     }
 
-    pub(crate) fn sync(&mut self, node: &mut Node, now: Instant) {
+    pub(crate) fn sync(&mut self, node: &mut Node, clock: &Clock, now: Instant) {
         if now < self.next_check {
             return;
         }
         self.next_check = now + WALL_INTERVAL;
-        let wall = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let wall = (clock.wall)();
         let origin = wall.saturating_sub(now.since(Instant::ZERO));
         if origin.abs_diff(self.origin) > WALL_TOLERANCE {
             self.origin = origin;

@@ -174,7 +174,7 @@ impl Driver {
     pub fn wake(&mut self) {
         self.now = self.clock.now();
         self.counters.wakes += 1;
-        self.wall.sync(&mut self.node, self.now);
+        self.wall.sync(&mut self.node, &self.clock, self.now);
         if self.messages_paused {
             self.limit_messages();
         }
@@ -383,7 +383,10 @@ impl Driver {
             _ => {}
         }
         self.states.note(event, &self.node);
-        self.keeper.event(event, &self.node);
+        if let Some((changes, failure)) = self.keeper.event(event, &self.node) {
+            let failure = failure.as_deref();
+            self.node.keyring_saved(changes, failure, self.now);
+        }
     }
 
     /// Waits up to two seconds for pending file writes. Call this after closing the sockets.
@@ -397,6 +400,7 @@ impl Driver {
         let patience = async {
             let _ = blocking::unblock(move || done.recv_timeout(FILES)).await;
         };
+        // Inline writes are done at the first poll, so they start no thread here.
         or(files, patience).await;
         drop(working);
     }

@@ -14,9 +14,8 @@ use tracing::debug;
 use crate::adapter::{Datagrams, Runtime, Timer};
 use crate::command::{Command, Commands};
 use crate::driver::{Driver, Io};
-use crate::error::BindError;
 use crate::seeds::SeedWatcher;
-use crate::sockets::{Sockets, sendable};
+use crate::sockets::sendable;
 use crate::streams::{Input, Streams};
 use crate::tasks::Counted;
 
@@ -51,6 +50,14 @@ pub struct EventLoop<R: Runtime> {
     driver: Driver,
 }
 
+/// A node's sockets, registered with its runtime.
+pub(crate) struct Endpoint<R: Runtime> {
+    pub(crate) datagrams: R::Datagrams,
+    pub(crate) listener: R::Listener,
+    /// The local address of the datagram socket, which determines its address family.
+    pub(crate) bound: SocketAddr,
+}
+
 /// What ended a wait.
 enum Woken<S> {
     Socket(io::Result<()>),
@@ -65,22 +72,12 @@ impl<R: Runtime> EventLoop<R> {
         driver: Driver,
         commands: Commands,
         seeds: SeedWatcher,
-        sockets: Sockets,
-    ) -> Result<Self, BindError> {
-        let failed = |protocol| {
-            move |source| BindError::Socket {
-                protocol,
-                addr: sockets.addr,
-                source,
-            }
-        };
-        let bound = sockets.udp.local_addr().map_err(failed("UDP"))?;
-        let datagrams = runtime.datagrams(sockets.udp).map_err(failed("UDP"))?;
-        let listener = runtime.listener(sockets.tcp).map_err(failed("TCP"))?;
-        Ok(Self {
-            datagrams,
-            bound,
-            streams: Streams::new(runtime.clone(), listener, driver.params()),
+        endpoint: Endpoint<R>,
+    ) -> Self {
+        Self {
+            datagrams: endpoint.datagrams,
+            bound: endpoint.bound,
+            streams: Streams::new(runtime.clone(), endpoint.listener, driver.params()),
             timer: runtime.timer(),
             runtime,
             commands,
@@ -89,7 +86,7 @@ impl<R: Runtime> EventLoop<R> {
             output: Vec::new(),
             _counted: Counted::new(),
             driver,
-        })
+        }
     }
 
     /// Runs the node until it leaves, is shut down, or its last handle is dropped.

@@ -15,6 +15,7 @@ use crate::error::{AnswerError, CallError, SendError, Stopped};
 use crate::events::{Events, Subscriptions};
 use crate::query::Answers;
 use crate::seeds::SeedNames;
+use crate::start::Machine;
 use crate::stats::Stats;
 use crate::view::View;
 
@@ -33,6 +34,7 @@ pub struct Handle {
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) name: Name,
+    pub(crate) machine: Machine,
     pub(crate) bind_addr: SocketAddr,
     pub(crate) advertise_addr: SocketAddr,
     /// Nobody has asked for that address by name.

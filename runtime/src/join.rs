@@ -7,7 +7,6 @@ use serf_core::{Outcome, StreamFailure};
 use tracing::warn;
 
 use crate::address::{Address, Host};
-use crate::advertise;
 use crate::command::{Call, Kind, first};
 use crate::error::{CallError, JoinError, SeedFailure, SeedFailureReason, Stopped};
 use crate::handle::Handle;
@@ -225,7 +224,7 @@ impl Handle {
             return Vec::new();
         }
         // If they cannot be read, nothing is taken out.
-        let Ok(own) = advertise::interfaces() else {
+        let Ok(own) = self.shared.machine.interfaces() else {
             return Vec::new();
         };
         let elsewhere = |(addr, _): &mut (SocketAddr, String)| {

@@ -1,7 +1,7 @@
 //! What a node leaves on disk while it runs: its snapshot, its state and its keys.
 //!
 //! Nothing here blocks: the snapshot has a thread of its own, and keys change seldom enough for a
-//! thread each time.
+//! thread each time. Only a simulation writes [inline](Writing::Inline).
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use tracing::{error, warn};
 
 use crate::command::{Kind, WeakAsker};
 use crate::files::{
-    FileError, SnapshotStatus, SnapshotWriter, StateFile, save_cursors, take_cursors,
+    FileError, SnapshotStatus, SnapshotWriter, StateFile, Writing, save_cursors, take_cursors,
 };
 use crate::reload::StoredKeys;
 
@@ -29,7 +29,11 @@ const CLOCKS: Duration = Duration::from_millis(500);
 pub(crate) struct Keeper {
     snapshot: Option<Snapshot>,
     keyring: Option<KeyringFile>,
+    writing: Writing,
 }
+
+/// The number of changes that a saved keyring includes, and why saving failed, if it did.
+type KeyringSaved = (u64, Option<String>);
 
 /// What a node knew before its restart.
 #[derive(Debug)]
@@ -75,6 +79,7 @@ impl Keeper {
         snapshot: Option<&Path>,
         rejoin_after_leave: bool,
         keyring: Option<(StoredKeys, WeakAsker)>,
+        writing: Writing,
     ) -> Result<(Self, Option<Remembered>), FileError> {
         let keyring = keyring.map(|(stored, asker)| {
             let (writers, written) = async_channel::bounded(1);
@@ -89,12 +94,20 @@ impl Keeper {
         });
         let Some(path) = snapshot else {
             let snapshot = None;
-            return Ok((Self { snapshot, keyring }, None));
+            return Ok((
+                Self {
+                    snapshot,
+                    keyring,
+                    writing,
+                },
+                None,
+            ));
         };
-        let (writer, recovered) = SnapshotWriter::open(path, rejoin_after_leave)?;
+        let (writer, recovered) =
+            SnapshotWriter::open_with(writing, path.to_owned(), rejoin_after_leave)?;
         report_skipped(path, &recovered);
-        let (state, before) = StateFile::beside(path).unzip();
-        let (cluster, cluster_before) = StateFile::beside(path).unzip();
+        let (state, before) = StateFile::beside(path, writing).unzip();
+        let (cluster, cluster_before) = StateFile::beside(path, writing).unzip();
         let snapshot = Snapshot {
             path: path.to_owned(),
             writer,
@@ -114,17 +127,26 @@ impl Keeper {
             state: before.flatten(),
             cluster: cluster_before.flatten(),
         };
-        Ok((Self { snapshot, keyring }, Some(remembered)))
+        Ok((
+            Self {
+                snapshot,
+                keyring,
+                writing,
+            },
+            Some(remembered),
+        ))
     }
 
-    /// Something happened to the node.
-    pub(crate) fn event(&mut self, event: &Event, node: &Node) {
-        if *event == Event::KeyringChanged {
-            self.save_keyring(node);
-        }
+    /// Records an event. Returns the outcome of saving the keyring inline; a thread sends a command
+    /// instead.
+    pub(crate) fn event(&mut self, event: &Event, node: &Node) -> Option<KeyringSaved> {
         if let Some(snapshot) = &mut self.snapshot {
             snapshot.recorder.event(event, &mut snapshot.records);
             snapshot.write();
+        }
+        match event {
+            Event::KeyringChanged => self.save_keyring(node),
+            _ => None,
         }
     }
 
@@ -171,8 +193,10 @@ impl Keeper {
             }
             let status = snapshot.writer.close().await;
             if let Some(cursors) = snapshot.recorder.cursors(node)
-                && let Err(error) =
-                    blocking::unblock(move || save_cursors(&snapshot.path, &cursors)).await
+                && let Err(error) = self
+                    .writing
+                    .run(move || save_cursors(&snapshot.path, &cursors))
+                    .await
             {
                 warn!("{error}; the next run will resume from the snapshot's event clock");
             }
@@ -200,12 +224,10 @@ impl Keeper {
         }
     }
 
-    fn save_keyring(&self, node: &Node) {
-        let (Some(file), Some(keys)) = (&self.keyring, node.keyring()) else {
-            return;
-        };
+    fn save_keyring(&self, node: &Node) -> Option<KeyringSaved> {
+        let (file, keys) = (self.keyring.as_ref()?, node.keyring()?);
         if file.loaded == Some(node.keyring_changes()) {
-            return;
+            return None;
         }
         // A panic could leave nothing half done here.
         let mut latest = file.latest.lock().unwrap_or_else(PoisonError::into_inner);
@@ -213,14 +235,11 @@ impl Keeper {
         drop(latest);
         let latest = Arc::clone(&file.latest);
         let (writing, writer) = (Arc::clone(&file.writing), file.writers.clone());
-        let asker = file.asker.clone();
         let save = move || {
             let mut stored = writing.lock().unwrap_or_else(PoisonError::into_inner);
             let next = latest.lock().unwrap_or_else(PoisonError::into_inner).take();
             // Otherwise the thread before has written these keys, too.
-            let Some((keys, changes)) = next else {
-                return;
-            };
+            let (keys, changes) = next?;
             let failure = stored.save(&keys).err().map(|error| {
                 error!(%error, "the keys changed, but not in the file");
                 // The first words are those of the reference system, as scripts may look for them.
@@ -228,12 +247,22 @@ impl Keeper {
                 format!("Failed to write keyring file: {}: {reason}", path.display())
             });
             drop((stored, writer));
-            asker.tell_blocking(Kind::KeyringSaved(changes, failure));
+            Some((changes, failure))
+        };
+        if self.writing == Writing::Inline {
+            return save();
+        }
+        let asker = file.asker.clone();
+        let save = move || {
+            if let Some((changes, failure)) = save() {
+                asker.tell_blocking(Kind::KeyringSaved(changes, failure));
+            }
         };
         let thread = thread::Builder::new().name("serf-keyring".to_owned());
         if let Err(error) = thread.spawn(save) {
             error!(%error, "no thread to save the keys");
         }
+        None
     }
 }
 
@@ -280,7 +309,7 @@ mod tests {
         let keys = Keyring::new(Key::new(&[1; 32]).unwrap());
         let (asker, _commands) = command::channel();
         let file = Some((StoredKeys::new(path.clone(), None), asker.downgrade()));
-        let (mut keeper, _) = Keeper::open(None, false, file).unwrap();
+        let (mut keeper, _) = Keeper::open(None, false, file, Writing::Background).unwrap();
         let node = node(&keys);
         keeper.event(&Event::KeyringChanged, &node);
         block_on(keeper.close(&node));
@@ -296,7 +325,7 @@ mod tests {
         node.set_keyring(other, Instant::ZERO);
         let (asker, mut commands) = command::channel();
         let file = Some((StoredKeys::new(path, None), asker.downgrade()));
-        let (mut keeper, _) = Keeper::open(None, false, file).unwrap();
+        let (mut keeper, _) = Keeper::open(None, false, file, Writing::Background).unwrap();
         keeper.event(&Event::KeyringChanged, &node);
         let Some(Command(Kind::KeyringSaved(1, Some(why)))) = block_on(commands.next()) else {
             panic!("it failed after the first change");

@@ -7,6 +7,7 @@
 //! # Source layout
 //!
 //! - [`adapter`]: the traits that a runtime implements
+//! - `start`: assembles a node from its options, sockets and files
 //! - `event_loop`, `streams`, `tasks`: the loop, one task per stream, and task tracking for
 //!   shutdown
 //! - `driver`: one loop iteration, with pending calls, subscribers, the clock and logging
@@ -45,6 +46,7 @@ mod reload;
 mod seeds;
 mod sends;
 mod sockets;
+mod start;
 mod state;
 mod stats;
 mod streams;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serf_core::{Instant, Node};
 use tracing::warn;
 
-use crate::files::{FileError, JournalLimits, JournalWriter, Lost};
+use crate::files::{FileError, JournalLimits, JournalWriter, Lost, Writing};
 
 /// How much is collected before it is handed on.
 const PIECE: usize = 16 * 1024;
@@ -32,11 +32,14 @@ struct Recording {
 }
 
 impl Recorder {
-    pub(crate) fn open(record: Option<(PathBuf, JournalLimits)>) -> Result<Self, FileError> {
+    pub(crate) fn open(
+        record: Option<(PathBuf, JournalLimits)>,
+        writing: Writing,
+    ) -> Result<Self, FileError> {
         let Some((path, limits)) = record else {
             return Ok(Self(None));
         };
-        let writer = JournalWriter::open(&path, limits)?;
+        let writer = JournalWriter::open(&path, limits, writing)?;
         Ok(Self(Some(Recording {
             writer,
             file_bytes: limits.file_bytes,
@@ -131,7 +134,7 @@ mod tests {
             files: 1000,
         };
         let record = Some((place.path().join("journal"), limits));
-        let mut recorder = Recorder::open(record).unwrap();
+        let mut recorder = Recorder::open(record, Writing::Background).unwrap();
         let identity = Identity::new(Name::new("a").unwrap(), ([127, 0, 0, 1], 1).into());
         let params = Params::new(Config::local()).unwrap();
         let mut now = Instant::ZERO;

@@ -2,13 +2,13 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::PathBuf;
-use std::sync::PoisonError;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serf_core::keyring::{Key, Keyring};
 
 use crate::command::Kind;
 use crate::error::Stopped;
-use crate::files::{FileError, load_keyring, save_keyring};
+use crate::files::{FileError, Writing, load_keyring, save_keyring};
 use crate::handle::Handle;
 
 /// Why [`Handle::reload_keyring`] failed. The node keeps its keys.
@@ -36,10 +36,17 @@ impl Handle {
         let Some(stored) = self.shared.asker.ask(Kind::StoredKeys).await? else {
             return Ok(false);
         };
+        if self.shared.machine.writing() == Writing::Inline {
+            let Some(keys) = lock(&stored).load_if_changed()? else {
+                return Ok(false);
+            };
+            self.shared.asker.tell(Kind::KeyringLoaded(keys)).await?;
+            return Ok(true);
+        }
         let asker = self.shared.asker.downgrade();
         // The thread hands over the keys, so that dropping this future cannot lose a change.
         let reload = move || {
-            let mut stored = stored.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut stored = lock(&stored);
             let Some(keys) = stored.load_if_changed()? else {
                 return Ok(false);
             };
@@ -78,6 +85,10 @@ impl StoredKeys {
         let before = self.hash.replace(hash(&self.hasher, &keys));
         Ok((before != self.hash).then_some(keys))
     }
+}
+
+fn lock(stored: &Mutex<StoredKeys>) -> MutexGuard<'_, StoredKeys> {
+    stored.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn hash(hasher: &RandomState, keys: &Keyring) -> u64 {

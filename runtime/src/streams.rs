@@ -1,6 +1,6 @@
 //! Streams: one task each, which copies bytes between its socket and the loop.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::future::pending;
 use std::io;
@@ -52,8 +52,8 @@ pub(crate) struct Streams<R: Runtime> {
     tasks: Tasks<R>,
     /// Until [`listen`](Self::listen).
     listener: Option<R::Listener>,
-    /// Those that the node has not closed.
-    open: HashMap<StreamId, Open>,
+    /// Those that the node has not closed. Ordered, because dropping one wakes its task.
+    open: BTreeMap<StreamId, Open>,
     inputs: Pin<Box<Receiver<Input<R::Stream>>>>,
     /// Tasks beyond which no more connections are taken. Those that write out their last bytes
     /// no longer count for the node, but do here.
@@ -79,7 +79,7 @@ impl<R: Runtime> Streams<R> {
         Self {
             tasks: Tasks::new(runtime, sender),
             listener: Some(listener),
-            open: HashMap::new(),
+            open: BTreeMap::new(),
             inputs: Box::pin(inputs),
             max_tasks: 2 * params.max_inbound_streams,
             max_written: 2 * params.max_stream_message,

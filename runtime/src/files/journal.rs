@@ -3,13 +3,13 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::thread;
 
 use tracing::error;
 
 use super::replace::with_suffix;
-use super::{FileError, Subject};
+use super::{FileError, Subject, Writing};
 
 const WHAT: &str = "journal";
 
@@ -48,7 +48,7 @@ pub(crate) enum Lost {
     Failed,
 }
 
-/// What the thread is to do.
+/// What is to be written.
 #[derive(Debug)]
 enum Piece {
     Append(Vec<u8>),
@@ -56,12 +56,18 @@ enum Piece {
     Next,
 }
 
-/// Appends to a journal, on a thread of its own.
+/// Appends to a journal.
 #[derive(Debug)]
-pub(crate) struct JournalWriter {
-    pieces: SyncSender<Piece>,
-    /// Closed when the thread has ended.
-    ended: async_channel::Receiver<()>,
+pub(crate) struct JournalWriter(Sink);
+
+#[derive(Debug)]
+enum Sink {
+    Thread {
+        pieces: SyncSender<Piece>,
+        /// Closed when the thread has ended.
+        ended: async_channel::Receiver<()>,
+    },
+    Inline(Files),
 }
 
 impl JournalWriter {
@@ -69,15 +75,25 @@ impl JournalWriter {
     ///
     /// # Errors
     /// The system's.
-    pub(crate) fn open(path: &Path, limits: JournalLimits) -> Result<Self, FileError> {
+    pub(crate) fn open(
+        path: &Path,
+        limits: JournalLimits,
+        writing: Writing,
+    ) -> Result<Self, FileError> {
         let subject = Subject { what: WHAT, path };
-        let file = begin(path, limits.files).map_err(|error| subject.error("open", error))?;
+        let mut files = Files {
+            current: begin(path, limits.files).map_err(|error| subject.error("open", error))?,
+            path: path.to_owned(),
+            kept: limits.files,
+        };
+        if writing == Writing::Inline {
+            return Ok(Self(Sink::Inline(files)));
+        }
         let (pieces, queue) = sync_channel(QUEUE);
         let (running, ended) = async_channel::bounded(1);
-        let path = path.to_owned();
         let write = move || {
-            if let Err(error) = write(file, &queue, &path, limits.files) {
-                error!(%error, path = %path.display(), "recording stopped: cannot write the journal");
+            if queue.iter().all(|piece| files.write(piece).is_ok()) {
+                files.close();
             }
             drop(running);
         };
@@ -85,44 +101,74 @@ impl JournalWriter {
             .name("serf-journal".to_owned())
             .spawn(write)
             .map_err(|error| subject.error("start a thread for", error))?;
-        Ok(Self { pieces, ended })
+        Ok(Self(Sink::Thread { pieces, ended }))
     }
 
-    /// Appends bytes. Never waits.
-    pub(crate) fn append(&self, bytes: Vec<u8>) -> Result<(), Lost> {
+    /// Appends bytes. Never waits for the thread.
+    pub(crate) fn append(&mut self, bytes: Vec<u8>) -> Result<(), Lost> {
         self.send(Piece::Append(bytes))
     }
 
-    /// Goes on in a new file. Never waits.
-    pub(crate) fn next_file(&self) -> Result<(), Lost> {
+    /// Goes on in a new file. Never waits for the thread.
+    pub(crate) fn next_file(&mut self) -> Result<(), Lost> {
         self.send(Piece::Next)
     }
 
-    fn send(&self, piece: Piece) -> Result<(), Lost> {
-        self.pieces.try_send(piece).map_err(|error| match error {
-            TrySendError::Full(_) => Lost::Slow,
-            TrySendError::Disconnected(_) => Lost::Failed,
-        })
+    fn send(&mut self, piece: Piece) -> Result<(), Lost> {
+        match &mut self.0 {
+            Sink::Thread { pieces, .. } => pieces.try_send(piece).map_err(|error| match error {
+                TrySendError::Full(_) => Lost::Slow,
+                TrySendError::Disconnected(_) => Lost::Failed,
+            }),
+            Sink::Inline(files) => files.write(piece),
+        }
     }
 
     /// Waits until all is on the disk, or has failed to get there.
     pub(crate) async fn close(self) {
-        drop(self.pieces);
-        // Nothing is ever sent: this is the end of the thread.
-        let _ = self.ended.recv().await;
+        match self.0 {
+            Sink::Thread { pieces, ended } => {
+                drop(pieces);
+                // Nothing is ever sent: this is the end of the thread.
+                let _ = ended.recv().await;
+            }
+            Sink::Inline(files) => files.close(),
+        }
     }
 }
 
-fn write(mut file: File, queue: &Receiver<Piece>, path: &Path, files: u32) -> io::Result<()> {
-    for piece in queue {
-        match piece {
-            Piece::Append(bytes) => file.write_all(&bytes)?,
-            Piece::Next => file = begin(path, files)?,
+/// The files of a journal. Failures are logged here.
+#[derive(Debug)]
+struct Files {
+    current: File,
+    path: PathBuf,
+    kept: u32,
+}
+
+impl Files {
+    fn write(&mut self, piece: Piece) -> Result<(), Lost> {
+        let written = match piece {
+            Piece::Append(bytes) => self.current.write_all(&bytes),
+            Piece::Next => begin(&self.path, self.kept).map(|next| self.current = next),
+        };
+        written.map_err(|error| {
+            self.report(&error);
+            Lost::Failed
+        })
+    }
+
+    fn close(self) {
+        let synced = self.current.metadata().and_then(|it| match it.is_file() {
+            true => self.current.sync_all(),
+            false => Ok(()),
+        });
+        if let Err(error) = synced {
+            self.report(&error);
         }
     }
-    match file.metadata()?.is_file() {
-        true => file.sync_all(),
-        false => Ok(()),
+
+    fn report(&self, error: &io::Error) {
+        error!(%error, path = %self.path.display(), "recording stopped: cannot write the journal");
     }
 }
 

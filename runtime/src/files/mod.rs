@@ -34,6 +34,26 @@ pub use text::{NotJson, explain, json_text};
 /// that is allowed to be much larger than usual.
 const MAX_SIZE: u64 = 8 * 1024 * 1024;
 
+/// Where a running node does its file I/O.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Writing {
+    /// On threads, so that the disk never blocks the event loop.
+    #[default]
+    Background,
+    /// On the caller's thread, so that a simulation does not depend on the disk's speed.
+    Inline,
+}
+
+impl Writing {
+    /// Runs blocking file I/O.
+    pub(crate) async fn run<T: Send + 'static>(self, io: impl FnOnce() -> T + Send + 'static) -> T {
+        match self {
+            Self::Background => blocking::unblock(io).await,
+            Self::Inline => io(),
+        }
+    }
+}
+
 /// A file that could not be read or written.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {action} {what} '{}': {reason}", path.display())]

@@ -13,7 +13,7 @@ use serf_core::snapshot::{Record, Recovered, Replay};
 
 use self::log::{Log, Pace};
 use super::replace::{target, with_suffix};
-use super::{FileError, Subject};
+use super::{FileError, Subject, Writing};
 
 const WHAT: &str = "snapshot";
 
@@ -32,10 +32,18 @@ const QUEUE: usize = 131_072;
 /// [`status`](Self::status), and the writer tries to rewrite the whole file every 30 seconds.
 #[derive(Debug)]
 pub struct SnapshotWriter {
-    records: queue::Sender<Record>,
+    sink: Sink,
     status: SharedStatus,
-    /// Closed when the thread has ended.
-    ended: async_channel::Receiver<()>,
+}
+
+#[derive(Debug)]
+enum Sink {
+    Thread {
+        records: queue::Sender<Record>,
+        /// Closed when the thread has ended.
+        ended: async_channel::Receiver<()>,
+    },
+    Inline(Box<Mutex<Log>>),
 }
 
 /// The status of a [`SnapshotWriter`].
@@ -71,11 +79,24 @@ impl SnapshotWriter {
         path: impl Into<PathBuf>,
         rejoin_after_leave: bool,
     ) -> Result<(Self, Recovered), FileError> {
-        Self::open_at(Pace::default(), path.into(), rejoin_after_leave)
+        Self::open_with(Writing::Background, path.into(), rejoin_after_leave)
+    }
+
+    pub(crate) fn open_with(
+        writing: Writing,
+        path: PathBuf,
+        rejoin_after_leave: bool,
+    ) -> Result<(Self, Recovered), FileError> {
+        let pace = match writing {
+            Writing::Background => Pace::default(),
+            Writing::Inline => Pace::AT_ONCE,
+        };
+        Self::open_at(pace, writing, path, rejoin_after_leave)
     }
 
     fn open_at(
         pace: Pace,
+        writing: Writing,
         path: PathBuf,
         rejoin_after_leave: bool,
     ) -> Result<(Self, Recovered), FileError> {
@@ -97,8 +118,6 @@ impl SnapshotWriter {
         }
 
         let status = SharedStatus::default();
-        let (records, queue) = queue::bounded(QUEUE);
-        let (running, ended) = async_channel::bounded(1);
         let log = Log::new(
             path.clone(),
             file,
@@ -107,27 +126,29 @@ impl SnapshotWriter {
             pace,
             Arc::clone(&status),
         );
-        thread::Builder::new()
-            .name("serf-snapshot".to_owned())
-            .spawn(move || {
-                log.run(&queue);
-                drop(running);
-            })
-            .map_err(|error| subject.error("start a thread for", error))?;
-        let writer = Self {
-            records,
-            status,
-            ended,
+        let sink = match writing {
+            Writing::Background => {
+                spawn(log).map_err(|error| subject.error("start a thread for", error))?
+            }
+            Writing::Inline => Sink::Inline(Box::new(Mutex::new(log))),
         };
-        Ok((writer, recovered))
+        Ok((Self { sink, status }, recovered))
     }
 
     /// Appends a record. Never waits: if the queue is full, the record is dropped and counted.
     ///
     /// After [`Record::Leave`] only clocks are recorded.
     pub fn append(&self, record: Record) {
-        if !self.records.try_send(record) {
-            lock(&self.status).dropped += 1;
+        match &self.sink {
+            Sink::Thread { records, .. } => {
+                if !records.try_send(record) {
+                    lock(&self.status).dropped += 1;
+                }
+            }
+            Sink::Inline(log) => {
+                let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
+                log.write_through(&record);
+            }
         }
     }
 
@@ -142,18 +163,36 @@ impl SnapshotWriter {
     /// There is no timeout, so drop the future to stop waiting for a hung disk. Dropping the writer
     /// flushes in the background.
     pub async fn close(self) -> SnapshotStatus {
-        drop(self.records);
-        // Nothing is ever sent: this is the end of the thread.
-        let _ = self.ended.recv().await;
+        match self.sink {
+            Sink::Thread { records, ended } => {
+                drop(records);
+                // Nothing is ever sent: this is the end of the thread.
+                let _ = ended.recv().await;
+            }
+            Sink::Inline(log) => log
+                .into_inner()
+                .unwrap_or_else(PoisonError::into_inner)
+                .end(),
+        }
         lock(&self.status).clone()
     }
 
     /// The blocking version of [`close`](Self::close).
     pub fn close_blocking(self) -> SnapshotStatus {
-        drop(self.records);
-        let _ = self.ended.recv_blocking();
-        lock(&self.status).clone()
+        futures_lite::future::block_on(self.close())
     }
+}
+
+fn spawn(log: Log) -> io::Result<Sink> {
+    let (records, queue) = queue::bounded(QUEUE);
+    let (running, ended) = async_channel::bounded(1);
+    thread::Builder::new()
+        .name("serf-snapshot".to_owned())
+        .spawn(move || {
+            log.run(&queue);
+            drop(running);
+        })?;
+    Ok(Sink::Thread { records, ended })
 }
 
 fn open_file(path: &Path) -> io::Result<File> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::{io, thread};
 
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ use serf_core::{ClusterState, LamportTime, NodeState};
 use tracing::{error, warn};
 
 use super::replace::{load_if_there, save, with_suffix};
-use super::{FileError, FileErrorReason, Subject, parse};
+use super::{FileError, FileErrorReason, Subject, Writing, parse};
 
 const WHAT: &str = "state file";
 
@@ -31,10 +31,11 @@ pub(crate) trait Stored: Sized + Send + Sync + 'static {
     fn decode(bytes: &[u8]) -> Result<Self, FileErrorReason>;
 }
 
-/// Writes a node's state whenever it has changed, on a thread of its own.
+/// Writes a node's state whenever it has changed.
 #[derive(Debug)]
 pub(crate) struct StateFile<T> {
     path: PathBuf,
+    writing: Writing,
     /// What was written last, or is about to be.
     latest: Option<Arc<T>>,
     /// None before there is anything to write.
@@ -43,7 +44,7 @@ pub(crate) struct StateFile<T> {
 
 impl<T: Stored> StateFile<T> {
     /// The one that goes with a snapshot, and what is in it. None goes with a device such as `/dev/null`.
-    pub(crate) fn beside(snapshot: &Path) -> Option<(Self, Option<T>)> {
+    pub(crate) fn beside(snapshot: &Path, writing: Writing) -> Option<(Self, Option<T>)> {
         if !snapshot.is_file() {
             return None;
         }
@@ -54,6 +55,7 @@ impl<T: Stored> StateFile<T> {
         });
         let file = Self {
             path,
+            writing,
             latest: None,
             writer: None,
         };
@@ -70,9 +72,13 @@ impl<T: Stored> StateFile<T> {
         if known.is_some_and(|known| Arc::ptr_eq(known, &state)) {
             return;
         }
-        let (writer, _) = self.writer.get_or_insert_with(|| begin(self.path.clone()));
-        if let Err(TrySendError::Full(_)) = writer.try_send(Arc::clone(&state)) {
-            return;
+        if self.writing == Writing::Inline {
+            write_all(&self.path, [Arc::clone(&state)]);
+        } else {
+            let (writer, _) = self.writer.get_or_insert_with(|| begin(self.path.clone()));
+            if let Err(TrySendError::Full(_)) = writer.try_send(Arc::clone(&state)) {
+                return;
+            }
         }
         self.latest = Some(state);
     }
@@ -89,10 +95,9 @@ impl<T: Stored> StateFile<T> {
             let _ = ended.recv().await;
         }
         if let Some(state) = missing {
-            let (writer, ended) = begin(self.path);
-            let _ = writer.try_send(state);
-            drop(writer);
-            let _ = ended.recv().await;
+            self.writing
+                .run(move || write_all(&self.path, [state]))
+                .await;
         }
     }
 }
@@ -101,7 +106,7 @@ fn begin<T: Stored>(path: PathBuf) -> (SyncSender<Arc<T>>, async_channel::Receiv
     let (writer, states) = sync_channel(1);
     let (running, ended) = async_channel::bounded(1);
     let write = move || {
-        write_all(&path, &states);
+        write_all(&path, states);
         drop(running);
     };
     let thread = thread::Builder::new().name("serf-state".to_owned());
@@ -111,9 +116,9 @@ fn begin<T: Stored>(path: PathBuf) -> (SyncSender<Arc<T>>, async_channel::Receiv
     (writer, ended)
 }
 
-fn write_all<T: Stored>(path: &Path, states: &Receiver<Arc<T>>) {
+fn write_all<T: Stored>(path: &Path, states: impl IntoIterator<Item = Arc<T>>) {
     let mut failing = false;
-    while let Ok(state) = states.recv() {
+    for state in states {
         match save(Subject { what: WHAT, path }, &state.encode()) {
             Ok(()) => failing = false,
             // Once is enough: it is tried again with each change.
@@ -190,10 +195,10 @@ mod tests {
     fn the_last_state_is_in_the_file_after_the_end() {
         let place = tempfile::tempdir().unwrap();
         let snapshot = place.path().join("snapshot");
-        assert!(StateFile::beside(&snapshot).is_none());
-        assert!(StateFile::beside(Path::new("/dev/null")).is_none());
+        assert!(StateFile::beside(&snapshot, Writing::Background).is_none());
+        assert!(StateFile::beside(Path::new("/dev/null"), Writing::Background).is_none());
         std::fs::write(&snapshot, "").unwrap();
-        let (mut file, before) = StateFile::beside(&snapshot).unwrap();
+        let (mut file, before) = StateFile::beside(&snapshot, Writing::Background).unwrap();
         assert_eq!(before, None);
         let last = state(&[("max", "1\n\"2\"", 7), ("min", "", 3)]);
         for n in 0..100 {
@@ -201,7 +206,7 @@ mod tests {
         }
         file.keep(Some(Arc::clone(&last)));
         block_on(file.close(Some(Arc::clone(&last))));
-        let (_, read) = StateFile::beside(&snapshot).unwrap();
+        let (_, read) = StateFile::beside(&snapshot, Writing::Background).unwrap();
         assert_eq!(read.as_ref(), Some(&*last));
     }
 
@@ -211,6 +216,9 @@ mod tests {
         let snapshot = place.path().join("snapshot");
         std::fs::write(&snapshot, "").unwrap();
         std::fs::write(place.path().join("snapshot.state"), "{\"max\": 1}").unwrap();
-        assert_eq!(StateFile::beside(&snapshot).unwrap().1, None);
+        assert_eq!(
+            StateFile::beside(&snapshot, Writing::Background).unwrap().1,
+            None
+        );
     }
 }

@@ -27,6 +27,13 @@ pub(super) struct Pace {
     pub(super) retry: Duration,
 }
 
+impl Pace {
+    pub(super) const AT_ONCE: Self = Self {
+        flush: Duration::ZERO,
+        retry: Duration::ZERO,
+    };
+}
+
 impl Default for Pace {
     fn default() -> Self {
         Self {
@@ -101,6 +108,15 @@ impl Log {
             self.replace_if_due();
         }
         self.end();
+    }
+
+    /// Puts one record in the file before it returns.
+    pub(super) fn write_through(&mut self, record: &Record) {
+        self.append(record);
+        if !self.buffer.is_empty() {
+            self.flush();
+        }
+        self.replace_if_due();
     }
 
     fn receive(&self, records: &Receiver<Record>) -> Result<Record, RecvTimeoutError> {
@@ -215,7 +231,7 @@ impl Log {
     }
 
     /// Brings to the disk what can be brought there.
-    fn end(mut self) {
+    pub(super) fn end(mut self) {
         if !self.buffer.is_empty() {
             self.flush();
         }

@@ -1,18 +1,12 @@
 //! The writer with real files, and with a disk that is full.
 
 use std::path::Path;
-use std::time::Duration;
 
 use serf_core::Name;
 use serf_core::snapshot::State;
 use tempfile::TempDir;
 
 use super::*;
-
-const AT_ONCE: Pace = Pace {
-    flush: Duration::ZERO,
-    retry: Duration::ZERO,
-};
 
 fn scratch() -> (TempDir, PathBuf) {
     let dir = tempfile::tempdir().unwrap();
@@ -177,7 +171,7 @@ fn run_on_a_full_disk(path: &Path, records: &[Record]) -> SnapshotStatus {
         full,
         true,
         &recovered,
-        AT_ONCE,
+        Pace::AT_ONCE,
         Arc::clone(&status),
     );
     let (send, receive) = queue::bounded(records.len());
@@ -223,7 +217,8 @@ fn a_disk_that_stays_full_is_reported() {
 fn a_device_is_written_but_never_read_or_replaced() {
     let (dir, path) = scratch();
     std::os::unix::fs::symlink("/dev/full", &path).unwrap();
-    let (writer, recovered) = SnapshotWriter::open_at(AT_ONCE, path.clone(), false).unwrap();
+    let (writer, recovered) =
+        SnapshotWriter::open_at(Pace::AT_ONCE, Writing::Background, path.clone(), false).unwrap();
     assert_eq!(recovered.state, State::new(false));
     writer.append(alive("a"));
     let status = writer.close_blocking();
@@ -238,9 +233,11 @@ fn a_device_is_written_but_never_read_or_replaced() {
 fn stuck(queue: usize) -> (SnapshotWriter, queue::Receiver<Record>) {
     let (records, nobody_reads) = queue::bounded(queue);
     let writer = SnapshotWriter {
-        records,
+        sink: Sink::Thread {
+            records,
+            ended: async_channel::bounded(1).1,
+        },
         status: SharedStatus::default(),
-        ended: async_channel::bounded(1).1,
     };
     (writer, nobody_reads)
 }
