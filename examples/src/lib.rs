@@ -2,8 +2,9 @@
 //!
 //! - [`chat`]: people talk by user events.
 //! - [`cache`]: a sharded cache that follows the membership.
+//! - [`service`]: a replicated service on tokio, which is tested in a simulation.
 //!
-//! Each is there as `chat-tokio`, `chat-smol`, `chat-glommio` and so on, and they mix in one
+//! The first two are there as `chat-tokio`, `chat-smol`, `chat-glommio` and so on, and they mix in one
 //! cluster. `std-threads` is a member that uses no runtime, only `serf-core` and the standard
 //! library; `placement-glommio` shows where nodes can live with one thread per core.
 //!
@@ -16,6 +17,7 @@
 
 pub mod cache;
 pub mod chat;
+pub mod service;
 
 use std::fmt;
 use std::io::{BufRead as _, Write as _};

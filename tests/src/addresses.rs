@@ -2,14 +2,10 @@
 
 #![allow(missing_docs, reason = "the names of the tests say it")]
 
-use std::net::UdpSocket;
-
-use serf_runtime::MemberEventKind::{Failed, Join};
 use serf_runtime::{BindError, CallError, JoinError, SeedFailureReason, Status, StreamFailure};
 
-use crate::harness::{
-    Runtime, eventually, hears, join, loopback, member, options, sees, start, within,
-};
+use crate::harness::{Runtime, join, loopback, member, options, sees, start, within};
+use crate::net::Datagrams;
 
 pub async fn a_port_in_use_is_named<R: Runtime>() {
     let a = start::<R>("a").await;
@@ -31,8 +27,8 @@ pub async fn an_unresolvable_bind_address_is_named<R: Runtime>() {
 
 pub async fn an_unreachable_seed_is_named_with_the_reason<R: Runtime>() {
     let a = start::<R>("a").await;
-    let nobody = UdpSocket::bind((loopback(), 0)).unwrap();
-    let nobody = nobody.local_addr().unwrap();
+    let udp_only = Datagrams::bind().await;
+    let nobody = udp_only.addr();
     let seeds = [&nobody.to_string(), "nowhere.invalid", "x:y"];
     let error = within::<R, _>("joining", a.join(&seeds)).await.unwrap_err();
     let JoinError::Unreachable(failed) = &error else {
@@ -70,57 +66,6 @@ pub async fn seeds_that_fail_do_not_spoil_those_that_work<R: Runtime>() {
     let failed: Vec<_> = joined.failed.iter().map(|f| f.seed.as_str()).collect();
     assert_eq!(failed, [&seeds[0], &seeds[1]]);
     sees::<R>(&a, "b", Status::Alive).await;
-}
-
-pub async fn a_name_is_resolved_to_all_its_addresses<R: Runtime>() {
-    let a = R::bind(options("a").bind("127.0.0.1:0")).await.unwrap();
-    let b = start::<R>("b").await;
-    // On many machines this also means `::1`, where nobody listens.
-    let seed = format!("localhost:{}", a.bind_addr().port());
-    let joined = within::<R, _>("joining", b.join(&[seed])).await.unwrap();
-    assert_eq!(joined.contacted, [a.bind_addr()]);
-    sees::<R>(&a, "b", Status::Alive).await;
-}
-
-pub async fn a_cluster_runs_over_ipv6<R: Runtime>() {
-    let a = R::bind(options("a").bind("[::1]:0")).await.unwrap();
-    let b = R::bind(options("b").bind("[::1]:0")).await.unwrap();
-    let mut events = a.events();
-    join::<R>(&b, &a).await;
-    hears::<R>(&mut events, Join, "b").await;
-    assert_eq!(member(&a, "b").await.unwrap().addr(), b.bind_addr());
-    b.shutdown().await;
-    hears::<R>(&mut events, Failed, "b").await;
-}
-
-pub async fn a_node_bound_to_both_families_talks_to_ipv4<R: Runtime>() {
-    let a = options("a").bind("[::]:0").advertise("127.0.0.1");
-    let a = R::bind(a).await.unwrap();
-    let b = start::<R>("b").await;
-    let mut events = a.events();
-    join::<R>(&b, &a).await;
-    hears::<R>(&mut events, Join, "b").await;
-    // Both the probes of each and the answers of the other get through.
-    for node in [&a, &b] {
-        eventually::<R>("some probes", async || {
-            node.stats().await.unwrap().counters.probes >= 5
-        })
-        .await;
-    }
-    sees::<R>(&a, "b", Status::Alive).await;
-    sees::<R>(&b, "a", Status::Alive).await;
-    assert_eq!(a.stats().await.unwrap().sockets.send_errors, 0);
-    b.shutdown().await;
-    hears::<R>(&mut events, Failed, "b").await;
-}
-
-pub async fn a_node_bound_to_every_address_is_reached_over_ipv6<R: Runtime>() {
-    let a = options("a").bind("0.0.0.0:0").advertise("[::1]");
-    let a = R::bind(a).await.unwrap();
-    let b = R::bind(options("b").bind("[::1]:0")).await.unwrap();
-    join::<R>(&b, &a).await;
-    sees::<R>(&a, "b", Status::Alive).await;
-    sees::<R>(&b, "a", Status::Alive).await;
 }
 
 pub async fn an_advertised_address_is_what_others_see<R: Runtime>() {

@@ -1,22 +1,45 @@
 //! What every adapter does, as a list of tests that are generic over the runtime.
 
-/// Instantiates the suite for a [`Runtime`](crate::Runtime).
+/// Instantiates the suite for a [`Runtime`](crate::Runtime), which must be named by an absolute path.
+///
+/// `needs(...)` lists prerequisites. `simulated` omits the group `operating_system`, whose tests need
+/// real sockets, threads or processes.
 #[macro_export]
 macro_rules! conformance {
     ($runtime:ty) => {
         $crate::conformance!($runtime, needs());
     };
+    ($runtime:ty, simulated) => {
+        $crate::conformance!(@portable $runtime, ());
+    };
     ($runtime:ty, needs $needs:tt) => {
+        $crate::conformance!(@portable $runtime, $needs);
+
+        mod operating_system {
+            $crate::conformance!(@each $runtime, $needs, operating_system:
+                s_49_a_peer_that_does_not_read_is_dropped
+                s_48_a_node_starts_and_joins_under_a_flood_of_datagrams
+                s_48_a_handler_that_blocks_holds_up_nobody_and_misses_nothing
+                s_38_refusals_that_the_socket_reports_are_counted_and_the_node_goes_on
+                a_name_is_resolved_to_all_its_addresses
+                a_cluster_runs_over_ipv6
+                a_node_bound_to_both_families_talks_to_ipv4
+                a_node_bound_to_every_address_is_reached_over_ipv6
+            );
+            $crate::conformance!(@each $runtime, $needs, recording:
+                a_recorded_cluster_with_a_killed_node_does_the_same_again
+                #[ignore = "the one above runs it in a process of its own, and kills that"]
+                a_node_that_is_recorded_until_it_is_killed
+            );
+        }
+    };
+    (@portable $runtime:ty, $needs:tt) => {
         $crate::conformance!(@each $runtime, $needs, trouble:
             a_stream_that_stalls_is_given_up_by_both_sides
             a_stream_that_is_cut_fails_at_once_and_the_next_works
             a_large_state_is_exchanged_both_ways
             a_subscriber_hears_of_each_member_of_a_large_cluster
-            s_49_a_peer_that_does_not_read_is_dropped
             s_49_a_peer_that_drips_is_dropped
-            s_48_a_node_starts_and_joins_under_a_flood_of_datagrams
-            s_48_a_handler_that_blocks_holds_up_nobody_and_misses_nothing
-            s_38_refusals_that_the_socket_reports_are_counted_and_the_node_goes_on
             s_38_datagrams_that_cannot_be_sent_are_counted
             garbage_is_counted_and_does_no_harm
             no_datagram_is_lost_to_calls_that_interrupt_the_wait_for_it
@@ -24,9 +47,6 @@ macro_rules! conformance {
             s_50_what_was_meant_for_a_node_that_is_gone_does_no_harm
         );
         $crate::conformance!(@each $runtime, $needs, recording:
-            a_recorded_cluster_with_a_killed_node_does_the_same_again
-            #[ignore = "the one above runs it in a process of its own, and kills that"]
-            a_node_that_is_recorded_until_it_is_killed
             a_journal_of_an_encrypted_node_has_no_keys_and_replays_with_them
             a_journal_goes_on_in_files_each_of_which_replays_and_of_which_some_are_kept
             a_journal_that_cannot_be_written_ends_and_the_node_goes_on
@@ -85,10 +105,6 @@ macro_rules! conformance {
             an_unresolvable_bind_address_is_named
             an_unreachable_seed_is_named_with_the_reason
             seeds_that_fail_do_not_spoil_those_that_work
-            a_name_is_resolved_to_all_its_addresses
-            a_cluster_runs_over_ipv6
-            a_node_bound_to_both_families_talks_to_ipv4
-            a_node_bound_to_every_address_is_reached_over_ipv6
             an_advertised_address_is_what_others_see
         );
         $crate::conformance!(@each $runtime, $needs, layer:

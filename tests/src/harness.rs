@@ -1,18 +1,20 @@
 //! What tests of any adapter need: a runtime, addresses, settings, patience.
 
-use std::io::ErrorKind::{AddrInUse, ConnectionRefused};
-use std::net::{SocketAddr, TcpStream, UdpSocket};
+use std::io::ErrorKind::AddrInUse;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_lite::future;
 use serf_runtime::{BindError, Config, Event, Events, Handle, Member, MemberEventKind, Options};
 use serf_runtime::{MemberEvent, Status};
-pub use serf_test_support::fresh_ip as loopback;
+
+use crate::net::is_free;
+pub use crate::net::loopback;
 
 /// A runtime, as far as tests need one.
-pub trait Runtime {
+pub trait Runtime: 'static {
     /// Runs a test to its end.
-    fn run(test: impl Future<Output = ()>);
+    fn run(test: impl Future<Output = ()> + 'static);
 
     /// Starts a node; the adapter's `bind_with_events`.
     fn bind_with_events(
@@ -56,8 +58,7 @@ pub async fn eventually<R: Runtime>(what: &str, mut holds: impl AsyncFnMut() -> 
 /// A process that another test is spawning holds a copy of every socket until it executes.
 /// `tests/leaks.rs` spawns none, and checks that an address is free at once.
 pub(crate) async fn released<R: Runtime>(addr: SocketAddr) {
-    let refused = || TcpStream::connect(addr).is_err_and(|e| e.kind() == ConnectionRefused);
-    let free = async || refused() && UdpSocket::bind(addr).is_ok();
+    let free = async || is_free(addr).await;
     eventually::<R>("the address should be free", free).await;
 }
 

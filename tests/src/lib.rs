@@ -4,8 +4,9 @@
 //! implementation of [`Runtime`], as in [`runtimes`], and one line:
 //! `serf_tests::conformance!(MyRuntime);`.
 //!
-//! The suite is in `membership`, `handles`, `embedding`, `state`, `addresses`, `layer`, `trouble` and
-//! `recording`; `harness`, `proxy` and `populous` are what its tests need. Beside this crate's library,
+//! The suite is in `membership`, `handles`, `embedding`, `state`, `messages`, `addresses`, `layer`,
+//! `trouble`, `recording` and `operating_system`; `harness`, `net`, `proxy` and `populous` are what its
+//! tests need. Beside this crate's library,
 //! `tests/runtimes/api.rs` checks that the adapters have one API, `benches/runtimes` measures what nodes
 //! cost on each, and `no_std/` is a program without the standard library.
 
@@ -20,6 +21,8 @@ mod harness;
 pub mod layer;
 pub mod membership;
 pub mod messages;
+mod net;
+pub mod operating_system;
 mod populous;
 mod proxy;
 pub mod recording;

@@ -3,7 +3,6 @@
 #![allow(missing_docs, reason = "the names of the tests say it")]
 
 use std::future::poll_fn;
-use std::net::{TcpListener, UdpSocket};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -11,6 +10,7 @@ use futures_lite::future::poll_once;
 use serf_runtime::{Config, Event, Events, Handle, Options, SendError, StreamFailure};
 
 use crate::harness::{Runtime, eventually, options, rebind, within};
+use crate::net::occupy;
 
 /// Returns options with which no member is declared failed during a test.
 fn patient(name: &str) -> Options {
@@ -88,8 +88,7 @@ pub async fn a_hung_member_blocks_no_other_and_dropped_sends_free_their_slots<R:
     hung.shutdown().await;
     let mut mute = None;
     eventually::<R>("the address should be free", async || {
-        let udp = UdpSocket::bind(hung.bind_addr()).ok();
-        mute = udp.zip(TcpListener::bind(hung.bind_addr()).ok());
+        mute = occupy(hung.bind_addr()).await.ok();
         mute.is_some()
     })
     .await;

@@ -1,13 +1,14 @@
 //! A node that knows many members, and a state exchange with it over a plain socket.
 
-use std::io::{Read as _, Write as _};
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::OnceLock;
 
 use serf_core::{
     Action, Config, Identity, Instant, Name, Node, Outcome, Params, StreamFailure, StreamInput,
     Tags,
 };
+
+use crate::net::Connection;
 
 /// Members of [`populous`], itself included.
 pub(crate) const MEMBERS: usize = 1000;
@@ -72,26 +73,28 @@ pub(crate) fn first_words(node: &mut Node, to: SocketAddr) -> Vec<u8> {
     }
 }
 
-/// Lets the node join through `to`, and holds the thread until that has ended.
-pub(crate) fn exchange_state(mut node: Node, to: SocketAddr) -> Outcome {
+/// Lets [`populous`] join through `to`, and returns the outcome.
+pub(crate) async fn exchange_state(to: SocketAddr) -> Outcome {
+    // Boxed, because an unoptimised build copies a future many times on the stack.
+    let mut node = Box::new(populous());
     node.join(&[to], NOW).expect("it is not leaving");
     let mut stream = None;
     loop {
         match poll(&mut node) {
             (Action::OpenStream { id, to }, _) => {
-                let socket = TcpStream::connect(to).expect("somebody listens");
+                let socket = Connection::open(to).await.expect("somebody listens");
                 stream = Some((id, socket));
                 node.handle_stream(id, StreamInput::Opened, NOW);
             }
             (Action::WriteStream { .. }, bytes) => {
-                let (_, socket) = stream.as_mut().expect("it was opened");
-                socket.write_all(&bytes).expect("the peer reads");
+                let (_, socket) = stream.as_ref().expect("it was opened");
+                socket.write(&bytes).await.expect("the peer reads");
             }
             (Action::Done { outcome, .. }, _) => return outcome,
             (Action::Wait(_), _) => {
-                let (id, socket) = stream.as_mut().expect("it was opened");
+                let (id, socket) = stream.as_ref().expect("it was opened");
                 let mut chunk = vec![0; 65_536];
-                let input = match socket.read(&mut chunk).expect("the peer answers") {
+                let input = match socket.read(&mut chunk).await.expect("the peer answers") {
                     0 => StreamInput::Finished,
                     len => StreamInput::Data(&chunk[..len]),
                 };

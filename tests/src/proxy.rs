@@ -1,86 +1,75 @@
-//! A TCP proxy that breaks a stream in the middle.
+//! TCP proxies that break a stream in the middle.
 
-use std::io::{Read as _, Write as _};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::thread;
+use std::future::pending;
+use std::net::SocketAddr;
 
-use crate::loopback;
+use futures_lite::future::{or, zip};
 
-/// What happens to the stream once so many bytes have gone one way.
+use crate::net::{Connection, Listener};
+
+/// What happens to a stream at its breaking point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// Nothing is passed on any more, either way, and nothing is closed.
+    /// Nothing more is forwarded in that direction, and nothing is closed.
     Stall,
     /// Both sides are closed.
     Cut,
 }
 
-/// Which way is counted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Way {
-    /// From the node that dialled.
-    There,
-    /// To the node that dialled.
-    Back,
+/// Runs `test` with three proxies for `to`. They break a stream before the request, inside the request
+/// and inside the response.
+pub(crate) async fn with_proxies(
+    to: SocketAddr,
+    fault: Fault,
+    test: impl AsyncFnOnce([SocketAddr; 3]),
+) {
+    let listeners = [
+        Listener::bind().await,
+        Listener::bind().await,
+        Listener::bind().await,
+    ];
+    let proxy = |n: usize, limits| serve(&listeners[n], to, limits, fault);
+    let all = usize::MAX;
+    let proxies = or(
+        proxy(0, [0, all]),
+        or(proxy(1, [20, all]), proxy(2, [all, 20])),
+    );
+    or(test(listeners.each_ref().map(Listener::addr)), proxies).await;
 }
 
-/// Takes a connection, passes it on to `to`, and breaks it when `after` bytes have gone `way`.
-/// Returns where it listens. What stalls is held until both sides have closed it. Whoever is cut
-/// off may not have been understood and asks again in the other wire: that is cut, too.
-pub(crate) fn proxy(to: SocketAddr, way: Way, after: usize, fault: Fault) -> SocketAddr {
-    let listener = TcpListener::bind((loopback(), 0)).expect("a free port");
-    let addr = listener.local_addr().expect("it is bound");
-    thread::spawn(move || {
-        let connections = match fault {
-            Fault::Stall => 1,
-            Fault::Cut => 2,
-        };
-        for _ in 0..connections {
-            let Ok((dialler, _)) = listener.accept() else {
-                return;
-            };
-            let Ok(acceptor) = TcpStream::connect(to) else {
-                return;
-            };
-            thread::scope(|scope| {
-                let limit = |this| if this == way { after } else { usize::MAX };
-                let (there, back) = (limit(Way::There), limit(Way::Back));
-                let (dialler, acceptor) = (&dialler, &acceptor);
-                scope.spawn(move || copy(dialler, acceptor, there, fault));
-                scope.spawn(move || copy(acceptor, dialler, back, fault));
-            });
-        }
-    });
-    addr
-}
-
-fn copy(mut from: &TcpStream, mut to: &TcpStream, limit: usize, fault: Fault) {
-    let mut left = limit;
-    let mut chunk = [0; 4096];
-    while left > 0 {
-        let len = chunk.len().min(left);
-        match from.read(&mut chunk[..len]) {
-            Ok(0) | Err(_) => {
-                // Where one side gives up on a stalled stream, the other is not told.
-                if fault == Fault::Cut {
-                    let _ = to.shutdown(Shutdown::Write);
-                }
-                return;
+/// Forwards connections up to a number of bytes in each direction. Never returns.
+///
+/// A node that is cut off tries again in the other wire format, so there can be a second connection.
+async fn serve(listener: &Listener, to: SocketAddr, [request, response]: [usize; 2], fault: Fault) {
+    loop {
+        let client = listener.accept().await;
+        let server = Connection::open(to).await.unwrap();
+        let there = copy(&client, &server, request, fault);
+        let back = copy(&server, &client, response, fault);
+        match fault {
+            Fault::Stall => {
+                zip(there, back).await;
+                pending::<()>().await;
             }
-            Ok(len) => {
-                if to.write_all(&chunk[..len]).is_err() {
-                    return;
-                }
-                left -= len;
-            }
+            Fault::Cut => or(there, back).await,
         }
+        zip(client.finish(), server.finish()).await;
     }
-    match fault {
-        // The rest is read and goes nowhere.
-        Fault::Stall => while !matches!(from.read(&mut chunk), Ok(0) | Err(_)) {},
-        Fault::Cut => {
-            let _ = from.shutdown(Shutdown::Both);
-            let _ = to.shutdown(Shutdown::Both);
+}
+
+/// Returns when `limit` bytes have been forwarded, and never if the stream ends before.
+async fn copy(from: &Connection, to: &Connection, mut limit: usize, fault: Fault) {
+    let mut chunk = vec![0; limit.min(4096)];
+    while limit > 0 {
+        let len = chunk.len().min(limit);
+        let len = from.read(&mut chunk[..len]).await.unwrap_or(0);
+        if len == 0 || to.write(&chunk[..len]).await.is_err() {
+            // When one side gives up on a stalled stream, the other must not notice.
+            if fault == Fault::Cut {
+                to.finish().await;
+            }
+            pending::<()>().await;
         }
+        limit -= len;
     }
 }

@@ -70,18 +70,18 @@ async fn nodes_come_and_go<R: Runtime>() {
 }
 
 /// `kept`: files that the runtime itself leaves open whenever it ends.
-fn leaves_nothing<R: Runtime>(runtime: &str, kept: usize) {
+fn leaves_nothing<R: Runtime>(runtime: &'static str, kept: usize) {
     // Once, for what a runtime starts for good.
     R::run(nodes_come_and_go::<R>());
-    let (mut inside, outside) = ((0, 0), held());
-    R::run(async {
+    let outside = held();
+    R::run(async move {
         // For what each of its instances starts for good.
         nodes_come_and_go::<R>().await;
         let before = settled::<R>((0, 0)).await;
         for _ in 0..3 {
             nodes_come_and_go::<R>().await;
         }
-        inside = settled::<R>(before).await;
+        let inside = settled::<R>(before).await;
         assert!(
             inside.0 <= before.0 && inside.1 <= before.1,
             "{runtime}: {before:?} files and threads, then {inside:?}"

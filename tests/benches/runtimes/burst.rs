@@ -14,7 +14,7 @@ use crate::crowd::until;
 /// Who has not been told by then is not told any more.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-pub(crate) fn run<R: Runtime>(scale: &Scale) {
+pub(crate) fn run<R: Runtime>(scale: &'static Scale) {
     R::run(measure::<R>(scale));
 }
 

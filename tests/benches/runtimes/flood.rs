@@ -37,7 +37,7 @@ pub(crate) async fn measure<R: Runtime>(scale: &Scale) {
     // The peer has a thread of its own, and answers all the time.
     let (tell, told) = bounded(1);
     let host = thread::spawn(move || {
-        OneThread::run(async {
+        OneThread::run(async move {
             let peer = OneThread::bind(options("peer")).await.expect("it starts");
             tell.send(peer.clone()).await.expect("somebody waits");
             peer.stopped().await;

@@ -70,16 +70,16 @@ fn main() {
 
     let args: Vec<String> = std::env::args().skip(1).collect();
     let quick = args.iter().any(|arg| arg == "--test");
-    let scale = if quick { QUICK } else { FULL };
+    let scale = if quick { &QUICK } else { &FULL };
     match args.iter().find(|arg| !arg.starts_with('-')) {
         None => each_in_its_process(quick),
         Some(part) => match part.as_str() {
-            "tokio" => runtime::<OneThread>("tokio", &scale),
-            "smol" => runtime::<Smol>("smol", &scale),
+            "tokio" => runtime::<OneThread>("tokio", scale),
+            "smol" => runtime::<Smol>("smol", scale),
             "glommio" if !glommio_runs() => {}
-            "glommio" => runtime::<Glommio>("glommio", &scale),
-            "batches" => batches::measure(&scale),
-            "burst" => burst::run::<OneThread>(&scale),
+            "glommio" => runtime::<Glommio>("glommio", scale),
+            "batches" => batches::measure(scale),
+            "burst" => burst::run::<OneThread>(scale),
             other => panic!("no part called {other:?}: tokio, smol, glommio, batches, burst"),
         },
     }
@@ -97,7 +97,7 @@ fn each_in_its_process(quick: bool) {
 }
 
 #[cfg(target_os = "linux")]
-fn runtime<R: serf_tests::Runtime>(name: &str, scale: &Scale) {
+fn runtime<R: serf_tests::Runtime>(name: &str, scale: &'static Scale) {
     println!("{name}");
     R::run(crowd::measure::<R>(scale));
     R::run(flood::measure::<R>(scale));

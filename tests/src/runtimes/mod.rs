@@ -8,12 +8,14 @@ mod glommio;
 mod mixed;
 mod smol;
 mod tokio;
+pub(crate) mod turmoil;
 
 use std::time::{Duration, Instant};
 
 pub use mixed::Mixed;
 pub use smol::Smol;
 pub use tokio::{ManyThreads, OneThread};
+pub use turmoil::Turmoil;
 
 #[cfg(target_os = "linux")]
 pub use glommio::{Glommio, glommio_runs};

@@ -35,6 +35,17 @@ fn an_adapter_adds_to_what_all_share_only_what_its_runtime_asks_for() {
         &local(WITH_EVENTS),
     ];
     assert_eq!(glommio, expected);
+
+    // A simulation has to be configured and run.
+    let turmoil = public_items(include_str!("../../../runtime-turmoil/src/lib.rs"));
+    let own = [
+        "pub use simulation::{builder, run_for};",
+        "pub use turmoil;",
+    ];
+    assert_eq!(
+        turmoil,
+        [&[SHARED], &own[..], &[BIND, WITH_EVENTS]].concat()
+    );
 }
 
 /// Fails to compile if an adapter has another type under one of these names than all others.
@@ -57,7 +68,7 @@ macro_rules! same_types {
     };
 }
 
-same_types!(serf_tokio serf_smol);
+same_types!(serf_tokio serf_smol serf_turmoil);
 #[cfg(target_os = "linux")]
 same_types!(serf_glommio);
 
@@ -83,6 +94,7 @@ where
 fn every_adapter_starts_nodes_by_the_same_calls() {
     starts_anywhere(serf_tokio::bind, serf_tokio::bind_with_events);
     starts_anywhere(serf_smol::bind, serf_smol::bind_with_events);
+    starts_anywhere(serf_turmoil::bind, serf_turmoil::bind_with_events);
     #[cfg(target_os = "linux")]
     starts_here::<serf_glommio::LocalHandle, _, _>(
         serf_glommio::bind,

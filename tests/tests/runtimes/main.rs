@@ -10,3 +10,4 @@ mod interop;
 mod mixed;
 mod smol;
 mod tokio;
+mod turmoil;

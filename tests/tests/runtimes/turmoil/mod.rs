@@ -1,0 +1,10 @@
+//! The conformance suite on turmoil, and what only a simulation does.
+
+mod determinism;
+mod example;
+mod hosts;
+mod planted_bug;
+
+mod conformance {
+    serf_tests::conformance!(serf_tests::runtimes::Turmoil, simulated);
+}
