@@ -1,5 +1,6 @@
-//! A network in memory, by the traits of `serf_runtime::adapter`: real nodes that never touch a socket, as a
-//! transport without TCP and UDP would have them.
+//! Nodes on a transport other than TCP and UDP, with a resolver whose answers change.
+//!
+//! To test a service without sockets, do not copy this: use `serf-turmoil` (`docs/testing.md`).
 
 use std::collections::HashMap;
 use std::io;
