@@ -127,7 +127,9 @@ macro_rules! conformance {
             #[test]
             $(#[$meta])*
             fn $test() {
-                <$runtime as $crate::Runtime>::run($crate::$part::$test::<$runtime>());
+                // An unoptimised executor copies its future many times on the stack.
+                let test = Box::pin($crate::$part::$test::<$runtime>());
+                <$runtime as $crate::Runtime>::run(test);
             }
         )*
     };

@@ -75,7 +75,7 @@ pub(crate) async fn rebind<R: Runtime>(options: Options) -> (Handle, Events) {
             R::sleep(Duration::from_millis(5)).await;
         }
     };
-    within::<R, _>("the address should be free", binding).await
+    within::<R, _>("the address should be free", Box::pin(binding)).await
 }
 
 /// Settings under which failures show within a second.
