@@ -115,26 +115,31 @@ impl Members {
 
     /// Pings the suspect, unless that can wait until the end of the suspicion.
     fn begin_round(&mut self, slot: Slot, suspicion: &Suspicion, cx: &mut Cx) -> (Stage, Instant) {
-        let last_round = suspicion.last_round(&cx.params);
+        let (last_round, end) = (
+            suspicion.last_round(&cx.params),
+            cx.now + round_time(&cx.params),
+        );
+        let (few, isolated) = (self.has_few_suspects(), self.is_isolated(slot, cx));
+        // If no other node confirms a suspicion, it may never have left this one.
+        let me = Accuser::member(cx.me);
+        let unshared = !suspicion.is_confirmed() && suspicion.accusers().any(|by| by == me);
         if cx.now < last_round {
-            // If no other node confirms a suspicion, it may never have left this one.
-            let me = Accuser::member(cx.me);
-            let unshared = !suspicion.is_confirmed() && suspicion.accusers().any(|by| by == me);
-            let useful =
-                suspicion.stage() == Stage::New || suspicion.is_reported_dead() || unshared;
+            let reported = suspicion.is_reported_dead();
+            let useful = unshared || isolated && (reported || suspicion.stage() == Stage::New);
             if !useful || !self.can_spare_ping(cx) {
-                return (Stage::Waiting, last_round);
+                // The failure becomes isolated if the other suspects refute.
+                let wake = if few && reported { end } else { last_round };
+                return (Stage::Waiting, wake.min(last_round));
             }
         } else if self.pings.in_flight(cx) >= MAX_PINGS {
-            return (Stage::Unsampled, cx.now + round_time(&cx.params));
+            return (Stage::Unsampled, end);
         }
         self.ping(slot, suspicion, cx);
-        if !self.has_few_suspects() {
+        if !few {
             // There will be no second ping to wake up for.
-            let end = cx.now + round_time(&cx.params);
             return (Stage::PingedAgain { isolated: false }, end);
         }
-        let isolated = !cx.params.refusal_timeout.is_zero() && self.is_isolated(slot, cx);
+        let isolated = isolated && !cx.params.refusal_timeout.is_zero();
         (Stage::Pinged { isolated }, cx.now + cx.params.probe_timeout)
     }
 
