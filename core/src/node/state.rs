@@ -109,7 +109,8 @@ impl Store {
 
     fn put(&mut self, slot: Slot, state: NodeState, cx: &mut Cx) {
         if let Some(at) = state.next_expiry() {
-            cx.timers.set_earlier(Timer::State, at);
+            // A key can expire while its change waits behind a gap. An overdue timer would look like a stall.
+            cx.timers.set_earlier(Timer::State, at.max(cx.now));
         }
         self.size += state.size();
         self.digest = None;

@@ -14,7 +14,8 @@ macro_rules! scenarios_hold {
         #[test]
         fn $test() {
             let trial = Trial::parse(include_str!(concat!("../regressions/", $file, ".toml")));
-            let report = trial.expect("valid").run(0);
+            let trial = trial.expect("valid");
+            let report = trial.run(trial.seed);
             assert!(report.held(), "{report}");
         }
     )*};
@@ -29,6 +30,7 @@ scenarios_hold! {
     tag_changes_do_not_delay_repair: "missed-join-under-tag-changes",
     bursts_pass_a_small_mtu_without_streams: "small-mtu-without-streams",
     writes_stay_in_order_under_faults: "writes-under-faults",
+    a_key_that_expires_behind_a_gap_is_no_stall: "52-expired-behind-a-gap",
 }
 
 /// Feeds a check with invented observations about an idle pair of nodes.
