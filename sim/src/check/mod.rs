@@ -1,7 +1,8 @@
 //! Invariants that are checked while a world runs.
 //!
-//! [`Admission`], [`Backpressure`], [`ClockSkew`], [`ClusterKeys`], [`Freshness`], [`KeyValues`],
-//! [`Messages`] and [`QueryOutcomes`] are optional. All others are on by default; see
+//! [`Admission`], [`Backpressure`], [`Calm`], [`ClockSkew`], [`ClusterKeys`], [`Freshness`],
+//! [`KeyValues`], [`MemberEvents`], [`Messages`], [`Metrics`] and [`QueryOutcomes`] are optional. All
+//! others are on by default; see
 //! [`Builder::unchecked`](crate::Builder::unchecked). They never affect the simulation, and they
 //! work incrementally, so they scale to 10,000 nodes. [`World::tallies`](crate::World::tallies)
 //! shows how much each one judged.
@@ -10,6 +11,7 @@ mod admission;
 mod agreement;
 mod backpressure;
 mod bounds;
+mod calm;
 mod clock_skew;
 mod clocks;
 mod cluster_keys;
@@ -21,7 +23,9 @@ mod freshness;
 mod incarnations;
 mod key_values;
 mod ledger;
+mod member_events;
 mod messages;
+mod metrics;
 mod node_set;
 mod packets;
 mod queries;
@@ -49,6 +53,7 @@ pub use admission::Admission;
 pub use agreement::Agreement;
 pub use backpressure::Backpressure;
 pub use bounds::Bounds;
+pub use calm::Calm;
 pub use clock_skew::ClockSkew;
 pub use clocks::Clocks;
 pub use cluster_keys::ClusterKeys;
@@ -60,7 +65,9 @@ pub use freshness::Freshness;
 pub use incarnations::Incarnations;
 pub use key_values::KeyValues;
 pub(crate) use ledger::{Ledger, Receipt};
+pub use member_events::MemberEvents;
 pub use messages::Messages;
+pub use metrics::Metrics;
 pub(crate) use node_set::NodeSet;
 pub use packets::Packets;
 pub use queries::Queries;

@@ -95,7 +95,7 @@ impl Latency {
     }
 
     /// Nanoseconds that all packets, or 98 of 100, are under way at most.
-    fn usual_most(self) -> u64 {
+    pub(super) fn usual_most(self) -> u64 {
         match self {
             Self::Constant(time) | Self::Uniform(_, time) => nanos(time),
             Self::LogNormal { median, sigma } => {

@@ -19,6 +19,7 @@ mod tests;
 mod transit;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serf_core::{Instant, Params};
 
@@ -146,6 +147,18 @@ impl Network {
         self.cuts.is_empty()
             && self.uplinks.is_empty()
             && self.links.iter().all(|link| link.is_fair(far, params))
+    }
+
+    /// Returns the longest one-way latency, if the network is fair and does nothing but add latency.
+    pub(crate) fn lossless_latency(&self, params: &Params) -> Option<Duration> {
+        let mut longest = 0;
+        for link in self.links.iter() {
+            link.plain().filter(|_| link.sever == Ratio::NEVER)?;
+            longest = longest.max(link.latency.usual_most());
+        }
+        let far = self.regions.as_ref().map_or(0, Regions::farthest);
+        self.is_fair(params)
+            .then(|| Duration::from_nanos(longest + far))
     }
 
     /// Returns a copy of the links, cuts and regions, without the state of packets in flight.

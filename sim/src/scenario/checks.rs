@@ -4,8 +4,8 @@ use super::Trial;
 use super::coverage::Coverage;
 use crate::Builder;
 use crate::check::{
-    Admission, Backpressure, Check, ClockSkew, ClusterKeys, Delivery, FalseFailures, Freshness,
-    KeyValues, Messages, Queries, QueryOutcomes,
+    Admission, Backpressure, Calm, Check, ClockSkew, ClusterKeys, Delivery, FalseFailures,
+    Freshness, KeyValues, MemberEvents, Messages, Metrics, Queries, QueryOutcomes,
 };
 
 impl Trial {
@@ -57,6 +57,12 @@ impl Trial {
         }
         if self.has_queries() && !self.expect.unchecked.contains(&super::Standard::Queries) {
             builder = builder.check(QueryOutcomes::default());
+        }
+        if self.audit {
+            builder = builder
+                .check(Calm::default())
+                .check(MemberEvents::default())
+                .check(Metrics::default());
         }
         builder.check(Coverage::default())
     }

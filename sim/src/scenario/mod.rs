@@ -162,6 +162,7 @@ impl Scenario {
     pub fn parse_with(text: &str, overrides: &[(&str, &str)]) -> Result<Self, Invalid> {
         let trial = Trial::parse_with(text, overrides)?;
         if trial.region_tags
+            || trial.audit
             || trial.state_visible_within.is_some()
             || !trial.workloads.is_empty()
             || !trial.host_faults.is_empty()

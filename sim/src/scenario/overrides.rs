@@ -55,6 +55,7 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
         most = Some(number.map_err(|_| serde::de::Error::custom(accepted))?);
     }
     let (mut region_tags, mut state_visible_within) = (false, None);
+    let mut audit = false;
     let (mut settings, mut options) = (MoreSettings::default(), Vec::new());
     let (mut admission, mut kinds) = (None, Vec::new());
     if let DeValue::Table(table) = root.get_mut() {
@@ -70,6 +71,11 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
             && let Some(value) = expect.remove("state_visible_within")
         {
             state_visible_within = Some(Span::deserialize(ValueDeserializer::from(value))?);
+        }
+        if let Some(DeValue::Table(expect)) = table.get_mut("expect").map(Spanned::get_mut)
+            && let Some(value) = expect.remove("audit")
+        {
+            audit = bool::deserialize(ValueDeserializer::from(value))?;
         }
         if let Some(DeValue::Table(cluster)) = table.get_mut("cluster").map(Spanned::get_mut)
             && let Some(value) = cluster.remove("region_tags")
@@ -97,6 +103,7 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
         taken_for_failed: most,
         region_tags,
         state_visible_within,
+        audit,
         workloads: work
             .map(|(work, options)| Workload { work, options })
             .collect(),

@@ -134,6 +134,13 @@ impl Trial {
                 },
             );
         }
+        if self.audit {
+            add(
+                "counters and member events are exact, and a calm cluster needs no fallback"
+                    .to_owned(),
+                format!("{} s were calm", count("calm seconds")),
+            );
+        }
         let off = expect.unchecked.len();
         let checks = Standard::ALL.len() - off;
         add(

@@ -23,6 +23,9 @@ pub struct Trial {
     pub taken_for_failed: Option<u64>,
     /// `expect.state_visible_within`: the deadline for key-value writes; see [`Freshness`].
     pub state_visible_within: Option<Span>,
+    /// `expect.audit`: whether to add the checks [`Calm`](crate::check::Calm),
+    /// [`MemberEvents`](crate::check::MemberEvents) and [`Metrics`](crate::check::Metrics).
+    pub audit: bool,
     /// The `[[work]]` entries that [`Scenario::work`] cannot express.
     pub workloads: Vec<Workload>,
     /// `cluster.region_tags`: whether nodes start with a `region` tag that numbers their region.
@@ -39,6 +42,7 @@ impl From<Scenario> for Trial {
             scenario,
             taken_for_failed: None,
             state_visible_within: None,
+            audit: false,
             region_tags: false,
             workloads: Vec::new(),
             host_faults: Vec::new(),
@@ -159,6 +163,9 @@ impl Trial {
         }
         if let Some(rule) = &self.admission {
             insert(&mut text, "admission", &toml::to_string(rule).expect(valid));
+        }
+        if self.audit {
+            insert(&mut text, "expect", "audit = true\n");
         }
         if let Some(most) = self.taken_for_failed {
             insert(&mut text, "expect", &format!("taken_for_failed = {most}\n"));

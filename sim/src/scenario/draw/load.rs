@@ -44,6 +44,7 @@ impl Trial {
             host_faults,
             workloads,
             region_tags: scenario.network.regions.is_some() && !draw.one_in(3),
+            audit: true,
             ..scenario.into()
         };
         trial.fit_duration();
