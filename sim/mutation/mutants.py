@@ -1,0 +1,212 @@
+#!/usr/bin/env python3
+"""Measures how many bugs `serf-sim explore` finds, by mutation testing.
+
+cargo-mutants lists the mutants of the protocol logic. An optimised build takes minutes, so this script
+compiles a random sample into one binary, in target/mutants, and selects the mutant at run time.
+Constants and functions that return `impl Trait` cannot be switched like that, and are not sampled.
+"""
+
+import argparse
+import hashlib
+import json
+import os
+import re
+import resource
+import subprocess
+import sys
+from collections import Counter, defaultdict
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+OUT = ROOT / "target/mutants"
+TREE = OUT / "tree"
+
+PROTOCOL = ["node/**", "swim/**", "serf/**", "state/**", "state.rs", "reconcile.rs"]
+# The agent's coalescing, parsers of operator input, and cache hints.
+NOT_PROTOCOL = ["coalesce.rs", "pattern.rs", "keyring.rs", "prefetch.rs"]
+
+SEEDS_PER_RUN = 10
+MEMORY_LIMIT = 8 << 30
+# A mutant that takes this many times the CPU time of the original counts as hanging.
+SLOWDOWN_LIMIT = 4
+
+PROFILE = {"CARGO_PROFILE_DEV_DEBUG_ASSERTIONS": "false", "CARGO_PROFILE_DEV_OVERFLOW_CHECKS": "true"}
+SWITCH = """
+#[allow(missing_docs)]
+pub static mut MUTANT: u32 = 0;
+"""
+SELECT = """
+    #[allow(unsafe_code)]
+    unsafe { serf_core::MUTANT = std::env::var("MUTANT").map_or(0, |it| it.parse().unwrap()) };
+"""
+
+
+@dataclass(frozen=True)
+class Mutant:
+    """A replacement in a function body. Spans are offsets into the file's text."""
+
+    number: int
+    name: str
+    file: str
+    body: tuple[int, int]
+    span: tuple[int, int]
+    replacement: str
+
+
+def offset(text: str, place: dict[str, int]) -> int:
+    lines = text.splitlines(keepends=True)
+    return sum(map(len, lines[: place["line"] - 1])) + place["column"] - 1
+
+
+def body_start(text: str, function: int) -> int:
+    """Returns the offset of the first brace of a function that is outside comments and parentheses."""
+    depth = 0
+    for token in re.compile(r"//.*|[(){]").finditer(text, function):
+        depth += {"(": 1, ")": -1}.get(token[0], 0)
+        if token[0] == "{" and depth == 0:
+            return token.start()
+    raise ValueError(f"no function body after offset {function}")
+
+
+def shuffled_mutants(sample: int, count: int) -> list[Mutant]:
+    """Returns `count` random mutants. An edit to one function leaves the order of the others as it is."""
+    command = ["cargo", "mutants", "--list", "--json", "--package=serf-core", "--exclude-re=fmt::"]
+    command += [f"--file=core/src/{glob}" for glob in PROTOCOL] + [f"--exclude={glob}" for glob in NOT_PROTOCOL]
+    seen: Counter[str] = Counter()
+    ranked = []
+    for item in json.loads(subprocess.check_output(command, cwd=ROOT)):
+        if item["function"] and "impl" not in item["function"]["return_type"]:
+            key = re.sub(r":\d+:\d+:", "", item["name"])
+            seen[key] += 1
+            ranked.append((hashlib.sha256(f"{sample} {key} {seen[key]}".encode()).digest(), item))
+    print(f"{len(ranked)} mutants to draw from", flush=True)
+    mutants = []
+    for rank, item in sorted(ranked, key=lambda pair: pair[0])[:count]:
+        text = (ROOT / item["file"]).read_text()
+        start, end = (offset(text, item["function"]["span"][side]) for side in ("start", "end"))
+        span = (offset(text, item["span"]["start"]), offset(text, item["span"]["end"]))
+        number, body = int.from_bytes(rank[:3]) + 1, (body_start(text, start), end)
+        mutants.append(Mutant(number, item["name"], item["file"], body, span, item["replacement"]))
+    return mutants
+
+
+def weave(text: str, mutants: list[Mutant]) -> tuple[str, dict[Mutant, range]]:
+    """Adds a copy of the function body for each mutant. Also returns the line numbers of the copies."""
+    by_body = defaultdict(list)
+    for mutant in mutants:
+        by_body[mutant.body].append(mutant)
+    woven, done, lines = "", 0, {}
+    for (start, end), variants in sorted(by_body.items()):
+        woven += text[done:start] + "{\n"
+        for mutant in variants:
+            first = woven.count("\n") + 1
+            body = text[start : mutant.span[0]] + mutant.replacement + text[mutant.span[1] : end]
+            woven += f"if unsafe {{ crate::MUTANT }} == {mutant.number} {body} else\n"
+            lines[mutant] = range(first, woven.count("\n") + 1)
+        woven, done = woven + text[start:end] + "\n}", end
+    return woven + text[done:], lines
+
+
+def write_tree(mutants: list[Mutant]) -> dict[Mutant, range]:
+    """Copies the repository with the mutants woven in. Unchanged files keep their modification time."""
+    lines: dict[Mutant, range] = {}
+    for file in subprocess.check_output(["git", "ls-files", "-co", "--exclude-standard"], cwd=ROOT, text=True).split():
+        content = (ROOT / file).read_bytes()
+        if file.startswith(("core/src/", "sim-cli/src/main.rs")):
+            text, found = weave(content.decode(), [mutant for mutant in mutants if mutant.file == file])
+            lines |= found
+            text = text.replace("#![forbid(unsafe_code)]", "#![allow(warnings, unsafe_code)]")
+            if file == "core/src/lib.rs":
+                text += SWITCH
+            elif file == "sim-cli/src/main.rs":
+                text = re.sub(r"fn main\(.*", lambda main: main[0] + SELECT, text)
+            content = text.encode()
+        copy = TREE / file
+        if not copy.exists() or copy.read_bytes() != content:
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            copy.write_bytes(content)
+    return lines
+
+
+def viable(mutants: list[Mutant]) -> list[Mutant]:
+    """Returns the mutants that compile."""
+    while True:
+        lines = write_tree(mutants)
+        command = ["cargo", "check", "-q", "-p", "serf-core", "--message-format=short"]
+        check = subprocess.run(command, cwd=TREE, env=os.environ | PROFILE, capture_output=True, text=True, check=False)
+        if check.returncode == 0:
+            return mutants
+        errors = re.findall(r"^(\S+):(\d+):\d+: error", check.stderr, re.MULTILINE)
+        rest = [it for it in mutants if not any(file == it.file and int(line) in lines[it] for file, line in errors)]
+        if rest == mutants:
+            sys.exit(f"{check.stderr}error: no mutant explains this; try another --sample")
+        mutants = rest
+
+
+def build(mutants: list[Mutant]) -> Path:
+    write_tree(mutants)
+    command = ["cargo", "build", "-q", "-p", "serf-sim-cli"]
+    subprocess.run(command, cwd=TREE, env=os.environ | PROFILE, check=True)
+    return Path(os.environ.get("CARGO_TARGET_DIR", TREE / "target")) / "debug/serf-sim"
+
+
+def explore(program: Path, number: int, first: int, cpu_limit: float) -> tuple[str | None, str, float]:
+    """Runs some seeds. Returns the first failure, the results as JSON, and the CPU time."""
+    result = OUT / f"results/{number}-{first}.json"
+    limits = f"ulimit -t {int(cpu_limit) + 1} -v {MEMORY_LIMIT >> 10}"
+    command = ["bash", "-c", f'{limits} && exec "$@"', "-", str(program), "explore", "--json", "--jobs=1"]
+    command.append(f"--seeds={first}..{first + SEEDS_PER_RUN}")
+    with result.open("w") as output:
+        child = subprocess.Popen(command, env={"MUTANT": str(number)}, stdout=output, stderr=subprocess.DEVNULL)
+    _, status, usage = os.wait4(child.pid, 0)
+    text, failure = result.read_text(), None
+    if status and text:
+        failure = "seed {seed}: {expected}".format(**json.loads(text)["failures"][0])
+    elif status:
+        failure = f"seeds from {first}: hangs or runs out of memory"
+    return failure, text, usage.ru_utime
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--count", type=int, default=60, help="viable mutants to test (default: 60)")
+    parser.add_argument("--sample", type=int, default=0, help="selects another random sample")
+    parser.add_argument("--seeds", type=int, default=200, help="seeds for each mutant (default: 200)")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="mutants to test at once")
+    parser.add_argument("--only", type=int, nargs="*", help="test only the mutants with these numbers")
+    args = parser.parse_args()
+
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    (OUT / "results").mkdir(parents=True, exist_ok=True)
+    mutants = viable(shuffled_mutants(args.sample, 2 * args.count))[: args.count]
+    print(f"building {len(mutants)} viable mutants", flush=True)
+    program = build(mutants)
+    mutants = [mutant for mutant in mutants if args.only is None or mutant.number in args.only]
+    runs = range(0, args.seeds, SEEDS_PER_RUN) if mutants else range(0)
+
+    with ThreadPoolExecutor(args.jobs) as pool:
+        original = list(pool.map(lambda first: explore(program, 0, first, 3600), runs))
+        if failures := [failure for failure, _, _ in original if failure]:
+            sys.exit(f"error: the simulator fails without a mutant: {failures}")
+
+        def judge(mutant: Mutant) -> tuple[str, str]:
+            verdict = "no effect"
+            for first, (_, expected, cpu) in zip(runs, original, strict=True):
+                failure, results, _ = explore(program, mutant.number, first, 10 + SLOWDOWN_LIMIT * cpu)
+                if failure:
+                    return "caught", f" ({failure})"
+                if results != expected:
+                    verdict = "survived"
+            return verdict, ""
+
+        totals: Counter[str] = Counter()
+        for mutant, (verdict, detail) in zip(mutants, pool.map(judge, mutants), strict=True):
+            totals[verdict] += 1
+            print(f"{totals.total():2}/{len(mutants)} {verdict:9} {mutant.number:8} {mutant.name}{detail}", flush=True)
+    print(", ".join(f"{totals[verdict]} {verdict}" for verdict in ("caught", "survived", "no effect")))
+
+
+if __name__ == "__main__":
+    main()
