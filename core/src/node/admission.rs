@@ -49,12 +49,15 @@ struct Refused {
     record: Record,
     at: Instant,
     reason: String,
+    /// Whether peers are assumed to list it, so that it counts towards the member checksum.
+    listed: bool,
 }
 
 impl Admission {
     /// Asks the application of somebody unknown, unless it has just been.
     pub(super) fn ask(&mut self, name: &Name, alive: &Alive<'_>, cx: &mut Cx) {
         if let Some(refused) = self.refused.get_mut(name) {
+            refused.listed = true;
             let record = &mut refused.record;
             if alive.incarnation > record.incarnation {
                 record.incarnation = alive.incarnation;
@@ -94,6 +97,7 @@ impl Admission {
         let refused = Refused {
             reason: reason.to_owned(),
             at: now,
+            listed: true,
             record,
         };
         let name = refused.record.profile.name.clone();
@@ -112,13 +116,20 @@ impl Admission {
 
     /// What those who were refused add to the digest of those who have them for members.
     pub(super) fn live_digest(&self) -> u64 {
-        let shares = self.refused.values().map(|it| it.record.live_share());
+        let shares = self.refused_records().map(Record::live_share);
         shares.fold(0, u64::wrapping_add)
     }
 
     /// Returns the refused members as other nodes know them.
     pub(super) fn refused_records(&self) -> impl Iterator<Item = &Record> {
-        self.refused.values().map(|it| &it.record)
+        let listed = self.refused.values().filter(|it| it.listed);
+        listed.map(|it| &it.record)
+    }
+
+    /// Handles a repair of the members that changed nothing. The difference may be a newcomer that no
+    /// node admitted, so refused members stop counting until a peer announces them again.
+    pub(super) fn on_fruitless_repair(&mut self) {
+        self.refused.values_mut().for_each(|it| it.listed = false);
     }
 
     /// Applies the verdict on a waiting newcomer. Returns its record, or `None` if it was not waiting.

@@ -212,6 +212,9 @@ impl Node {
                 let before = checksum(self);
                 self.apply(topic, body);
                 if before.is_some() && checksum(self) == before {
+                    if let (Topic::Members, Some(admission)) = (topic, &mut self.admission) {
+                        admission.on_fruitless_repair();
+                    }
                     return self.repair.on_fruitless(topic, body.len(), &self.cx);
                 }
                 self.repair.on_progress(topic, body.len());

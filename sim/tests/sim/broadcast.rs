@@ -31,6 +31,7 @@ scenarios_hold! {
     bursts_pass_a_small_mtu_without_streams: "small-mtu-without-streams",
     writes_stay_in_order_under_faults: "writes-under-faults",
     a_key_that_expires_behind_a_gap_is_no_stall: "52-expired-behind-a-gap",
+    a_newcomer_that_all_refuse_causes_no_lasting_repair: "172-refused-by-all",
 }
 
 /// Feeds a check with invented observations about an idle pair of nodes.
