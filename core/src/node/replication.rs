@@ -211,10 +211,13 @@ impl Node {
                     |node: &mut Self| node.checksums().topics.get(topic as usize).copied();
                 let before = checksum(self);
                 self.apply(topic, body);
+                if topic == Topic::Members
+                    && checksum(self) == before
+                    && let Some(admission) = &mut self.admission
+                {
+                    admission.on_fruitless_repair();
+                }
                 if before.is_some() && checksum(self) == before {
-                    if let (Topic::Members, Some(admission)) = (topic, &mut self.admission) {
-                        admission.on_fruitless_repair();
-                    }
                     return self.repair.on_fruitless(topic, body.len(), &self.cx);
                 }
                 self.repair.on_progress(topic, body.len());

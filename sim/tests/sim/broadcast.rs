@@ -32,6 +32,7 @@ scenarios_hold! {
     writes_stay_in_order_under_faults: "writes-under-faults",
     a_key_that_expires_behind_a_gap_is_no_stall: "52-expired-behind-a-gap",
     a_newcomer_that_all_refuse_causes_no_lasting_repair: "172-refused-by-all",
+    a_refused_newcomer_that_retries_does_not_suspend_repair: "1350-refused-and-retrying",
 }
 
 /// Feeds a check with invented observations about an idle pair of nodes.
