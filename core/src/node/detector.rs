@@ -13,7 +13,7 @@ mod helper;
 mod refute;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -34,7 +34,7 @@ use crate::member::Profile;
 use crate::rng::{Purpose, Rng};
 use crate::swim::awareness::Awareness;
 use crate::swim::order::Order;
-use crate::swim::record::State;
+use crate::swim::record::{Record, State};
 use crate::swim::table::Slot;
 use crate::time::Instant;
 
@@ -62,8 +62,8 @@ pub(super) struct Detector {
     awareness: Awareness,
     /// Which of the probes was the last of a contested member.
     contested_probe: u64,
-    /// A member whose name is claimed at another address: it is probed next, as it may be gone.
-    contested: Option<Slot>,
+    /// Members whose names are claimed at other addresses. They may be gone, so they are probed first.
+    contested: BTreeSet<Slot>,
     /// Probes made for others, by our own sequence number.
     helping: BTreeMap<u32, HelperProbe>,
     /// When to nack which of them, in order of time; also those that are over already.
@@ -120,7 +120,7 @@ impl Detector {
             order: Order::finished(),
             awareness: Awareness::new(params.awareness_max),
             contested_probe: 0,
-            contested: None,
+            contested: BTreeSet::new(),
             helping: BTreeMap::new(),
             nacks: VecDeque::new(),
             rng: Rng::new(seed, Purpose::Probe),
@@ -179,9 +179,8 @@ impl Detector {
                     .get(slot)
                     .is_some_and(|record| record.state().is_live())
         };
-        if let Some(contested) = self.contested
-            && self.looks_after(contested, members, cx)
-            && eligible(&contested)
+        if !self.contested.is_empty()
+            && let Some(contested) = self.take_contested(members, cx)
         {
             return Some(contested);
         }
@@ -195,24 +194,31 @@ impl Detector {
         found
     }
 
-    /// Probes a member next: somebody claims its name, and if it has moved, the sooner its old self is
-    /// found dead, the better.
+    /// Probes a member soon, because another address claims its name. If it has moved, the new
+    /// address is accepted only after the old one has failed.
     pub(super) fn contest(&mut self, slot: Slot) {
-        self.contested = Some(slot);
+        self.contested.insert(slot);
     }
 
-    /// True if it is this node's turn to find out about a member whose name somebody else claims. It is
-    /// the less often, the more others there are to do so.
+    /// Returns a random contested member, if it is this node's turn to probe one. That happens less
+    /// often the more peers share the work.
     #[cold]
-    fn looks_after(&mut self, contested: Slot, members: &Members, cx: &Cx) -> bool {
-        // Every other probe at most, so that no storm of claims stops the round.
-        let turn = cx.counters.probes != self.contested_probe
-            && self.rng.below(members.table().live() as u64) < CONTESTED_PROBERS;
-        if turn {
-            self.contested_probe = cx.counters.probes + 1;
+    fn take_contested(&mut self, members: &Members, cx: &Cx) -> Option<Slot> {
+        // At most every other probe, so that a storm of claims cannot stop the round.
+        if cx.counters.probes == self.contested_probe {
+            return None;
         }
-        self.contested = (!turn).then_some(contested);
-        turn
+        let unresolved = |record: &Record| record.is_claimed() && record.state().is_live();
+        self.contested
+            .retain(|&slot| members.get(slot).is_some_and(unresolved));
+        let count = self.contested.len() as u64;
+        let draw = self.rng.below(members.table().live() as u64);
+        if draw >= CONTESTED_PROBERS * count {
+            return None;
+        }
+        self.contested_probe = cx.counters.probes + 1;
+        let slot = *self.contested.iter().nth((draw % count) as usize)?;
+        self.contested.take(&slot)
     }
 
     /// No direct answer: asks others to try. Answers whom to ping over a stream, and under which number.

@@ -97,6 +97,26 @@ fn a_member_whose_name_is_claimed_is_probed_next() {
     }
 }
 
+/// A node that was away during a redeployment learns of all new addresses at once.
+#[test]
+fn all_members_whose_names_are_claimed_at_once_are_probed_soon() {
+    const COUNT: usize = 60;
+    let mut cluster = Cluster::joined(COUNT, Config::lan());
+    let names: Vec<Name> = (0..COUNT).map(name).collect();
+    cluster.record = true;
+    for claimed in 1..=5 {
+        let claim = alive_message(claimed, addr(100 + claimed), 99, &names);
+        let now = cluster.now;
+        cluster.nodes[0].handle_datagram(addr(100 + claimed), &claim, now);
+    }
+    cluster.run(11 * SECOND);
+    for claimed in 1..=5 {
+        let mut sent = cluster.recorded.iter();
+        let probed = sent.any(|(from, to, _)| (*from, *to) == (0, claimed));
+        assert!(probed, "node-{claimed}");
+    }
+}
+
 /// Of two live holders of one name neither may give way, and all others hear of both all the time.
 #[test]
 fn a_member_whose_name_is_claimed_is_not_probed_by_all_of_a_large_cluster_at_once() {
