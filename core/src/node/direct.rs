@@ -201,6 +201,7 @@ impl Direct {
         cx.counters.messages_sent += 1;
         if here {
             let result = self.deliver(to, payload, cx);
+            cx.counters.failed_messages += u64::from(result.is_err());
             cx.done(command, Outcome::Sent(result));
             return Ok(command);
         }
