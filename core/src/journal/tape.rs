@@ -127,7 +127,7 @@ impl Recording {
     fn finish_actions(&mut self) {
         if !self.actions.is_empty() {
             let mut actions = core::mem::take(&mut self.actions);
-            debug_assert!(actions.len().is_multiple_of(HASH_LEN));
+            assert!(actions.len().is_multiple_of(HASH_LEN));
             self.append(&Entry::Actions(&actions));
             actions.clear();
             self.actions = actions;

@@ -48,7 +48,7 @@ impl Index {
 
     /// Adds a number that is not there yet. `rehash` tells the hash of those that are.
     pub(crate) fn insert(&mut self, hash: u64, number: Number, rehash: impl Fn(Number) -> u64) {
-        debug_assert!(number < GONE & NUMBER, "more than there can be");
+        assert!(number < GONE & NUMBER, "more than there can be");
         // One in eight stays empty: that ends searches, and soon enough.
         if (self.used + 1) * 8 > self.cells.len() * 7 {
             // By a third only: what is empty is a cost per pair of members, too.

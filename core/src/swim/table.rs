@@ -123,7 +123,8 @@ impl Table {
 
     /// Adds a member that is not there yet.
     pub(crate) fn insert(&mut self, record: Record) -> Slot {
-        debug_assert!(
+        #[cfg(any(test, debug_assertions))]
+        assert!(
             self.find((&record.profile.name).into()).is_none(),
             "names are unique"
         );
@@ -218,7 +219,8 @@ impl Table {
         let Some(record) = self.get_mut(slot) else {
             return;
         };
-        debug_assert_eq!(record.profile.name, profile.name, "a record keeps its name");
+        #[cfg(any(test, debug_assertions))]
+        assert_eq!(record.profile.name, profile.name, "a record keeps its name");
         let alive = record.state() == State::Alive;
         let (old, new) = (record.profile.versions, profile.versions);
         let before = Shares::of(record);

@@ -32,7 +32,7 @@ impl Forgery {
         let mut writer = PacketWriter::new(packet, budget);
         let mut push = |message| {
             let fits = writer.push(&message);
-            debug_assert!(fits, "a forgery is short");
+            assert!(fits, "a forgery is short");
         };
         let accusation = |node: usize| Accusation {
             incarnation: hosts[node].highest_incarnation(),

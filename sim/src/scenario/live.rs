@@ -283,19 +283,19 @@ impl Live {
     /// the lengths of those lists in the original scenario.
     #[must_use]
     pub fn additions(&self, faults: usize, work: usize) -> Vec<(String, String)> {
-        let inline = |value: Result<toml::Value, _>| {
-            let value: toml::Value = value.expect("a scenario has nothing that TOML cannot say");
-            value.to_string()
+        let inline = |text: Result<String, _>| {
+            let text: String = text.expect("a scenario has nothing that TOML cannot say");
+            toml::Value::Table(text.parse().expect("it was just written")).to_string()
         };
         let scenario = self.scenario();
         let mut all = vec![("lasts".to_owned(), scenario.lasts.to_string())];
         for (nth, fault) in scenario.faults.iter().enumerate().skip(faults) {
             let nth = nth + self.host_faults;
-            all.push((format!("fault.{nth}"), inline(toml::Value::try_from(fault))));
+            all.push((format!("fault.{nth}"), inline(toml::to_string(fault))));
         }
         for (nth, work) in scenario.work.iter().enumerate().skip(work) {
             let nth = nth + self.workloads;
-            all.push((format!("work.{nth}"), inline(toml::Value::try_from(work))));
+            all.push((format!("work.{nth}"), inline(toml::to_string(work))));
         }
         all
     }

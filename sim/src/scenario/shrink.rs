@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue, ValueDeserializer};
 
 use super::{Nodes, Scenario, Span};
 
@@ -132,11 +134,15 @@ fn plainer(from: &Scenario, offer: &mut Offer<'_>) {
 
 /// The same without one of its keys, for each that it has.
 fn without_each<T: Serialize + DeserializeOwned>(part: &T) -> Vec<T> {
-    let table = toml::Table::try_from(part).expect("a part has nothing that TOML cannot say");
-    let without = |key: &String| {
+    let text = toml::to_string(part).expect("a part has nothing that TOML cannot say");
+    let table = DeTable::parse(&text).expect("it was just written");
+    let (span, table) = (table.span(), table.into_inner());
+    // Each kind of deserialiser compiles its own copy of `T`'s code, so this is the parser's kind.
+    let without = |key| {
         let mut less = table.clone();
         less.remove(key);
-        less.try_into().ok()
+        let less = Spanned::new(span.clone(), DeValue::Table(less));
+        T::deserialize(ValueDeserializer::from(less)).ok()
     };
     table.keys().filter_map(without).collect()
 }
