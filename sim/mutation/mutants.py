@@ -9,6 +9,7 @@ Constants and functions that return `impl Trait` cannot be switched like that, a
 import argparse
 import hashlib
 import json
+import math
 import os
 import re
 import resource
@@ -32,7 +33,19 @@ MEMORY_LIMIT = 8 << 30
 # A mutant that takes this many times the CPU time of the original counts as hanging.
 SLOWDOWN_LIMIT = 4
 
-PROFILE = {"CARGO_PROFILE_DEV_DEBUG_ASSERTIONS": "false", "CARGO_PROFILE_DEV_OVERFLOW_CHECKS": "true"}
+# Figures of `explore` for which more is worse.
+COSTS = [
+    "bytes per node and second",
+    "datagrams per node and second",
+    "event delivered after [s]",
+    "events that did not reach everybody",
+    "converged after [s]",
+    "crash noticed last after [s]",
+    "running nodes taken for failed",
+]
+# The chance that noise passes the sign test for one of them.
+SIGNIFICANCE = 0.002
+
 SWITCH = """
 #[allow(missing_docs)]
 pub static mut MUTANT: u32 = 0;
@@ -135,7 +148,7 @@ def viable(mutants: list[Mutant]) -> list[Mutant]:
     while True:
         lines = write_tree(mutants)
         command = ["cargo", "check", "-q", "-p", "serf-core", "--message-format=short"]
-        check = subprocess.run(command, cwd=TREE, env=os.environ | PROFILE, capture_output=True, text=True, check=False)
+        check = subprocess.run(command, cwd=TREE, capture_output=True, text=True, check=False)
         if check.returncode == 0:
             return mutants
         errors = re.findall(r"^(\S+):(\d+):\d+: error", check.stderr, re.MULTILINE)
@@ -148,7 +161,7 @@ def viable(mutants: list[Mutant]) -> list[Mutant]:
 def build(mutants: list[Mutant]) -> Path:
     write_tree(mutants)
     command = ["cargo", "build", "-q", "-p", "serf-sim-cli"]
-    subprocess.run(command, cwd=TREE, env=os.environ | PROFILE, check=True)
+    subprocess.run(command, cwd=TREE, check=True)
     return Path(os.environ.get("CARGO_TARGET_DIR", TREE / "target")) / "debug/serf-sim"
 
 
@@ -167,6 +180,23 @@ def explore(program: Path, number: int, first: int, cpu_limit: float) -> tuple[s
     elif status:
         failure = f"seeds from {first}: hangs or runs out of memory"
     return failure, text, usage.ru_utime
+
+
+def mean(results: str, cost: str) -> float:
+    sizes: dict[str, int] = json.loads(results)["numbers"]["of"].get(cost, {}).get("sizes", {})
+    return sum(int(size) * count for size, count in sizes.items()) / max(1, sum(sizes.values()))
+
+
+def regression(original: list[str], mutated: list[str]) -> str | None:
+    """Returns a cost that the mutant raises in more runs than chance explains, by a sign test."""
+    for cost in COSTS:
+        pairs = [(mean(before, cost), mean(after, cost)) for before, after in zip(original, mutated, strict=True)]
+        changed, worse = sum(a != b for a, b in pairs), sum(a < b for a, b in pairs)
+        chance = sum(math.comb(changed, k) for k in range(worse, changed + 1)) / 2**changed
+        if chance < SIGNIFICANCE:
+            before, after = (sum(side) for side in zip(*pairs, strict=True))
+            return f"{cost}: higher in {worse} of {changed} runs, {after / max(before, 1) - 1:+.1%}"
+    return None
 
 
 def main() -> None:
@@ -192,20 +222,23 @@ def main() -> None:
             sys.exit(f"error: the simulator fails without a mutant: {failures}")
 
         def judge(mutant: Mutant) -> tuple[str, str]:
-            verdict = "no effect"
-            for first, (_, expected, cpu) in zip(runs, original, strict=True):
+            mutated = []
+            for first, (_, _, cpu) in zip(runs, original, strict=True):
                 failure, results, _ = explore(program, mutant.number, first, 10 + SLOWDOWN_LIMIT * cpu)
                 if failure:
                     return "caught", f" ({failure})"
-                if results != expected:
-                    verdict = "survived"
-            return verdict, ""
+                mutated.append(results)
+            expected = [results for _, results, _ in original]
+            if cost := regression(expected, mutated):
+                return "worse", f" ({cost})"
+            changed = sum(before != after for before, after in zip(expected, mutated, strict=True))
+            return ("survived", f" (changes {changed} of {len(runs)} runs)") if changed else ("no effect", "")
 
         totals: Counter[str] = Counter()
         for mutant, (verdict, detail) in zip(mutants, pool.map(judge, mutants), strict=True):
             totals[verdict] += 1
             print(f"{totals.total():2}/{len(mutants)} {verdict:9} {mutant.number:8} {mutant.name}{detail}", flush=True)
-    print(", ".join(f"{totals[verdict]} {verdict}" for verdict in ("caught", "survived", "no effect")))
+    print(", ".join(f"{totals[verdict]} {verdict}" for verdict in ("caught", "worse", "survived", "no effect")))
 
 
 if __name__ == "__main__":

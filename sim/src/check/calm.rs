@@ -30,8 +30,8 @@ const STARTUP_PROBES: u32 = 10;
 /// have been healthy and in agreement, for 60 probe intervals.
 ///
 /// - Each node probes once per interval, and no probe fails.
-/// - On the broadcast tree, work takes effect within a few round trips, and nothing is dropped or,
-///   on short links, retransmitted.
+/// - On the broadcast tree, work takes effect within a few round trips, commands succeed, and
+///   nothing is dropped or, on short links, retransmitted.
 /// - After 60 intervals without work, nodes send only pings and acks, and have equal views.
 #[derive(Debug, Clone, Default)]
 pub struct Calm {

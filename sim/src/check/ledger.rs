@@ -79,8 +79,11 @@ impl Ledger {
             }
         }
         let cluster = world.cluster_of(sender);
-        let waiting = (0..world.len())
-            .filter(|&node| up_since(world, node, at) && world.cluster_of(node) == cluster);
+        // Peers may still list a node that has restarted, but until its join ends, events are past.
+        let joining = |node: usize| world.hosts[node].rejoin.joined == Some(false);
+        let waiting = (0..world.len()).filter(|&node| {
+            up_since(world, node, at) && world.cluster_of(node) == cluster && !joining(node)
+        });
         let id = self.events.len();
         self.index.insert((ltime, hash, id));
         self.events.push(Sent {

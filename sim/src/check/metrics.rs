@@ -1,6 +1,6 @@
 //! A node's counters agree with what the simulator saw it do.
 
-use serf_core::{Counters, Event};
+use serf_core::{Answer, Cause, Counters, Event, Params, Wire};
 
 use super::{Check, Observation, Tally, Wants, What};
 use crate::hosts::Usage;
@@ -8,7 +8,7 @@ use crate::world::World;
 
 /// Checks each node's [`Counters`] against its traffic and its events since it started.
 ///
-/// It also checks that no node counts invalid input, unless the network has damaged a packet.
+/// It also checks that they are consistent with each other, and that no node counts invalid input, unless the network has damaged a packet.
 #[derive(Debug, Clone, Default)]
 pub struct Metrics {
     /// By node. Only the counters that are compared are filled in.
@@ -28,13 +28,40 @@ fn invalid_input(counters: &Counters) -> [(&'static str, u64); 6] {
     ]
 }
 
+/// Returns a relation between a node's counters that does not hold.
+fn contradiction(it: &Counters, params: &Params) -> Option<&'static str> {
+    macro_rules! rules {
+        ($($rule:expr),* $(,)?) => { [$((stringify!($rule), $rule)),*] };
+    }
+    let native = params.wires.include(Wire::Native);
+    let unread =
+        it.dropped_other_cluster + it.dropped_undecryptable + it.dropped_foreign + it.dropped_empty;
+    let rules = rules![
+        it.memberlist_datagram_bytes_sent <= it.datagram_bytes_sent,
+        it.memberlist_datagram_bytes_sent >= it.memberlist_datagrams_sent,
+        it.memberlist_datagram_bytes_received <= it.datagram_bytes_received,
+        it.memberlist_datagram_bytes_received >= it.memberlist_datagrams_received,
+        it.memberlist_stream_bytes_sent <= it.stream_bytes_sent,
+        it.memberlist_stream_bytes_received <= it.stream_bytes_received,
+        native || it.memberlist_datagrams_sent == it.datagrams_sent,
+        native || it.memberlist_datagrams_received + unread >= it.datagrams_received,
+        it.failed_probes + it.probes_saved_by_helpers + it.probes_saved_by_stream <= it.probes,
+        it.refused_probes <= it.failed_probes,
+        it.round_trips <= it.probes,
+        it.round_trip_micros + it.zero_round_trips >= it.round_trips,
+        it.verification_pings > 0 || it.verification_acks == 0,
+        it.event_gaps <= it.differences,
+    ];
+    rules.into_iter().find(|rule| !rule.1).map(|rule| rule.0)
+}
+
 impl Check for Metrics {
     fn name(&self) -> &'static str {
         "counters match what happened"
     }
 
     fn wants(&self) -> Wants {
-        Wants::STARTED | Wants::EVENTS
+        Wants::STARTED | Wants::EVENTS | Wants::SENT | Wants::QUERIES
     }
 
     fn is_local(&self) -> bool {
@@ -55,6 +82,25 @@ impl Check for Metrics {
             What::Event(Event::Suspected { .. }) => count.suspicions += 1,
             What::Event(Event::NameConflict { .. }) => count.name_conflicts += 1,
             What::Event(Event::DatagramsLost { .. }) => count.probes_saved_by_stream += 1,
+            What::Event(Event::Query(_)) => count.queries += 1,
+            What::Event(Event::Refuted { .. }) => count.refutations += 1,
+            What::Event(Event::Undecryptable { .. }) => count.dropped_undecryptable += 1,
+            What::Event(Event::ClockSkew { .. }) => count.skewed_writes += 1,
+            What::Event(Event::Member(event)) => match event.cause {
+                Cause::SuspicionExpired { .. } => {
+                    count.suspicions_expired += 1;
+                    count.burials += 1;
+                }
+                Cause::Declared { .. } => count.burials += 1,
+                _ => {}
+            },
+            What::Answered { answer, .. } => match answer {
+                Answer::Ack { .. } => count.query_acks += 1,
+                Answer::Response { .. } => count.query_responses += 1,
+                _ => {}
+            },
+            What::MessageSent { .. } => count.messages_sent += 1,
+            What::MessageEnded { result: Err(_), .. } => count.failed_messages += 1,
             _ => {}
         }
         Ok(())
@@ -80,8 +126,22 @@ impl Check for Metrics {
                 traffic: datagrams_sent, datagram_bytes_sent, datagrams_received,
                     datagram_bytes_received, stream_bytes_sent;
                 events: user_events, events_missed, messages, suspicions, name_conflicts,
-                    probes_saved_by_stream
+                    probes_saved_by_stream, messages_sent, failed_messages
             );
+            // Internal queries and silent changes raise these as well.
+            let minimums = compare!(
+                traffic: ;
+                events: queries, query_acks, query_responses, refutations, burials,
+                    suspicions_expired, dropped_undecryptable, skewed_writes
+            );
+            if let Some((name, counted, least)) = minimums.iter().find(|it| it.1 < it.2) {
+                return Err(format!(
+                    "node {index} reports {name} = {counted}, expected at least {least}"
+                ));
+            }
+            if let Some(rule) = contradiction(counters, node.params()) {
+                return Err(format!("node {index} violates `{rule}`: {counters:?}"));
+            }
             let invalid = invalid_input(counters).map(|(name, count)| (name, count, 0));
             let invalid = invalid.into_iter().filter(|_| intact);
             for (name, counted, expected) in compared.into_iter().chain(invalid) {

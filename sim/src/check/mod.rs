@@ -1,8 +1,8 @@
 //! Invariants that are checked while a world runs.
 //!
-//! [`Admission`], [`Backpressure`], [`Calm`], [`ClockSkew`], [`ClusterKeys`], [`Freshness`],
-//! [`KeyValues`], [`MemberEvents`], [`Messages`], [`Metrics`] and [`QueryOutcomes`] are optional. All
-//! others are on by default; see
+//! [`Admission`], [`Backpressure`], [`Calm`], [`ClockSkew`], [`ClusterKeys`], [`Commands`],
+//! [`Coordinates`], [`Freshness`], [`KeyValues`], [`MemberEvents`], [`Messages`], [`Metrics`],
+//! [`NameVotes`], [`QueryOutcomes`] and [`Suspicions`] are optional. All others are on by default; see
 //! [`Builder::unchecked`](crate::Builder::unchecked). They never affect the simulation, and they
 //! work incrementally, so they scale to 10,000 nodes. [`World::tallies`](crate::World::tallies)
 //! shows how much each one judged.
@@ -15,6 +15,8 @@ mod calm;
 mod clock_skew;
 mod clocks;
 mod cluster_keys;
+mod commands;
+mod coordinates;
 mod deadlines;
 mod delivery;
 mod differences;
@@ -26,6 +28,7 @@ mod ledger;
 mod member_events;
 mod messages;
 mod metrics;
+mod name_votes;
 mod node_set;
 mod packets;
 mod queries;
@@ -33,6 +36,7 @@ mod query_outcomes;
 mod reachability;
 mod returns;
 mod rows;
+mod suspicions;
 mod traffic;
 mod views;
 
@@ -43,8 +47,8 @@ use std::time::Duration;
 
 use serf_core::snapshot::State;
 use serf_core::{
-    Answer, CommandId, Event, Instant, LamportTime, Params, QueryKey, QueryParams, StateBatch,
-    StateScope, Status, StreamFailure,
+    Answer, CommandError, CommandId, Event, Instant, LamportTime, Params, QueryKey, QueryParams,
+    StateBatch, StateScope, Status, StreamFailure,
 };
 
 use crate::world::World;
@@ -57,6 +61,8 @@ pub use calm::Calm;
 pub use clock_skew::ClockSkew;
 pub use clocks::Clocks;
 pub use cluster_keys::ClusterKeys;
+pub use commands::Commands;
+pub use coordinates::Coordinates;
 pub use deadlines::Deadlines;
 pub use delivery::Delivery;
 pub use differences::Differences;
@@ -68,11 +74,13 @@ pub(crate) use ledger::{Ledger, Receipt};
 pub use member_events::MemberEvents;
 pub use messages::Messages;
 pub use metrics::Metrics;
+pub use name_votes::NameVotes;
 pub(crate) use node_set::NodeSet;
 pub use packets::Packets;
 pub use queries::Queries;
 pub use query_outcomes::QueryOutcomes;
 pub use returns::Returns;
+pub use suspicions::Suspicions;
 pub use traffic::Traffic;
 pub(crate) use views::Truth;
 pub use views::{Views, Wrong};
@@ -190,6 +198,8 @@ pub enum What<'a> {
         /// The bytes written.
         bytes: &'a [u8],
     },
+    /// The node rejected a command. As with [`Done`](Self::Done), a local check may inspect it.
+    Rejected(&'a CommandError),
 }
 
 /// A command or fault applied to a node.
@@ -249,7 +259,7 @@ impl What<'_> {
             Self::Sent { .. } | Self::Refused | Self::Wrote { .. } | Self::Submitted { .. } => {
                 Wants::SENT
             }
-            Self::MessageSent { .. } | Self::MessageEnded { .. } => Wants::SENT,
+            Self::MessageSent { .. } | Self::MessageEnded { .. } | Self::Rejected(_) => Wants::SENT,
             Self::Streamed { .. } => Wants::STREAMS,
             Self::Asked { .. } | Self::Addressed { .. } | Self::Answered { .. } => Wants::QUERIES,
             Self::Datagram { .. } => Wants::DATAGRAMS,
@@ -274,7 +284,8 @@ impl Wants {
     pub const DATAGRAMS: Self = Self(4);
     /// [`What::Waits`].
     pub const WAITS: Self = Self(8);
-    /// [`What::Sent`], [`What::Refused`], [`What::Wrote`], [`What::Submitted`] and direct messages.
+    /// [`What::Sent`], [`What::Refused`], [`What::Rejected`], [`What::Wrote`], [`What::Submitted`]
+    /// and direct messages.
     pub const SENT: Self = Self(16);
     /// [`What::Done`] and [`What::Network`].
     pub const DEEDS: Self = Self(32);

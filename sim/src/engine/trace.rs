@@ -90,6 +90,15 @@ impl Trace {
                 self.bytes(by.as_bytes());
                 self.word(u64::from(member.incarnation()));
             }
+            Event::User(event) => {
+                self.bytes(event.name.as_bytes());
+                self.bytes(&event.payload);
+                self.word(event.ltime.get() << 1 | u64::from(event.coalesce));
+            }
+            Event::Message { from, payload } => {
+                self.bytes(from.as_bytes());
+                self.bytes(payload);
+            }
             // The text of the rarer ones is as good as a field-by-field hash, and follows new fields.
             other => self.bytes(format!("{other:?}").as_bytes()),
         }

@@ -20,6 +20,8 @@ pub(crate) struct Rejoin {
     pub(crate) after_leave: Option<bool>,
     /// Some of the peers that the node knew when it crashed.
     pub(crate) former_peers: Vec<usize>,
+    /// Whether a join of the current process has succeeded; `None` until it tries one.
+    pub(crate) joined: Option<bool>,
 }
 
 impl Rejoin {
@@ -28,6 +30,7 @@ impl Rejoin {
         self.seeds.clear();
         self.any_peer = false;
         self.after_leave = None;
+        self.joined = None;
     }
 }
 

@@ -58,9 +58,14 @@ impl Regions {
         most + (most as f64 * self.jitter) as u64
     }
 
+    /// Returns the nanoseconds from one node to another, without jitter.
+    pub(crate) fn shortest(&self, from: usize, to: usize) -> u64 {
+        self.distances[self.of(from)][self.of(to)]
+    }
+
     /// Nanoseconds on the way from one node to another.
     pub(crate) fn distance(&self, from: usize, to: usize, draws: &mut Draws) -> u64 {
-        let base = self.distances[self.of(from)][self.of(to)];
+        let base = self.shortest(from, to);
         let more = (base as f64 * self.jitter) as u64;
         base + if more > 0 {
             scale(draws.next(), more)

@@ -149,16 +149,26 @@ impl Network {
             && self.links.iter().all(|link| link.is_fair(far, params))
     }
 
+    /// Returns the typical round-trip time between two nodes, without the jitter of regions.
+    pub(crate) fn usual_round_trip(&self, one: usize, other: usize) -> Duration {
+        let one_way = |from, to| {
+            let far = self.regions.as_ref().map_or(0, |it| it.shortest(from, to));
+            self.links.of(from, to).latency.usual() + Duration::from_nanos(far)
+        };
+        one_way(one, other) + one_way(other, one)
+    }
+
     /// Returns the longest one-way latency, if the network is fair and does nothing but add latency.
     pub(crate) fn lossless_latency(&self, params: &Params) -> Option<Duration> {
-        let mut longest = 0;
-        for link in self.links.iter() {
-            link.plain().filter(|_| link.sever == Ratio::NEVER)?;
-            longest = longest.max(link.latency.usual_most());
-        }
+        let lossless = |link: &Link| link.plain().is_some() && link.sever == Ratio::NEVER;
+        (self.links.iter().all(lossless) && self.is_fair(params)).then(|| self.longest_latency())
+    }
+
+    /// Returns the longest usual one-way latency.
+    pub(crate) fn longest_latency(&self) -> Duration {
+        let longest = self.links.iter().map(|it| it.latency.usual_most()).max();
         let far = self.regions.as_ref().map_or(0, Regions::farthest);
-        self.is_fair(params)
-            .then(|| Duration::from_nanos(longest + far))
+        Duration::from_nanos(longest.unwrap_or(0) + far)
     }
 
     /// Returns a copy of the links, cuts and regions, without the state of packets in flight.

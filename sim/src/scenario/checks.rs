@@ -4,8 +4,9 @@ use super::Trial;
 use super::coverage::Coverage;
 use crate::Builder;
 use crate::check::{
-    Admission, Backpressure, Calm, Check, ClockSkew, ClusterKeys, Delivery, FalseFailures,
-    Freshness, KeyValues, MemberEvents, Messages, Metrics, Queries, QueryOutcomes,
+    Admission, Backpressure, Calm, Check, ClockSkew, ClusterKeys, Commands, Coordinates, Delivery,
+    FalseFailures, Freshness, KeyValues, MemberEvents, Messages, Metrics, NameVotes, Queries,
+    QueryOutcomes, Suspicions,
 };
 
 impl Trial {
@@ -61,8 +62,12 @@ impl Trial {
         if self.audit {
             builder = builder
                 .check(Calm::default())
+                .check(Commands::default())
+                .check(Coordinates::default())
                 .check(MemberEvents::default())
-                .check(Metrics::default());
+                .check(Metrics::default())
+                .check(NameVotes::default())
+                .check(Suspicions::default());
         }
         builder.check(Coverage::default())
     }

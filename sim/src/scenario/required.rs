@@ -136,7 +136,7 @@ impl Trial {
         }
         if self.audit {
             add(
-                "counters and member events are exact, and a calm cluster needs no fallback"
+                "counters, events and timeouts are exact, and a calm cluster needs no fallback"
                     .to_owned(),
                 format!("{} s were calm", count("calm seconds")),
             );

@@ -24,7 +24,9 @@ pub struct Trial {
     /// `expect.state_visible_within`: the deadline for key-value writes; see [`Freshness`].
     pub state_visible_within: Option<Span>,
     /// `expect.audit`: whether to add the checks [`Calm`](crate::check::Calm),
-    /// [`MemberEvents`](crate::check::MemberEvents) and [`Metrics`](crate::check::Metrics).
+    /// [`Commands`](crate::check::Commands), [`Coordinates`](crate::check::Coordinates),
+    /// [`MemberEvents`](crate::check::MemberEvents), [`Metrics`](crate::check::Metrics),
+    /// [`NameVotes`](crate::check::NameVotes) and [`Suspicions`](crate::check::Suspicions).
     pub audit: bool,
     /// The `[[work]]` entries that [`Scenario::work`] cannot express.
     pub workloads: Vec<Workload>,

@@ -140,9 +140,7 @@ impl World {
         scope: StateScope,
         batch: &StateBatch,
     ) -> Result<LamportTime, CommandError> {
-        let now = self.local(node);
-        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
-        let version = running.write_state(scope, batch, now)?;
+        let version = self.call(node, |it, now| it.write_state(scope, batch, now))?;
         self.observe(node, What::Wrote { scope, batch });
         self.record_deed(node, Deed::SetState);
         self.drain(node, false);
@@ -155,9 +153,7 @@ impl World {
     /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
     /// [`Node::remove_state`].
     pub fn remove_state(&mut self, node: usize, key: &str) -> Result<bool, CommandError> {
-        let now = self.local(node);
-        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
-        let removed = running.remove_state(key, now)?;
+        let removed = self.call(node, |it, now| it.remove_state(key, now))?;
         if removed {
             let (scope, batch) = (StateScope::Local, &StateBatch::new().remove(key));
             self.observe(node, What::Wrote { scope, batch });
@@ -188,10 +184,8 @@ impl World {
         name: &str,
         payload: &[u8],
     ) -> Result<LamportTime, CommandError> {
-        let now = self.local(node);
-        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
-        let ltime = running
-            .user_event(name, payload, false, now)
+        let ltime = self
+            .call(node, |it, now| it.user_event(name, payload, false, now))
             .inspect_err(|error| {
                 if !matches!(error, CommandError::NotRunning | CommandError::TooLarge(_)) {
                     self.observe(node, What::Refused);
@@ -222,9 +216,8 @@ impl World {
         payload: &[u8],
     ) -> Result<CommandId, CommandError> {
         self.note_message(node, payload.len());
-        let now = self.local(node);
-        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
-        let (id, to) = (running.send(member, payload, now)?, member);
+        let id = self.call(node, |it, now| it.send(member, payload, now))?;
+        let to = member;
         self.observe(node, What::MessageSent { id, to, payload });
         self.record_deed(node, Deed::Send);
         self.drain(node, false);
@@ -283,9 +276,7 @@ impl World {
         payload: &[u8],
         params: &QueryParams,
     ) -> Result<QueryKey, CommandError> {
-        let now = self.local(node);
-        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
-        let query = running.query(name, payload, params, now)?;
+        let query = self.call(node, |it, now| it.query(name, payload, params, now))?;
         self.note_message(node, name.len() + payload.len());
         self.record_deed(node, Deed::Query);
         // The node's own answer comes at once.
@@ -321,12 +312,21 @@ impl World {
         deed: Deed,
         run: impl FnOnce(&mut Node, Instant) -> Result<T, CommandError>,
     ) -> Result<T, CommandError> {
-        let now = self.local(node);
-        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
-        let id = run(running, now)?;
+        let id = self.call(node, run)?;
         self.record_deed(node, deed);
         self.drain(node, false);
         Ok(id)
+    }
+
+    /// Calls a running node, and shows a rejection to the checks. The caller drains the node.
+    fn call<T>(
+        &mut self,
+        node: usize,
+        run: impl FnOnce(&mut Node, Instant) -> Result<T, CommandError>,
+    ) -> Result<T, CommandError> {
+        let now = self.local(node);
+        let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
+        run(running, now).inspect_err(|error| self.observe(node, What::Rejected(error)))
     }
 
     fn note_message(&mut self, node: usize, bytes: usize) {

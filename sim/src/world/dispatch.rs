@@ -187,7 +187,7 @@ impl World {
 
     #[inline(always)]
     fn drain_inline(&mut self, node: usize, ticked: bool) {
-        debug_assert!(self.network.buffers.next.is_empty());
+        assert!(self.network.buffers.next.is_empty());
         while let Some(running) = self.hosts[node].running() {
             let action = running.poll_action(&mut self.network.buffers.next);
             match self.perform(node, ticked, action, None) {
@@ -328,6 +328,7 @@ impl World {
                     }
                 }
                 self.hosts[node].rejoin.seeds.clear();
+                self.hosts[node].rejoin.joined = Some(true);
             }
             &Outcome::Sent(result) => self.observe(node, What::MessageEnded { id, result }),
             _ => {}

@@ -180,6 +180,9 @@ impl World {
         if is_disruptive(deed) {
             host.disturbed = now;
         }
+        if deed == Deed::Join {
+            host.rejoin.joined.get_or_insert(false);
+        }
         if let (Deed::Leave, Some(disk), Some(it)) = (deed, &mut host.disk, &host.node) {
             disk.leaves(it, now);
         }

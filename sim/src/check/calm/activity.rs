@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_core::{Counters, Instant, Node};
+use serf_core::{Counters, Instant, Node, Outcome};
 
 use super::Conditions;
 use crate::world::World;
@@ -16,6 +16,8 @@ const SHORT_LATENCY: Duration = Duration::from_millis(5);
 pub(super) struct Sample {
     at: Instant,
     counters: Vec<(usize, Counters)>,
+    /// The number of commands that have ended, by node.
+    outcomes: Vec<usize>,
 }
 
 type Counter = (&'static str, fn(&Counters) -> u64);
@@ -31,7 +33,9 @@ const DETECTOR: &[Counter] = counters![
     probes_saved_by_stream,
     suspicions,
     refutations,
-    dropped_coordinates
+    dropped_coordinates,
+    dropped_stale_acks,
+    verification_pings
 ];
 
 /// Counters that stand still if all nodes use the tree.
@@ -55,6 +59,7 @@ impl Sample {
         Self {
             at: world.now(),
             counters: counters.collect(),
+            outcomes: world.hosts.iter().map(|it| it.outcomes.len()).collect(),
         }
     }
 
@@ -77,6 +82,22 @@ impl Sample {
         Ok(())
     }
 
+    fn expect_success(&self, world: &World) -> Result<(), String> {
+        for (node, (host, &known)) in world.hosts.iter().zip(&self.outcomes).enumerate() {
+            for (_, outcome) in host.outcomes.iter().skip(known) {
+                let succeeded = match outcome {
+                    Outcome::Spread { complete, .. } => *complete,
+                    Outcome::Keys(report) => report.responses == report.expected,
+                    _ => true,
+                };
+                if !succeeded {
+                    return Err(format!("a command of node {node} ended with {outcome:?}"));
+                }
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn judge_calm(
         &self,
         now: &Self,
@@ -86,6 +107,7 @@ impl Sample {
         self.expect_unchanged(now, DETECTOR)?;
         if conditions.tree {
             self.expect_unchanged(now, TREE)?;
+            self.expect_success(world)?;
             if conditions.latency <= SHORT_LATENCY {
                 self.expect_unchanged(now, SHORT_LINKS)?;
             }
