@@ -217,7 +217,9 @@ impl Link {
         let timeout = self.round_trip.timeout();
         let doublings = self.timeouts.saturating_sub(BACKOFF_TIMEOUTS).min(16);
         let backoff = (timeout * (1 << doublings)).min(cx.params.probe_interval);
-        Some(oldest.sent + timeout.max(backoff))
+        // The late acks of a paused peer must not delay a retransmission until the items expire.
+        let longest = cx.params.probe_interval * LIFETIME_PROBES / 2;
+        Some(oldest.sent + timeout.max(backoff).min(longest))
     }
 
     /// Requeues the packets that have timed out. Adds to `reclaimed` the items that this peer is no
