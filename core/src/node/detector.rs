@@ -319,7 +319,11 @@ impl Detector {
             true => missed.max(0),
             false => 1,
         };
-        self.adjust_health(blame, cx);
+        // A member that has moved says nothing about this node's health. Otherwise a node that has
+        // missed many moves would slow down just when it has most to probe.
+        if !record.is_claimed() {
+            self.adjust_health(blame, cx);
+        }
         let refused = probe.refused.len() >= WITNESSES.max(probe.witnesses.into());
         cx.counters.refused_probes += u64::from(refused);
         let slot = probe.slot;
