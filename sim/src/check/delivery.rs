@@ -154,8 +154,14 @@ impl Delivery {
         let settled = settled(world);
         for id in std::mem::take(&mut self.open) {
             let event = &self.ledger.events[id];
+            // A node tells whether such an event predates its restart by the age that peers state.
+            let misdated = |node: &usize| {
+                let snapshot_clock = self.restored.get(node).copied().flatten();
+                Some(event.ltime.get()) <= snapshot_clock && world.faults().clock_drifts > 0
+            };
             let owes = |node: &usize| {
                 !event.missed.contains(*node)
+                    && !misdated(node)
                     && self.joined.get(node).is_none_or(|at| *at < event.at)
             };
             let mut owing = event.lacking(world).filter(owes).peekable();
@@ -166,9 +172,7 @@ impl Delivery {
                 continue;
             }
             self.open.push(id);
-            if bound.is_none_or(|bound| world.now().since(event.at) <= bound)
-                || !uses_tree(world, event.sender)
-            {
+            if bound.is_none_or(|bound| world.now().since(event.at) <= bound) || !event.by_tree {
                 continue;
             }
             let liable = |&node: &usize| {

@@ -9,7 +9,7 @@ use serf_core::wire::Wires;
 use serf_core::{Instant, LamportTime, UserEvent};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{NodeSet, Observation};
+use super::{NodeSet, Observation, sees_alive};
 use crate::hosts::State;
 use crate::world::World;
 
@@ -34,6 +34,8 @@ pub(crate) struct Sent {
     name: String,
     /// Whether every node used the broadcast tree when the event was sent.
     pub(crate) tree_only: bool,
+    /// Whether the sender used the tree. A node whose live peers are all legacy members gossips.
+    pub(crate) by_tree: bool,
     /// Another event has the same time, name and payload, so a delivery could be of either.
     ambiguous: bool,
     /// Nodes that delivered the event and must remember that they did.
@@ -84,6 +86,8 @@ impl Ledger {
         let waiting = (0..world.len()).filter(|&node| {
             up_since(world, node, at) && world.cluster_of(node) == cluster && !joining(node)
         });
+        let tree_peer =
+            |node| node != sender && uses_tree(world, node) && sees_alive(world, sender, node);
         let id = self.events.len();
         self.index.insert((ltime, hash, id));
         self.events.push(Sent {
@@ -93,6 +97,7 @@ impl Ledger {
             ltime,
             name: name.to_owned(),
             tree_only,
+            by_tree: tree_only || uses_tree(world, sender) && (0..world.len()).any(tree_peer),
             ambiguous: equal.is_some(),
             delivered: NodeSet::default(),
             missed: NodeSet::default(),

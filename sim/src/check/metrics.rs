@@ -34,8 +34,11 @@ fn contradiction(it: &Counters, params: &Params) -> Option<&'static str> {
         ($($rule:expr),* $(,)?) => { [$((stringify!($rule), $rule)),*] };
     }
     let native = params.wires.include(Wire::Native);
-    let unread =
-        it.dropped_other_cluster + it.dropped_undecryptable + it.dropped_foreign + it.dropped_empty;
+    let unread = it.dropped_other_cluster
+        + it.dropped_undecryptable
+        + it.dropped_foreign
+        + it.dropped_corrupt
+        + it.dropped_empty;
     let rules = rules![
         it.memberlist_datagram_bytes_sent <= it.datagram_bytes_sent,
         it.memberlist_datagram_bytes_sent >= it.memberlist_datagrams_sent,

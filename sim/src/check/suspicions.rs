@@ -38,7 +38,10 @@ struct Observer {
     /// Suspects, with their incarnations, since the node last waited.
     new: Vec<(Name, u32)>,
     live_members: usize,
+    probes: u64,
     health: u8,
+    /// The health score that scaled the interval of the latest probe, or a higher one.
+    probe_health: u8,
     paused_at: Option<Instant>,
 }
 
@@ -81,7 +84,11 @@ impl Observer {
             };
             self.open.insert(name, open);
         }
+        if self.probes != node.counters().probes {
+            self.probe_health = self.health.max(node.health_score());
+        }
         (self.live_members, self.health) = (live_members, node.health_score());
+        self.probes = node.counters().probes;
     }
 
     fn on_resume(&mut self, params: &Params, now: Instant) {
@@ -89,9 +96,11 @@ impl Observer {
             return;
         };
         // A node measures a stall from its next timer, which is at most one scaled probe away.
-        let unnoticed = params.probe_interval * (u32::from(self.health) + 3);
-        for open in self.open.values_mut() {
-            open.stalled += now.since(paused_at).saturating_sub(unnoticed);
+        let health = self.health.max(self.probe_health);
+        let unnoticed = params.probe_interval * (u32::from(health) + 1);
+        let stall = now.since(paused_at).saturating_sub(unnoticed);
+        if stall >= params.probe_interval {
+            self.open.values_mut().for_each(|it| it.stalled += stall);
         }
     }
 }
@@ -112,7 +121,7 @@ impl Suspicions {
         let timeout = |confirmations| timeout(params, open.live_members, confirmations);
         let faults = world.faults();
         let no_evidence = !self.reported.contains(event.member.name())
-            && faults.forged_datagrams + faults.restores == 0
+            && faults.forged_datagrams + faults.restores + faults.snapshots == 0
             && refusals(world) == self.refusals.0
             && (self.refusals.0 == 0 || self.refusals.1 + timeout(0) < open.began);
         match &event.cause {
@@ -136,7 +145,7 @@ impl Suspicions {
             event.kind == MemberEventKind::Failed
                 && open.incarnation == event.member.incarnation()
                 && host.params.lifeguard.suspicion
-                && host.clock.error() == 0
+                && !host.leaving
                 && seen.world.faults().clock_drifts == 0
         }) else {
             return Ok(());

@@ -138,10 +138,15 @@ impl World {
     fn restore_from(&mut self, node: usize, snapshot: &Snapshot) {
         self.network.faults.snapshots += 1;
         let seeds = vec![self.hosts.live_peer(node, &self.network)];
+        let outcomes = self.hosts[node].outcomes.len();
         if self.start_with(node, Memory::Snapshot(snapshot)) {
             // The peers in the snapshot may all be gone.
             let rejoin = &mut self.hosts[node].rejoin;
             (rejoin.seeds, rejoin.any_peer) = (seeds, true);
+            // If none of their addresses exists any more, the join has already failed.
+            if self.hosts[node].outcomes.len() > outcomes {
+                self.retry_join(node);
+            }
         } else if self.len() > 1 {
             self.rejoin(node, seeds, false);
         }

@@ -33,6 +33,10 @@ scenarios_hold! {
     a_key_that_expires_behind_a_gap_is_no_stall: "52-expired-behind-a-gap",
     a_newcomer_that_all_refuse_causes_no_lasting_repair: "172-refused-by-all",
     a_refused_newcomer_that_retries_does_not_suspend_repair: "1350-refused-and-retrying",
+    the_late_acks_of_a_pause_do_not_stall_a_link: "10421-acks-after-a-pause",
+    events_during_a_slow_join_are_not_owed: "20062-slow-join",
+    missed_moves_do_not_slow_a_node_down: "100269-missed-moves",
+    a_failed_rejoin_falls_back_to_a_seed: "101367-snapshot-of-itself",
 }
 
 /// Feeds a check with invented observations about an idle pair of nodes.
