@@ -51,6 +51,13 @@ jobs:
         with:
           command: check advisories
 
+  full-size:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo test --locked -p serf-sim --test sim -- --ignored at_full_size
+
   explore:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest

@@ -82,7 +82,7 @@ pub(crate) async fn exchange_state(to: SocketAddr) -> Outcome {
     loop {
         match poll(&mut node) {
             (Action::OpenStream { id, to }, _) => {
-                let socket = Connection::open(to).await.expect("somebody listens");
+                let socket = Connection::open(to).await.expect("the node listens");
                 stream = Some((id, socket));
                 node.handle_stream(id, StreamInput::Opened, NOW);
             }

@@ -87,7 +87,16 @@ fn a_query_with_a_tag_filter_collects_every_response(world: &mut World) -> Resul
 
 #[test]
 fn s_05_a_rolling_restart_of_a_tenth_at_a_time_fails_nobody_else() -> Result<(), Failure> {
-    let nodes = 1_000;
+    rolling_restart(400)
+}
+
+#[test]
+#[ignore = "takes a minute; the nightly workflow runs it"]
+fn s_05_a_rolling_restart_at_full_size() -> Result<(), Failure> {
+    rolling_restart(1_000)
+}
+
+fn rolling_restart(nodes: usize) -> Result<(), Failure> {
     let mut world = converged(13, nodes, 0.05)?;
     for step in 0..10 {
         let part: Vec<usize> = (step * nodes / 10..(step + 1) * nodes / 10).collect();

@@ -46,8 +46,17 @@ fn a_thousand_nodes_join_through_one_and_hear_of_a_crash() -> Result<(), Failure
 }
 
 #[test]
-fn halves_of_a_thousand_that_were_cut_for_a_minute_agree_again() -> Result<(), Failure> {
-    let nodes = 1_000;
+fn halves_that_were_cut_for_a_minute_agree_again() -> Result<(), Failure> {
+    halves_agree_again(400)
+}
+
+#[test]
+#[ignore = "takes half a minute; the nightly workflow runs it"]
+fn halves_agree_again_at_full_size() -> Result<(), Failure> {
+    halves_agree_again(1_000)
+}
+
+fn halves_agree_again(nodes: usize) -> Result<(), Failure> {
     let config = Config::lan();
     let mut world = converged(2, nodes)?;
     world.log_events();
@@ -64,7 +73,7 @@ fn halves_of_a_thousand_that_were_cut_for_a_minute_agree_again() -> Result<(), F
     world.run_for(Duration::from_millis(1))?;
 
     // Some of the failed are dialled in each second, and who hears of many more than it can be told by
-    // gossip exchanges state soon, though the interval has grown sixfold at this size.
+    // gossip exchanges state soon, though the interval grows with the size.
     let suspicions = |world: &World| -> u64 {
         let counters = world.running().filter_map(|node| world.node(node));
         counters.map(|node| node.counters().suspicions).sum()

@@ -93,7 +93,8 @@ fn every_vector_is_read_and_written() {
 
 #[test]
 fn no_file_of_vectors_is_left_out() {
-    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors");
+    let core = option_env!("SERF_CORE_DIR").unwrap_or(env!("CARGO_MANIFEST_DIR"));
+    let dir = std::path::Path::new(core).join("tests/vectors");
     for entry in std::fs::read_dir(dir).expect("the vectors") {
         let name = entry.expect("an entry").file_name();
         let known = FILES.iter().any(|(file, ..)| name == **file);
