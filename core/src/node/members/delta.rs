@@ -68,6 +68,8 @@ impl Members {
     }
 }
 
+/// A member that is sent other metadata under its own incarnation refutes it.
 fn version(record: &Record) -> Version {
-    (record.incarnation.into(), record.is_leaving().into())
+    let details = u64::from(record.profile.meta_hash) << 1 | u64::from(record.is_leaving());
+    (record.incarnation.into(), details)
 }
