@@ -208,11 +208,12 @@ impl Suspicion {
             self.wanted,
             suspicion_timeouts(config, self.scale),
         );
+        let early_round = (self.wake + by).min(now + early_round_delay(config));
         let by = by.min((now + full).since(self.deadline));
         self.deadline = self.deadline + by;
-        self.wake = self.wake + by;
         // Pings from before the stall prove nothing about the present.
-        self.stage = Stage::New;
+        self.enter(Stage::New, early_round.max(self.wake + by));
+        self.wake_for_last_round(config, now);
     }
 
     /// Who raised it, and who confirmed.
