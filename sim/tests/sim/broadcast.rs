@@ -37,6 +37,9 @@ scenarios_hold! {
     events_during_a_slow_join_are_not_owed: "20062-slow-join",
     missed_moves_do_not_slow_a_node_down: "100269-missed-moves",
     a_failed_rejoin_falls_back_to_a_seed: "101367-snapshot-of-itself",
+    a_pause_postpones_the_early_verification: "106854-verified-after-a-pause",
+    a_link_drops_items_in_the_wrong_encoding: "108688-legacy-name-taken-over",
+    tags_that_change_with_a_restart_are_repaired: "105893-new-tags-same-incarnation",
 }
 
 /// Feeds a check with invented observations about an idle pair of nodes.

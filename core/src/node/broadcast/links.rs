@@ -137,6 +137,11 @@ impl Links {
         }
         let new = || Box::new(Link::new(peer.clone(), self.expected_round_trip));
         let link = self.by_peer.entry(peer.id).or_insert_with(new);
+        if link.peer.legacy.is_some() != peer.legacy.is_some() {
+            // The member was upgraded or downgraded, and cannot read what is queued for it.
+            cx.counters.link_drops += link.items().count() as u64;
+            *link = new();
+        }
         self.active.insert(peer.id);
         link.peer = peer;
         link.push(item, cx);
