@@ -29,7 +29,10 @@ pub struct Coordinates {
 fn has_delayed_packets(world: &World) -> bool {
     let faults = world.faults();
     let at_hosts = faults.late_inputs + faults.slow_inputs + faults.held_sends;
-    at_hosts + faults.clock_drifts + faults.uplink_waits + faults.reordered_datagrams > 0
+    let on_links = faults.uplink_waits + faults.reordered_datagrams + faults.replayed_datagrams;
+    // After a loss, the ack that counts may be a helper's.
+    let losses = faults.lost_datagrams + faults.burst_losses;
+    at_hosts + on_links + losses + faults.clock_drifts > 0
 }
 
 impl Check for Coordinates {

@@ -122,7 +122,9 @@ impl Delivery {
                 let strict = self.within.is_some() && event.tree_only;
                 let met =
                     |node| event.delivered.contains(node) || !strict && event.missed.contains(node);
-                if let Some(node) = world.running().find(|&node| !met(node) && steady(node)) {
+                let late =
+                    |&node: &usize| !met(node) && steady(node) && !event.joining.contains(node);
+                if let Some(node) = world.running().find(late) {
                     let count = event.delivered.len();
                     return Err(format!(
                         "node {node} did not deliver {event} within {bound:?}; {count} nodes did"

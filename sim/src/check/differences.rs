@@ -87,6 +87,9 @@ fn difference(world: &World, one: usize, other: usize) -> Option<String> {
             .members()
             .filter(|it| it.status() == Status::Alive && !it.suspected())
         {
+            if world.refuses(other, member.name()) {
+                continue;
+            }
             let held = misses.member(member.name());
             let news = held.as_ref().is_none_or(|held| {
                 let newer = held.incarnation() < member.incarnation();

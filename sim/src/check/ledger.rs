@@ -42,6 +42,8 @@ pub(crate) struct Sent {
     pub(crate) delivered: NodeSet,
     /// Nodes that reported the event as missed and have not delivered it since.
     pub(crate) missed: NodeSet,
+    /// Nodes whose first join was in flight. Peers may list them, but to them the event is past.
+    pub(crate) joining: NodeSet,
     /// Nodes that were up in the sender's cluster and have not delivered the event yet.
     waiting: NodeSet,
     /// When a node was last removed from `waiting`.
@@ -81,7 +83,6 @@ impl Ledger {
             }
         }
         let cluster = world.cluster_of(sender);
-        // Peers may still list a node that has restarted, but until its join ends, events are past.
         let joining = |node: usize| world.hosts[node].rejoin.joined == Some(false);
         let waiting = (0..world.len()).filter(|&node| {
             up_since(world, node, at) && world.cluster_of(node) == cluster && !joining(node)
@@ -101,6 +102,7 @@ impl Ledger {
             ambiguous: equal.is_some(),
             delivered: NodeSet::default(),
             missed: NodeSet::default(),
+            joining: (0..world.len()).filter(|&node| joining(node)).collect(),
             waiting: waiting.collect(),
             last: at,
         });

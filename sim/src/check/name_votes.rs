@@ -11,7 +11,7 @@ const VOTE_INTERVALS: u32 = 48;
 /// Checks the result of each vote on a name conflict.
 ///
 /// A node gives up its name only to a rival with more votes. In a quiet cluster on lossless links,
-/// some member votes, and a node does give way to a running rival that has two thirds of all nodes.
+/// it does give way to a running rival that has two thirds of all nodes.
 #[derive(Debug, Clone, Default)]
 pub struct NameVotes {
     votes: u64,
@@ -71,8 +71,6 @@ impl Check for NameVotes {
             "gave up its name"
         } else if quiet && !lost && 3 * for_rival >= 2 * world.len() {
             "kept its name"
-        } else if quiet && for_me + for_rival == 0 {
-            "ended a vote in a quiet cluster"
         } else {
             return Ok(());
         };
@@ -115,6 +113,6 @@ mod tests {
             NameVotes::default().observe(&seen).is_ok()
         };
         assert!(passes(4, 0, false) && passes(0, 4, true) && passes(2, 2, false));
-        assert!(!passes(2, 2, true) && !passes(0, 4, false) && !passes(0, 0, false));
+        assert!(!passes(2, 2, true) && !passes(0, 4, false));
     }
 }

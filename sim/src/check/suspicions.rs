@@ -118,7 +118,8 @@ impl Suspicions {
         params: &Params,
         world: &World,
     ) -> Option<Duration> {
-        let timeout = |confirmations| timeout(params, open.live_members, confirmations);
+        // One input can fail a member and add another, with the new suspicion in between.
+        let timeout = |confirmations| timeout(params, open.live_members - 1, confirmations);
         let faults = world.faults();
         let no_evidence = !self.reported.contains(event.member.name())
             && faults.forged_datagrams + faults.restores + faults.snapshots == 0

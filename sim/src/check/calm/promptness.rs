@@ -16,6 +16,9 @@ const ROUND_TRIPS: u32 = 6;
 /// Each further round trip must move this many bytes of a burst.
 const BYTES_PER_ROUND_TRIP: usize = 2_000;
 
+/// Inbound streams that a burst of large direct messages can occupy.
+const MESSAGE_STREAMS: usize = 16;
+
 /// The headers of an operation.
 const OVERHEAD_BYTES: usize = 64;
 
@@ -74,6 +77,12 @@ impl Promptness {
                 answer: Answer::Silent { .. },
                 ..
             } => return Ok(()),
+            // A receiver that has no room for more streams makes the sender back off.
+            What::Event(Event::Message { .. }) | What::MessageEnded { .. }
+                if seen.world.params.max_inbound_streams < MESSAGE_STREAMS =>
+            {
+                return Ok(());
+            }
             What::Event(Event::Member(it)) if it.kind == MemberEventKind::Update => {}
             What::Event(Event::StateChanged { .. }) if self.last_expiry < seen.at => {}
             What::Event(
