@@ -288,18 +288,10 @@ impl Node {
         live.wrapping_add(self.serf.clocks.member.time().get())
     }
 
-    /// Returns a hash of the live members' metadata. The digests of earlier releases do not cover it.
-    #[inline]
-    fn meta_checksum(&self) -> u64 {
-        let refused = self.admission.iter().flat_map(|it| it.refused_records());
-        let listed = self.members.table().meta_digest();
-        refused.fold(listed, |sum, it| sum.wrapping_add(it.meta_share()))
-    }
-
     #[inline]
     pub(super) fn checksums(&mut self) -> Checksums {
         let sums = [
-            self.members_checksum().wrapping_add(self.meta_checksum()),
+            self.members_checksum(),
             self.serf.log.checksum(),
             self.states.state_digest(&self.members).into(),
             self.serf.gossiped.checksum(),

@@ -39,7 +39,6 @@ scenarios_hold! {
     a_failed_rejoin_falls_back_to_a_seed: "101367-snapshot-of-itself",
     a_pause_postpones_the_early_verification: "106854-verified-after-a-pause",
     a_link_drops_items_in_the_wrong_encoding: "108688-legacy-name-taken-over",
-    tags_that_change_with_a_restart_are_repaired: "105893-new-tags-same-incarnation",
 }
 
 /// Feeds a check with invented observations about an idle pair of nodes.

@@ -68,8 +68,6 @@ impl Members {
     }
 }
 
-/// A member that is sent other metadata under its own incarnation refutes it.
 fn version(record: &Record) -> Version {
-    let details = u64::from(record.profile.meta_hash) << 1 | u64::from(record.is_leaving());
-    (record.incarnation.into(), details)
+    (record.incarnation.into(), record.is_leaving().into())
 }
