@@ -16,8 +16,8 @@ const RESOLUTION: Duration = Duration::from_millis(3);
 
 /// Checks node 0's estimates of the round-trip time to its peers.
 ///
-/// After 150 quiet probe intervals, the median error must be below half of the network's longest round trip. Only
-/// runs in which no fault has delayed a packet are judged.
+/// After 150 quiet probe intervals, the median error must be below half of the network's longest
+/// round trip, or 3 ms. Only runs in which no fault has delayed or lost a packet are judged.
 #[derive(Debug, Clone, Default)]
 pub struct Coordinates {
     peak_latency: Duration,
@@ -25,7 +25,7 @@ pub struct Coordinates {
     peak_percent: u64,
 }
 
-/// Returns `true` if a fault has held back a packet. Coordinates recover from that only slowly.
+/// Returns `true` if a fault has delayed or lost a packet. Coordinates recover from that only slowly.
 fn has_delayed_packets(world: &World) -> bool {
     let faults = world.faults();
     let at_hosts = faults.late_inputs + faults.slow_inputs + faults.held_sends;

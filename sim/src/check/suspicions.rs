@@ -56,7 +56,7 @@ struct Open {
     stalled: Duration,
 }
 
-/// Returns the timeout of a suspicion with so many confirmations.
+/// Returns the suspicion timeout for a cluster size and a number of confirmations.
 fn timeout(params: &Params, live_members: usize, confirmations: usize) -> Duration {
     let scale = libm::log10(live_members as f64).max(1.0);
     let min = (params.probe_interval * params.suspicion_mult).mul_f64(scale);
