@@ -1,7 +1,12 @@
 //! Why a template cannot be rendered or installed.
 
+use std::error::Error as _;
 use std::io;
 use std::path::{Path, PathBuf};
+
+use minijinja::ErrorKind;
+
+use super::nesting::BadValue;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
@@ -11,8 +16,14 @@ pub(crate) enum Error {
         path: PathBuf,
         cause: io::Error,
     },
-    #[error(transparent)]
-    Render(#[from] minijinja::Error),
+    /// The engine's own error holds the template's variables, which may be too deep to drop on
+    /// another thread's stack.
+    #[error("{message}")]
+    Render {
+        kind: ErrorKind,
+        bad_value: bool,
+        message: String,
+    },
     #[error("unknown {kind} `{name}` (in {template}:{line})")]
     Unknown {
         kind: &'static str,
@@ -36,6 +47,16 @@ pub(crate) enum Error {
     Command { command: String, output: String },
     #[error(transparent)]
     Task(#[from] tokio::task::JoinError),
+}
+
+impl From<minijinja::Error> for Error {
+    fn from(error: minijinja::Error) -> Self {
+        Self::Render {
+            kind: error.kind(),
+            bad_value: error.source().is_some_and(|it| it.is::<BadValue>()),
+            message: error.to_string(),
+        }
+    }
 }
 
 impl Error {

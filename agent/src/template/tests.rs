@@ -274,6 +274,8 @@ fn namespaces_hold_data() {
         {% set n = namespace() %}{% set n.g = members | groupby("status") | first %}{{ n.g.grouper }} => alive
         {% set n = namespace() %}{% set n.s = state.text %}{{ n.s }} => a\nb
         {% macro m(n) %}{% set n.x = 1 %}{% endmacro %}{% set n = namespace() %}{{ m(n) }}{{ n.x }} => 1
+        {% set n = namespace(l=[]) %}{% set i = namespace(x=1) %}{% set n.l = n.l + [i] %}{% set i.x = 2 %}{{ n.l[0].x }} => 2
+        {% set n = namespace() %}{% set n.i = namespace() %}{% set n.i.x = 3 %}{{ n.i.x }} => 3
         {% raw %}{% set n.x = 1 %}{% endraw %} => {% set n.x = 1 %}
     "#,
     );
@@ -283,12 +285,29 @@ fn namespaces_hold_data() {
 }
 
 #[test]
+fn a_chain_of_namespaces_cannot_overflow_the_stack() {
+    let chain = |links: usize| {
+        let grow = "{% set next = namespace() %}{% set n.end.next = next %}{% set n.end = next %}";
+        format!(
+            "{{% set head = namespace() %}}{{% set n = namespace(end=head) %}}\
+             {{% for i in range({links}) %}}{grow}{{% endfor %}}{{{{ head == head.next }}}}"
+        )
+    };
+    let equal = render("t.j2", &chain(25_000), &cluster()).unwrap();
+    assert_eq!(equal.to_lowercase(), "false");
+    let error = render("t.j2", &chain(25_001), &cluster()).unwrap_err();
+    assert!(error.to_string().contains("too often"), "{error}");
+}
+
+#[test]
 fn a_loop_cannot_nest_values_without_bound() {
     let table = r#"
-        {% set n.x = namespace(x=n.x) %} => only data
-        {% set n.x = {"self": [n]} %} => only data
+        {% set n.x = namespace(x=n.x) %} => 128 levels
+        {% set n.x = {"self": [n]} %} => contain itself
+        {% set n.a = namespace() %}{% set n.a.b = n.a %} => contain itself
+        {% set a = namespace() %}{% set a.n = n %}{% set n.a = a %} => contain itself
         {% set n.x = cycler([n.x]) %} => only data
-        {% set n.x | default(n, true) %}{% endset %} => only data
+        {% set n.x | default(n, true) %}{% endset %} => contain itself
         {% set n.x = [n.x] %} => 128 levels
         {% set n.x = n.x + [n.x[-1:]] %} => 128 levels
         {% set y = {"x": n.x} %}{% set i, n.x = 1, y %} => 128 levels

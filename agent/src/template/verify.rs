@@ -4,7 +4,6 @@
 //! checked by rendering it for a sample cluster that has everything the template mentions.
 
 use std::collections::BTreeSet;
-use std::error::Error as _;
 use std::sync::Arc;
 
 use minijinja::machinery::{Instruction, get_compiled_template};
@@ -14,7 +13,7 @@ use serf_core::{LamportTime, Name, NodeState, Status, Tags};
 
 use super::context::variables;
 use super::error::Error;
-use super::nesting::{BadValue, confine};
+use super::nesting::confine;
 use super::render::{BASE_STEPS, environment, evaluate};
 use crate::catalogue::{Directory, Host, Instance, LastEvent, Snapshot};
 
@@ -37,25 +36,26 @@ pub(crate) fn verify(name: &str, source: &str) -> Result<(), Error> {
         check_names(&environment, name, source)
     })?;
     let trial = |fallback| evaluate(name, source, variables(&sample, fallback), BASE_STEPS);
-    let error = match trial(None) {
-        Err(Error::Render(error)) => error,
-        other => return other.map(drop),
+    let result = trial(None).map(drop);
+    let Err(Error::Render {
+        kind,
+        bad_value,
+        message,
+    }) = &result
+    else {
+        return result;
     };
-    let is_mistake = match error.kind() {
+    let is_mistake = match kind {
         ErrorKind::SyntaxError
         | ErrorKind::UnknownFilter
         | ErrorKind::UnknownTest
         | ErrorKind::TooManyArguments
         | ErrorKind::MissingArgument => true,
-        _ if error.source().is_some_and(|it| it.is::<BadValue>()) => true,
+        _ if *bad_value => true,
         // If the error stays when records have every field, the sample's values may have caused it.
-        _ => !trial(Some(SAMPLE)).is_err_and(|it| it.to_string() == error.to_string()),
+        _ => !trial(Some(SAMPLE)).is_err_and(|it| it.to_string() == *message),
     };
-    if is_mistake {
-        Err(error.into())
-    } else {
-        Ok(())
-    }
+    if is_mistake { result } else { Ok(()) }
 }
 
 /// Rejects unknown names, and returns a sample cluster for the template.
