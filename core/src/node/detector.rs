@@ -344,7 +344,12 @@ impl Detector {
     }
 
     pub(super) fn probes(&self, slot: Slot) -> bool {
-        self.probe.as_ref().is_some_and(|probe| probe.slot == slot)
+        self.target() == Some(slot)
+    }
+
+    /// Returns the member that is being probed.
+    pub(super) fn target(&self) -> Option<Slot> {
+        self.probe.as_ref().map(|probe| probe.slot)
     }
 
     /// The stream over which the member is pinged, too, to be closed before the probe ends.

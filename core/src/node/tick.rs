@@ -102,6 +102,11 @@ impl Node {
     /// The probed member has not answered: others are asked to try, and a stream is tried.
     fn ask_helpers(&mut self) {
         let Self { cx, members, .. } = self;
+        if let Some(target) = self.detector.target().and_then(|slot| members.get(slot)) {
+            self.transport
+                .envelope
+                .on_probe_timeout(target.profile.addr, cx);
+        }
         if let Some((seq, member)) = self.detector.ask_helpers(members, cx) {
             let stream = self.transport.streams.ping(seq, &member, cx);
             self.detector.set_stream(stream);

@@ -476,3 +476,18 @@ fn s_31_a_member_that_comes_back_with_the_old_key_is_in_the_cluster_and_the_next
     assert_eq!(cluster.alive(), [3, 3, 3]);
     assert_eq!(cluster.nodes[2].keyring(), Some(&Keyring::new(key(2))));
 }
+
+#[test]
+fn a_peer_that_has_removed_the_old_key_is_not_suspected() {
+    let mut cluster = cluster(&[1, 1]);
+    let both = Keyring::from_keys([key(2), key(1)]).expect("valid");
+    cluster.nodes[0].set_keyring(both, cluster.now);
+    cluster.run(5 * SECOND);
+    assert_eq!(cluster.nodes[0].transport.envelope.key_for(addr(1)), 1);
+    // Node 1 sends no datagram with the new key, as in a cluster so large that it seldom probes node 0.
+    cluster.nodes[1].set_keyring(Keyring::new(key(2)), cluster.now);
+    cluster.deaf.insert((1, 0));
+    let failed = cluster.nodes[0].counters().failed_probes;
+    cluster.run(5 * SECOND);
+    assert_eq!(cluster.nodes[0].counters().failed_probes, failed);
+}

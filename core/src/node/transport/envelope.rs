@@ -52,8 +52,8 @@ pub(in crate::node) struct Envelope {
     /// The packet that is being opened; kept for its memory.
     #[serde(skip)]
     scratch: Vec<u8>,
-    /// Who still encrypts with another key than the primary: its place in the ring.
-    behind: BTreeMap<SocketAddr, u8>,
+    /// Who still encrypts with another key than the primary: its place in the ring, and its last use.
+    behind: BTreeMap<SocketAddr, (u8, Instant)>,
     /// The place in the ring of the key that opened the last frame of a stream.
     #[serde(skip)]
     pub(in crate::node) key_in_hand: u8,
@@ -135,15 +135,24 @@ impl Envelope {
     /// as they were restarted meanwhile: they are spoken to in one that they have, so that they stay
     /// members, and the next operation on keys reaches them.
     #[inline]
-    fn opened_by(&mut self, from: SocketAddr, key: usize) {
+    fn opened_by(&mut self, from: SocketAddr, key: usize, now: Instant) {
         if key == 0 && self.behind.is_empty() {
             return;
         }
         let key = u8::try_from(key).unwrap_or(0);
         match key {
             0 => drop(self.behind.remove(&from)),
-            _ if self.behind.len() < MAX_BEHIND => drop(self.behind.insert(from, key)),
+            _ if self.behind.len() < MAX_BEHIND => drop(self.behind.insert(from, (key, now))),
             _ => {}
+        }
+    }
+
+    /// Returns to the primary key for a peer that has sent nothing since it was pinged. It may have
+    /// removed the other key.
+    pub(in crate::node) fn on_probe_timeout(&mut self, peer: SocketAddr, cx: &Cx) {
+        let stale = |(_, used): &(u8, Instant)| cx.now.since(*used) > cx.params.probe_timeout;
+        if self.behind.get(&peer).is_some_and(stale) {
+            self.behind.remove(&peer);
         }
     }
 
@@ -151,7 +160,7 @@ impl Envelope {
     pub(in crate::node) fn key_for(&self, to: SocketAddr) -> u8 {
         match self.behind.is_empty() {
             true => 0,
-            false => self.behind.get(&to).copied().unwrap_or(0),
+            false => self.behind.get(&to).map_or(0, |(key, _)| *key),
         }
     }
 
@@ -227,7 +236,7 @@ impl Envelope {
         let opened = ring.map(|ring| ring.sealer.open_packet_by(copy, &self.label));
         let packet = match opened {
             Some(Ok((key, packet))) => {
-                self.opened_by(from, key);
+                self.opened_by(from, key, cx.now);
                 packet
             }
             _ if cx.params.verify_incoming || !is_in_clear(from, bytes, cx) => {
