@@ -25,7 +25,7 @@ use super::timers::Timer;
 use crate::config::Params;
 use crate::message::RawName;
 use crate::rng::{Purpose, Rng};
-use crate::swim::record::State;
+use crate::swim::record::{Record, State};
 use crate::swim::scaling;
 use crate::time::{Instant, nanos};
 use crate::wire::Wire;
@@ -70,7 +70,12 @@ impl AntiEntropy {
             return None;
         }
         let key = self.rng.next_u64();
-        let partner = members.random(key, cx, |record| record.state() == State::Alive)?;
+        // A suspect that lasts this long answers pings, but has forgotten this node and cannot refute.
+        let able = |record: &Record| match record.state() {
+            State::Suspect => record.age(cx.now) >= cx.params.push_pull_interval,
+            state => state == State::Alive,
+        };
+        let partner = members.random(key, cx, able)?;
         if partner.profile.tree && agreed {
             return None;
         }

@@ -6,7 +6,7 @@ use super::AntiEntropy;
 use crate::member::Status;
 use crate::node::cx::Cx;
 use crate::node::members::{Members, same_endpoint};
-use crate::swim::record::{Record, State};
+use crate::swim::record::State;
 use crate::wire::Wire;
 
 /// Of a longer list of seeds, as many are kept; those that answered come first.
@@ -38,10 +38,12 @@ impl AntiEntropy {
         if self.seeds.is_empty() || self.rng.below(live) != 0 {
             return None;
         }
-        let seed = self.seeds[self.rng.below(self.seeds.len() as u64) as usize];
-        let there = |record: &Record| same_endpoint(record.profile.addr, seed.0);
-        let known = members.table().iter().any(|(_, record)| there(record));
-        (!known).then_some(seed)
+        let mut lost = self.seeds.clone();
+        for (_, record) in members.table().iter() {
+            lost.retain(|(seed, _)| !same_endpoint(record.profile.addr, *seed));
+        }
+        let index = self.rng.below(lost.len().max(1) as u64);
+        lost.get(index as usize).copied()
     }
 
     /// Keeps the seeds of a join that somebody has answered, before those of joins before it; each with

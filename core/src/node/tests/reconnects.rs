@@ -84,3 +84,33 @@ fn the_seeds_of_the_latest_join_are_kept_first_and_sixteen_at_most() {
         .collect();
     assert_eq!(one.sync.seeds(), kept);
 }
+
+#[test]
+fn a_lost_seed_is_dialled_however_many_others_are_members() {
+    let start = Instant::from_millis(1_000);
+    let mut one = node(0, Config::lan(), 1, start);
+    let seeds = [addr(0), addr(1)].map(|seed| (seed, Wire::Native));
+    one.sync.keep_seeds(seeds.into_iter());
+    for _ in 0..20 {
+        assert_eq!(one.sync.lost_seed(&one.members), Some(seeds[1]));
+    }
+}
+
+/// It answers pings, so it never fails, but it sends no refutation to a stranger.
+#[test]
+fn a_suspect_that_has_forgotten_the_cluster_is_found_by_push_pull() {
+    let config = Config {
+        wires: crate::Wires::Memberlist,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(2, config.clone());
+    cluster.down.insert(0);
+    let suspected = |(_, event): &(usize, Event)| matches!(event, Event::Suspected { .. });
+    while !cluster.events.iter().any(suspected) {
+        cluster.run(SECOND / 10);
+    }
+    cluster.nodes[0] = node(0, config, 2, cluster.now);
+    cluster.down.clear();
+    cluster.run(90 * SECOND);
+    assert_eq!(cluster.nodes[0].alive_count(), 2);
+}
