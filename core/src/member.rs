@@ -185,6 +185,8 @@ pub struct Profile {
     pub(crate) id: u64,
     /// Its position on the ring.
     pub(crate) position: u64,
+    /// A 13-bit hash of its metadata, for repair. A restart can change tags without a new incarnation.
+    pub(crate) meta_hash: u16,
     /// Name, address, versions and the metadata, as they go over the wire.
     pub(crate) announced: Announcement,
 }
@@ -198,6 +200,7 @@ impl Profile {
             tree: understands_native(meta) && understands_tree(meta),
             id: name_hash((&name).into()),
             position: ring::position(addr, meta),
+            meta_hash: (xxhash_rust::xxh3::xxh3_64(meta) >> 51) as u16,
             name,
             addr,
             versions,

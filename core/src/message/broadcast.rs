@@ -45,6 +45,9 @@ pub struct Checksums {
     /// One each for members, events, per-node state, gossiped events and cluster keys.
     /// Zero declines repair.
     pub topics: [u32; 5],
+    /// The sender's query clock. Queries are not repaired, so a node that missed some learns the time
+    /// here. Otherwise its own queries could be refused as too old.
+    pub query_clock: LamportTime,
 }
 
 /// One entry of [`Hop::items`].

@@ -126,9 +126,9 @@ impl Admission {
         listed.map(|it| &it.record)
     }
 
-    /// Handles a repair of the members that changed nothing. The difference may be a newcomer that no
-    /// node admitted, so refused members stop counting until a peer announces them again.
-    pub(super) fn on_fruitless_repair(&mut self) {
+    /// Stops counting refused members until a peer announces them again. A difference that repair
+    /// does not resolve may be a newcomer that no node admitted.
+    pub(super) fn unlist_refused(&mut self) {
         self.refused.values_mut().for_each(|it| it.listed = false);
     }
 

@@ -7,6 +7,7 @@ use core::net::SocketAddr;
 use super::Node;
 use super::dissemination::batches_suffice;
 use super::members::Change;
+use super::serf::Arrival;
 use crate::action::StreamFailure;
 use crate::event::Cause;
 use crate::message::{Accusation, Message, SerfMessage, StateEntry, Sync, SyncEntry, SyncState};
@@ -65,11 +66,22 @@ impl Node {
                 && self.sync.joins_without_past()
                 && !self.members.table().iter().any(is_peer);
         let newcomer = dialled && self.members.table().len() <= 1;
+        let arrival = Arrival {
+            enters,
+            skips_past: enters && self.sync.joins_without_past(),
+            newcomer,
+        };
         if newcomer {
             // The peer's word, as far as it can be true.
             let most =
                 (sync.entries.len() / SHORTEST_ENTRY).min(self.cx.params.max_members as usize);
             self.members.reserve((sync.count as usize).min(most));
+        }
+        if dialled
+            && !sync.join
+            && let Some(admission) = &mut self.admission
+        {
+            admission.unlist_refused();
         }
         let understood = match wire {
             Wire::Native => {
@@ -97,7 +109,7 @@ impl Node {
 
         // A peer that supports the tree may have been dialled in the memberlist format after a reset.
         let tree_peer = extension.is_some() || self.cx.tree && self.members.table().legacy() == 0;
-        self.merge_state(sync, wire, newcomer, tree_peer);
+        self.merge_state(sync, wire, arrival, tree_peer);
         // The past is exactly what the peer has seen. If it does not list that, it is all earlier times.
         let past = if enters {
             self.serf.events.floor()
@@ -176,6 +188,7 @@ impl Node {
                 let dead = state == Some(State::Dead);
                 differences.returned += usize::from(dead && entry.state == SyncState::Alive);
                 if self.says_nothing_new(slot, &entry) {
+                    self.members.dispute_tags(slot, &alive, &mut self.cx);
                     continue;
                 }
             }
@@ -274,20 +287,17 @@ impl Node {
     /// Takes over what a peer adds to a state exchange: delivers the events that were missed.
     /// They are not passed on; whoever missed them, too, gets them the same way. But a large one of a
     /// peer that cannot offer it to others is as new to them as it is here.
-    ///
-    /// `newcomer` is true if nobody but this node was known before the exchange, and it chose the
-    /// peer: then there is no clock of its own to hold an implausible one against.
-    fn merge_state(&mut self, sync: &Sync<'_>, wire: Wire, newcomer: bool, tree_peer: bool) {
+    fn merge_state(&mut self, sync: &Sync<'_>, wire: Wire, arrival: Arrival, tree_peer: bool) {
         let (join, state) = (sync.join, sync.user_state);
         match wire {
             Wire::Native => {
                 let entries = native::StateEntries::new(state);
-                self.merge_state_entries(entries, join, newcomer, tree_peer);
+                self.merge_state_entries(entries, join, arrival, tree_peer);
             }
             // Not of a member of Serf: there is nothing to take over but the members.
             Wire::Memberlist if state.is_empty() => {}
             Wire::Memberlist => match memberlist::StateEntries::new(state) {
-                Ok(entries) => self.merge_state_entries(entries, join, newcomer, tree_peer),
+                Ok(entries) => self.merge_state_entries(entries, join, arrival, tree_peer),
                 Err(error) => self.cx.counters.count_refused(error),
             },
         }
@@ -297,15 +307,13 @@ impl Node {
         &mut self,
         entries: impl Iterator<Item = Result<StateEntry<'a>, E>>,
         join: bool,
-        newcomer: bool,
+        arrival: Arrival,
         tree_peer: bool,
     ) {
         for entry in entries {
             match entry {
                 Ok(StateEntry::Clocks(clocks)) => {
-                    let without_past = self.sync.joins_without_past();
-                    self.serf
-                        .merge_clocks(&clocks, join, newcomer, without_past, &mut self.cx);
+                    self.serf.merge_clocks(&clocks, arrival, &mut self.cx);
                 }
                 Ok(StateEntry::Event(_)) if tree_peer => {}
                 Ok(StateEntry::Event(event))

@@ -160,7 +160,9 @@ impl Node {
             Output::Verify { seq, suspect } => {
                 sent(self.pack(|it| it.write_verification(seq, suspect, buf)))
             }
-            Output::Refutation { to } => sent(self.pack(|it| it.write_refutation(to, buf))),
+            Output::Announcement { member, to } => {
+                sent(self.pack(|it| it.write_announcement(member, to, buf)))
+            }
             Output::Gossip {
                 to,
                 offer,

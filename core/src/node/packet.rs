@@ -135,11 +135,16 @@ impl Packer<'_> {
         self.filled_packet(to, buf, None, Some(ping), &[suspicion], Fill::Not)
     }
 
-    /// Writes this node's announcement, unless it has left.
+    /// Writes a member's announcement, if it is alive.
     #[inline(never)]
-    pub(super) fn write_refutation(&mut self, to: Dest, buf: &mut Vec<u8>) -> Option<SocketAddr> {
-        let own = self.members.get(self.cx.me);
-        let alive = Message::Alive(own.filter(|own| own.state() == State::Alive)?.alive());
+    pub(super) fn write_announcement(
+        &mut self,
+        member: Slot,
+        to: Dest,
+        buf: &mut Vec<u8>,
+    ) -> Option<SocketAddr> {
+        let record = self.members.get(member);
+        let alive = Message::Alive(record.filter(|it| it.state() == State::Alive)?.alive());
         self.filled_packet(to, buf, None, None, &[Some(alive)], Fill::Ack)
     }
 

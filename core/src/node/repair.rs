@@ -159,7 +159,10 @@ impl Repair {
     pub(super) fn on_fruitless(&mut self, topic: Topic, bytes: usize, cx: &Cx) {
         let schedule = &mut self.topics[topic as usize];
         let backoff = BACKOFF_PER_BYTE * schedule.spent.saturating_add(bytes as u32);
-        schedule.awaited_until = Instant::ZERO;
+        // Requests that timed out are answered late, with copies of a delta that has been applied.
+        if core::mem::take(&mut schedule.awaited_until) == Instant::ZERO {
+            return;
+        }
         schedule.paused_until = cx.now + backoff.min(cx.params.probe_interval * MAX_BACKOFF_PROBES);
         let [own, theirs, _] = schedule.difference;
         schedule.fruitless = schedule.fruitless.saturating_add(u8::from(own != theirs));

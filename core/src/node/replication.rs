@@ -115,6 +115,9 @@ impl Node {
         let Some(own) = self.compared_checksums() else {
             return false;
         };
+        if theirs.query_clock > own.query_clock && peer(self).is_some() {
+            let _ = self.serf.clocks.query.witness(theirs.query_clock.before(1));
+        }
         let mut members_differ = false;
         for topic in self.repair.compare(own, theirs, &self.cx) {
             members_differ |= topic == Topic::Members;
@@ -215,7 +218,7 @@ impl Node {
                     && checksum(self) == before
                     && let Some(admission) = &mut self.admission
                 {
-                    admission.on_fruitless_repair();
+                    admission.unlist_refused();
                 }
                 if before.is_some() && checksum(self) == before {
                     return self.repair.on_fruitless(topic, body.len(), &self.cx);
@@ -288,10 +291,18 @@ impl Node {
         live.wrapping_add(self.serf.clocks.member.time().get())
     }
 
+    /// Returns a hash of the live members' metadata. The digests of earlier releases do not cover it.
+    #[inline]
+    fn meta_checksum(&self) -> u64 {
+        let refused = self.admission.iter().flat_map(|it| it.refused_records());
+        let listed = self.members.table().meta_digest();
+        refused.fold(listed, |sum, it| sum.wrapping_add(it.meta_share()))
+    }
+
     #[inline]
     pub(super) fn checksums(&mut self) -> Checksums {
         let sums = [
-            self.members_checksum(),
+            self.members_checksum().wrapping_add(self.meta_checksum()),
             self.serf.log.checksum(),
             self.states.state_digest(&self.members).into(),
             self.serf.gossiped.checksum(),
@@ -302,7 +313,11 @@ impl Node {
             topics[Topic::State as usize] = 0;
             topics[Topic::ClusterKeys as usize] = 0;
         }
-        Checksums { topics }
+        let query_clock = self.serf.clocks.query.time();
+        Checksums {
+            topics,
+            query_clock,
+        }
     }
 
     fn entries(&self, topic: Topic) -> Vec<Entry> {

@@ -25,6 +25,7 @@ use self::conflict::Vote;
 use self::keys::KeyTasks;
 use self::reminder::Reminders;
 pub(super) use self::respond::{Response, relayed};
+pub(super) use self::state::Arrival;
 use super::compat::GossipedEvents;
 use super::cx::Cx;
 use super::timers::Timer;

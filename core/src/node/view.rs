@@ -76,7 +76,7 @@ impl Node {
     }
 
     /// Returns a hash like [`view_digest`](Self::view_digest) that also covers incarnations and
-    /// leave intents. Equal hashes therefore imply equal tags.
+    /// leave intents. Equal hashes imply equal tags, except briefly after a member restarts.
     #[must_use]
     pub fn members_digest(&self) -> u64 {
         self.members.table().live_digest()

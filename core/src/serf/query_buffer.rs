@@ -30,8 +30,8 @@ impl QueryBuffer {
         }
     }
 
-    /// Takes a query that was received or is to be sent. `clock` is the query clock after it
-    /// witnessed the query's time.
+    /// Takes a query that was received or is to be sent. The window moves up to end at
+    /// `clock`.
     ///
     /// # Errors
     /// The query is not to be delivered, nor passed on.

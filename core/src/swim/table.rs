@@ -298,6 +298,11 @@ impl Table {
         self.shares.live
     }
 
+    /// Returns a hash of the metadata of all live members.
+    pub(crate) fn meta_digest(&self) -> u64 {
+        self.shares.meta
+    }
+
     /// Returns how many live members do not support the broadcast tree.
     pub(crate) fn legacy(&self) -> usize {
         self.shares.legacy as usize
@@ -349,6 +354,8 @@ struct Shares {
     view: u64,
     /// See [`Table::live_digest`]. Nodes compare it, so that its hash has to stay what it is.
     live: u64,
+    /// See [`Table::meta_digest`].
+    meta: u64,
     /// See [`Table::legacy`].
     legacy: u32,
     /// For one record, a nonzero number that changes with its place on the ring. For the table, see
@@ -360,6 +367,12 @@ impl Record {
     /// What the member would add to [`Table::live_digest`].
     pub(crate) fn live_share(&self) -> u64 {
         Shares::of(self).live
+    }
+
+    /// Returns what the member would add to [`Table::meta_digest`].
+    pub(crate) fn meta_share(&self) -> u64 {
+        let hash = u64::from(self.state().is_live()) * u64::from(self.profile.meta_hash);
+        hash.wrapping_mul(self.profile.id | 1)
     }
 }
 
@@ -377,6 +390,7 @@ impl Shares {
                 true => xxh3_64_with_seed(name.as_bytes(), live),
                 false => 0,
             },
+            meta: record.meta_share(),
             legacy: u32::from(record.state().is_live() && !record.profile.tree),
             epoch: u64::from(record.state().is_live()) * record.profile.position.max(1),
         }
@@ -385,6 +399,7 @@ impl Shares {
     fn replace(&mut self, before: Self, after: Self) {
         self.view = self.view.wrapping_sub(before.view).wrapping_add(after.view);
         self.live = self.live.wrapping_sub(before.live).wrapping_add(after.live);
+        self.meta = self.meta.wrapping_sub(before.meta).wrapping_add(after.meta);
         self.legacy = self.legacy - before.legacy + after.legacy;
         let place = |it: Self| (it.epoch, it.legacy);
         self.epoch += u64::from(place(before) != place(after));

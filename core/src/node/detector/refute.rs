@@ -44,7 +44,7 @@ impl Detector {
         let to = cx.answer_to(members, accusation.from, from, wire);
         if to.news && self.replies.admit(from, cx) {
             cx.counters.corrections += 1;
-            cx.push(Output::Refutation { to });
+            cx.push(Output::Announcement { member: cx.me, to });
         }
     }
 }

@@ -8,11 +8,14 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::Members;
-use crate::message::SyncEntry;
+use crate::message::{Alive, SyncEntry};
+use crate::node::cx::Cx;
 use crate::node::transport::frame::sync_state;
+use crate::node::transport::outbox::Output;
 use crate::reconcile::{Delta, Entry, Request, Version};
 use crate::serf::clock::LamportTime;
 use crate::swim::record::Record;
+use crate::swim::table::Slot;
 
 /// One item of a delta.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -66,8 +69,23 @@ impl Members {
         }
         out.push(&MemberItem::Clock(clock));
     }
+
+    /// Sends a member its announcement if a peer has other tags under the same incarnation.
+    ///
+    /// That follows a restart which the member did not have to refute. Only the member knows which
+    /// tags are current, and it refutes the others.
+    pub(in crate::node) fn dispute_tags(&self, member: Slot, theirs: &Alive<'_>, cx: &mut Cx) {
+        if let Some(record) = self.table.get(member)
+            && record.incarnation == theirs.incarnation
+            && record.profile.meta() != theirs.meta
+        {
+            let to = cx.dest(&record.profile);
+            cx.push(Output::Announcement { member, to });
+        }
+    }
 }
 
 fn version(record: &Record) -> Version {
-    (record.incarnation.into(), record.is_leaving().into())
+    let details = u64::from(record.profile.meta_hash) << 1 | u64::from(record.is_leaving());
+    (record.incarnation.into(), details)
 }

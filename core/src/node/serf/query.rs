@@ -156,7 +156,8 @@ impl Serf {
         envelope: &mut Envelope,
         cx: &mut Cx,
     ) -> Option<QueryNews> {
-        if let Err(refused) = self.queries.insert(query.key(), self.clocks.query.time()) {
+        // The window follows the queries themselves: a probe can move the clock ahead of a backlog.
+        if let Err(refused) = self.queries.insert(query.key(), query.ltime.after(1)) {
             let counter = match refused {
                 Refused::Duplicate => &mut cx.counters.duplicate_queries,
                 Refused::TooOld => &mut cx.counters.dropped_old_queries,

@@ -18,6 +18,17 @@ use crate::wire::{memberlist, native};
 /// How far the user state of an exchange may grow: the clocks and the whole event buffer.
 const STATE_BUDGET: usize = 2 << 20;
 
+/// Whether a push/pull is this node's first contact with a cluster.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::node) struct Arrival {
+    /// The node was not in the peer's cluster before.
+    pub(in crate::node) enters: bool,
+    /// It enters by a join without replay.
+    pub(in crate::node) skips_past: bool,
+    /// It chose the peer and knew no other member, so it has no clocks to judge the peer's by.
+    pub(in crate::node) newcomer: bool,
+}
+
 impl Serf {
     /// Encodes the state for the native wire format. `legacy_peer` is false if the peer is known to
     /// support the tree.
@@ -98,47 +109,28 @@ impl Serf {
         }
     }
 
-    /// Follows the clocks of a peer. `without_past` is true during a join that ignores old events.
-    pub(in crate::node) fn merge_clocks(
-        &mut self,
-        peer: &Clocks,
-        join: bool,
-        newcomer: bool,
-        without_past: bool,
-        cx: &mut Cx,
-    ) {
-        // What a cluster asked before this node came to it has been answered. Somebody may have recorded
-        // it, and repeat it.
-        if (join && without_past) || !self.events.is_in_touch() {
+    /// Follows the clocks of a peer.
+    pub(in crate::node) fn merge_clocks(&mut self, peer: &Clocks, arrival: Arrival, cx: &mut Cx) {
+        // Earlier queries have been answered, and could only be replayed.
+        if arrival.enters {
             self.queries.raise_minimum(peer.query);
         }
-        let NodeClocks { member, query, .. } = &mut self.clocks;
+        let NodeClocks {
+            member,
+            event,
+            query,
+        } = &mut self.clocks;
         for (own, peer) in [(member, peer.member), (query, peer.query)] {
-            if !follow(own, peer, newcomer) {
+            if !follow(own, peer, arrival.newcomer) {
                 cx.counters.dropped_implausible += 1;
             }
         }
-        self.merge_event_clock(peer.event, join, newcomer, without_past, cx);
-    }
-
-    fn merge_event_clock(
-        &mut self,
-        peer: LamportTime,
-        join: bool,
-        newcomer: bool,
-        without_past: bool,
-        cx: &mut Cx,
-    ) {
-        if !follow(&mut self.clocks.event, peer, newcomer) {
+        if !follow(event, peer.event, arrival.newcomer) {
             cx.counters.dropped_implausible += 1;
-            return;
-        }
-        // Whom this node is about to join may dial first.
-        let joins = join || !self.events.is_in_touch();
-        if joins && without_past {
-            self.events.begin(peer);
+        } else if arrival.skips_past {
+            self.events.begin(peer.event);
         } else {
-            self.events.follow(self.clocks.event.time());
+            self.events.follow(event.time());
         }
     }
 

@@ -1,8 +1,12 @@
 //! What nodes compare with each probe.
 
 use super::*;
+use crate::message::{Checksums, Clocks, Topic};
+use crate::node::cx::Cx;
+use crate::node::repair::Repair;
+use crate::node::serf::Arrival;
 use crate::wire::native::read_packet;
-use crate::{Counters, Wires};
+use crate::{Counters, LamportTime, QueryParams, Wires};
 
 /// Regular exchanges of state are minutes apart.
 fn quiet() -> Config {
@@ -99,4 +103,54 @@ fn only_those_who_understand_digests_get_them() {
             .count();
         assert_eq!(digests > 0, expected, "{wires:?}");
     }
+}
+
+#[test]
+fn probes_spread_the_query_clock() {
+    let mut cluster = Cluster::joined(4, quiet());
+    cluster.run(400 * SECOND);
+    // As if node 3 had joined a side of a partition that sent many queries.
+    let ahead = Clocks {
+        query: LamportTime::new(100),
+        ..Clocks::default()
+    };
+    let arrival = Arrival {
+        enters: true,
+        skips_past: false,
+        newcomer: false,
+    };
+    let Node { serf, cx, .. } = &mut cluster.nodes[3];
+    serf.merge_clocks(&ahead, arrival, cx);
+    cluster.run(5 * SECOND);
+    let (params, now) = (QueryParams::default(), cluster.now);
+    let sent = cluster.nodes[0].query("load", b"", &params, now);
+    sent.expect("the query is accepted");
+    cluster.run(SECOND);
+    let asked = |(node, event): &(usize, Event)| *node == 3 && matches!(event, Event::Query(_));
+    assert!(cluster.events.iter().any(asked));
+}
+
+#[test]
+fn late_copies_of_a_delta_do_not_suspend_repair() {
+    let (cx, mut repair) = (Cx::alone(Config::lan()), Repair::default());
+    let checksums = |sum| Checksums {
+        topics: [sum; 5],
+        ..Checksums::default()
+    };
+    let differs = |repair: &mut Repair| {
+        let mut topics = repair.compare(checksums(1), checksums(2), &cx);
+        topics.any(|topic| topic == Topic::Events)
+    };
+    repair.begin(Topic::Events, 0, &cx);
+    repair.on_progress(Topic::Events, 0);
+    assert!(differs(&mut repair));
+    for _ in 0..10 {
+        repair.on_fruitless(Topic::Events, 0, &cx);
+    }
+    assert!(differs(&mut repair));
+    for _ in 0..3 {
+        repair.begin(Topic::Events, 0, &cx);
+        repair.on_fruitless(Topic::Events, 0, &cx);
+    }
+    assert!(!differs(&mut repair));
 }

@@ -460,3 +460,19 @@ fn who_joins_without_the_past_is_not_told_it_by_a_peer_that_dials_first() {
     cluster.run(SECOND);
     assert_eq!(cluster.heard(2), ["present"]);
 }
+
+/// The same happens when one seed of a join answers much later than another.
+#[test]
+fn a_member_that_joins_again_skips_no_gossiped_event() {
+    let config = Config {
+        wires: crate::Wires::Memberlist,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(2, config);
+    cluster.deaf.insert((0, 1));
+    cluster.send(0, "missed");
+    let joined = cluster.nodes[1].join(&[addr(0)], cluster.now);
+    joined.expect("the join is accepted");
+    cluster.run(SECOND);
+    assert_eq!(cluster.heard(1), ["missed"]);
+}

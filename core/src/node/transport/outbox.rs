@@ -57,8 +57,8 @@ pub(in crate::node) enum Output {
     Nack { seq: u32, to: Dest },
     /// Report that a member refused a connection.
     Refused { seq: u32, to: Dest },
-    /// Send this node's announcement to a peer that accuses it.
-    Refutation { to: Dest },
+    /// Send a member's announcement: this node's to an accuser, or a disputed one to its owner.
+    Announcement { member: Slot, to: Dest },
     /// Send what there is to tell, if it counts as told then; first of all what is believed of
     /// `accused`, the receiver.
     Gossip {

@@ -56,7 +56,7 @@
 //! | 29 | batch request | on streams only: a Bloom filter; the response is a batch of the updates that are not in it |
 //! | 30 | hop | seq (u32), target (u32), source address, list of span, members, payload; see `message/broadcast.rs` |
 //! | 31 | hop ack | seq (u32), partial |
-//! | 32 | checksums | of members, events, state and gossiped events |
+//! | 32 | checksums | one for each topic of repair, then the query clock |
 //!
 //! Kinds from 30 on go only to members that advertise the broadcast tree. They supersede kinds 16, 20
 //! to 24, 27 and 29.
