@@ -66,14 +66,15 @@ struct Conditions {
 /// Returns the conditions if nothing is wrong at this moment.
 fn conditions(world: &World) -> Option<Conditions> {
     let latency = world.network().lossless_latency(&world.params)?;
-    let primary_key = |node| Some(world.node(node)?.keyring()?.primary().as_bytes());
+    // A node may address a peer with any key that the peer has used.
+    let keyring = |node| world.node(node)?.keyring();
     let first = world.running().next()?;
     let regular = |node: usize| {
         let host = &world.hosts[node];
         host.translated.is_none()
             && !host.refused
             && !host.is_queue_full()
-            && primary_key(node) == primary_key(first)
+            && keyring(node) == keyring(first)
     };
     let is_calm = world.running().all(regular)
         && !world.has_name_conflicts()

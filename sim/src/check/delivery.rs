@@ -47,6 +47,9 @@ pub struct Delivery {
     spread: (usize, Option<LamportTime>),
     /// When each node last joined without replay, which skips earlier events.
     joined: BTreeMap<usize, Instant>,
+    /// The highest Lamport time of any event, now and at each node's last such join.
+    clock: u64,
+    clock_at_join: BTreeMap<usize, u64>,
     /// The event clock of each node's snapshot. The node cannot tell which earlier events it delivered.
     restored: BTreeMap<usize, Option<u64>>,
     deliveries: u64,
@@ -156,10 +159,11 @@ impl Delivery {
         let settled = settled(world);
         for id in std::mem::take(&mut self.open) {
             let event = &self.ledger.events[id];
-            // A node tells whether such an event predates its restart by the age that peers state.
+            // A node tells whether such an event predates its restart or join by the age that peers state.
             let misdated = |node: &usize| {
                 let snapshot_clock = self.restored.get(node).copied().flatten();
-                Some(event.ltime.get()) <= snapshot_clock && world.faults().clock_drifts > 0
+                let floor = snapshot_clock.max(self.clock_at_join.get(node).copied());
+                Some(event.ltime.get()) <= floor && world.faults().clock_drifts > 0
             };
             let owes = |node: &usize| {
                 !event.missed.contains(*node)
@@ -236,11 +240,13 @@ impl Check for Delivery {
             What::Started { snapshot, .. } => {
                 let clock = snapshot.map(State::event_clock);
                 self.ledger.restart(node, clock);
-                self.catch_up.start(&self.ledger, seen, clock);
+                let joined = self.joined.get(&node).copied();
+                self.catch_up.start(&self.ledger, seen, clock, joined);
                 self.restored.insert(node, clock);
             }
             What::Done(Deed::Join) => {
                 self.joined.insert(node, seen.at);
+                self.clock_at_join.insert(node, self.clock);
                 self.catch_up.join(&self.ledger, seen);
             }
             What::Done(Deed::JoinReplaying) => self.catch_up.join_replaying(&self.ledger, seen),
@@ -249,6 +255,7 @@ impl Check for Delivery {
                 name,
                 payload,
             } => {
+                self.clock = self.clock.max(ltime.get());
                 let clock_current = Some(ltime) > self.spread_time(seen.at);
                 if let Some(id) = self.ledger.send(seen, ltime, name, payload) {
                     self.deadlines.push_back((id, clock_current));

@@ -87,7 +87,10 @@ fn difference(world: &World, one: usize, other: usize) -> Option<String> {
             .members()
             .filter(|it| it.status() == Status::Alive && !it.suspected())
         {
-            if world.refuses(other, member.name()) {
+            // Other nodes cannot supply an update from a member's former address.
+            let subject = world.index_of(member.name());
+            let moved = subject.is_some_and(|it| world.hosts[it].identity.addr != member.addr());
+            if moved || world.refuses(other, member.name()) {
                 continue;
             }
             let held = misses.member(member.name());

@@ -14,8 +14,8 @@ use crate::world::World;
 /// The default timeout, in gossip intervals per decimal digit of the cluster size.
 const TIMEOUT_INTERVALS: u32 = 16;
 
-/// How long a world must have been quiet before no member may stay silent.
-const QUIET_TIME: Duration = Duration::from_secs(60);
+/// For how many probe intervals a world must have been quiet before no member may stay silent.
+const QUIET_PROBES: u32 = 60;
 
 /// Checks the outcome of each query, whatever the faults.
 ///
@@ -23,8 +23,8 @@ const QUIET_TIME: Duration = Duration::from_secs(60);
 /// - Each member that the requester listed as alive, and that passes the filters, has responded,
 ///   has declined, or is named as [silent](Answer::Silent). None is both.
 /// - With [`World::answer_queries`] and the default timeout, a member on a lossless path is not
-///   silent if the world has been quiet for a minute and all nodes use the broadcast tree. Queries
-///   with tag filters are exempt, because tags may change meanwhile.
+///   silent if the world has been quiet for 60 probe intervals, and all nodes have the same keys and
+///   use the broadcast tree. Queries with tag filters are exempt, because tags may change meanwhile.
 ///
 /// A query is not judged if its requester stops first. Scenarios with queries enable this check.
 #[derive(Debug, Clone, Default)]
@@ -85,14 +85,17 @@ impl Open {
 
     /// Returns `true` if only packet loss could explain a silent member.
     fn requires_answers(&self, world: &World) -> bool {
+        let keyring = |node| world.node(node)?.keyring();
+        let first = world.running().next().and_then(keyring);
         world.hosts.answering
             && self.timeout.is_none()
             && !self.has_tag_filter
             && world
                 .quiet_since()
-                .is_some_and(|it| it + QUIET_TIME <= self.at)
+                .is_some_and(|it| it + world.params.probe_interval * QUIET_PROBES <= self.at)
             && world.network().default_harm() == crate::Ratio::NEVER
             && world.running().all(|node| uses_tree(world, node))
+            && world.running().all(|node| keyring(node) == first)
     }
 
     /// Returns a silent member that is running and has a lossless path to the requester.

@@ -57,11 +57,14 @@ impl Hosts {
         best.map_or_else(|| self.first_peer(node), |(_, other)| other)
     }
 
-    /// Adds a [live peer](Hosts::live_peer) of `node` to its seeds.
+    /// Adds a [live peer](Hosts::live_peer) of `node` to its seeds. Behind a partition it also adds
+    /// the first peer, or a side on which all nodes restart would have no address of the other.
     pub(crate) fn add_live_peer(&self, node: usize, seeds: &mut Vec<usize>, network: &Network) {
-        let peer = self.live_peer(node, network);
-        if peer != node && !seeds.contains(&peer) {
-            seeds.push(peer);
+        let cut_off = Some(self.first_peer(node)).filter(|&first| !network.connects(node, first));
+        for peer in [self.live_peer(node, network)].into_iter().chain(cut_off) {
+            if peer != node && !seeds.contains(&peer) {
+                seeds.push(peer);
+            }
         }
     }
 

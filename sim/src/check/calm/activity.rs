@@ -141,7 +141,10 @@ impl Sample {
             return Err(format!("{datagrams} datagrams carried {probes} probes"));
         }
         // Otherwise the address of a failed member may answer a reconnect.
-        if world.faults().restarts == 0 && world.hosts.iter().all(|host| host.apart == 0) {
+        let faults = world.faults();
+        if faults.restarts + faults.taken_addresses == 0
+            && world.hosts.iter().all(|host| host.apart == 0)
+        {
             self.expect_unchanged(now, counters![syncs_answered])?;
         }
         let mut first_of_cluster = BTreeMap::new();

@@ -41,18 +41,19 @@ impl CatchUp {
         ledger: &Ledger,
         seen: &Observation<'_>,
         snapshot_clock: Option<u64>,
+        joined: Option<Instant>,
     ) {
         self.fresh = Some((seen.node, seen.at));
         self.declined.remove(&seen.node);
         if snapshot_clock.is_some() {
-            self.expect(ledger, seen, snapshot_clock);
+            self.expect(ledger, seen, snapshot_clock, joined);
         }
     }
 
     pub(super) fn join_replaying(&mut self, ledger: &Ledger, seen: &Observation<'_>) {
         // Only the first join after a start can ask for a replay.
         if self.fresh == Some((seen.node, seen.at)) {
-            self.expect(ledger, seen, None);
+            self.expect(ledger, seen, None, None);
         }
     }
 
@@ -79,8 +80,16 @@ impl CatchUp {
         declined.is_some_and(|ids| ids.binary_search(&id).is_ok())
     }
 
-    fn expect(&mut self, ledger: &Ledger, seen: &Observation<'_>, after: Option<u64>) {
-        if let Some(events) = history(ledger, seen, after) {
+    /// `joined` is when an earlier run joined without replay. What it skipped stays skipped.
+    fn expect(
+        &mut self,
+        ledger: &Ledger,
+        seen: &Observation<'_>,
+        after: Option<u64>,
+        joined: Option<Instant>,
+    ) {
+        if let Some(mut events) = history(ledger, seen, after) {
+            events.retain(|&id| joined < Some(ledger.events[id].at));
             let (node, at) = (seen.node, seen.at);
             self.pending.push_back(Return { node, at, events });
         }
