@@ -29,6 +29,7 @@ use crate::member::Name;
 use crate::serf::clock::{LamportClock, LamportTime};
 use crate::state::{DEFAULT_VERSION, NodeState};
 use crate::swim::table::Slot;
+use crate::time::Instant;
 
 /// The key-value state of all members.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -52,6 +53,8 @@ struct Store {
     unsent: Option<LamportTime>,
     /// The last generation that was broadcast because a push/pull showed that it was missing.
     announced: u64,
+    /// The token bucket for new generations: the time at which it is full again.
+    generations_until: Instant,
     /// The peer and the data of a join whose members are waiting for admission.
     deferred: Option<(Name, Vec<u8>)>,
     cluster: ClusterKeys,
@@ -69,6 +72,7 @@ impl Default for Store {
             held: Held::default(),
             unsent: None,
             announced: 0,
+            generations_until: Instant::ZERO,
             deferred: None,
             cluster: ClusterKeys::default(),
         }

@@ -40,6 +40,7 @@ scenarios_hold! {
     a_pause_postpones_the_early_verification: "106854-verified-after-a-pause",
     a_link_drops_items_in_the_wrong_encoding: "108688-legacy-name-taken-over",
     tags_that_change_with_a_restart_are_repaired: "105893-new-tags-same-incarnation",
+    namesakes_do_not_flood_the_cluster_with_state: "120373-namesakes-outbid",
     a_push_pull_unlists_refused_newcomers: "113774-refused-while-repair-rests",
     a_side_that_restarts_keeps_a_seed_across_the_partition: "114453-side-restarts-empty",
     reconnects_to_a_reused_address_are_expected: "115515-address-taken-by-a-late-node",

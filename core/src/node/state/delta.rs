@@ -27,6 +27,10 @@ const MAX_HELD_BYTES: usize = 1 << 20;
 /// Bytes of bookkeeping that a held change counts for.
 const HELD_OVERHEAD: usize = 96;
 
+/// A node starts one generation per probe interval, after a burst of this many. Two nodes that share
+/// a name would otherwise outbid each other at network speed. Repair reports a skipped one again.
+const GENERATION_BURST: u32 = 4;
+
 /// A member's state has changed after version `since`; zero if all of it is new.
 #[derive(Debug, Clone, Copy)]
 #[must_use = "it may have to be broadcast"]
@@ -172,6 +176,11 @@ impl States {
             cx.counters.dropped_implausible += 1;
             return None;
         }
+        let refilled = store.generations_until.max(cx.now) + cx.params.probe_interval;
+        if refilled > cx.now + cx.params.probe_interval * GENERATION_BURST {
+            return None;
+        }
+        store.generations_until = refilled;
         let state = own.begin(generation, run_number(cx), store.clock.tick());
         self.put_state(cx.me, state, members, cx);
         Some(StateUpdate {
