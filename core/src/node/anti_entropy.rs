@@ -41,18 +41,22 @@ pub(super) struct AntiEntropy {
     joins: Vec<Join>,
     /// Of the joins that somebody has answered, the latest first; and on which wire to dial each.
     seeds: Vec<(SocketAddr, Wire)>,
+    /// Counts reconnect intervals from a random start.
+    seed_turn: u64,
     rng: Rng,
 }
 
 impl AntiEntropy {
     pub(super) fn new(params: &Params, seed: [u8; 32]) -> Self {
+        let mut rng = Rng::new(seed, Purpose::Sync);
         Self {
             early: params.push_pull_interval,
             healing: Healing::default(),
             next_namesake: Instant::ZERO,
             joins: Vec::new(),
             seeds: Vec::new(),
-            rng: Rng::new(seed, Purpose::Sync),
+            seed_turn: rng.below(u32::MAX.into()),
+            rng,
         }
     }
 

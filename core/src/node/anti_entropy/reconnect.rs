@@ -30,19 +30,22 @@ impl AntiEntropy {
         Some((lost.profile.addr, cx.dial_wire(lost)))
     }
 
-    /// A seed at which this node knows nobody, as after a restart it would dial it: some one of all that
-    /// live does in each interval. Where those whom a node knew have moved while it was cut off, or were
-    /// cut off for so long that they are forgotten, nobody else is left to ask.
+    /// Returns a seed at which this node knows no member, if it is this node's turn to dial one.
+    /// That finds members that have moved or been forgotten during a partition.
+    ///
+    /// Among `n` live members, each has a turn every `n` calls. Turns cost as much as random draws,
+    /// but bound the wait in a small group.
     pub(in crate::node) fn lost_seed(&mut self, members: &Members) -> Option<(SocketAddr, Wire)> {
         let live = members.table().live().max(1) as u64;
-        if self.seeds.is_empty() || self.rng.below(live) != 0 {
+        self.seed_turn += 1;
+        if self.seeds.is_empty() || !self.seed_turn.is_multiple_of(live) {
             return None;
         }
         let mut lost = self.seeds.clone();
         for (_, record) in members.table().iter() {
             lost.retain(|(seed, _)| !same_endpoint(record.profile.addr, *seed));
         }
-        let index = self.rng.below(lost.len().max(1) as u64);
+        let index = self.seed_turn / live % lost.len().max(1) as u64;
         lost.get(index as usize).copied()
     }
 

@@ -96,6 +96,21 @@ fn a_lost_seed_is_dialled_however_many_others_are_members() {
     }
 }
 
+#[test]
+fn a_member_of_three_dials_each_of_two_lost_seeds_within_six_intervals() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    let one = &mut cluster.nodes[0];
+    let seeds = [addr(7), addr(8)];
+    one.sync
+        .keep_seeds(seeds.into_iter().map(|seed| (seed, Wire::Native)));
+    for _ in 0..10 {
+        let dials = (0..6).filter_map(|_| one.sync.lost_seed(&one.members));
+        let mut dialled: Vec<_> = dials.map(|(seed, _)| seed).collect();
+        dialled.sort();
+        assert_eq!(dialled, seeds);
+    }
+}
+
 /// It answers pings, so it never fails, but it sends no refutation to a stranger.
 #[test]
 fn a_suspect_that_has_forgotten_the_cluster_is_found_by_push_pull() {
