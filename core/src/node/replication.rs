@@ -98,7 +98,7 @@ impl Node {
         }
         let mut own = self.checksums();
         // During a burst of updates all tables differ, and `Topic::Updates` is cheaper.
-        if !self.cx.is_running() || self.news.has_much(&self.members, &self.cx) {
+        if !self.cx.is_running() || self.news.is_in_burst(&self.members, &self.cx) {
             own.topics[Topic::Members as usize] = 0;
         }
         Some(own)

@@ -44,6 +44,7 @@ scenarios_hold! {
     a_push_pull_unlists_refused_newcomers: "113774-refused-while-repair-rests",
     a_side_that_restarts_keeps_a_seed_across_the_partition: "114453-side-restarts-empty",
     reconnects_to_a_reused_address_are_expected: "115515-address-taken-by-a-late-node",
+    a_backlog_of_old_updates_does_not_suspend_repair: "116155-update-backlog",
 }
 
 /// Feeds a check with invented observations about an idle pair of nodes.

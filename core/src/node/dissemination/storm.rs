@@ -146,6 +146,11 @@ impl Dissemination {
         self.updates.len().max(self.queues.intents.len()) > MUCH_NEWS || self.is_storm(members, cx)
     }
 
+    /// Returns true while many updates are still arriving. A backlog of old ones does not count.
+    pub(in crate::node) fn is_in_burst(&self, members: &Members, cx: &Cx) -> bool {
+        self.is_storm(members, cx) || self.storm.offers > 0 && self.has_much(members, cx)
+    }
+
     fn offer_if_much(&mut self, members: &Members, cx: &mut Cx) {
         if !self.has_much(members, cx) {
             return;
