@@ -208,6 +208,7 @@ impl Link {
         self.window.on_ack();
         let index = self.in_flight.iter().position(|packet| packet.seq == seq);
         let packet = index.and_then(|index| self.in_flight.remove(index));
+        self.shrink_if_idle();
         packet.map_or_else(Vec::new, |packet| packet.items)
     }
 
@@ -263,6 +264,15 @@ impl Link {
             self.queued_bytes -= oldest.size;
             self.queue.pop_front();
             cx.counters.link_drops += 1;
+        }
+        self.shrink_if_idle();
+    }
+
+    /// Frees the buffers. Repair opens links to many peers, and uses most of them only once.
+    fn shrink_if_idle(&mut self) {
+        if self.idle_since().is_some() {
+            self.queue.shrink_to_fit();
+            self.in_flight.shrink_to_fit();
         }
     }
 
