@@ -5,6 +5,9 @@ use std::process::ExitCode;
 use super::command::{Failure, Run};
 use super::output::say_document;
 use super::remote::{Remote, failed_unless_known};
+use crate::rpc::codec::Encode;
+use crate::rpc::frame::Limits;
+use crate::rpc::protocol::RenderRequest;
 use crate::template;
 
 /// Prints what a running agent would make of a template now. Nothing is written or run.
@@ -27,10 +30,28 @@ impl Run for Render {
             ));
         };
         let template = template::read(file.as_ref()).map_err(|why| format!("Error: {why}"))?;
+        check_size(file, &template)?;
         let client = self.remote.connect().await?;
         let rendered = client.render(file, &template).await;
         let text = rendered.map_err(failed_unless_known("Error rendering"))?;
         say_document(&text);
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// The agent closes the connection on an oversized request, without saying why.
+fn check_size(file: &str, template: &str) -> Result<(), String> {
+    let request = RenderRequest {
+        name: file.to_owned(),
+        template: template.to_owned(),
+    };
+    let mut encoded = Vec::new();
+    request.encode(&mut encoded);
+    let (size, limit) = (encoded.len(), Limits::REQUEST.bytes);
+    if size > limit {
+        return Err(format!(
+            "Error: {file} needs a request of {size} bytes, and an agent accepts {limit}"
+        ));
+    }
+    Ok(())
 }

@@ -69,6 +69,9 @@ fn a_file_follows_the_services_and_its_command_runs_only_when_it_changed() {
         "{}",
         stdout(&output)
     );
+    let large = scratch.write("large.j2", &"x".repeat(1 << 20));
+    let said = stdout(&lb.run(Which::Ours, "render", &[&large]));
+    assert!(said.contains("an agent accepts 1048576"), "{said}");
 }
 
 #[test]
