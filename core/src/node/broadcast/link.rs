@@ -29,6 +29,9 @@ const SILENT_TIMEOUTS: u8 = 2;
 /// Consecutive timeouts after which exponential backoff starts.
 const BACKOFF_TIMEOUTS: u8 = 3;
 
+/// Bytes of items that fit any ordinary path, so that their loss says nothing about its MTU.
+const SMALL_PACKET: usize = 400;
+
 /// Transmissions after which an item is dropped.
 const MAX_ATTEMPTS: u8 = 8;
 
@@ -120,6 +123,9 @@ pub(super) struct Link {
     /// When the first packet since the last ack was sent.
     unanswered_since: Option<Instant>,
     timeouts: u8,
+    /// Timeouts of large packets since an item was acknowledged. Unlike `timeouts`, this keeps
+    /// growing on a path that passes only small packets.
+    losses: u8,
 }
 
 impl Link {
@@ -136,6 +142,7 @@ impl Link {
             last_timeout: Instant::ZERO,
             unanswered_since: None,
             timeouts: 0,
+            losses: 0,
         }
     }
 
@@ -154,7 +161,7 @@ impl Link {
 
     /// Returns when the next packet may be sent; `None` if there is none or it needs an ack first.
     pub(super) fn ready_at(&self, room: usize) -> Option<Instant> {
-        let window = if self.is_silent() {
+        let window = if self.is_silent() || self.losses >= BACKOFF_TIMEOUTS {
             1
         } else {
             self.window.packets()
@@ -208,15 +215,20 @@ impl Link {
         self.window.on_ack();
         let index = self.in_flight.iter().position(|packet| packet.seq == seq);
         let packet = index.and_then(|index| self.in_flight.remove(index));
+        let items = packet.map_or_else(Vec::new, |packet| packet.items);
+        if !items.is_empty() {
+            self.losses = 0;
+        }
         self.shrink_if_idle();
-        packet.map_or_else(Vec::new, |packet| packet.items)
+        items
     }
 
     /// Returns when the oldest packet in flight times out.
     pub(super) fn timeout_at(&self, cx: &Cx) -> Option<Instant> {
         let oldest = self.in_flight.front()?;
         let timeout = self.round_trip.timeout();
-        let doublings = self.timeouts.saturating_sub(BACKOFF_TIMEOUTS).min(16);
+        let failures = self.timeouts.max(self.losses);
+        let doublings = failures.saturating_sub(BACKOFF_TIMEOUTS).min(16);
         let backoff = (timeout * (1 << doublings)).min(cx.params.probe_interval);
         // The late acks of a paused peer must not delay a retransmission until the items expire.
         let longest = cx.params.probe_interval * LIFETIME_PROBES / 2;
@@ -237,6 +249,8 @@ impl Link {
                 self.window.on_loss();
                 let unanswered = self.unanswered_since.is_some_and(|at| at <= packet.sent);
                 self.timeouts = self.timeouts.saturating_add(unanswered.into());
+                let size: usize = packet.items.iter().map(|item| item.size).sum();
+                self.losses = self.losses.saturating_add((size > SMALL_PACKET).into());
             }
             lost.extend(packet.items);
         }
