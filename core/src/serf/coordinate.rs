@@ -19,6 +19,9 @@ use serde::{Deserialize, Serialize};
 const ZERO_THRESHOLD: f64 = 1e-6;
 /// The least height, in seconds.
 const MIN_HEIGHT: f64 = 1e-5;
+/// The most that a height moves, as a multiple of the force. Without a limit, two nodes at nearly
+/// the same position would get heights of many times their round trip.
+const MAX_HEIGHT_LEVER: f64 = 4.0;
 /// The largest error that a node admits to; also where it starts.
 const MAX_ERROR: f64 = 1.5;
 
@@ -95,7 +98,8 @@ impl Coordinate {
             *x += u * force;
         }
         if apart {
-            let height = (self.height + other.height) * force / distance + self.height;
+            let heights = (self.height + other.height).min(MAX_HEIGHT_LEVER * distance);
+            let height = heights * force / distance + self.height;
             pushed.height = height.max(MIN_HEIGHT);
         }
         pushed

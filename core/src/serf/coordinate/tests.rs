@@ -219,6 +219,15 @@ fn two_nodes_at_the_same_place_are_pushed_apart_at_random_and_settle_at_the_roun
 }
 
 #[test]
+fn a_height_stays_below_the_round_trip_to_a_peer_at_nearly_the_same_position() {
+    let at = |x| c([x, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0], 0.2, 0.0, 0.0003);
+    let mut client = CoordinateClient::at(at(0.0), 1);
+    let rtt = Duration::from_millis(1);
+    client.update(1, &at(0.000_002), rtt, no_draw).unwrap();
+    assert!(client.coordinate().height < rtt.as_secs_f64());
+}
+
+#[test]
 fn a_generator_that_only_gives_the_middle_pushes_along_the_first_axis() {
     let mut client = CoordinateClient::new(1);
     let middle = || 1 << 63;
