@@ -93,6 +93,11 @@ impl Gap {
         let first = self.held.first_key_value();
         first.map_or(self.expected, |(_, held)| held.previous)
     }
+
+    /// Returns when the event after the first missing run was seen. The run is no newer.
+    fn end_seen(&self) -> Option<Instant> {
+        self.held.first_key_value().and_then(|(_, held)| held.seen)
+    }
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -205,7 +210,7 @@ impl EventLog {
             {
                 // Giving up is not progress: a later gap keeps its own age.
                 let since = gap.since;
-                self.skip(origin, gap.end(), None, since);
+                self.skip(origin, gap.end(), gap.end_seen(), since);
             }
         }
         self.enforce_bounds(now);
@@ -277,8 +282,7 @@ impl EventLog {
             self.held_bytes -= next.size();
             self.release(next);
         }
-        let found = gap.held.first_key_value().and_then(|(_, held)| held.seen);
-        gap.since = progress.max(found.unwrap_or_default());
+        gap.since = progress.max(gap.end_seen().unwrap_or_default());
         self.gaps.insert(origin, gap);
     }
 
@@ -301,7 +305,7 @@ impl EventLog {
         while (self.held_bytes > self.capacity || self.gaps.len() > MAX_ORIGINS)
             && let Some((&origin, gap)) = self.gaps.iter().min_by_key(|(_, gap)| gap.since)
         {
-            self.skip(origin, gap.end(), None, now);
+            self.skip(origin, gap.end(), gap.end_seen(), now);
         }
         while self.history_bytes > self.capacity
             && let Some(oldest) = self.history.pop_front()

@@ -147,3 +147,20 @@ fn a_new_event_below_the_floor_is_reported() {
     );
     assert_eq!(released(&mut log), [Err(11..12)]);
 }
+
+#[test]
+fn a_gap_below_the_floor_is_reported_if_it_may_be_new() {
+    let mut log = peer(10, 20);
+    let now = Instant::ZERO + SECOND;
+    let mut event = UserEvent::new("name", b"");
+    event.ltime = LamportTime::new(25);
+    let logged = Logged {
+        origin: 7,
+        previous: LamportTime::new(14),
+        event,
+        seen: Some(now),
+    };
+    log.insert(logged, now);
+    log.expire(SECOND, now + SECOND);
+    assert_eq!(released(&mut log), [Err(11..15), Ok(25)]);
+}
