@@ -256,6 +256,7 @@ impl Check for Delivery {
                 payload,
             } => {
                 self.clock = self.clock.max(ltime.get());
+                self.catch_up.send(&self.ledger, seen.world, ltime);
                 let clock_current = Some(ltime) > self.spread_time(seen.at);
                 if let Some(id) = self.ledger.send(seen, ltime, name, payload) {
                     self.deadlines.push_back((id, clock_current));

@@ -7,6 +7,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashSet;
 use serf_core::{Cause, Event, Instant, MemberEventKind, Status};
 
+use super::node_set::NodeSet;
 use super::reachability::Reachability;
 use super::{Check, Observation, Tally, Wants, What, settling_time};
 use crate::chronicle::{Excuse, Verdicts, cause};
@@ -37,6 +38,8 @@ pub struct FalseFailures {
     reachability: Reachability,
     /// Those that are taken for failed and count as false failures already.
     counted: HashSet<usize, FixedState>,
+    /// The members that each observer lists as left.
+    left: BTreeMap<usize, NodeSet>,
     total: u64,
 }
 
@@ -101,17 +104,27 @@ impl Check for FalseFailures {
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         self.reachability.observe(seen);
         let excuse = self.verdicts.observe(seen);
+        if matches!(seen.what, What::Started { .. }) {
+            self.left.remove(&seen.node);
+        }
         let What::Event(Event::Member(change)) = seen.what else {
             return Ok(());
         };
         let failed = change.kind == MemberEventKind::Failed;
-        if !failed && self.followed == 0 {
+        let leaves = change.kind == MemberEventKind::Leave;
+        if !failed && !leaves && self.followed == 0 && !self.left.contains_key(&seen.node) {
             return Ok(());
         }
         let world = seen.world;
         let Some(member) = world.index_of(change.member.name()) else {
             return Ok(());
         };
+        let left = self.left.entry(seen.node).or_default();
+        let had_left = left.contains(member);
+        match leaves {
+            true => left.insert(member),
+            false => left.remove(member),
+        }
         if self.held.len() <= seen.node {
             self.held.resize_with(seen.node + 1, BTreeMap::new);
         }
@@ -123,8 +136,9 @@ impl Check for FalseFailures {
         if !matches!(world.state(member), State::Running | State::Paused) {
             return Ok(());
         }
-        // A withdrawn leave is no verdict: the member was already dead at this node.
-        if change.cause != Cause::LeaveWithdrawn
+        // A change from left to failed is no verdict: the member was already down at this node.
+        if !had_left
+            && change.cause != Cause::LeaveWithdrawn
             && let Some(window) =
                 self.reachability
                     .throughout(world, seen.node, member, &change.member)

@@ -45,6 +45,10 @@ scenarios_hold! {
     a_side_that_restarts_keeps_a_seed_across_the_partition: "114453-side-restarts-empty",
     reconnects_to_a_reused_address_are_expected: "115515-address-taken-by-a-late-node",
     a_backlog_of_old_updates_does_not_suspend_repair: "116155-update-backlog",
+    links_back_off_when_large_packets_are_dropped: "116555-large-packets-dropped",
+    a_gap_that_is_given_up_after_a_crash_is_reported: "125255-gap-below-the-floor",
+    a_burst_during_a_join_shortens_its_replay: "126088-replay-during-a-burst",
+    a_member_that_had_left_may_become_failed: "126530-left-then-failed",
 }
 
 /// Feeds a check with invented observations about an idle pair of nodes.

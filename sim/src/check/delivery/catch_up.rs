@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use serf_core::Instant;
+use serf_core::{Instant, LamportTime};
 
 use super::SPREAD_TIME;
 use crate::check::{Ledger, Observation, steady};
@@ -33,6 +33,8 @@ struct Return {
     node: usize,
     at: Instant,
     events: Vec<usize>,
+    /// True for a join with replay, false for a restart from a snapshot.
+    replay: bool,
 }
 
 impl CatchUp {
@@ -75,6 +77,16 @@ impl CatchUp {
         }
     }
 
+    /// Releases nodes that are still joining from the events that `ltime` pushes out of a replay.
+    pub(super) fn send(&mut self, ledger: &Ledger, world: &World, ltime: LamportTime) {
+        let oldest = ltime.before(world.params.event_buffer);
+        for it in &mut self.pending {
+            if it.replay && world.hosts[it.node].rejoin.joined != Some(true) {
+                it.events.retain(|&id| ledger.events[id].ltime > oldest);
+            }
+        }
+    }
+
     pub(super) fn has_declined(&self, node: usize, id: usize) -> bool {
         let declined = self.declined.get(&node);
         declined.is_some_and(|ids| ids.binary_search(&id).is_ok())
@@ -90,8 +102,12 @@ impl CatchUp {
     ) {
         if let Some(mut events) = history(ledger, seen, after) {
             events.retain(|&id| joined < Some(ledger.events[id].at));
-            let (node, at) = (seen.node, seen.at);
-            self.pending.push_back(Return { node, at, events });
+            self.pending.push_back(Return {
+                node: seen.node,
+                at: seen.at,
+                events,
+                replay: after.is_none(),
+            });
         }
     }
 
@@ -105,7 +121,10 @@ impl CatchUp {
         let due = self
             .pending
             .partition_point(|it| world.now().since(it.at) > bound);
-        for Return { node, at, events } in self.pending.drain(..due) {
+        for Return {
+            node, at, events, ..
+        } in self.pending.drain(..due)
+        {
             let (network, host) = (world.network(), &world.hosts[node]);
             let fair = self.within.is_some() || network.is_fair(&world.params);
             let disturbed = network.is_cut() || world.network.disturbed > at;
