@@ -69,11 +69,12 @@ impl Differences {
     }
 }
 
-/// Whether each holds the other for alive.
+/// Returns true if each lists the other as alive at its current address, to which repair is sent.
 fn connected(world: &World, one: usize, other: usize) -> bool {
-    let holds = |one, other| {
+    let holds = |one, other: usize| {
         let member = world.node(one).and_then(|it| it.member(world.name(other)));
-        member.is_some_and(|it| it.status() == Status::Alive)
+        let addr = world.hosts[other].identity.addr;
+        member.is_some_and(|it| it.status() == Status::Alive && it.addr() == addr)
     };
     holds(one, other) && holds(other, one)
 }

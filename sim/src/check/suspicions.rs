@@ -38,6 +38,8 @@ struct Observer {
     /// Suspects, with their incarnations, since the node last waited.
     new: Vec<(Name, u32)>,
     live_members: usize,
+    /// True if a member has come or gone since the node last waited.
+    members_changed: bool,
     probes: u64,
     health: u8,
     /// The health score that scaled the interval of the latest probe, or a higher one.
@@ -73,7 +75,7 @@ impl Observer {
     fn on_wait(&mut self, node: &Node, now: Instant) {
         let live_members = node.alive_count();
         // If the number changed with the same input, it is unknown which one the node used.
-        let known = live_members == self.live_members;
+        let known = !std::mem::take(&mut self.members_changed) && live_members == self.live_members;
         for (name, incarnation) in self.new.drain(..).filter(|_| known) {
             let open = Open {
                 began: now,
@@ -118,8 +120,7 @@ impl Suspicions {
         params: &Params,
         world: &World,
     ) -> Option<Duration> {
-        // One input can fail a member and add another, with the new suspicion in between.
-        let timeout = |confirmations| timeout(params, open.live_members - 1, confirmations);
+        let timeout = |confirmations| timeout(params, open.live_members, confirmations);
         let faults = world.faults();
         let no_evidence = !self.reported.contains(event.member.name())
             && faults.forged_datagrams + faults.restores + faults.snapshots == 0
@@ -139,6 +140,7 @@ impl Suspicions {
     fn on_change(&mut self, seen: &Observation<'_>, event: &MemberEvent) -> Result<(), String> {
         let (name, host) = (event.member.name(), &seen.world.hosts[seen.node]);
         let open = self.observers.get_mut(seen.node).and_then(|observer| {
+            observer.members_changed |= event.kind != MemberEventKind::Update;
             observer.new.retain(|(other, _)| other != name);
             observer.open.remove(name)
         });
