@@ -48,14 +48,14 @@ pub(super) struct AntiEntropy {
 
 impl AntiEntropy {
     pub(super) fn new(params: &Params, seed: [u8; 32]) -> Self {
-        let mut rng = Rng::new(seed, Purpose::Sync);
+        let rng = Rng::new(seed, Purpose::Sync);
         Self {
             early: params.push_pull_interval,
             healing: Healing::default(),
             next_namesake: Instant::ZERO,
             joins: Vec::new(),
             seeds: Vec::new(),
-            seed_turn: rng.below(u32::MAX.into()),
+            seed_turn: rng.clone().below(u32::MAX.into()),
             rng,
         }
     }
