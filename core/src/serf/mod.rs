@@ -5,7 +5,7 @@
 //! [`node`](crate::node) puts them together. Everything that peers can make grow has a bound,
 //! which is enforced where it would be passed.
 //!
-//! - `clock`, `window`: Lamport clocks; which of their times are remembered
+//! - `clock`, `window`, `time_set`: Lamport clocks; which of their times are remembered; sets of them
 //! - `intent`, `intents`: the latest word on whether a member stays; those about members that are
 //!   not known yet
 //! - `event`, `event_buffer`, `coalesce`: user events; those of recent times; a burst of events as
@@ -38,4 +38,5 @@ pub(crate) mod query_buffer;
 pub(crate) mod query_news;
 pub(crate) mod responder;
 pub mod snapshot;
+pub(crate) mod time_set;
 pub(crate) mod window;

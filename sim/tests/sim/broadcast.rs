@@ -49,6 +49,7 @@ scenarios_hold! {
     a_gap_that_is_given_up_after_a_crash_is_reported: "125255-gap-below-the-floor",
     a_burst_during_a_join_shortens_its_replay: "126088-replay-during-a-burst",
     a_member_that_had_left_may_become_failed: "126530-left-then-failed",
+    legacy_events_missed_during_a_restart_are_reported: "132720-legacy-events-while-down",
     suspicions_are_timed_only_for_a_known_cluster_size: "134402-members-change-in-one-input",
     namesakes_are_not_connected: "136697-namesakes-differ",
 }

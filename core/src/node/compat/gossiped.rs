@@ -13,6 +13,7 @@ use crate::serf::clock::LamportTime;
 use crate::serf::event::UserEvent;
 use crate::serf::event_buffer;
 use crate::serf::limits::MAX_USER_EVENT;
+use crate::serf::time_set::TimeSet;
 
 /// Events kept for repair. All nodes keep the same number, so that their checksums agree.
 const MAX_RECENT: usize = 512;
@@ -29,6 +30,8 @@ pub(in crate::node) struct GossipedEvents {
     unclaimed: BTreeSet<Key>,
     /// Earlier events predate this node's membership, or have been reported as missed.
     pub(in crate::node) accounted: LamportTime,
+    /// Times that have left the event buffer without an event, and that the log has not explained yet.
+    pub(in crate::node) unseen: TimeSet,
 }
 
 impl GossipedEvents {

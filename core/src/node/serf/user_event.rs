@@ -123,16 +123,17 @@ impl Serf {
 
     /// Applies a delta of the gossiped events, and reports those that are too old to be delivered.
     pub(in crate::node) fn apply_gossiped(&mut self, delta: &[u8], cx: &mut Cx) {
-        self.report_unseen_times(cx);
         for event in Items::<message::UserEvent<'_>>::new(delta).flatten() {
             // One that is not delivered is still kept, or the checksums would never agree.
             if self.on_gossiped_event(&event, cx).is_none()
                 && self.clocks.event.believes(event.ltime)
                 && self.gossiped.keep(UserEvent::from(&event))
-                && (self.gossiped.accounted.max(self.log.floor())..self.events.floor())
-                    .contains(&event.ltime)
             {
-                report_missed(event.ltime..event.ltime.after(1), cx);
+                self.report_unseen_times(cx);
+                let first = self.gossiped.accounted.max(self.log.floor());
+                if (first..self.events.floor()).contains(&event.ltime) {
+                    report_missed(event.ltime..event.ltime.after(1), cx);
+                }
             }
         }
     }
@@ -173,12 +174,15 @@ impl Serf {
             .into_iter()
             .filter_map(|released| match released {
                 Released::Event(event) => {
+                    let time = event.ltime..event.ltime.after(1);
+                    self.gossiped.unseen.remove(time);
                     if !self.gossiped.claim(&event) {
                         deliver(event.clone(), cx);
                     }
                     Some(event)
                 }
                 Released::Missed(times) => {
+                    self.gossiped.unseen.remove(times.clone());
                     report_missed(times, cx);
                     None
                 }
@@ -187,14 +191,19 @@ impl Serf {
     }
 
     /// Reports the times that have left the buffer without an event, if they may belong to gossiped
-    /// events. The log accounts for all others, and can still repair them.
+    /// events. The others wait until the log explains them, or until a gossiped event turns up.
     fn report_unseen_times(&mut self, cx: &mut Cx) {
         for times in self.events.take_missed() {
-            let near = |newest: LamportTime| newest.after(cx.params.event_buffer) >= times.start;
-            if self.log.is_empty() || self.gossiped.newest().is_some_and(near) {
-                self.gossiped.accounted = times.end;
-                report_missed(times, cx);
-            }
+            self.gossiped.unseen.insert(times);
+        }
+        let until = match self.gossiped.newest() {
+            _ if self.log.is_empty() => self.events.floor(),
+            Some(newest) => newest.after(cx.params.event_buffer),
+            None => return,
+        };
+        while let Some(times) = self.gossiped.unseen.pop_until(until) {
+            self.gossiped.accounted = self.gossiped.accounted.max(times.end);
+            report_missed(times, cx);
         }
     }
 }
