@@ -323,7 +323,10 @@ impl World {
             Outcome::Join { contacted, .. } if contacted.is_empty() => self.retry_join(node),
             Outcome::Join { contacted, .. } => {
                 for addr in contacted {
-                    if let Some(other) = self.node_at(*addr) {
+                    // During a slow join, a node of another cluster can take over the address.
+                    if let Some(other) = self.node_at(*addr)
+                        && self.is_together(node, other)
+                    {
                         self.hosts.clusters.join(node, other);
                     }
                 }

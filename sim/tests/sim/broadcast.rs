@@ -52,6 +52,7 @@ scenarios_hold! {
     legacy_events_missed_during_a_restart_are_reported: "132720-legacy-events-while-down",
     suspicions_are_timed_only_for_a_known_cluster_size: "134402-members-change-in-one-input",
     namesakes_are_not_connected: "136697-namesakes-differ",
+    a_reused_address_does_not_connect_two_clusters: "143780-address-reused-during-a-join",
 }
 
 /// Feeds a check with invented observations about an idle pair of nodes.
