@@ -56,15 +56,20 @@ struct Period {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Conditions {
+pub(super) struct Conditions {
     /// The longest one-way latency.
-    latency: Duration,
+    pub(super) latency: Duration,
     /// Whether all nodes use the broadcast tree.
     tree: bool,
 }
 
 /// Returns the conditions if nothing is wrong at this moment.
 fn conditions(world: &World) -> Option<Conditions> {
+    conditions_apart_from_views(world).filter(|_| Truth::of(world).numbers_match(world))
+}
+
+/// Returns the conditions if the links are lossless and all nodes can talk to each other.
+pub(super) fn conditions_apart_from_views(world: &World) -> Option<Conditions> {
     let latency = world.network().lossless_latency(&world.params)?;
     // A node may address a peer with any key that the peer has used.
     let keyring = |node| world.node(node)?.keyring();
@@ -76,9 +81,7 @@ fn conditions(world: &World) -> Option<Conditions> {
             && !host.is_queue_full()
             && keyring(node) == keyring(first)
     };
-    let is_calm = world.running().all(regular)
-        && !world.has_name_conflicts()
-        && Truth::of(world).numbers_match(world);
+    let is_calm = world.running().all(regular) && !world.has_name_conflicts();
     is_calm.then(|| Conditions {
         latency,
         tree: (0..world.len()).all(|node| uses_tree(world, node)),

@@ -1,9 +1,9 @@
 //! Invariants that are checked while a world runs.
 //!
 //! [`Admission`], [`Backpressure`], [`Calm`], [`ClockSkew`], [`ClusterKeys`], [`Commands`],
-//! [`Coordinates`], [`Freshness`], [`KeyValues`], [`MemberEvents`], [`Messages`], [`Metrics`],
-//! [`NameVotes`], [`QueryOutcomes`] and [`Suspicions`] are optional. All others are on by default; see
-//! [`Builder::unchecked`](crate::Builder::unchecked). They never affect the simulation, and they
+//! [`Coordinates`], [`Freshness`], [`KeyValues`], [`Lifeguard`], [`MemberEvents`], [`Messages`],
+//! [`Metrics`], [`NameVotes`], [`QueryOutcomes`] and [`Suspicions`] are optional. All others are on by
+//! default; see [`Builder::unchecked`](crate::Builder::unchecked). They never affect the simulation, and they
 //! work incrementally, so they scale to 10,000 nodes. [`World::tallies`](crate::World::tallies)
 //! shows how much each one judged.
 
@@ -25,6 +25,7 @@ mod freshness;
 mod incarnations;
 mod key_values;
 mod ledger;
+mod lifeguard;
 mod member_events;
 mod messages;
 mod metrics;
@@ -71,6 +72,7 @@ pub use freshness::Freshness;
 pub use incarnations::Incarnations;
 pub use key_values::KeyValues;
 pub(crate) use ledger::{Ledger, Receipt};
+pub use lifeguard::Lifeguard;
 pub use member_events::MemberEvents;
 pub use messages::Messages;
 pub use metrics::Metrics;

@@ -5,8 +5,8 @@ use super::coverage::Coverage;
 use crate::Builder;
 use crate::check::{
     Admission, Backpressure, Calm, Check, ClockSkew, ClusterKeys, Commands, Coordinates, Delivery,
-    FalseFailures, Freshness, KeyValues, MemberEvents, Messages, Metrics, NameVotes, Queries,
-    QueryOutcomes, Suspicions,
+    FalseFailures, Freshness, KeyValues, Lifeguard, MemberEvents, Messages, Metrics, NameVotes,
+    Queries, QueryOutcomes, Suspicions,
 };
 
 impl Trial {
@@ -64,6 +64,7 @@ impl Trial {
                 .check(Calm::default())
                 .check(Commands::default())
                 .check(Coordinates::default())
+                .check(Lifeguard::default())
                 .check(MemberEvents::default())
                 .check(Metrics::default())
                 .check(NameVotes::default())

@@ -25,8 +25,9 @@ pub struct Trial {
     pub state_visible_within: Option<Span>,
     /// `expect.audit`: whether to add the checks [`Calm`](crate::check::Calm),
     /// [`Commands`](crate::check::Commands), [`Coordinates`](crate::check::Coordinates),
-    /// [`MemberEvents`](crate::check::MemberEvents), [`Metrics`](crate::check::Metrics),
-    /// [`NameVotes`](crate::check::NameVotes) and [`Suspicions`](crate::check::Suspicions).
+    /// [`Lifeguard`](crate::check::Lifeguard), [`MemberEvents`](crate::check::MemberEvents),
+    /// [`Metrics`](crate::check::Metrics), [`NameVotes`](crate::check::NameVotes) and
+    /// [`Suspicions`](crate::check::Suspicions).
     pub audit: bool,
     /// The `[[work]]` entries that [`Scenario::work`] cannot express.
     pub workloads: Vec<Workload>,

@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::Draw;
 use crate::scenario::workload::{Message, Options, Writes};
 use crate::scenario::{
-    Event, Fault, Nodes, Profile, Query, Scenario, Span, Trial, Whom, Work, Workload, effect,
+    Event, Fault, Network, Nodes, Profile, Query, Scenario, Span, Trial, Whom, Work, Workload,
+    effect,
 };
 
 /// Operations times nodes in one stream of work. This keeps large clusters quick to simulate.
@@ -33,6 +34,7 @@ impl Trial {
             Draw::thin_out(&mut scenario);
         }
         draw.events(&mut scenario);
+        Draw::apart(seed, 18).lone_failure(&mut scenario);
         effect::leave_out_idle(&mut scenario);
         let mut workloads = draw.workloads(&scenario);
         // It adds nodes, which a fixed size rules out.
@@ -69,6 +71,21 @@ impl Draw {
         }
         if scenario.network.regions.is_none() && self.one_in(12) {
             scenario.network.regions = Some(self.regions());
+        }
+    }
+
+    /// Powers off one node after most other faults have ended, so that the exact rules for a lone
+    /// failure apply.
+    fn lone_failure(mut self, scenario: &mut Scenario) {
+        let nodes = scenario.cluster.nodes - scenario.cluster.late;
+        if nodes > 2 && scenario.network == Network::default() && self.one_in(3) {
+            let nodes = Nodes::these(&[1 + self.below(nodes as u64 - 1) as usize]);
+            scenario.faults.push(Fault {
+                at: Span(Duration::from_secs(115)),
+                lasts: Some(Span(Duration::from_secs(35))),
+                power_off: Some(Whom { nodes }),
+                ..Fault::default()
+            });
         }
     }
 
