@@ -13,11 +13,13 @@ const FOLLOWED_NODES: usize = 16;
 /// Checks that an application that applies a node's member events has that node's member list.
 ///
 /// Each event must also be a change: a live member does not join, and a failed one does not fail.
-/// The first 16 nodes are checked.
+/// The list starts with all members of the node's snapshot. The first 16 nodes are checked.
 #[derive(Debug, Clone, Default)]
 pub struct MemberEvents {
     /// By node; `None` until the node has finished starting.
     lists: [Option<BTreeMap<Name, Member>>; FOLLOWED_NODES],
+    /// The members in the snapshot of each node that is starting.
+    restored: [Vec<Name>; FOLLOWED_NODES],
     events: u64,
 }
 
@@ -68,6 +70,14 @@ fn compare(list: &BTreeMap<Name, Member>, node: &Node) -> Result<(), String> {
     Ok(())
 }
 
+/// Returns a member that the node does not list, although it has room.
+fn first_unknown<'a>(names: &'a [Name], node: &Node) -> Option<&'a Name> {
+    let has_room = node.member_count() < node.params().max_members as usize;
+    names
+        .iter()
+        .find(|name| has_room && node.member(name).is_none())
+}
+
 impl Check for MemberEvents {
     fn name(&self) -> &'static str {
         "member events match the member list"
@@ -86,11 +96,21 @@ impl Check for MemberEvents {
             return Ok(());
         };
         match (seen.what, list) {
-            (What::Started { .. }, list) => *list = None,
+            (What::Started { snapshot, .. }, list) => {
+                let saved = snapshot
+                    .iter()
+                    .flat_map(|it| it.alive().iter().chain(it.failed()));
+                self.restored[seen.node] = saved.map(|(name, _)| name.clone()).collect();
+                *list = None;
+            }
             (What::Waits { .. }, list @ None) => {
                 let named = |member: Member| (member.name().clone(), member);
                 let node = seen.world.node(seen.node);
                 *list = node.map(|node| node.members().map(named).collect());
+                let restored = std::mem::take(&mut self.restored[seen.node]);
+                if let Some(name) = node.and_then(|node| first_unknown(&restored, node)) {
+                    return Err(format!("node {} did not restore {name}", seen.node));
+                }
             }
             (What::Event(Event::Member(event)), Some(list)) => {
                 self.events += 1;
@@ -138,5 +158,13 @@ mod tests {
         assert_eq!(apply(&mut list, &join), Ok(()));
         assert_eq!(compare(&list, node), Ok(()));
         assert!(apply(&mut list, &join).is_err());
+    }
+
+    #[test]
+    fn a_member_of_the_snapshot_must_be_listed() {
+        let world = World::builder(1).nodes(2).build();
+        let names = [world.name(0).clone(), world.name(1).clone()];
+        let unknown = first_unknown(&names, world.node(0).unwrap());
+        assert_eq!(unknown, Some(&names[1]));
     }
 }

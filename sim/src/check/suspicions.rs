@@ -14,6 +14,9 @@ const FOLLOWED_NODES: usize = 16;
 /// With more suspects than this, a node does not wait for `refusal_timeout` to verify one.
 const FEW_SUSPECTS: usize = 32;
 
+/// The verification pings that a node may send within one round, which outlasts `probe_timeout`.
+const MAX_VERIFICATION_PINGS: u64 = 32;
+
 /// Checks the duration of suspicions against a model of Lifeguard, at the first 16 nodes.
 ///
 /// - No member fails before `refusal_timeout` or the minimum timeout, whichever is shorter.
@@ -21,6 +24,7 @@ const FEW_SUSPECTS: usize = 32;
 ///   full timeout for its number of confirmations.
 /// - Time in which the observer was paused does not count towards either.
 /// - A suspect that answers no ping fails by the maximum timeout.
+/// - A node sends at most 32 verification pings per round.
 #[derive(Debug, Clone, Default)]
 pub struct Suspicions {
     observers: [Observer; FOLLOWED_NODES],
@@ -45,6 +49,26 @@ struct Observer {
     /// The health score that scaled the interval of the latest probe, or a higher one.
     probe_health: u8,
     paused_at: Option<Instant>,
+    pings: PingRate,
+}
+
+/// Counts a node's verification pings in consecutive windows.
+#[derive(Debug, Clone, Default)]
+struct PingRate {
+    window_start: Instant,
+    before_window: u64,
+    total: u64,
+}
+
+impl PingRate {
+    /// Takes the counter's new value. Returns the pings of the current window if they are too many.
+    fn excess(&mut self, total: u64, window: Duration, now: Instant) -> Option<u64> {
+        if now.since(self.window_start) > window {
+            (self.window_start, self.before_window) = (now, self.total);
+        }
+        self.total = total;
+        Some(total - self.before_window).filter(|&pings| pings > MAX_VERIFICATION_PINGS)
+    }
 }
 
 /// A running suspicion.
@@ -203,6 +227,17 @@ impl Check for Suspicions {
             (What::Waits { .. }, Some(observer)) => {
                 if let Some(node) = seen.world.node(seen.node) {
                     observer.on_wait(node, seen.at);
+                    let now = seen.world.hosts[seen.node].clock.local(seen.at);
+                    let (total, window) = (
+                        node.counters().verification_pings,
+                        node.params().probe_timeout,
+                    );
+                    if let Some(pings) = observer.pings.excess(total, window, now) {
+                        let node = seen.node;
+                        return Err(format!(
+                            "node {node} sent {pings} verification pings within {window:?}"
+                        ));
+                    }
                 }
             }
             (What::Done(Deed::Pause), Some(observer)) => {
@@ -290,5 +325,14 @@ mod tests {
             let found = run(config).err().unwrap().found;
             assert!(found.contains(problem), "{found}");
         }
+    }
+
+    #[test]
+    fn verification_pings_are_limited_per_window() {
+        let (mut rate, window) = (PingRate::default(), Duration::from_secs(1));
+        let at = |millis| Instant::ZERO + Duration::from_millis(millis);
+        assert_eq!(rate.excess(32, window, at(0)), None);
+        assert_eq!(rate.excess(64, window, at(1_001)), None);
+        assert_eq!(rate.excess(65, window, at(2_000)), Some(33));
     }
 }
