@@ -246,3 +246,32 @@ fn slots_are_per_peer_and_cancelling_frees_one() {
     assert_eq!(cluster.sent_by(0)[0], Err(StreamFailure::Cancelled));
     assert_eq!(cluster.sent_by(0)[1..], [Ok(()); 257]);
 }
+
+#[test]
+fn a_stream_that_is_reset_is_retried_three_times() {
+    // Only the message opens streams.
+    let config = Config {
+        stream_ping: false,
+        push_pull_interval: Duration::ZERO,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(2, config);
+    cluster.send_to(0, 1, &[0; 2_000]);
+    let (sender, mut now, mut streams) = (&mut cluster.nodes[0], cluster.now, 0);
+    let outcome = loop {
+        match sender.poll_action(&mut Vec::new()) {
+            Action::OpenStream { id, .. } => {
+                streams += 1;
+                sender.handle_stream(id, StreamInput::Failed(StreamFailure::Reset), now);
+            }
+            Action::Wait(deadline) => {
+                now = deadline.expect("the node runs");
+                sender.handle_tick(now);
+            }
+            Action::Done { outcome, .. } => break outcome,
+            _ => {}
+        }
+    };
+    assert_eq!(outcome, Outcome::Sent(Err(StreamFailure::Reset)));
+    assert_eq!(streams, 4);
+}

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::Lifeguard;
-use crate::message::{Accusation, Message};
+use crate::message::{Accusation, Message, Ping};
 use crate::wire::native::{PacketWriter, read_packet};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -162,6 +162,27 @@ fn gossip_tells_whom_it_goes_to_first_of_all_what_it_is_accused_of() {
         let told = told_first_with_gossip(Lifeguard::ON, dead);
         assert_eq!(told, [addr(1), addr(2)].into(), "dead: {dead}");
     }
+}
+
+#[test]
+fn the_ack_to_a_failed_member_says_that_it_is_dead() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.down.insert(2);
+    // After this, gossip no longer carries the failure.
+    cluster.run(2 * DETECTION);
+    let (prober, target) = (name(2), name(0));
+    let ping = packet(&Message::Ping(Ping {
+        seq: 1,
+        target: (&target).into(),
+        source: addr(2),
+        source_name: (&prober).into(),
+    }));
+    cluster.nodes[0].handle_datagram(addr(2), &ping, cluster.now);
+    let mut ack = Vec::new();
+    let action = cluster.nodes[0].poll_action(&mut ack);
+    assert!(matches!(action, Action::SendDatagram { to } if to == addr(2)));
+    let mut messages = read_packet(&ack).expect("a packet").flatten();
+    assert!(messages.any(|it| matches!(it, Message::Dead(it) if it.name == prober)));
 }
 
 #[test]

@@ -12,6 +12,7 @@ mod digests;
 mod direct;
 mod events;
 mod eviction;
+mod gossiped;
 mod guards;
 mod intents;
 mod keys;

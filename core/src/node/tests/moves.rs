@@ -90,6 +90,19 @@ fn whoever_is_gone_comes_back_at_another_address_by_a_newer_word_only() {
     }
 }
 
+/// A replacement starts again at the first incarnation.
+#[test]
+fn a_claim_with_an_old_incarnation_is_a_name_conflict() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    let names: Vec<Name> = (0..3).map(name).collect();
+    let claim = alive_message(2, addr(7), 1, &names);
+    cluster.nodes[0].handle_datagram(addr(7), &claim, cluster.now);
+    cluster.drain(0);
+    let is_conflict = |(_, event): &(usize, Event)| matches!(event, Event::NameConflict { .. });
+    assert!(cluster.events.iter().any(is_conflict));
+    assert_eq!(cluster.alive_at(0, 2), Some(addr(2)));
+}
+
 #[test]
 fn a_name_may_be_kept_for_the_old_address_for_a_time() {
     let config = Config {

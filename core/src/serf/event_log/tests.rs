@@ -164,3 +164,14 @@ fn a_gap_below_the_floor_is_reported_if_it_may_be_new() {
     log.expire(SECOND, now + SECOND);
     assert_eq!(released(&mut log), [Err(11..15), Ok(25)]);
 }
+
+#[test]
+fn an_event_at_the_floor_that_one_peer_lacks_is_still_awaited() {
+    let mut restarted = EventLog::new(1000);
+    restarted.ignore(7, LamportTime::new(10), None, Instant::ZERO);
+    let mut log = EventLog::new(1000);
+    log.raise_floor(LamportTime::new(10), Instant::ZERO);
+    repair(&mut log, &restarted);
+    repair(&mut log, &peer(10, 0));
+    assert_eq!(released(&mut log), [Ok(10)]);
+}

@@ -1,0 +1,78 @@
+//! Loss reports for gossiped events, in a cluster that also uses the tree.
+
+use core::ops::Range;
+
+use super::*;
+use crate::LamportTime;
+use crate::message::UserEvent;
+use crate::reconcile::Delta;
+
+/// Returns two nodes that remember four Lamport times, after a tree event at time 1.
+fn cluster() -> Cluster {
+    let config = Config {
+        event_buffer: 4,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(2, config);
+    cluster.send(0, "first");
+    cluster.run(SECOND);
+    cluster
+}
+
+/// Gives node 1 a gossiped event by repair, and returns the times that it has reported since the
+/// last call.
+fn repair(cluster: &mut Cluster, time: u64) -> Vec<Range<u64>> {
+    let mut delta = Delta::new(usize::MAX);
+    delta.push(&UserEvent {
+        ltime: LamportTime::new(time),
+        name: "gossiped",
+        payload: b"",
+        coalesce: false,
+    });
+    let node = &mut cluster.nodes[1];
+    node.serf.apply_gossiped(&delta.list, &mut node.cx);
+    cluster.drain(1);
+    reported(cluster)
+}
+
+fn reported(cluster: &mut Cluster) -> Vec<Range<u64>> {
+    let missed = |(n, event)| match event {
+        Event::EventsMissed { from, until } if n == 1 => Some(from.get()..until.get()),
+        _ => None,
+    };
+    cluster.events.drain(..).filter_map(missed).collect()
+}
+
+#[test]
+fn unseen_times_are_reported_once_a_gossiped_event_turns_up() {
+    let mut cluster = cluster();
+    let sender_clock = &mut cluster.nodes[0].serf.clocks.event;
+    assert!(sender_clock.witness(LamportTime::new(19)));
+    cluster.send(0, "at time 20");
+    cluster.run(SECOND);
+    assert!(reported(&mut cluster).is_empty());
+    assert_eq!(repair(&mut cluster, 5), [Range { start: 2, end: 17 }]);
+    assert!(repair(&mut cluster, 6).is_empty());
+}
+
+#[test]
+fn unseen_times_that_the_log_repairs_are_never_reported() {
+    let mut cluster = cluster();
+    cluster.deaf.insert((0, 1));
+    (2..20).for_each(|_| cluster.send(0, "left to repair"));
+    cluster.run(6 * SECOND);
+    cluster.deaf.clear();
+    cluster.send(0, "at time 20");
+    cluster.run(10 * SECOND);
+    assert_eq!(cluster.heard(1).len(), 20);
+    assert!(repair(&mut cluster, 21).is_empty());
+}
+
+#[test]
+fn an_old_event_that_shares_its_time_is_reported_once() {
+    let mut cluster = cluster();
+    (2..20).for_each(|_| cluster.send(0, "delivered"));
+    cluster.run(SECOND);
+    assert_eq!(repair(&mut cluster, 5), [Range { start: 5, end: 6 }]);
+    assert!(repair(&mut cluster, 5).is_empty());
+}
