@@ -4,6 +4,7 @@
 cargo-mutants lists the mutants of the protocol logic. An optimised build takes minutes, so this script
 compiles a random sample into one binary, in target/mutants, and selects the mutant at run time.
 Constants and functions that return `impl Trait` cannot be switched like that, and are not sampled.
+Mutants that change the results without failing a check are also run against the core's unit tests.
 """
 
 import argparse
@@ -32,6 +33,7 @@ SEEDS_PER_RUN = 10
 MEMORY_LIMIT = 8 << 30
 # A mutant that takes this many times the CPU time of the original counts as hanging.
 SLOWDOWN_LIMIT = 4
+UNIT_TEST_CPU_SECONDS = 300
 
 # Figures of `explore` for which more is worse.
 COSTS = [
@@ -49,6 +51,17 @@ SIGNIFICANCE = 0.002
 SWITCH = """
 #[allow(missing_docs)]
 pub static mut MUTANT: u32 = 0;
+// The test harness has no `main` to edit, so the loader calls this.
+#[cfg(test)]
+#[used]
+#[unsafe(link_section = ".init_array")]
+static SELECT: extern "C" fn() = {
+    extern crate std;
+    extern "C" fn select() {
+        unsafe { MUTANT = std::env::var("MUTANT").map_or(0, |it| it.parse().unwrap()) };
+    }
+    select
+};
 """
 SELECT = """
     #[allow(unsafe_code)]
@@ -165,12 +178,30 @@ def build(mutants: list[Mutant]) -> Path:
     return Path(os.environ.get("CARGO_TARGET_DIR", TREE / "target")) / "debug/serf-sim"
 
 
+def build_unit_tests() -> Path:
+    command = ["cargo", "test", "-q", "-p", "serf-test-core", "--test=core", "--no-run", "--message-format=json"]
+    artifacts = map(json.loads, subprocess.check_output(command, cwd=TREE).splitlines())
+    return Path(next(it["executable"] for it in artifacts if it.get("executable")))
+
+
+def limited(program: Path, cpu_limit: float) -> list[str]:
+    """Returns a command that runs a program with limits on its CPU time and memory."""
+    limits = f"ulimit -t {int(cpu_limit) + 1} -v {MEMORY_LIMIT >> 10}"
+    return ["bash", "-c", f'{limits} && exec "$@"', "-", str(program)]
+
+
+def unit_tests_pass(program: Path, number: int) -> bool:
+    command = limited(program, UNIT_TEST_CPU_SECONDS)
+    options = {"MUTANT": str(number)}
+    folder = TREE / "core/tests/unit"
+    return subprocess.run(command, cwd=folder, env=options, capture_output=True, check=False).returncode == 0
+
+
 def explore(program: Path, number: int, first: int, cpu_limit: float) -> tuple[str | None, str, float]:
     """Runs some seeds. Returns the first failure, the results as JSON, and the CPU time."""
     result = OUT / f"results/{number}-{first}.json"
-    limits = f"ulimit -t {int(cpu_limit) + 1} -v {MEMORY_LIMIT >> 10}"
-    command = ["bash", "-c", f'{limits} && exec "$@"', "-", str(program), "explore", "--json", "--jobs=1"]
-    command.append(f"--seeds={first}..{first + SEEDS_PER_RUN}")
+    seeds = f"--seeds={first}..{first + SEEDS_PER_RUN}"
+    command = [*limited(program, cpu_limit), "explore", "--json", "--jobs=1", seeds]
     with result.open("w") as output:
         child = subprocess.Popen(command, env={"MUTANT": str(number)}, stdout=output, stderr=subprocess.DEVNULL)
     _, status, usage = os.wait4(child.pid, 0)
@@ -197,6 +228,16 @@ def regression(original: list[str], mutated: list[str]) -> str | None:
             before, after = (sum(side) for side in zip(*pairs, strict=True))
             return f"{cost}: higher in {worse} of {changed} runs, {after / max(before, 1) - 1:+.1%}"
     return None
+
+
+def report_unit_tests(mutants: list[Mutant]) -> None:
+    """Prints which of the mutants that no check has caught fail a unit test."""
+    program = build_unit_tests()
+    if not unit_tests_pass(program, 0):
+        sys.exit("error: the unit tests fail without a mutant")
+    for mutant in mutants:
+        verdict = "pass" if unit_tests_pass(program, mutant.number) else "fail"
+        print(f"unit tests {verdict} {mutant.number:8} {mutant.name}", flush=True)
 
 
 def main() -> None:
@@ -235,10 +276,15 @@ def main() -> None:
             return ("survived", f" (changes {changed} of {len(runs)} runs)") if changed else ("no effect", "")
 
         totals: Counter[str] = Counter()
+        missed = []
         for mutant, (verdict, detail) in zip(mutants, pool.map(judge, mutants), strict=True):
             totals[verdict] += 1
             print(f"{totals.total():2}/{len(mutants)} {verdict:9} {mutant.number:8} {mutant.name}{detail}", flush=True)
+            if verdict in ("worse", "survived"):
+                missed.append(mutant)
     print(", ".join(f"{totals[verdict]} {verdict}" for verdict in ("caught", "worse", "survived", "no effect")))
+    if missed:
+        report_unit_tests(missed)
 
 
 if __name__ == "__main__":
