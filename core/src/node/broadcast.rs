@@ -32,7 +32,7 @@ use super::transport::outbox::Output;
 use crate::action::{CommandId, Outcome};
 use crate::error::CommandError;
 use crate::message::Message;
-use crate::message::{Fragment, Hop, HopAck, HopItem, Payload};
+use crate::message::{Fragment, Hop, HopAck, HopItem, Payload, RepairStep, Topic};
 use crate::serf::limits::gossip_len;
 use crate::stats::QueueStats;
 use crate::swim::ring::{Ring, Sector};
@@ -106,9 +106,21 @@ impl Broadcast {
 
     /// Sends a payload to one peer that supports the tree.
     pub(super) fn send(&mut self, to: &Peer, payload: &Payload<'_>, cx: &mut Cx) {
+        let delta = match payload {
+            Payload::Repair(it) if matches!(it.step, RepairStep::Delta { .. }) => Some(it.topic),
+            _ => None,
+        };
         for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {
-            self.links.push(to.clone(), item(&piece, cx), cx);
+            let mut item = item(&piece, cx);
+            item.delta = delta;
+            self.links.push(to.clone(), item, cx);
         }
+    }
+
+    /// Returns true if an earlier repair delta for this peer is still waiting in its link.
+    pub(super) fn has_unsent_delta(&self, to: &Peer, topic: Topic) -> bool {
+        let link = self.links.get(to.id);
+        link.is_some_and(|link| link.has_unsent_delta(topic))
     }
 
     /// Sends a gossip message to a legacy peer.

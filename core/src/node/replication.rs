@@ -202,7 +202,10 @@ impl Node {
                 }
             }
             RepairStep::Request { budget } => {
+                // On a slow link, requests time out while their answer is still being sent.
+                // Answering each again would fill the link with copies.
                 if self.repair.may_serve(&mut self.cx)
+                    && !self.broadcast.has_unsent_delta(&peer, topic)
                     && let Some(delta) = self.delta(topic, body, budget.min(MAX_BUDGET) as usize)
                 {
                     let truncated = delta.truncated;

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::congestion::{RoundTrip, Window};
 use super::links::Peer;
 use crate::action::CommandId;
+use crate::message::Topic;
 use crate::node::cx::Cx;
 use crate::swim::ring::Sector;
 use crate::time::Instant;
@@ -62,6 +63,8 @@ pub(in crate::node) struct Item {
     pub(super) members: u32,
     /// The command that waits for this item.
     pub(super) command: Option<CommandId>,
+    /// The topic, if this is a repair delta or a fragment of one.
+    pub(super) delta: Option<Topic>,
     pub(super) created: Instant,
     attempts: u8,
     max_attempts: u8,
@@ -75,6 +78,7 @@ impl Item {
             span: 0,
             members: 0,
             command: None,
+            delta: None,
             created,
             attempts: 0,
             max_attempts: MAX_ATTEMPTS,
@@ -310,6 +314,12 @@ impl Link {
     pub(super) fn delay(&self, now: Instant) -> Duration {
         let queued = self.queue.front().map_or(now, |item| item.created);
         self.round_trip.measured() + now.since(queued)
+    }
+
+    /// Returns true if a part of a repair delta has yet to be sent for the first time.
+    pub(super) fn has_unsent_delta(&self, topic: Topic) -> bool {
+        let is_unsent = |item: &Item| item.delta == Some(topic) && item.attempts == 0;
+        self.queue.iter().any(is_unsent)
     }
 
     /// Returns the items that are in flight or queued.
