@@ -69,14 +69,20 @@ impl Differences {
     }
 }
 
-/// Returns true if each lists the other as alive at its current address, to which repair is sent.
+/// Returns true if each lists the other as alive at its current address, to which repair is sent,
+/// and has the other's primary key.
 fn connected(world: &World, one: usize, other: usize) -> bool {
     let holds = |one, other: usize| {
         let member = world.node(one).and_then(|it| it.member(world.name(other)));
         let addr = world.hosts[other].identity.addr;
         member.is_some_and(|it| it.status() == Status::Alive && it.addr() == addr)
     };
-    holds(one, other) && holds(other, one)
+    let keyring = |node| world.node(node)?.keyring();
+    let decrypts = |one, other| match (keyring(one), keyring(other)) {
+        (Some(own), Some(theirs)) => own.keys().contains(theirs.primary()),
+        _ => true,
+    };
+    holds(one, other) && holds(other, one) && decrypts(one, other) && decrypts(other, one)
 }
 
 /// What one node knows of a member and the other one has missed. Whom either suspects, or holds at another

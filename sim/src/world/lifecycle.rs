@@ -162,7 +162,8 @@ impl World {
             return;
         }
         self.start(node);
-        let seeds = vec![self.hosts.live_peer(node, &self.network)];
+        let mut seeds = vec![self.hosts.live_peer(node, &self.network)];
+        self.hosts.add_live_peer(node, &mut seeds, &self.network);
         self.rejoin(node, seeds, replay);
     }
 

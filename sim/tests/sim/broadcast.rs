@@ -53,6 +53,9 @@ scenarios_hold! {
     suspicions_are_timed_only_for_a_known_cluster_size: "134402-members-change-in-one-input",
     namesakes_are_not_connected: "136697-namesakes-differ",
     a_reused_address_does_not_connect_two_clusters: "143780-address-reused-during-a-join",
+    nodes_without_a_common_key_are_not_connected: "158143-missed-a-key-rotation",
+    timed_out_requests_do_not_congest_a_slow_link: "159234-repair-on-a-slow-link",
+    newcomers_keep_a_seed_across_a_partition: "160651-newcomers-behind-a-partition",
 }
 
 /// Feeds a check with invented observations about an idle pair of nodes.
