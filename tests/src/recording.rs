@@ -211,7 +211,7 @@ pub async fn a_journal_goes_on_in_files_each_of_which_replays_and_of_which_some_
     let place = tempfile::tempdir().unwrap();
     let path = place.path().join("a");
     let limits = JournalLimits {
-        file_bytes: 100_000,
+        file_bytes: 20_000,
         files: 3,
     };
     let keys = [Key::new(&[9; 16]).unwrap()];
@@ -219,13 +219,19 @@ pub async fn a_journal_goes_on_in_files_each_of_which_replays_and_of_which_some_
     let b = R::bind(encrypted("b")).await.unwrap();
     let a = R::bind(encrypted("a").record(&path, limits)).await.unwrap();
     join::<R>(&a, &b).await;
-    // About 400 bytes each in the journal, as often as it is told and heard.
-    for _ in 0..1000 {
-        a.user_event("news", &[7; 300], false).await.unwrap();
-    }
-    let probes = a.stats().await.unwrap().counters.probes;
-    let goes_on = async || a.stats().await.unwrap().counters.probes > probes + 3;
-    eventually::<R>("the node should go on", goes_on).await;
+    // A file may grow to twice its checkpoint, whose size depends on how many events are in flight.
+    // So no fixed number of events fills a given number of files.
+    let mut first = None;
+    eventually::<R>("the first file should be deleted", async || {
+        for _ in 0..10 {
+            a.user_event("news", &[7; 300], false).await.unwrap();
+        }
+        let Ok(oldest) = fs::read(place.path().join("a.2")) else {
+            return false;
+        };
+        *first.get_or_insert_with(|| oldest.clone()) != oldest
+    })
+    .await;
     // What b still has to tell would come after the leave, and move it out of the last files.
     eventually::<R>("all should be told", async || {
         let depth = async |node: &Handle| {
@@ -243,12 +249,13 @@ pub async fn a_journal_goes_on_in_files_each_of_which_replays_and_of_which_some_
     let mut files: Vec<_> = files.map(|file| file.unwrap().path()).collect();
     files.sort();
     let named = ["a", "a.1", "a.2"].map(|name| place.path().join(name));
-    assert_eq!(files, named, "the first are gone");
+    assert_eq!(files, named);
     let summaries = named.map(|path| replayed(&path, &keys));
-    let leaves = summaries.iter().filter_map(|of| of.inputs.get("leave"));
-    assert_eq!(leaves.sum::<u64>(), 1, "what came last is kept");
+    let count = |input| -> u64 { summaries.iter().filter_map(|of| of.inputs.get(input)).sum() };
+    assert_eq!(count("join"), 0, "what came first is gone");
+    assert_eq!(count("leave"), 1, "what came last is kept");
     for old in &summaries[1..] {
-        assert!(old.bytes >= 100_000, "{old:?}");
+        assert!(old.bytes as u64 >= limits.file_bytes, "{old:?}");
     }
     let before = fs::read(&files[1]).unwrap();
     assert!(!before.windows(8).any(|bytes| bytes == [9; 8]), "a key");
