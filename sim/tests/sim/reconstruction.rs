@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
+use serf_core::{Config, Params};
 use serf_sim::postmortem::{Postmortem, Witness};
 use serf_sim::scenario::{self, Nodes};
 use serf_sim::{Cut, Traffic, World};
@@ -23,6 +24,7 @@ enum Kind {
     Reject,
     DropFrom,
     RejectFrom,
+    DropDatagrams,
     Crash,
     PowerOff,
     Pause,
@@ -41,7 +43,12 @@ struct Cluster {
 
 impl Cluster {
     fn new(seed: u64, nodes: usize, loss: f64, recorded: &[usize]) -> Self {
-        let mut world = World::builder(seed).loss(loss).unchecked().build();
+        Self::with_config(seed, nodes, loss, recorded, Config::lan())
+    }
+
+    fn with_config(seed: u64, nodes: usize, loss: f64, recorded: &[usize], config: Config) -> Self {
+        let builder = World::builder(seed).params(Params::new(config).unwrap());
+        let mut world = builder.loss(loss).unchecked().build();
         for node in 0..nodes {
             world.add();
             if recorded.contains(&node) {
@@ -74,6 +81,9 @@ impl Cluster {
             Kind::Reject => _ = world.cut(Cut::between(side, others).refusing()),
             Kind::DropFrom => _ = world.cut(Cut::one_way(side, others)),
             Kind::RejectFrom => _ = world.cut(Cut::one_way(side, others).refusing()),
+            Kind::DropDatagrams => {
+                world.cut(Cut::between(side, others).only(Traffic::Datagrams));
+            }
             Kind::Crash => side.for_each(|node| world.crash(node)),
             Kind::PowerOff => side.for_each(|node| world.power_off(node)),
             Kind::Pause => side.for_each(|node| world.pause(node)),
@@ -123,6 +133,7 @@ impl Cluster {
 fn kind_and_nodes(fault: &scenario::Fault) -> (Kind, Nodes) {
     if let Some(it) = &fault.partition {
         let kind = match (it.one_way, it.refuse) {
+            (false, false) if it.traffic == scenario::Traffic::Datagrams => Kind::DropDatagrams,
             (false, false) => Kind::Drop,
             (false, true) => Kind::Reject,
             (true, false) => Kind::DropFrom,
@@ -153,7 +164,12 @@ fn assert_round_trips(incidents: &[Incident<'_>]) {
 }
 
 fn round_trip(seed: u64, (nodes, loss, recorded, faults): Incident<'_>) -> Result<(), String> {
-    let mut cluster = Cluster::new(seed, nodes, loss, recorded);
+    let config = Config {
+        // Pings over TCP would keep blocked datagrams from causing any failure.
+        stream_ping: faults.iter().all(|it| it.0 != Kind::DropDatagrams),
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::with_config(seed, nodes, loss, recorded, config);
     let starts: Vec<f64> = faults.iter().map(|it| cluster.suffer(*it)).collect();
     let found = cluster.postmortem();
     let run = found.reproduce().unwrap();
@@ -197,6 +213,11 @@ fn round_trip(seed: u64, (nodes, loss, recorded, faults): Incident<'_>) -> Resul
         (estimate - loss).abs() <= loss / 2.0,
         &format!("loss {estimate}"),
     )?;
+    if faults.iter().any(|it| it.0 == Kind::DropDatagrams) {
+        // Members flap at random, so no two runs have the same failures.
+        let matching = run.failures.len() - run.missing() - run.extra();
+        return require(matching > 0, "failures");
+    }
     let differences = run
         .failures
         .iter()
@@ -254,6 +275,12 @@ fn a_one_way_partition_keeps_its_direction() {
             &[(Kind::DropFrom, &[0, 1, 3, 4, 6, 8, 9], Some(30))],
         ),
     ]);
+}
+
+#[test]
+fn connections_do_not_end_a_partition_that_blocks_only_datagrams() {
+    let fault = &[(Kind::DropDatagrams, ZONE, Some(60))];
+    assert_round_trips(&[(10, 0.0, ALL, fault), (10, 0.0, BOTH_SIDES, fault)]);
 }
 
 #[test]
@@ -318,12 +345,10 @@ fn failures_that_only_the_simulation_has_are_extra() {
     // Node 5 has a much longer suspicion timeout than the first witness,
     // whose settings the scenario gives to all nodes.
     let mut cluster = Cluster::new(0, 10, 0.0, &[0, 5]);
-    let mut config = serf_core::Config::lan();
+    let mut config = Config::lan();
     config.suspicion_mult = 30;
     config.refusal_timeout = Duration::ZERO;
-    cluster
-        .world
-        .set_params(5, serf_core::Params::new(config).unwrap());
+    cluster.world.set_params(5, Params::new(config).unwrap());
     cluster.world.crash(5);
     cluster.world.restore(5);
     cluster.wait(60);

@@ -138,6 +138,18 @@ impl Evidence {
         contacts.any(|it| (it.from, it.to, it.result) == wanted)
     }
 
+    /// Returns the first time after `since` at which a witness stopped listing a member as failed.
+    pub(super) fn recovery(&self, member: usize, since: f64) -> Option<f64> {
+        let verdicts = self.verdicts.iter();
+        let verdicts = verdicts.filter(|it| it.member == member && it.failed >= since);
+        verdicts.filter_map(|it| it.over).min_by(f64::total_cmp)
+    }
+
+    /// Returns the time at which the last journal ends.
+    pub(super) fn end(&self) -> f64 {
+        self.journals.iter().fold(0.0, |end, it| it.2.max(end))
+    }
+
     fn add_events(&mut self, source: &Source<'_>) {
         // For each suspect: its incarnation, and the first and last accusation.
         let mut suspects = BTreeMap::<usize, (u32, f64, f64)>::new();

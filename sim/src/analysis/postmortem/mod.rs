@@ -15,6 +15,7 @@ mod case;
 mod clocks;
 mod evidence;
 mod failures;
+mod fit;
 mod log;
 mod loss;
 mod outage;

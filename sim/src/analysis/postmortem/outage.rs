@@ -7,17 +7,15 @@
 use std::collections::BTreeSet;
 
 use super::case::{Case, Condition};
-use super::evidence::{Contact, Evidence, Outcome, Verdict};
+use super::evidence::{Evidence, Verdict};
+use super::fit::{dials, host_fault, partition};
 use super::sides::Sides;
 
 /// Host faults of one kind are merged if they start and end within this many seconds.
 const TOGETHER: f64 = 5.0;
 
 /// The effects of an outage appear within this many probe intervals of its start or end.
-const DELAY_PROBES: f64 = 10.0;
-
-/// The typical time from the end of a partition to the first contact across it, in probe intervals.
-const HEALING_PROBES: f64 = 3.0;
+pub(super) const DELAY_PROBES: f64 = 10.0;
 
 /// An inferred fault. Times are seconds since the earliest record.
 #[derive(Debug, Clone)]
@@ -42,8 +40,18 @@ pub(super) enum Kind {
     /// If `one_way`, only traffic from [`Outage::nodes`] is blocked.
     Partition {
         one_way: bool,
-        refuse: bool,
+        streams: Streams,
     },
+}
+
+/// What a partition does to connections across it. It always blocks datagrams.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Streams {
+    Dropped,
+    Rejected,
+    /// Only one side can open them, as behind a stateful firewall.
+    HalfOpen,
+    Open,
 }
 
 impl Outage {
@@ -134,7 +142,7 @@ pub(super) fn infer(evidence: &Evidence, cases: &[Case]) -> Vec<Outage> {
 
 /// Sets the condition of members whose journals show no cause, but which were partitioned.
 pub(super) fn mark_partitioned(cases: &mut [Case], outages: &[Outage], evidence: &Evidence) {
-    let end = evidence.journals.iter().fold(0.0, |end, it| it.2.max(end));
+    let end = evidence.end();
     for case in cases {
         let healthy = match case.condition {
             Condition::Well => true,
@@ -173,7 +181,7 @@ fn recorded(evidence: &Evidence, case: &Case) -> Option<Outage> {
                 .journals
                 .iter()
                 .filter(|it| it.0 == node && it.1 > at);
-            let restart = restarts.map(|it| it.1).chain(recovery(evidence, node, at));
+            let restart = restarts.map(|it| it.1).chain(evidence.recovery(node, at));
             (Kind::Stop, at, restart.min_by(f64::total_cmp))
         }
         // The first suspicion follows the fault by about a probe interval.
@@ -181,7 +189,7 @@ fn recorded(evidence: &Evidence, case: &Case) -> Option<Outage> {
         Condition::Silent(from, None) => (
             Kind::Stop,
             from - evidence.probe,
-            recovery(evidence, node, from),
+            evidence.recovery(node, from),
         ),
         _ => return None,
     };
@@ -192,15 +200,6 @@ fn recorded(evidence: &Evidence, case: &Case) -> Option<Outage> {
         until,
         guessed: false,
     })
-}
-
-/// Returns the first time after `since` at which a witness stopped listing a member as failed.
-fn recovery(evidence: &Evidence, member: usize, since: f64) -> Option<f64> {
-    let verdicts = evidence
-        .verdicts
-        .iter()
-        .filter(|it| it.member == member && it.failed >= since);
-    verdicts.filter_map(|it| it.over).min_by(f64::total_cmp)
 }
 
 fn case_of<'a>(evidence: &Evidence, cases: &'a [Case], verdict: &Verdict) -> Option<&'a Case> {
@@ -293,115 +292,4 @@ fn unreachable(
         }],
         false => hosts,
     }
-}
-
-/// Fits a partition to the traffic between two sides.
-fn partition(evidence: &Evidence, sides: &Sides) -> Option<Outage> {
-    let first = sides.verdicts.first()?;
-    let is_far = |node| sides.far.contains(&node);
-    let crosses = |it: &Contact| is_far(it.from) != is_far(it.to);
-    let received_from = |far| {
-        let mut contacts = evidence.contacts(sides.certain.0, sides.certain.1).iter();
-        contacts.any(|it| it.result == Outcome::Received && crosses(it) && is_far(it.from) == far)
-    };
-    let (side_is_far, one_way) = match (received_from(true), received_from(false)) {
-        (true, true) => return None,
-        (true, false) => (false, true),
-        (false, true) => (true, true),
-        (false, false) => (2 * sides.far.len() <= evidence.names.len(), false),
-    };
-    let blocked = |it: &Contact| crosses(it) && (!one_way || is_far(it.from) == side_is_far);
-    let passed = |it: &Contact| match it.result {
-        Outcome::Received => blocked(it),
-        Outcome::Connected => crosses(it),
-        _ => false,
-    };
-    let stopped = |it: &Contact| {
-        blocked(it)
-            && matches!(
-                it.result,
-                Outcome::Lost | Outcome::Refused | Outcome::Unanswered
-            )
-    };
-    let from = start(evidence, first.suspected, passed, stopped);
-
-    // Failed members are rarely contacted, so the end lies somewhere between the last blocked
-    // attempt and the first successful one.
-    let after = evidence.contacts(sides.certain.1.max(first.suspected), f64::MAX);
-    let recoveries = sides.verdicts.iter().filter_map(|it| it.over);
-    let healed = recoveries.chain(after.iter().find(|it| passed(it)).map(|it| it.at));
-    let until = healed.min_by(f64::total_cmp).map(|healed| {
-        let last = after
-            .iter()
-            .take_while(|it| it.at < healed)
-            .filter(|it| stopped(it))
-            .last();
-        let usual = healed - HEALING_PROBES * evidence.probe;
-        last.map_or(healed, |last| f64::midpoint(last.at, healed).max(usual))
-    });
-    let (refused, unanswered) = dials(evidence.contacts(from, until.unwrap_or(f64::MAX)), blocked);
-    let nodes = (0..evidence.names.len()).filter(|node| is_far(*node) == side_is_far);
-    Some(Outage {
-        kind: Kind::Partition {
-            one_way,
-            refuse: refused > unanswered,
-        },
-        nodes: nodes.collect(),
-        from,
-        until,
-        guessed: false,
-    })
-}
-
-/// Fits a host fault to a member that left no record.
-fn host_fault(evidence: &Evidence, verdict: &Verdict) -> Outage {
-    let member = verdict.member;
-    // Connections prove nothing here: the kernel accepts them for a paused process.
-    let passed = |it: &Contact| it.from == member && it.result == Outcome::Received;
-    let stopped = |it: &Contact| {
-        it.to == member && matches!(it.result, Outcome::Refused | Outcome::Unanswered)
-    };
-    let verdicts = evidence.verdicts.iter();
-    let mut same = verdicts.filter(|it| it.member == member && it.failed >= verdict.suspected);
-    let suspected = same.next().unwrap_or(verdict).suspected;
-    let until = recovery(evidence, member, verdict.suspected);
-    // A resumed process answers the pings that waited in its socket.
-    let resumed = until.is_some_and(|until| {
-        let mut contacts = evidence
-            .contacts(until - evidence.probe, until + evidence.probe)
-            .iter();
-        contacts.any(|it| it.from == member && it.result == Outcome::LateAck)
-    });
-    Outage {
-        kind: if resumed { Kind::Pause } else { Kind::Stop },
-        nodes: BTreeSet::from([member]),
-        from: start(evidence, suspected, passed, stopped),
-        until,
-        guessed: true,
-    }
-}
-
-/// Returns the start of the outage that led to a suspicion: the first blocked contact after the
-/// last successful one, and at the latest the start of the failed probe.
-fn start(
-    evidence: &Evidence,
-    suspected: f64,
-    passed: impl Fn(&Contact) -> bool,
-    stopped: impl Fn(&Contact) -> bool,
-) -> f64 {
-    let before = evidence.contacts(suspected - DELAY_PROBES * evidence.probe, suspected);
-    let since = before.iter().rev().take_while(|it| !passed(it));
-    let blocked = since.filter(|it| stopped(it)).map(|it| it.at);
-    blocked.fold(suspected - evidence.probe, f64::min)
-}
-
-/// Counts the refused and the unanswered connections among the selected contacts.
-fn dials(contacts: &[Contact], selected: impl Fn(&Contact) -> bool) -> (usize, usize) {
-    let count = |result| {
-        contacts
-            .iter()
-            .filter(|it| it.result == result && selected(it))
-            .count()
-    };
-    (count(Outcome::Refused), count(Outcome::Unanswered))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Postmortem;
-use super::outage::{Kind, Outage};
+use super::outage::{Kind, Outage, Streams};
 use crate::scenario::{
     Back, Cluster, Crash, Expect, Fault, Network, Nodes, Partition, Scenario, Settings, Share,
     Span, Times, Traffic, Whom,
@@ -75,12 +75,24 @@ impl Postmortem {
             Kind::Stop => format!("crash or power loss of {names}"),
             Kind::Crash => format!("crash of {names}"),
             Kind::PowerOff => format!("power loss of {names}"),
-            Kind::Partition { one_way, refuse } => {
-                let verb = if refuse { "rejects" } else { "drops" };
+            Kind::Partition { one_way, streams } => {
+                let effect = match streams {
+                    Streams::Dropped => "drops traffic",
+                    Streams::Rejected => "rejects traffic",
+                    Streams::HalfOpen | Streams::Open => "drops datagrams",
+                };
+                let unmodelled = match streams {
+                    Streams::HalfOpen => {
+                        ", and connections from one side (the scenario blocks those from both)"
+                    }
+                    _ => "",
+                };
                 match one_way {
-                    true => format!("partition that {verb} traffic from {names} to the others"),
+                    true => format!("partition that {effect} from {names} to the others"),
                     false => {
-                        format!("partition that {verb} traffic between {names} and the others")
+                        format!(
+                            "partition that {effect} between {names} and the others{unmodelled}"
+                        )
                     }
                 }
             }
@@ -129,13 +141,16 @@ fn fault(outage: &Outage, zero: f64) -> Fault {
                 back: Back::default(),
             });
         }
-        Kind::Partition { one_way, refuse } => {
+        Kind::Partition { one_way, streams } => {
             fault.partition = Some(Partition {
                 side: nodes,
                 other: None,
                 one_way,
-                traffic: Traffic::All,
-                refuse,
+                traffic: match streams {
+                    Streams::Open => Traffic::Datagrams,
+                    _ => Traffic::All,
+                },
+                refuse: streams == Streams::Rejected,
             });
         }
     }
