@@ -6,14 +6,16 @@
 //! it by the end of the interval, it is suspected: what follows is the business of
 //! [`members`](super::members).
 //!
+//! - `contested`: members that may have moved, and are probed out of turn
 //! - `helper`: probes that are made for others
 //! - `refute`: direct replies to peers that accuse this node
 
+mod contested;
 mod helper;
 mod refute;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -21,6 +23,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use self::contested::Contested;
 use self::helper::HelperProbe;
 use self::refute::Replies;
 use super::cx::Cx;
@@ -34,7 +37,7 @@ use crate::member::Profile;
 use crate::rng::{Purpose, Rng};
 use crate::swim::awareness::Awareness;
 use crate::swim::order::Order;
-use crate::swim::record::{Record, State};
+use crate::swim::record::State;
 use crate::swim::table::Slot;
 use crate::time::Instant;
 
@@ -47,10 +50,6 @@ const STREAM_PING_SINCE: u8 = 3;
 /// Refused connections count only if at least this many helpers were asked, and all were refused.
 const WITNESSES: usize = 2;
 
-/// How many members in each probe interval, of all, probe one whose name is claimed elsewhere: enough to find out
-/// within a few seconds whether it has moved, and not more than it can answer if it has not.
-const CONTESTED_PROBERS: u64 = 64;
-
 /// The failure detector.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
@@ -60,10 +59,7 @@ pub(super) struct Detector {
     /// Who comes next in this round.
     order: Order,
     awareness: Awareness,
-    /// Which of the probes was the last of a contested member.
-    contested_probe: u64,
-    /// Members whose names are claimed at other addresses. They may be gone, so they are probed first.
-    contested: BTreeSet<Slot>,
+    contested: Contested,
     /// Probes made for others, by our own sequence number.
     helping: BTreeMap<u32, HelperProbe>,
     /// When to nack which of them, in order of time; also those that are over already.
@@ -119,8 +115,7 @@ impl Detector {
             probe: None,
             order: Order::finished(),
             awareness: Awareness::new(params.awareness_max),
-            contested_probe: 0,
-            contested: BTreeSet::new(),
+            contested: Contested::default(),
             helping: BTreeMap::new(),
             nacks: VecDeque::new(),
             rng: Rng::new(seed, Purpose::Probe),
@@ -131,13 +126,15 @@ impl Detector {
     /// Pings the next member.
     #[inline(always)]
     pub(super) fn begin_probe(&mut self, members: &Members, cx: &mut Cx) {
-        let interval = self.scaled(cx.params.probe_interval, cx);
-        let timeout = self.scaled(cx.params.probe_timeout, cx);
+        let next = self.next_to_probe(members, cx);
+        let next = next.and_then(|slot| Some((slot, members.get(slot)?)));
+        // A node that missed many moves owes its health score to the old addresses, not to a stall.
+        let catching_up =
+            self.contested.take_found_move() && next.is_some_and(|it| it.1.is_claimed());
+        let [interval, timeout] = [cx.params.probe_interval, cx.params.probe_timeout]
+            .map(|it| if catching_up { it } else { self.scaled(it, cx) });
         cx.timers.set(Timer::Probe, cx.now + interval);
-        let Some(slot) = self.next_to_probe(members, cx) else {
-            return;
-        };
-        let Some(record) = members.get(slot) else {
+        let Some((slot, record)) = next else {
             return;
         };
         let (target, to) = (record.profile.name.clone(), cx.dest(&record.profile));
@@ -179,9 +176,7 @@ impl Detector {
                     .get(slot)
                     .is_some_and(|record| record.state().is_live())
         };
-        if !self.contested.is_empty()
-            && let Some(contested) = self.take_contested(members, cx)
-        {
+        if let Some(contested) = self.contested.take(members, &mut self.rng, cx) {
             return Some(contested);
         }
         let mut order = self.order;
@@ -198,27 +193,6 @@ impl Detector {
     /// address is accepted only after the old one has failed.
     pub(super) fn contest(&mut self, slot: Slot) {
         self.contested.insert(slot);
-    }
-
-    /// Returns a random contested member, if it is this node's turn to probe one. That happens less
-    /// often the more peers share the work.
-    #[cold]
-    fn take_contested(&mut self, members: &Members, cx: &Cx) -> Option<Slot> {
-        // At most every other probe, so that a storm of claims cannot stop the round.
-        if cx.counters.probes == self.contested_probe {
-            return None;
-        }
-        let unresolved = |record: &Record| record.is_claimed() && record.state().is_live();
-        self.contested
-            .retain(|&slot| members.get(slot).is_some_and(unresolved));
-        let count = self.contested.len() as u64;
-        let draw = self.rng.below(members.table().live() as u64);
-        if draw >= CONTESTED_PROBERS * count {
-            return None;
-        }
-        self.contested_probe = cx.counters.probes + 1;
-        let slot = *self.contested.iter().nth((draw % count) as usize)?;
-        self.contested.take(&slot)
     }
 
     /// No direct answer: asks others to try. Answers whom to ping over a stream, and under which number.
@@ -321,8 +295,9 @@ impl Detector {
         };
         // A member that has moved says nothing about this node's health. Otherwise a node that has
         // missed many moves would slow down just when it has most to probe.
-        if !record.is_claimed() {
-            self.adjust_health(blame, cx);
+        match record.is_claimed() {
+            true => self.contested.on_silent_holder(),
+            false => self.adjust_health(blame, cx),
         }
         let refused = probe.refused.len() >= WITNESSES.max(probe.witnesses.into());
         cx.counters.refused_probes += u64::from(refused);
