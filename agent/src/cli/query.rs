@@ -86,9 +86,13 @@ impl Run for Query {
             name: name.to_owned(),
             payload: Some(Bytes(payload)),
         };
-        let asked = client.query(&request).await;
-        let mut replies = asked.map_err(self.sign.failed("Error sending query"))?;
+        // Before the query has any effect: a shell's background job inherits an ignored SIGINT.
         let mut interrupts = interrupts()?;
+        let asked = tokio::select! {
+            asked = client.query(&request) => asked,
+            _ = interrupts.recv() => return Ok(ExitCode::FAILURE),
+        };
+        let mut replies = asked.map_err(self.sign.failed("Error sending query"))?;
         if format == Format::Text {
             say(format_args!("Query '{name}' dispatched"));
         }

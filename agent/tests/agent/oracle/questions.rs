@@ -164,7 +164,7 @@ fn questions_that_are_interrupted_end_alike() {
             let expected = (signal == "INT").then_some(1);
             assert_eq!(ours.0, expected, "{args:?} {signal} on {agent_of:?}");
         }
-        // Nothing tells when this one has begun to listen for signals.
+        // This one prints nothing until its end, and catches signals before it sends the query.
         let args = ["query", "-timeout=10m", "-format=json", "load"];
         let asked = || {
             let lines = agent.process.lines();
@@ -172,19 +172,15 @@ fn questions_that_are_interrupted_end_alike() {
             lines.iter().filter(query).count()
         };
         for which in Which::BOTH {
-            eventually("an interrupt in the midst", || {
-                let before = asked();
-                let mut asking = ask(which, &args);
-                eventually("the query", || match asked() {
-                    count if count > before => Ok(()),
-                    count => Err(format!("{count} queries")),
-                });
-                asking.signal("INT");
-                let ended = (asking.exit_code(), asking.lines());
-                (ended == (Some(1), Vec::new()))
-                    .then_some(())
-                    .ok_or_else(|| format!("{which:?} on {agent_of:?}: {ended:?}"))
+            let before = asked();
+            let mut asking = ask(which, &args);
+            eventually("the query", || match asked() {
+                count if count > before => Ok(()),
+                count => Err(format!("{count} queries")),
             });
+            asking.signal("INT");
+            let ended = (asking.exit_code(), asking.lines());
+            assert_eq!(ended, (Some(1), Vec::new()), "{which:?} on {agent_of:?}");
         }
     }
 }
