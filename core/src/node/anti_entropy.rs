@@ -25,6 +25,7 @@ use super::timers::Timer;
 use crate::config::Params;
 use crate::message::RawName;
 use crate::rng::{Purpose, Rng};
+use crate::swim::order::Order;
 use crate::swim::record::{Record, State};
 use crate::swim::scaling;
 use crate::time::{Instant, nanos};
@@ -43,6 +44,10 @@ pub(super) struct AntiEntropy {
     seeds: Vec<(SocketAddr, Wire)>,
     /// Counts reconnect intervals from a random start.
     seed_turn: u64,
+    /// The failed members that are still to be dialled in this round.
+    dial_order: Order,
+    /// Every round has the same order, so none of `n` failed members waits more than `n` dials.
+    dial_key: u64,
     rng: Rng,
 }
 
@@ -56,6 +61,8 @@ impl AntiEntropy {
             joins: Vec::new(),
             seeds: Vec::new(),
             seed_turn: rng.clone().below(u32::MAX.into()),
+            dial_order: Order::finished(),
+            dial_key: rng.clone().next_u64(),
             rng,
         }
     }

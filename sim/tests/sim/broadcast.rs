@@ -37,6 +37,7 @@ scenarios_hold! {
     events_during_a_slow_join_are_not_owed: "20062-slow-join",
     missed_moves_do_not_slow_a_node_down: "100269-missed-moves",
     a_bad_health_score_does_not_delay_missed_moves: "166125-moves-with-bad-health",
+    failed_members_are_dialled_in_turn: "174332-one-of-two-addresses",
     a_failed_rejoin_falls_back_to_a_seed: "101367-snapshot-of-itself",
     a_pause_postpones_the_early_verification: "106854-verified-after-a-pause",
     a_link_drops_items_in_the_wrong_encoding: "108688-legacy-name-taken-over",

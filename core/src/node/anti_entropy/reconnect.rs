@@ -6,6 +6,7 @@ use super::AntiEntropy;
 use crate::member::Status;
 use crate::node::cx::Cx;
 use crate::node::members::{Members, same_endpoint};
+use crate::swim::order::Order;
 use crate::swim::record::State;
 use crate::wire::Wire;
 
@@ -13,8 +14,10 @@ use crate::wire::Wire;
 const KEPT_SEEDS: usize = 16;
 
 impl AntiEntropy {
-    /// One failed member at random, the likelier the more of them there are: this is what heals a
-    /// partition that lasted longer than gossip reaches the dead.
+    /// Returns a failed member to dial, with a probability that grows with their share. This heals
+    /// a partition that outlasts the gossip to dead members.
+    ///
+    /// Members take turns, so that those that are gone for good cannot hide a reachable one.
     pub(in crate::node) fn lost_member(
         &mut self,
         members: &Members,
@@ -25,8 +28,11 @@ impl AntiEntropy {
         if failed == 0 || self.rng.below(live) >= failed {
             return None;
         }
-        let key = self.rng.next_u64();
-        let lost = members.random(key, cx, |record| record.status() == Status::Failed)?;
+        let failed = |slot| members.get(slot).filter(|it| it.status() == Status::Failed);
+        let lost = self.dial_order.find_map(failed).or_else(|| {
+            self.dial_order = Order::new(self.dial_key, members.table().slots());
+            self.dial_order.find_map(failed)
+        })?;
         Some((lost.profile.addr, cx.dial_wire(lost)))
     }
 
