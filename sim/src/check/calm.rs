@@ -11,7 +11,7 @@ mod promptness;
 
 use std::time::Duration;
 
-use serf_core::{Event, Instant, MemberEventKind};
+use serf_core::{Event, Instant, MemberEventKind, Name};
 
 use self::activity::Sample;
 use self::promptness::Promptness;
@@ -88,6 +88,10 @@ pub(super) fn conditions_apart_from_views(world: &World) -> Option<Conditions> {
     })
 }
 
+fn is_running(world: &World, name: &Name) -> bool {
+    world.index_of(name).and_then(|it| world.node(it)).is_some()
+}
+
 impl Calm {
     fn judge(&mut self, world: &World, conditions: Conditions) -> Result<(), String> {
         let now = Sample::of(world);
@@ -127,7 +131,12 @@ impl Check for Calm {
             What::Network(_) => true,
             What::Done(_) => seen.world.hosts[seen.node].disturbed == seen.at,
             // A failure must not end the period before its cause is judged.
-            What::Event(Event::Member(change)) => change.kind == MemberEventKind::Join,
+            What::Event(Event::Member(change)) => match change.kind {
+                MemberEventKind::Join => true,
+                // A node can learn much later that a failed member has left, and gossips that.
+                MemberEventKind::Leave => !is_running(seen.world, change.member.name()),
+                _ => false,
+            },
             _ => false,
         };
         if unsettles {

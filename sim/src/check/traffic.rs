@@ -1,6 +1,7 @@
 //! Nodes send no more than their settings, the workload and the faults explain.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::mem;
 use std::time::Duration;
 
 use serf_core::{Event, Instant, MemberEventKind, Params};
@@ -33,6 +34,8 @@ const MEMBER_BYTES: f64 = 160.0;
 /// node may then resend all earlier work, and send two full states to every other node, of which
 /// eight in all may be in datagrams.
 ///
+/// A backlog of events counts in the windows in which it is delivered.
+///
 /// A node with a fast clock is measured by that clock. Use [`Traffic::limit`] for a fixed bound.
 #[derive(Debug, Clone, Default)]
 pub struct Traffic {
@@ -52,6 +55,8 @@ pub struct Traffic {
 struct Work {
     this_window: f64,
     last_window: f64,
+    /// The events that each node has delivered in this window.
+    delivered: BTreeMap<usize, f64>,
     total: f64,
     /// Tags and key-value writes: an upper bound on what a full state holds of them.
     stored: f64,
@@ -65,6 +70,13 @@ impl Work {
         self.this_window += bytes;
         self.total += bytes;
         bytes
+    }
+
+    /// Starts a new window, and returns the work of the busier of the last two.
+    fn end_window(&mut self) -> f64 {
+        let delivered = mem::take(&mut self.delivered).into_values();
+        let ended = delivered.fold(mem::take(&mut self.this_window), f64::max);
+        ended.max(mem::replace(&mut self.last_window, ended))
     }
 
     fn full_state(&self, world: &World) -> f64 {
@@ -139,6 +151,10 @@ impl Check for Traffic {
                 work.add(bytes);
                 work.stored += if stored { bytes as f64 } else { 0.0 };
             }
+            What::Event(Event::User(event)) => {
+                let bytes = event.name.len() + event.payload.len() + MESSAGE_OVERHEAD;
+                *work.delivered.entry(seen.node).or_default() += bytes as f64;
+            }
             What::Event(Event::Member(change)) if change.kind != MemberEventKind::Update => {
                 self.membership_changed = seen.at;
             }
@@ -162,8 +178,7 @@ impl Check for Traffic {
 
         // From here on, all amounts are bytes per second.
         let (seconds, nodes) = (passed.as_secs_f64(), world.len() as f64);
-        let recent = self.work.this_window.max(self.work.last_window);
-        self.work.last_window = std::mem::take(&mut self.work.this_window);
+        let recent = self.work.end_window();
         let work = if calm { recent } else { self.work.total } / seconds;
         let state = self.work.full_state(world) / seconds;
         // Both sides of a push/pull send their state.
@@ -178,7 +193,7 @@ impl Check for Traffic {
         let (mut sum, mut sum_allowed) = (0.0, 8.0 * state);
         for (node, host) in world.hosts.iter().enumerate() {
             let local = host.clock.local(now);
-            let (before, then) = std::mem::replace(&mut self.baseline[node], (host.usage, local));
+            let (before, then) = mem::replace(&mut self.baseline[node], (host.usage, local));
             let elapsed = local.since(then).max(passed).as_secs_f64();
             let datagrams =
                 (host.usage.datagram_bytes_sent - before.datagram_bytes_sent) as f64 / elapsed;

@@ -132,12 +132,14 @@ impl CatchUp {
                 continue;
             }
             self.returns += 1;
+            // The events can go down with the last peer that had them.
+            let available = || steady_peers(world, node, at).next().is_some();
             for event in events.iter().map(|&id| &ledger.events[id]) {
                 if event.delivered.contains(node) {
                     self.delivered += 1;
                 } else if event.missed.contains(node) {
                     self.missed += 1;
-                } else {
+                } else if available() {
                     return Err(format!(
                         "node {node} came back at {at:?} and neither delivered {event} nor \
                          reported it as missed within {bound:?}"
@@ -149,15 +151,19 @@ impl CatchUp {
     }
 }
 
+/// Returns the peers of `node` that were steady at `at` and have stayed so.
+fn steady_peers(world: &World, node: usize, at: Instant) -> impl Iterator<Item = usize> {
+    world
+        .running()
+        .filter(move |&other| other != node && world.is_together(node, other))
+        .filter(move |&other| steady(world, other, world.cluster_of(other), at))
+}
+
 /// Returns the events after a Lamport time that all other steady nodes have, or `None` if there are
 /// no such nodes. Without a time, it goes back as far as every node's history does.
 fn history(ledger: &Ledger, seen: &Observation<'_>, after: Option<u64>) -> Option<Vec<usize>> {
     let (world, node) = (seen.world, seen.node);
-    let others: Vec<usize> = world
-        .running()
-        .filter(|&other| other != node && world.is_together(node, other))
-        .filter(|&other| steady(world, other, world.cluster_of(other), seen.at))
-        .collect();
+    let others: Vec<usize> = steady_peers(world, node, seen.at).collect();
     let after = after.or_else(|| {
         let latest = ledger.events.iter().map(|event| event.ltime.get()).max()?;
         Some(latest.saturating_sub(world.params.event_buffer / 2))
