@@ -424,8 +424,19 @@ impl Node {
     /// not.
     fn announce_removal(&mut self, name: &str, prune: bool) -> Result<Name, CommandError> {
         let name = Name::new(name).map_err(CommandError::InvalidName)?;
+        let slot = self.members.table().find((&name).into());
+        let known = slot.and_then(|slot| self.members.get(slot));
+        if let Some(left) = known.filter(|it| prune && it.intent.is_leave()) {
+            // HashiCorp's agent adds one to the time of a leave that it finds in our push/pull, and
+            // would ignore a prune with that time.
+            let _ = self
+                .serf
+                .clocks
+                .member
+                .witness(left.intent.ltime().after(1));
+        }
         let intent = Intent::leave(self.serf.clocks.member.tick());
-        match self.members.table().find((&name).into()) {
+        match slot {
             Some(slot) => {
                 let by = self.cx.name.clone();
                 self.take_intent(slot, intent, Cause::ForceLeft { by });

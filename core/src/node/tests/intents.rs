@@ -79,6 +79,19 @@ impl Cluster {
 }
 
 #[test]
+fn a_prune_is_newer_than_the_time_that_a_legacy_peer_gives_the_leave() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.down.insert(2);
+    cluster.run(DETECTION);
+    cluster.force_leave(0, 2, false);
+    let left = cluster.nodes[0].member(&name(2)).expect("known");
+    let at_legacy_peer = left.intent().ltime().after(1);
+    cluster.force_leave(0, 2, true);
+    // The clock is one past the time of the prune.
+    assert!(cluster.nodes[0].member_time() > at_legacy_peer.after(1));
+}
+
+#[test]
 fn everybody_hears_of_a_join_and_when_it_was() {
     let cluster = Cluster::joined(3, Config::lan());
     for n in 0..3 {
