@@ -1,4 +1,4 @@
-//! Messages for the tests of either wire.
+//! Sample messages for the tests of both wire formats.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -31,7 +31,7 @@ pub(super) fn alive(name: &str) -> Alive<'_> {
     }
 }
 
-/// One message of every kind, among them a query with these filters.
+/// Returns one message of every kind, including a query with `filters`.
 pub(super) fn every_message(filters: Filters<'static>) -> Vec<Message<'static>> {
     let accusation = Accusation {
         incarnation: 300,

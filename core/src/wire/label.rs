@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_own_label_is_accepted() {
+    fn only_a_matching_label_is_accepted() {
         let label = Label::new("one").expect("short");
         let mut packet = Vec::new();
         label.append_header(&mut packet);

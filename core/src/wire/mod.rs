@@ -95,7 +95,7 @@ impl Wires {
         )
     }
 
-    /// What to speak to a peer, of which it is known whether it understands the native wire.
+    /// Returns the format to send to a peer.
     #[must_use]
     pub(crate) const fn best(self, understands_native: bool) -> Wire {
         match self {
@@ -106,7 +106,7 @@ impl Wires {
     }
 }
 
-/// Takes the words of [`Wires::as_str`].
+/// Parses the names that [`Wires::as_str`] returns.
 impl core::str::FromStr for Wires {
     type Err = UnknownWires;
 
@@ -130,25 +130,24 @@ impl fmt::Display for UnknownWires {
 
 impl core::error::Error for UnknownWires {}
 
-/// How a member says in its metadata that it understands the native wire: after the tags stand
-/// this byte, the first bytes of all formats that it understands, and [`EXTENSIONS`].
+/// Marks the capability list that follows the tags in a member's metadata: the first byte of each
+/// supported format, then [`EXTENSIONS`] and [`TREE`].
 ///
-/// An agent of the reference system ignores bytes after the tags, but keeps metadata as it is and
-/// passes it on, and so everybody learns it from everybody. The byte begins no value of msgpack.
-const SPOKEN: u8 = 0xc1;
+/// HashiCorp's agents ignore bytes after the tags but forward metadata verbatim, so the list
+/// reaches every member. No MessagePack value starts with this byte.
+const CAPABILITIES: u8 = 0xc1;
 
-/// Says that the member understands what was added to the native wire since the first release: kinds
-/// from 16 on. No format begins with it.
+/// Advertises the kinds from 16 on. No wire format starts with this byte.
 const EXTENSIONS: u8 = 0xd1;
 
 /// Advertises the broadcast tree and delta repair: kinds from 30 on.
 const TREE: u8 = 0xd2;
 
-/// Adds to encoded tags that the native wire is understood; false, with `meta` as it was, if there
-/// is no room for that. Such a node is spoken to in memberlist's.
+/// Appends the capability list to encoded tags. Returns `false` and leaves `meta` unchanged if it
+/// does not fit, in which case peers use the memberlist format.
 pub(crate) fn append_spoken(meta: &mut alloc::vec::Vec<u8>) -> bool {
     let room = tags::META_LIMIT.saturating_sub(meta.len());
-    let spoken = [SPOKEN, native::FIRST_BYTE, EXTENSIONS, TREE];
+    let spoken = [CAPABILITIES, native::FIRST_BYTE, EXTENSIONS, TREE];
     meta.extend_from_slice(match room {
         0 | 1 => &[],
         2 | 3 => &spoken[..room],
@@ -157,25 +156,25 @@ pub(crate) fn append_spoken(meta: &mut alloc::vec::Vec<u8>) -> bool {
     room >= 2
 }
 
-/// True if metadata says that the native wire is understood.
+/// Returns `true` if metadata advertises the native format.
 pub(crate) fn understands_native(meta: &[u8]) -> bool {
     match tags::trailer(meta) {
-        [SPOKEN, formats @ ..] => formats.contains(&native::FIRST_BYTE),
+        [CAPABILITIES, formats @ ..] => formats.contains(&native::FIRST_BYTE),
         _ => false,
     }
 }
 
-/// True if metadata says that the extensions are understood.
+/// Returns `true` if metadata advertises the kinds from 16 on.
 pub(crate) fn understands_extensions(meta: &[u8]) -> bool {
     match tags::trailer(meta) {
-        [SPOKEN, formats @ ..] => formats.contains(&EXTENSIONS),
+        [CAPABILITIES, formats @ ..] => formats.contains(&EXTENSIONS),
         _ => false,
     }
 }
 
 /// Returns true if metadata advertises the broadcast tree.
 pub(crate) fn understands_tree(meta: &[u8]) -> bool {
-    matches!(tags::trailer(meta), [SPOKEN, formats @ ..] if formats.contains(&TREE))
+    matches!(tags::trailer(meta), [CAPABILITIES, formats @ ..] if formats.contains(&TREE))
 }
 
 #[cfg(test)]
@@ -185,7 +184,7 @@ mod tests {
     use alloc::vec;
 
     #[test]
-    fn what_is_understood_stands_after_the_tags_and_does_not_disturb_them() {
+    fn capabilities_follow_the_tags_without_changing_them() {
         let tags: Tags = [("role".into(), "web".into())].into();
         let mut meta = tags::encode(&tags).expect("small tags");
         assert!(!understands_native(&meta));
@@ -197,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_inside_the_tags_are_not_taken_for_it() {
+    fn bytes_inside_the_tags_are_not_capabilities() {
         let tricky = b"\xff\x81\xa1k\xa2\xc1\xb1";
         assert!(!understands_native(tricky));
         assert!(!understands_native(b"\xff\x81\xa1k\xa9\xc1\xb1"));
@@ -213,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn tags_that_leave_no_room_are_announced_without_it() {
+    fn capabilities_are_omitted_if_the_tags_fill_the_metadata() {
         let mut meta = vec![0xff; META_LIMIT - 1];
         assert!(!append_spoken(&mut meta));
         assert_eq!(meta.len(), META_LIMIT - 1);
@@ -225,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn no_first_byte_is_of_both_wires() {
+    fn the_formats_share_no_first_byte() {
         assert_eq!(Wire::of(native::FIRST_BYTE), Some(Wire::Native));
         for byte in 0..=u8::MAX {
             assert!(!(native::is_first_byte(byte) && memberlist::is_first_byte(byte)));

@@ -42,7 +42,7 @@ pub const NONCE_LEN: usize = 12;
 const TAG_LEN: usize = 16;
 const FRAME_HEADER: usize = 5;
 const PADDED_VERSION: u8 = 0;
-/// The newest way to seal, and the only one that is written.
+/// The newest encryption version, and the only one that is written.
 pub(crate) const VERSION: u8 = 1;
 const BLOCK: usize = 16;
 
@@ -53,13 +53,14 @@ type Aes192Gcm = AesGcm<aes::Aes192, U12>;
 /// Create a new sealer whenever the keyring changes. Keys are zeroised on drop and never printed.
 #[derive(Clone)]
 pub struct Sealer {
-    /// The primary first; never empty.
+    /// The primary key comes first. Never empty.
     ciphers: Vec<Cipher>,
-    /// What nonces are hashed with: known to those alone who have the primary key.
+    /// The key for deriving nonces, which is itself derived from the primary key.
     nonce_key: Zeroizing<[u8; 16]>,
 }
 
-/// A key, expanded. The sizes of the three hardly differ, and there are few of them.
+/// An expanded key. The variants are not boxed, because their sizes are similar and keyrings are
+/// small.
 #[derive(Clone)]
 enum Cipher {
     Aes128(Aes128Gcm),
@@ -89,8 +90,8 @@ impl Cipher {
         .into()
     }
 
-    /// False, with the bytes as they were, if it is not the right key or anything was changed. The
-    /// tag is compared in constant time, and before anything is decrypted.
+    /// Returns `false` and leaves `bytes` unchanged if authentication fails. The tag is compared in
+    /// constant time, before decryption.
     fn decrypt(&self, nonce: [u8; NONCE_LEN], aad: &[u8], bytes: &mut [u8], tag: &Tag) -> bool {
         let nonce = nonce.into();
         match self {
@@ -102,12 +103,12 @@ impl Cipher {
     }
 }
 
-/// Under this nonce nothing is sealed but the key that nonces are hashed with. To draw it by chance
-/// is as unlikely as to draw any other twice.
+/// The nonce reserved for deriving the nonce key. A random collision with it is as unlikely as any
+/// other nonce collision.
 const NONCE_KEY_NONCE: [u8; NONCE_LEN] = [0xff; NONCE_LEN];
 
-/// A few bytes by which a key can be recognised, and from which nothing about it follows: the tag
-/// of an empty message under a nonce that is never drawn in practice.
+/// Returns a fingerprint that identifies a key without revealing it: the tag of an empty message
+/// under a reserved nonce.
 pub(crate) fn key_check_value(key: &Key) -> [u8; 4] {
     let [a, b, c, d, ..] = Cipher::new(key).encrypt([0; NONCE_LEN], &[], &mut []);
     [a, b, c, d]
@@ -122,7 +123,8 @@ impl Sealer {
         sealer
     }
 
-    /// Apart, so that all that it leaves on the stack is below its caller.
+    /// A separate function, so that the key material it leaves on the stack is below the caller's
+    /// frame.
     #[inline(never)]
     fn expand(ring: &Keyring) -> Self {
         let ciphers: Vec<Cipher> = ring.keys().iter().map(Cipher::new).collect();
@@ -166,7 +168,7 @@ impl Sealer {
         self.seal_packet_as(VERSION, buf, start, nonce, label);
     }
 
-    /// The same with another key than the primary: the one at this place in the ring.
+    /// Like [`seal_packet`](Self::seal_packet), with the key at the given keyring index.
     pub(crate) fn seal_packet_with(
         &self,
         key: usize,
@@ -200,7 +202,7 @@ impl Sealer {
         self.seal_frame_as(VERSION, buf, start, nonce, label);
     }
 
-    /// The same with another key than the primary: the one at this place in the ring.
+    /// Like [`seal_frame`](Self::seal_frame), with the key at the given keyring index.
     pub(crate) fn seal_frame_with(
         &self,
         key: usize,
@@ -233,7 +235,7 @@ impl Sealer {
         label: &Label,
     ) {
         let len = PACKET_OVERHEAD + padded_len(version, buf.len() - start);
-        let len = u32::try_from(len).expect("what a node sends has less than 4 GiB");
+        let len = u32::try_from(len).expect("frames are shorter than 4 GiB");
         let mut header = [FRAME_FIRST_BYTE; FRAME_HEADER];
         header[1..].copy_from_slice(&len.to_be_bytes());
         let aad = FrameAad::new(header, label);
@@ -255,7 +257,7 @@ impl Sealer {
         let padding = u8::try_from(padded - plain).expect("at most a block");
         buf.reserve(PACKET_OVERHEAD + usize::from(padding));
         buf.resize(start + padded, padding);
-        // The ring may have changed since somebody chose the key.
+        // The keyring may have changed since the caller chose the key.
         let [primary, ..] = &self.ciphers[..] else {
             unreachable!("a ring is never empty");
         };
@@ -283,7 +285,7 @@ impl Sealer {
         self.open(packet, label.as_bytes()).map(|(_, plain)| plain)
     }
 
-    /// The same, and the place in the ring of the key that opened it.
+    /// Like [`open_packet`](Self::open_packet), but also returns the index of the key used.
     pub(crate) fn open_packet_by<'p>(
         &self,
         packet: &'p mut [u8],
@@ -305,7 +307,7 @@ impl Sealer {
         self.open_frame_by(received, label).map(|(_, plain)| plain)
     }
 
-    /// The same, and the place in the ring of the key that opened it.
+    /// Like [`open_frame`](Self::open_frame), but also returns the index of the key used.
     pub(crate) fn open_frame_by<'p>(
         &self,
         received: &'p mut [u8],
@@ -348,7 +350,7 @@ impl fmt::Debug for Sealer {
     }
 }
 
-/// What is sealed together with a frame: the bytes in front of it and the label.
+/// A frame's associated data: its header and the label.
 struct FrameAad {
     bytes: [u8; FRAME_HEADER + Label::MAX_LEN],
     len: usize,
@@ -403,8 +405,8 @@ const fn padded_len(version: u8, len: usize) -> usize {
     }
 }
 
-/// Every byte of the padding is its length. Whoever made it has the key, so it does no harm to tell
-/// what is wrong with it.
+/// Strips the padding, in which every byte holds the padding's length. The data is already
+/// authenticated, so the error is not a padding oracle.
 fn without_padding(padded: &[u8]) -> Result<&[u8], SealError> {
     let padding = padded.last().copied().unwrap_or(0);
     let plain = padded.len().checked_sub(padding.into());
@@ -420,7 +422,7 @@ fn without_padding(padded: &[u8]) -> Result<&[u8], SealError> {
     }
 }
 
-/// Puts bytes in front of those that `buf` holds from `start` on.
+/// Inserts `header` at `buf[start]`.
 fn insert(buf: &mut Vec<u8>, start: usize, header: &[u8]) {
     let end = buf.len();
     buf.extend_from_slice(header);
@@ -428,9 +430,9 @@ fn insert(buf: &mut Vec<u8>, start: usize, header: &[u8]) {
     buf[start..start + header.len()].copy_from_slice(header);
 }
 
-/// Overwrites what calls that have ended left on the stack: keys are expanded there and moved, and
-/// nobody wipes what they are moved from. Without optimisation that takes 4 KiB, and 9 KiB on a processor
-/// with VAES, for which each round key is there four times.
+/// Overwrites the stack below the caller, where key expansion and moves leave copies of keys.
+/// Unoptimised builds use 4 KiB for that, or 9 KiB with VAES, which stores each round key four
+/// times.
 #[inline(never)]
 fn wipe_stack() {
     [0_u8; 16 << 10].zeroize();
@@ -470,9 +472,9 @@ impl fmt::Display for SealError {
                 write!(f, "{len} bytes, too few for an encrypted message")
             }
             Self::TooLarge { len, cap } => {
-                write!(f, "a message of {len} bytes, at most {cap} are accepted")
+                write!(f, "a message of {len} bytes exceeds the limit of {cap}")
             }
-            Self::Version(version) => write!(f, "an unknown version {version} of encryption"),
+            Self::Version(version) => write!(f, "unknown encryption version {version}"),
             Self::NoKey => f.write_str("no installed key could decrypt the message"),
             Self::Padding => f.write_str("an encrypted message with broken padding"),
         }

@@ -13,10 +13,10 @@ use crate::wire::msgpack::{Reader, append_map_len, append_text, append_uint, rec
 
 const LITERAL_BITS: u8 = 8;
 
-/// The only algorithm there is.
+/// The only compression algorithm that memberlist defines.
 const LZW: u64 = 0;
 
-/// How much a buffer grows at least when it is not known how much will be needed.
+/// The minimum growth of a buffer whose final size is unknown.
 const STEP: usize = 4096;
 
 /// A reusable decompressor for packets and frames.
@@ -24,11 +24,10 @@ const STEP: usize = 4096;
 /// It allocates tens of KiB on first use, plus a bounded buffer for the largest message so far.
 #[derive(Default)]
 pub struct Unpacker {
-    /// Never locked: it is in a mutex so that an unpacker can be shared between threads, though
-    /// the decoder says nothing about that.
+    /// Never locked. The mutex only makes `Unpacker` `Sync`, which the decoder is not.
     decoder: Option<Mutex<decode::Decoder>>,
     pub(super) inflated: Vec<u8>,
-    /// Messages taken out of nested containers, one after the other, and what became of each.
+    /// The concatenated messages from nested containers, and the result for each.
     pub(super) flat: Vec<u8>,
     pub(super) parts: Vec<Result<core::ops::Range<usize>, MessageError>>,
 }
@@ -40,8 +39,8 @@ impl Unpacker {
         Self::default()
     }
 
-    /// Forgets the messages that were unpacked last, and overwrites them in memory: they may have
-    /// been encrypted. (Of what the decoder itself remembers this is not true.)
+    /// Zeroises the last unpacked messages, which may have been encrypted. The decoder's internal
+    /// state is not wiped.
     pub(crate) fn wipe(&mut self) {
         secret::truncate(&mut self.inflated, 0);
         secret::truncate(&mut self.flat, 0);
@@ -55,7 +54,7 @@ impl Unpacker {
         done
     }
 
-    /// The same to another place, which is cleared first.
+    /// Like [`inflate`](Self::inflate), but clears and fills the given buffer.
     pub(super) fn inflate_into(
         &mut self,
         out: &mut Vec<u8>,
@@ -94,7 +93,7 @@ fn inflate(
 ) -> Result<(), InflateError> {
     let mut len = 0;
     loop {
-        // Room for one byte more than allowed, to see that there is one, and never for more.
+        // Grow to at most `cap + 1` bytes; the extra byte detects an oversized message.
         if len == out.len() {
             let more = (2 * compressed.len()).max(len).max(STEP);
             let room = len.saturating_add(more).min(cap.saturating_add(1));
@@ -110,7 +109,7 @@ fn inflate(
         match result.status {
             Ok(LzwStatus::Done) => break,
             Ok(LzwStatus::Ok) if result.consumed_in + result.consumed_out > 0 => {}
-            // Without an end there may be more to come that did not come.
+            // A stream without an end code may be truncated.
             Ok(_) | Err(_) => {
                 secret::truncate(out, 0);
                 return Err(InflateError::Malformed);
@@ -128,7 +127,7 @@ impl Drop for Unpacker {
 }
 
 impl Clone for Unpacker {
-    /// Another one that has not taken any memory yet: there is nothing in it but room.
+    /// Returns an empty unpacker, because the buffers are only scratch space.
     fn clone(&self) -> Self {
         Self::default()
     }
@@ -145,7 +144,7 @@ impl fmt::Debug for Unpacker {
 /// It allocates tens of KiB on first use, plus a buffer for the largest output so far.
 #[derive(Default)]
 pub struct Compressor {
-    /// In a mutex for the same reason as the decoder.
+    /// Never locked. The mutex only makes `Compressor` `Sync`.
     encoder: Option<Mutex<encode::Encoder>>,
     compressed: Vec<u8>,
 }
@@ -157,8 +156,8 @@ impl Compressor {
         Self::default()
     }
 
-    /// Replaces the message that `buf` holds from `start` on by one that has it in compressed
-    /// form; if `always` is false, only where that is shorter.
+    /// Compresses the message in `buf[start..]` in place. Unless `always` is set, the message is
+    /// left unchanged if compression would not shrink it.
     pub(super) fn compress(&mut self, buf: &mut Vec<u8>, start: usize, always: bool) {
         self.deflate(&buf[start..]);
         let header = 1 + 1 + 5 + 1 + 4 + text_header_len(self.compressed.len());
@@ -209,7 +208,7 @@ const fn text_header_len(len: usize) -> usize {
 }
 
 impl Clone for Compressor {
-    /// Another one that has not taken any memory yet: there is nothing in it but room.
+    /// Returns an empty compressor, because the buffers are only scratch space.
     fn clone(&self) -> Self {
         Self::default()
     }

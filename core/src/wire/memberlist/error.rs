@@ -1,4 +1,4 @@
-//! What cannot be read, and why: each reason is a kind that can be counted.
+//! Decoding errors. Each cause has its own variant, so that it can be counted.
 
 use core::fmt;
 
@@ -58,10 +58,10 @@ impl fmt::Display for MessageError {
             Self::Trailing { len } => write!(f, "{len} bytes after the last message"),
             Self::Malformed => f.write_str("a malformed message"),
             Self::Versions { len } => {
-                write!(f, "a member with {len} bytes of versions, there must be 6")
+                write!(f, "a member with {len} bytes of versions, expected 6")
             }
             Self::Address { len } => {
-                write!(f, "an IP address of {len} bytes, there must be 4 or 16")
+                write!(f, "an IP address of {len} bytes, expected 4 or 16")
             }
             Self::Inflate(error) => error.fmt(f),
             Self::TooDeep => f.write_str("messages nested too deeply"),
@@ -141,7 +141,7 @@ impl fmt::Display for StreamError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TooLarge { len, cap } => {
-                write!(f, "a message of {len} bytes, at most {cap} are accepted")
+                write!(f, "a message of {len} bytes exceeds the limit of {cap}")
             }
             Self::Inflate(error) => error.fmt(f),
             Self::Message(error) => error.fmt(f),

@@ -19,14 +19,14 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// The address of a member, whose port 0 means the usual one.
+    /// Decodes a member's address. Port 0 means the local port.
     #[inline]
     pub(super) fn member(&self, ip: &[u8], port: u16) -> Result<SocketAddr, MessageError> {
         let port = if port == 0 { self.own_port } else { port };
         Ok(SocketAddr::new(read_ip(ip)?, port))
     }
 
-    /// Where an answer is to go, from fields of which both must be there to count.
+    /// Decodes a reply address. Falls back to the source address unless both fields are present.
     pub(super) fn source(&self, ip: &[u8], port: u16) -> Result<SocketAddr, MessageError> {
         if ip.is_empty() || port == 0 {
             return Ok(self.from);
@@ -35,8 +35,7 @@ impl Origin {
     }
 }
 
-/// IPv4-mapped addresses stay what they are: the reference system compares addresses by their
-/// bytes.
+/// Preserves IPv4-mapped addresses, because HashiCorp Serf compares addresses bytewise.
 #[inline]
 pub(super) fn read_ip(bytes: &[u8]) -> Result<IpAddr, MessageError> {
     if let Ok(ip) = <[u8; 4]>::try_from(bytes) {

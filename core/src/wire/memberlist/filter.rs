@@ -13,8 +13,8 @@ use crate::wire::msgpack::{
 mod kind {
     pub(super) const NODES: u8 = 0;
     pub(super) const TAG: u8 = 1;
-    /// Nobody knows this kind, so nobody passes: what becomes of filters that cannot be read.
-    pub(super) const NOBODY: u8 = 0xff;
+    /// An unassigned kind, which matches no member. It replaces filters that cannot be decoded.
+    pub(super) const MATCH_NONE: u8 = 0xff;
 }
 
 pub(super) fn read_filters<'a>(reader: &mut Reader<'a>) -> Result<Filters<'a>, Fault> {
@@ -25,7 +25,7 @@ pub(super) fn read_filters<'a>(reader: &mut Reader<'a>) -> Result<Filters<'a>, F
     })
 }
 
-/// Appends a list of filters that came in any form.
+/// Appends a list of filters, transcoding it if necessary.
 pub(super) fn append_filters(out: &mut Vec<u8>, filters: Filters<'_>) {
     let filters = filters.iter();
     let count = filters.clone().count();
@@ -42,7 +42,7 @@ pub(super) fn append_filters(out: &mut Vec<u8>, filters: Filters<'_>) {
     }
 }
 
-/// Never of no length: that is more than older peers can take.
+/// Never writes an empty filter, which older peers cannot handle.
 pub(super) fn append_filter(out: &mut Vec<u8>, filter: Option<Filter<'_>>) {
     match filter {
         Some(Filter::Nodes(names)) => {
@@ -60,7 +60,7 @@ pub(super) fn append_filter(out: &mut Vec<u8>, filter: Option<Filter<'_>>) {
             append_text(out, b"Tag");
             append_text(out, key.as_bytes());
         }
-        None => out.push(kind::NOBODY),
+        None => out.push(kind::MATCH_NONE),
     }
 }
 
@@ -82,7 +82,7 @@ impl<'a> FilterEntries<'a> {
         let left = match list.array_len() {
             Ok(len) => len,
             Err(_) if filters.is_empty() => 0,
-            // One item, which is the error.
+            // Yield the error as the only item.
             Err(_) => {
                 list = Reader::new(&[]);
                 1
@@ -138,7 +138,7 @@ pub struct Names<'a> {
     left: u64,
 }
 
-/// Two are equal if the same names are left, whatever the form in which they were written.
+/// Compares the remaining names, regardless of their encoding.
 impl PartialEq for Names<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.clone().eq(other.clone())

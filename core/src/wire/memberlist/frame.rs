@@ -1,7 +1,6 @@
-//! Where a message on a stream ends (wire-protocol reference, section 4).
+//! Message framing on streams (wire-protocol reference, section 4).
 //!
-//! Messages of this wire do not say how long they are; their ends are found by stepping over their
-//! values.
+//! Messages have no length prefix, so the end is found by skipping their values.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,32 +10,32 @@ use super::sync::Header;
 use crate::wire::msgpack::{Fault, Reader, Skip, record};
 use crate::wire::native::Frame;
 
-/// A header that is longer than this is none: no release writes one of more than 50 bytes.
+/// The maximum length of a header. No release writes more than 50 bytes.
 const MAX_HEADER: usize = 256;
 
 /// Finds the end of a stream message incrementally, without rescanning earlier bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Framing {
-    /// How many bytes have been stepped over.
+    /// The number of bytes scanned so far.
     at: usize,
     stage: Stage,
 }
 
-/// What comes next.
+/// The next element to scan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Stage {
     Type,
-    /// The header of a message of this type, which says what follows.
+    /// The header of a message of this type, which determines what follows.
     Header(u8),
-    /// Values, and then so many bytes.
+    /// MessagePack values, followed by this many raw bytes.
     Values(Skip, u64),
     Bytes(u64),
     End,
 }
 
-/// Why there is no next stage.
+/// The reason why the scan cannot advance.
 enum Stop {
-    /// The input ends too early, by at least so many bytes.
+    /// At least this many more bytes are needed.
     Short(u64),
     Broken(MessageError),
 }
@@ -100,7 +99,8 @@ fn within(len: u64, cap: usize) -> Result<(), StreamError> {
 }
 
 impl Stage {
-    /// Goes to the next stage. If it cannot yet, the reader stands where to go on.
+    /// Advances to the next stage. On incomplete input, leaves the reader where the scan must
+    /// resume.
     fn step(&mut self, reader: &mut Reader<'_>) -> Result<(), Stop> {
         *self = match self {
             Self::Type => match reader.byte()? {
@@ -150,7 +150,7 @@ fn read_header(kind: u8, reader: &mut Reader<'_>) -> Result<Stage, Fault> {
     Ok(Stage::Values(Skip::new(header.nodes), header.user_state))
 }
 
-/// The length of a user message on a stream.
+/// Reads the length of a user message on a stream.
 pub(super) fn read_user_header(reader: &mut Reader<'_>) -> Result<u64, Fault> {
     let mut len = 0;
     record!(reader: Fault, {

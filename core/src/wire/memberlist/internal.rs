@@ -1,8 +1,6 @@
-//! The payloads of the queries that Serf asks and answers itself (wire-protocol reference, sections
-//! 7.8, 7.9 and 8.6).
+//! The payloads of Serf's internal queries (wire-protocol reference, sections 7.8, 7.9 and 8.6).
 //!
-//! They travel inside queries, which pass through members of all kinds, and so look like this on
-//! every wire.
+//! Members forward query payloads unchanged, so both wire formats use this encoding.
 
 use alloc::vec::Vec;
 use core::fmt;

@@ -22,7 +22,7 @@ pub fn read_message(message: &[u8], origin: Origin) -> Result<Message<'_>, Messa
     read_message_from(&mut Reader::new(message), origin)
 }
 
-/// The same; the reader then stands behind it.
+/// Like [`read_message`], but leaves the reader after the message.
 #[inline]
 pub(super) fn read_message_from<'a>(
     reader: &mut Reader<'a>,
@@ -62,7 +62,7 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
             out.push(kind::USER);
             append_serf_message(out, m);
         }
-        // This wire has none.
+        // Native-only messages have no encoding in this format.
         Message::Digest(_)
         | Message::Direct(_)
         | Message::DirectAck(_)
@@ -77,13 +77,13 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
     }
 }
 
-const NOBODY: RawName<'static> = RawName::new(b"");
+const NO_NAME: RawName<'static> = RawName::new(b"");
 
 pub(super) fn read_ping<'a>(
     reader: &mut Reader<'a>,
     origin: Origin,
 ) -> Result<Ping<'a>, MessageError> {
-    let (mut seq, mut target, mut source_name) = (0, NOBODY, NOBODY);
+    let (mut seq, mut target, mut source_name) = (0, NO_NAME, NO_NAME);
     let (mut ip, mut port) = (&[][..], 0);
     record!(reader: MessageError, {
         b"SeqNo" => seq = reader.u32()?,
@@ -112,7 +112,7 @@ pub(super) fn append_ping(out: &mut Vec<u8>, ping: &Ping<'_>) {
     source.append(out);
 }
 
-/// Where an answer is to go. What is not known is left out.
+/// The reply address and name. Unknown parts are omitted.
 struct Source<'a> {
     ip: Option<IpAddr>,
     name: Option<RawName<'a>>,
@@ -123,7 +123,7 @@ impl<'a> Source<'a> {
     fn new(addr: SocketAddr, name: RawName<'a>) -> Self {
         Self {
             ip: (!addr.ip().is_unspecified()).then_some(addr.ip()),
-            name: (name != NOBODY).then_some(name),
+            name: (name != NO_NAME).then_some(name),
             port: (addr.port() != 0).then_some(addr.port()),
         }
     }
@@ -133,7 +133,7 @@ impl<'a> Source<'a> {
         fields.map(usize::from).iter().sum()
     }
 
-    /// The fields begin with `S`, and so come after all others.
+    /// The field names start with `S`, so they sort after all others.
     fn append(&self, out: &mut Vec<u8>) {
         if let Some(ip) = self.ip {
             append_text(out, b"SourceAddr");
@@ -154,7 +154,7 @@ fn read_indirect_ping<'a>(
     reader: &mut Reader<'a>,
     origin: Origin,
 ) -> Result<IndirectPing<'a>, MessageError> {
-    let (mut seq, mut target, mut source_name) = (0, NOBODY, NOBODY);
+    let (mut seq, mut target, mut source_name) = (0, NO_NAME, NO_NAME);
     let (mut target_ip, mut target_port, mut nack) = (&[][..], 0, false);
     let (mut ip, mut port) = (&[][..], 0);
     record!(reader: MessageError, {
@@ -221,7 +221,7 @@ fn read_nack(reader: &mut Reader<'_>) -> Result<Nack, MessageError> {
 }
 
 fn read_accusation<'a>(reader: &mut Reader<'a>) -> Result<Accusation<'a>, MessageError> {
-    let (mut incarnation, mut name, mut from) = (0, NOBODY, NOBODY);
+    let (mut incarnation, mut name, mut from) = (0, NO_NAME, NO_NAME);
     record!(reader: MessageError, {
         b"Incarnation" => incarnation = reader.u32()?,
         b"Node" => name = read_name(reader)?,
@@ -246,17 +246,16 @@ fn append_accusation(out: &mut Vec<u8>, kind: u8, accusation: &Accusation<'_>) {
 }
 
 fn read_alive<'a>(reader: &mut Reader<'a>, origin: Origin) -> Result<Alive<'a>, MessageError> {
-    match read_usual_alive(reader, origin) {
+    match read_canonical_alive(reader, origin) {
         Some(alive) => Ok(alive),
         None => read_any_alive(reader, origin),
     }
 }
 
-/// An announcement as every release writes it. Nearly all messages are, and like this they are read
-/// in a fraction of the time. `None`, with the reader where it was, if it is written in another way
-/// or wrong.
+/// The fast path for an alive message in the canonical encoding, which every release writes.
+/// Returns `None` without advancing the reader for any other encoding, or an invalid message.
 #[inline]
-fn read_usual_alive<'a>(reader: &mut Reader<'a>, origin: Origin) -> Option<Alive<'a>> {
+fn read_canonical_alive<'a>(reader: &mut Reader<'a>, origin: Origin) -> Option<Alive<'a>> {
     let mut ahead = *reader;
     ahead.literal(b"\x86\xa4Addr")?;
     let ip = ahead.bytes().ok()?;
@@ -282,7 +281,7 @@ fn read_usual_alive<'a>(reader: &mut Reader<'a>, origin: Origin) -> Option<Alive
 
 #[inline(never)]
 fn read_any_alive<'a>(reader: &mut Reader<'a>, origin: Origin) -> Result<Alive<'a>, MessageError> {
-    let (mut incarnation, mut name) = (0, NOBODY);
+    let (mut incarnation, mut name) = (0, NO_NAME);
     let (mut ip, mut port, mut meta, mut versions) = (&[][..], 0, &[][..], &[][..]);
     record!(reader: MessageError, {
         b"Incarnation" => incarnation = reader.u32()?,
@@ -319,7 +318,7 @@ fn append_alive(out: &mut Vec<u8>, alive: &Alive<'_>) {
     append_versions(out, alive.versions);
 }
 
-/// A member's announcement, from what is kept of it.
+/// Builds a member's alive message from its profile.
 pub(super) fn announcement(incarnation: u32, profile: &Profile) -> Alive<'_> {
     Alive {
         incarnation,

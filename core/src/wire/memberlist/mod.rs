@@ -85,13 +85,13 @@ pub use stream::{read_stream_message, write_stream_message};
 pub use sync::{SyncEntries, SyncWriter};
 pub use write::{MAX_WRITTEN_PARTS, PacketWriter};
 
-/// True if a packet or frame that begins with this byte, label and seal removed, is of this wire.
+/// Returns `true` if this byte starts an unlabelled, decrypted packet or frame of this format.
 #[must_use]
 pub const fn is_first_byte(byte: u8) -> bool {
     byte <= kind::ERROR
 }
 
-/// The types of messages.
+/// Memberlist's message types.
 mod kind {
     pub(super) const PING: u8 = 0;
     pub(super) const INDIRECT_PING: u8 = 1;
@@ -108,7 +108,7 @@ mod kind {
     pub(super) const ERROR: u8 = 13;
 }
 
-/// The types of Serf's messages.
+/// Serf's message types.
 mod serf_kind {
     pub(super) const LEAVE_INTENT: u8 = 0;
     pub(super) const JOIN_INTENT: u8 = 1;

@@ -1,4 +1,4 @@
-//! Reading datagrams: checksum, compression, compounds (wire-protocol reference, section 2).
+//! Datagram decoding: checksum, compression and compounds (wire-protocol reference, section 2).
 
 use alloc::vec::Vec;
 use core::mem;
@@ -89,7 +89,7 @@ const fn is_container(message: &[u8]) -> bool {
     matches!(message.first(), Some(&kind::COMPOUND | &kind::COMPRESS))
 }
 
-/// True if there are containers in the container that this is.
+/// Returns `true` if this container holds other containers.
 fn is_nested(content: &[u8]) -> Result<bool, PacketError> {
     Ok(match content.first() {
         Some(&kind::COMPRESS) => true,
@@ -98,7 +98,7 @@ fn is_nested(content: &[u8]) -> Result<bool, PacketError> {
     })
 }
 
-/// The messages of a packet, not decoded yet.
+/// The undecoded messages of a packet.
 #[derive(Debug, Clone)]
 enum Parts<'a> {
     One(Option<&'a [u8]>),
@@ -155,8 +155,8 @@ impl<'a> Iterator for Parts<'a> {
     }
 }
 
-/// Takes containers in containers apart, into the buffers of the unpacker. `depth` containers have
-/// been taken off already, and `inflated` bytes have been decompressed.
+/// Flattens nested containers into the unpacker's buffers. `depth` containers have already been
+/// unwrapped, and `inflated` bytes decompressed.
 #[cold]
 fn flatten(unpacker: &mut Unpacker, content: &[u8], depth: usize, inflated: usize) {
     unpacker.flat.clear();
@@ -170,7 +170,7 @@ fn flatten(unpacker: &mut Unpacker, content: &[u8], depth: usize, inflated: usiz
 
 struct Flattening<'u> {
     unpacker: &'u mut Unpacker,
-    /// How many bytes may still be decompressed.
+    /// The remaining decompression budget in bytes.
     budget: usize,
 }
 
@@ -215,7 +215,7 @@ impl Flattening<'_> {
                 self.add(&inflated, depth + 1);
             }
             Err(error) => {
-                // How much it took to find out is not known, so it counts as all there was.
+                // The work spent on the failed attempt is unknown, so charge the whole budget.
                 self.budget = 0;
                 self.note(error.into());
             }

@@ -26,7 +26,7 @@ pub fn read_serf_message(message: &[u8]) -> Result<SerfMessage<'_>, MessageError
     read_serf_message_from(&mut Reader::new(message))
 }
 
-/// The same; the reader then stands behind it.
+/// Like [`read_serf_message`], but leaves the reader after the message.
 pub(super) fn read_serf_message_from<'a>(
     reader: &mut Reader<'a>,
 ) -> Result<SerfMessage<'a>, MessageError> {
@@ -51,19 +51,19 @@ pub fn append_serf_message(out: &mut Vec<u8>, message: &SerfMessage<'_>) {
         SerfMessage::Query(m) => append_query(out, m),
         SerfMessage::QueryResponse(m) => append_query_response(out, m),
         SerfMessage::Relay(m) => append_relay(out, m),
-        // This wire has none.
+        // Native-only messages have no encoding in this format.
         SerfMessage::EventOffer(_) | SerfMessage::EventRequest(_) => {}
     }
 }
 
-const NOBODY: RawName<'static> = RawName::new(b"");
+const NO_NAME: RawName<'static> = RawName::new(b"");
 
 pub(super) fn read_ltime(reader: &mut Reader<'_>) -> Result<LamportTime, MessageError> {
     Ok(LamportTime::new(reader.u64()?))
 }
 
 fn read_leave_intent<'a>(reader: &mut Reader<'a>) -> Result<LeaveIntent<'a>, MessageError> {
-    let (mut ltime, mut node, mut prune) = (LamportTime::ZERO, NOBODY, false);
+    let (mut ltime, mut node, mut prune) = (LamportTime::ZERO, NO_NAME, false);
     record!(reader: MessageError, {
         b"LTime" => ltime = read_ltime(reader)?,
         b"Node" => node = read_name(reader)?,
@@ -84,7 +84,7 @@ fn append_leave_intent(out: &mut Vec<u8>, intent: &LeaveIntent<'_>) {
 }
 
 fn read_join_intent<'a>(reader: &mut Reader<'a>) -> Result<JoinIntent<'a>, MessageError> {
-    let (mut ltime, mut node) = (LamportTime::ZERO, NOBODY);
+    let (mut ltime, mut node) = (LamportTime::ZERO, NO_NAME);
     record!(reader: MessageError, {
         b"LTime" => ltime = read_ltime(reader)?,
         b"Node" => node = read_name(reader)?,
@@ -133,7 +133,7 @@ fn append_user_event(out: &mut Vec<u8>, event: &UserEvent<'_>) {
 
 fn read_query<'a>(reader: &mut Reader<'a>) -> Result<Query<'a>, MessageError> {
     let (mut ltime, mut id) = (LamportTime::ZERO, 0);
-    let (mut ip, mut port, mut source_name) = (&[][..], 0, NOBODY);
+    let (mut ip, mut port, mut source_name) = (&[][..], 0, NO_NAME);
     let (mut filters, mut flags, mut relay_factor) = (Filters::default(), 0, 0);
     let (mut timeout, mut name, mut payload) = (0, "", &[][..]);
     record!(reader: MessageError, {
@@ -187,7 +187,7 @@ fn append_query(out: &mut Vec<u8>, query: &Query<'_>) {
     append_text(out, b"SourceNode");
     append_text(out, query.source_name.as_bytes());
     append_text(out, b"Timeout");
-    // Peers have a signed number for it.
+    // Peers decode this field as a signed integer.
     append_uint(
         out,
         crate::time::nanos(query.timeout).min(i64::MAX.unsigned_abs()),
@@ -195,7 +195,7 @@ fn append_query(out: &mut Vec<u8>, query: &Query<'_>) {
 }
 
 fn read_query_response<'a>(reader: &mut Reader<'a>) -> Result<QueryResponse<'a>, MessageError> {
-    let (mut ltime, mut id, mut from) = (LamportTime::ZERO, 0, NOBODY);
+    let (mut ltime, mut id, mut from) = (LamportTime::ZERO, 0, NO_NAME);
     let (mut flags, mut payload) = (0, &[][..]);
     record!(reader: MessageError, {
         b"LTime" => ltime = read_ltime(reader)?,
@@ -229,12 +229,12 @@ fn append_query_response(out: &mut Vec<u8>, response: &QueryResponse<'_>) {
 }
 
 fn read_relay<'a>(reader: &mut Reader<'a>) -> Result<Relay<'a>, MessageError> {
-    let (mut ip, mut port, mut dest_name) = (&[][..], 0, NOBODY);
+    let (mut ip, mut port, mut dest_name) = (&[][..], 0, NO_NAME);
     record!(reader: MessageError, {
         b"DestAddr" => record!(reader: MessageError, {
             b"IP" => ip = reader.bytes()?,
             b"Port" => port = reader.u16()?,
-            // Of interest to nobody but the machine that knows the zone.
+            // An IPv6 zone is only meaningful on the host that wrote it.
             b"Zone" => reader.skip()?,
         })?,
         b"DestName" => dest_name = read_name(reader)?,

@@ -1,4 +1,4 @@
-//! What Serf adds to a state exchange (wire-protocol reference, section 7.4).
+//! The Serf layer's push/pull state (wire-protocol reference, section 7.4).
 
 use alloc::vec::Vec;
 
@@ -12,7 +12,7 @@ use crate::wire::msgpack::{
     Fault, Reader, append_array_len, append_bytes, append_map_len, append_text, append_uint, record,
 };
 
-/// Everything but the entries: type, keys, and lengths and clocks at their longest.
+/// The maximum size without entries: the type, keys, lengths and clocks.
 const OVERHEAD: usize = 2 + 62 + 3 * 9 + 3 * 5;
 
 /// Collects the Serf layer's push/pull state.
@@ -22,8 +22,8 @@ const OVERHEAD: usize = 2 + 62 + 3 * 9 + 3 * 5;
 #[derive(Debug)]
 pub struct StateWriter {
     clocks: Clocks,
-    /// How many bytes are left.
-    room: usize,
+    /// The remaining budget in bytes.
+    remaining: usize,
     times: Entries,
     left: Entries,
     events: Entries,
@@ -42,7 +42,7 @@ impl StateWriter {
     pub fn new(clocks: &Clocks, budget: usize) -> Self {
         Self {
             clocks: *clocks,
-            room: budget.saturating_sub(OVERHEAD),
+            remaining: budget.saturating_sub(OVERHEAD),
             times: Entries::default(),
             left: Entries::default(),
             events: Entries::default(),
@@ -59,12 +59,12 @@ impl StateWriter {
             append_text(&mut self.left.bytes, member.name.as_bytes());
         }
         let taken = self.times.bytes.len() - before.0 + self.left.bytes.len() - before.1;
-        if taken > self.room {
+        if taken > self.remaining {
             self.times.bytes.truncate(before.0);
             self.left.bytes.truncate(before.1);
             return false;
         }
-        self.room -= taken;
+        self.remaining -= taken;
         self.times.count += 1;
         self.left.count += usize::from(member.left);
         true
@@ -86,11 +86,11 @@ impl StateWriter {
         append_text(out, b"LTime");
         append_uint(out, event.ltime.get());
         let taken = out.len() - before;
-        if taken > self.room {
+        if taken > self.remaining {
             out.truncate(before);
             return false;
         }
-        self.room -= taken;
+        self.remaining -= taken;
         self.events.count += 1;
         true
     }
@@ -130,16 +130,16 @@ impl StateWriter {
 pub struct StateEntries<'a> {
     state: &'a [u8],
     clocks: Option<Clocks>,
-    /// Where the names of those who left begin in `state`, in the order of the names.
+    /// The offsets in `state` of the names of members that left, sorted by name.
     left: Vec<u32>,
     times: List<'a>,
     slots: List<'a>,
-    /// The events of the slot that is being read, and their time.
+    /// The events of the current slot, and their Lamport time.
     events: List<'a>,
     ltime: LamportTime,
 }
 
-/// Values that are still to be read.
+/// The unread values of a list.
 #[derive(Debug, Clone, Copy)]
 struct List<'a> {
     reader: Reader<'a>,
@@ -152,7 +152,7 @@ impl<'a> List<'a> {
         left: 0,
     };
 
-    /// Reads one more, if there is one more. After an error there are none.
+    /// Reads the next value, if any. An error ends the list.
     fn next<T>(
         &mut self,
         read: impl FnOnce(&mut Reader<'a>) -> Result<T, MessageError>,
@@ -195,7 +195,7 @@ impl<'a> StateEntries<'a> {
         Ok(Self {
             state,
             clocks: Some(clocks),
-            left: places(state, left, left_end),
+            left: name_offsets(state, left, left_end),
             times,
             slots,
             events: List::EMPTY,
@@ -205,7 +205,7 @@ impl<'a> StateEntries<'a> {
 
     fn has_left(&self, name: &[u8]) -> bool {
         self.left
-            .binary_search_by(|&place| text_at(self.state, place).cmp(name))
+            .binary_search_by(|&offset| text_at(self.state, offset).cmp(name))
             .is_ok()
     }
 
@@ -222,7 +222,7 @@ impl<'a> StateEntries<'a> {
     }
 }
 
-/// Steps over a list and gives it to be read later.
+/// Skips a list and returns it for decoding later.
 fn read_list<'a>(
     reader: &mut Reader<'a>,
     len: impl FnOnce(&mut Reader<'a>) -> Result<u64, Fault>,
@@ -232,24 +232,26 @@ fn read_list<'a>(
     Ok(List { reader, left })
 }
 
-/// Where the names in a list begin in `state`, in the order of the names. Empty ones are nobody's.
-/// The list ends at `end`.
-fn places(state: &[u8], mut names: List<'_>, end: usize) -> Vec<u32> {
-    let mut places = Vec::new();
+/// Returns the offsets in `state` of the non-empty names in a list that ends at `end`, sorted by
+/// name.
+fn name_offsets(state: &[u8], mut names: List<'_>, end: usize) -> Vec<u32> {
+    let mut name_offsets = Vec::new();
     loop {
-        let place = end - names.reader.rest().len();
-        match (names.next(read_name), u32::try_from(place)) {
-            (Some(Ok(name)), Ok(place)) if !name.as_bytes().is_empty() => places.push(place),
+        let offset = end - names.reader.rest().len();
+        match (names.next(read_name), u32::try_from(offset)) {
+            (Some(Ok(name)), Ok(offset)) if !name.as_bytes().is_empty() => {
+                name_offsets.push(offset)
+            }
             (Some(Ok(_)), _) => {}
             _ => break,
         }
     }
-    places.sort_unstable_by(|&a, &b| text_at(state, a).cmp(text_at(state, b)));
-    places
+    name_offsets.sort_unstable_by(|&a, &b| text_at(state, a).cmp(text_at(state, b)));
+    name_offsets
 }
 
-fn text_at(state: &[u8], place: u32) -> &[u8] {
-    Reader::new(&state[place as usize..])
+fn text_at(state: &[u8], offset: u32) -> &[u8] {
+    Reader::new(&state[offset as usize..])
         .text()
         .unwrap_or_default()
 }

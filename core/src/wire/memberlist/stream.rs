@@ -82,7 +82,7 @@ pub fn write_stream_message(
             append_text(buf, b"Error");
             append_text(buf, text.as_bytes());
         }
-        // This wire has none.
+        // Native-only messages have no encoding in this format.
         StreamMessage::Direct(_)
         | StreamMessage::BatchRequest(_)
         | StreamMessage::Batch(_)

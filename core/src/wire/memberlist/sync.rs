@@ -1,4 +1,4 @@
-//! State exchanges: push/pull (wire-protocol reference, section 4.2).
+//! Push/pull messages (wire-protocol reference, section 4.2).
 
 use alloc::vec::Vec;
 
@@ -14,7 +14,7 @@ use crate::wire::msgpack::{
     Fault, Reader, append_bool, append_bytes, append_map_len, append_text, append_uint, record,
 };
 
-/// What stands before the entries.
+/// The header that precedes the entries.
 #[derive(Debug, Default)]
 pub(super) struct Header {
     pub(super) nodes: u64,
@@ -23,7 +23,7 @@ pub(super) struct Header {
 }
 
 impl Header {
-    /// The most bytes that one has when written, its type included.
+    /// The maximum encoded length, including the type.
     const MAX_LEN: usize = 46;
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, Fault> {
@@ -48,8 +48,8 @@ impl Header {
     }
 }
 
-/// Reads what follows the type. This looks at every entry, as their versions decide about the
-/// whole; entries that cannot be read do not count.
+/// Reads the body after the type. Scans every entry, because the message's version range depends on
+/// all of them. Invalid entries are ignored.
 pub(super) fn read_sync<'a>(
     reader: &mut Reader<'a>,
     origin: Origin,
@@ -69,24 +69,24 @@ pub(super) fn read_sync<'a>(
     Ok(Sync {
         join: header.join,
         versions,
-        // Each takes a byte at least.
+        // Each entry takes at least one byte.
         count: u32::try_from(header.nodes).map_err(|_| MessageError::Malformed)?,
         entries,
         user_state,
     })
 }
 
-/// An entry that cannot be read.
+/// A failure to decode an entry.
 enum Failed {
-    /// The reader has stepped over it.
+    /// The entry was skipped.
     Entry(MessageError),
-    /// Nothing after it can be read either.
+    /// The remaining entries are unreadable too.
     Rest(Fault),
 }
 
 #[inline]
 fn read_entry<'a>(reader: &mut Reader<'a>, origin: Origin) -> Result<SyncEntry<'a>, Failed> {
-    if let Some(entry) = read_usual_fields(reader, origin) {
+    if let Some(entry) = read_canonical_fields(reader, origin) {
         return Ok(entry);
     }
     let start = *reader;
@@ -99,10 +99,10 @@ fn read_entry<'a>(reader: &mut Reader<'a>, origin: Origin) -> Result<SyncEntry<'
     })
 }
 
-/// An entry as every release writes it; see the announcement in a packet, of which this is another
-/// form. `None`, with the reader where it was, if it is written in another way or wrong.
+/// The fast path for an entry in the canonical encoding, which every release writes. Returns `None`
+/// without advancing the reader for any other encoding, or an invalid entry.
 #[inline]
-fn read_usual_fields<'a>(reader: &mut Reader<'a>, origin: Origin) -> Option<SyncEntry<'a>> {
+fn read_canonical_fields<'a>(reader: &mut Reader<'a>, origin: Origin) -> Option<SyncEntry<'a>> {
     let mut ahead = *reader;
     ahead.literal(b"\x87\xa4Addr")?;
     let ip = ahead.bytes().ok()?;
@@ -127,7 +127,7 @@ fn read_usual_fields<'a>(reader: &mut Reader<'a>, origin: Origin) -> Option<Sync
     *reader = ahead;
     Some(SyncEntry {
         state,
-        // Comes with the user state.
+        // The intent is in the user state.
         intent: Intent::NONE,
         alive,
     })
@@ -166,7 +166,7 @@ fn read_fields<'a>(reader: &mut Reader<'a>, origin: Origin) -> Result<SyncEntry<
     };
     Ok(SyncEntry {
         state,
-        // Comes with the user state.
+        // The intent is in the user state.
         intent: Intent::NONE,
         alive,
     })
@@ -190,7 +190,7 @@ fn append_entry(out: &mut Vec<u8>, state: SyncState, alive: &Alive<'_>) {
     append_versions(out, alive.versions);
 }
 
-/// Appends a push/pull whose entries are encoded already.
+/// Appends a push/pull whose entries are already encoded.
 pub(super) fn append_sync(out: &mut Vec<u8>, sync: &Sync<'_>) {
     let header = Header {
         nodes: sync.count.into(),
@@ -251,7 +251,7 @@ impl core::iter::FusedIterator for SyncEntries<'_> {}
 pub struct SyncWriter<'b> {
     buf: &'b mut Vec<u8>,
     start: usize,
-    /// The length that `buf` must not pass with an entry.
+    /// The maximum length of `buf` after adding an entry.
     limit: usize,
     join: bool,
     count: u32,
@@ -262,7 +262,7 @@ impl<'b> SyncWriter<'b> {
     /// not count against the budget.
     pub fn new(buf: &'b mut Vec<u8>, join: bool, budget: usize) -> Self {
         let start = buf.len();
-        // The length of the header is only known in the end.
+        // Reserve the maximum, because the header's length is only known at the end.
         buf.resize(start + Header::MAX_LEN, 0);
         Self {
             limit: start.saturating_add(budget),

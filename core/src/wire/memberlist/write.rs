@@ -1,4 +1,4 @@
-//! Writing datagrams.
+//! Datagram encoding.
 
 use alloc::vec::Vec;
 
@@ -13,7 +13,7 @@ use crate::secret;
 /// compound with more than 127.
 pub const MAX_WRITTEN_PARTS: usize = 127;
 
-/// Checksum with its type.
+/// The length of the checksum and its type byte.
 const CRC_HEADER: usize = 5;
 
 /// Appends a packet to the caller's buffer, allocating only to grow it. Call
@@ -23,7 +23,7 @@ const CRC_HEADER: usize = 5;
 pub struct PacketWriter<'b> {
     buf: &'b mut Vec<u8>,
     start: usize,
-    /// The length that `buf` must not pass, once there are headers.
+    /// The maximum length of `buf`, including headers.
     limit: usize,
     crc: bool,
     count: usize,
@@ -122,7 +122,7 @@ impl<'b> PacketWriter<'b> {
     }
 }
 
-/// A message on its own needs no header.
+/// A single message needs no compound header.
 const fn compound_header_len(count: usize) -> usize {
     if count > 1 { 2 + 2 * count } else { 0 }
 }
@@ -145,8 +145,8 @@ fn insert_compound_header(buf: &mut Vec<u8>, at: usize, lens: &[u16]) {
     }
 }
 
-/// A length that a message has at the least; one that does not fit is then seldom encoded in vain.
-/// Packets are filled with what fits at the end of a queue, so this is asked often.
+/// Returns a lower bound on the encoded length. Filling a packet tries many messages that do not
+/// fit, and this avoids encoding most of them.
 fn message_min_len(message: &Message<'_>) -> usize {
     match message {
         Message::Alive(m) => {

@@ -1,21 +1,21 @@
-//! Reading, with as many forms of each value as any release accepts.
+//! A decoder that accepts every encoding that any release accepts.
 
 use rmp::Marker;
 use serde::{Deserialize, Serialize};
 
-/// Why a value cannot be read.
+/// The reason why a value cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// The input ends too early, by at least so many bytes.
+    /// The input is truncated.
     Short {
-        /// How many more bytes there must be.
+        /// A lower bound on the number of missing bytes.
         missing: u64,
     },
-    /// A value of another type, or a number beyond what its field can hold.
+    /// The value has the wrong type, or is out of range for its field.
     Malformed,
 }
 
-/// A place in an input.
+/// A cursor over encoded input.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
@@ -26,12 +26,12 @@ impl<'a> Reader<'a> {
         Self { rest: input }
     }
 
-    /// What has not been read yet.
+    /// Returns the unread input.
     pub(crate) const fn rest(&self) -> &'a [u8] {
         self.rest
     }
 
-    /// The next `len` bytes as they are.
+    /// Consumes and returns the next `len` raw bytes.
     #[inline]
     pub(crate) fn take(&mut self, len: u64) -> Result<&'a [u8], Fault> {
         let split = usize::try_from(len)
@@ -55,19 +55,19 @@ impl<'a> Reader<'a> {
         Ok(*taken)
     }
 
-    /// Steps over these bytes if they come next.
+    /// Consumes `bytes` if the input starts with them.
     #[inline]
     pub(crate) fn literal(&mut self, bytes: &[u8]) -> Option<()> {
         self.rest = self.rest.strip_prefix(bytes)?;
         Some(())
     }
 
-    /// The next byte as it is.
+    /// Consumes and returns the next raw byte.
     pub(crate) fn byte(&mut self) -> Result<u8, Fault> {
         self.fixed().map(|[byte]| byte)
     }
 
-    /// True if the next value is nil.
+    /// Returns `true` if the next value is nil.
     pub(crate) const fn is_nil(&self) -> bool {
         matches!(self.rest.first(), Some(0xc0))
     }
@@ -93,7 +93,7 @@ impl<'a> Reader<'a> {
         self.fixed().map(u64::from_be_bytes)
     }
 
-    /// An integer that is not negative. (No field of any message has a use for negative ones.)
+    /// Reads a non-negative integer. No message has a field that can be negative.
     #[inline]
     pub(crate) fn u64(&mut self) -> Result<u64, Fault> {
         match self.marker()? {
@@ -103,7 +103,7 @@ impl<'a> Reader<'a> {
     }
 
     fn long_uint(&mut self, marker: Marker) -> Result<u64, Fault> {
-        // A signed form of n bits is an integer without sign if its highest bit is not set.
+        // A signed encoding is accepted if its sign bit is clear.
         let (value, highest) = match marker {
             Marker::Null => return Ok(0),
             Marker::U8 => return self.be8(),
@@ -145,7 +145,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A number with a fraction, in any form of number.
+    /// Reads any numeric encoding as a float.
     pub(crate) fn f64(&mut self) -> Result<f64, Fault> {
         let mut ahead = *self;
         match ahead.marker()? {
@@ -167,7 +167,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A text; whether it is UTF-8 is up to the caller.
+    /// Reads a string without validating UTF-8.
     #[inline]
     pub(crate) fn text(&mut self) -> Result<&'a [u8], Fault> {
         let marker = self.marker()?;
@@ -189,10 +189,10 @@ impl<'a> Reader<'a> {
         }))
     }
 
-    /// A byte string. Nil and no bytes are the same.
+    /// Reads a byte string. Nil is empty.
     ///
-    /// Some decoders take a list of integers, too. So does this one, as far as it can without a
-    /// copy: if none of them is above 127, the list's content is the byte string.
+    /// Like some of HashiCorp's decoders, this also accepts an array of integers, but only if all
+    /// are below 128. The array's contents are then the bytes, so no copy is needed.
     pub(crate) fn bytes(&mut self) -> Result<&'a [u8], Fault> {
         let marker = self.marker()?;
         if let Some(len) = self.text_len(marker)? {
@@ -211,7 +211,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// How many values there are in a list; they follow. A map is a list of its keys and values.
+    /// Reads an array header and returns its length. A map counts as an array of its keys and
+    /// values.
     pub(crate) fn array_len(&mut self) -> Result<u64, Fault> {
         match self.marker()? {
             Marker::Null => Ok(0),
@@ -222,7 +223,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// How many keys with values there are in a map; they follow.
+    /// Reads a map header and returns the number of pairs.
     pub(crate) fn map_len(&mut self) -> Result<u64, Fault> {
         match self.marker()? {
             Marker::Null => Ok(0),
@@ -239,21 +240,20 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Steps over a value of any type and depth.
+    /// Skips a value of any type and depth.
     pub(crate) fn skip(&mut self) -> Result<(), Fault> {
         Skip::new(1).advance(self)
     }
 
-    /// Steps over a value and gives it as it is.
+    /// Skips a value and returns its encoding.
     pub(crate) fn raw(&mut self) -> Result<&'a [u8], Fault> {
         let from = self.rest;
         self.skip()?;
         Ok(&from[..from.len() - self.rest.len()])
     }
 
-    /// Reads a record; see the macro of the same name. `names` are its fields in the order in
-    /// which a list has them. `field` is called with the reader before each value, and has to
-    /// read exactly that.
+    /// Reads a record; see the `record!` macro. `names` lists the fields in array order. `field` is
+    /// called for each value, and must consume exactly that value.
     #[inline]
     pub(crate) fn record<E: From<Fault>>(
         &mut self,
@@ -287,11 +287,11 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Stepping over values of any type and depth, which can pause where the input ends for now.
+/// A resumable skip over values of any type and depth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Skip {
-    /// How many values are still to be stepped over. Containers add what they contain. Each marker
-    /// adds less than 2^33 and takes a byte of the input, so this cannot overflow.
+    /// The number of values left to skip, including the contents of containers seen so far. Each
+    /// marker adds less than 2^33 and consumes a byte of input, so this cannot overflow.
     values: u64,
 }
 
@@ -300,11 +300,10 @@ impl Skip {
         Self { values }
     }
 
-    /// Goes on as far as possible. With [`Fault::Short`] the reader stands where to go on with more
-    /// input.
+    /// Skips as far as possible. After [`Fault::Short`], the reader is where the skip must resume.
     pub(crate) fn advance(&mut self, reader: &mut Reader<'_>) -> Result<(), Fault> {
         while self.values > 0 {
-            // Every value takes a byte at least.
+            // Every value takes at least one byte.
             let rest = reader.rest.len() as u64;
             if self.values > rest {
                 let missing = self.values - rest;
@@ -321,7 +320,7 @@ impl Skip {
 }
 
 impl Reader<'_> {
-    /// Steps over a value, but not over what it contains; gives how many values that is.
+    /// Skips a scalar or a container's header, and returns the number of contained values.
     #[inline]
     fn skip_one(&mut self) -> Result<u64, Fault> {
         let len = match self.marker()? {
@@ -335,7 +334,7 @@ impl Reader<'_> {
             Marker::Str8 | Marker::Bin8 => self.be8()?,
             Marker::Str16 | Marker::Bin16 => self.be16()?,
             Marker::Str32 | Marker::Bin32 => self.be32()?,
-            // Behind the length of an extension comes a byte with its type.
+            // An extension's length is followed by a type byte.
             Marker::FixExt1 => 2,
             Marker::FixExt2 => 3,
             Marker::FixExt4 => 5,

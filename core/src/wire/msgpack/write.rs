@@ -1,7 +1,7 @@
-//! Writing, in the forms of the older generation.
+//! An encoder for the older generation of the format.
 //!
-//! `rmp` could write most of it, but into a buffer type of its own, and shorter headers of texts
-//! than older peers understand.
+//! `rmp` is not used here, because it needs its own buffer type and writes `str8` headers, which
+//! older peers reject.
 
 use alloc::vec::Vec;
 
@@ -42,7 +42,7 @@ pub(crate) fn append_f64(out: &mut Vec<u8>, value: f64) {
     append(out, Marker::F64, value.to_be_bytes());
 }
 
-/// A text, which need not be UTF-8: never with a length of one byte.
+/// Appends a string, which need not be UTF-8. Never uses `str8`.
 #[inline]
 pub(crate) fn append_text(out: &mut Vec<u8>, text: &[u8]) {
     match u8::try_from(text.len()) {
@@ -55,7 +55,7 @@ pub(crate) fn append_text(out: &mut Vec<u8>, text: &[u8]) {
     out.extend_from_slice(text);
 }
 
-/// A byte string: like a text, and nil if it is empty.
+/// Appends a byte string as a string, or as nil if it is empty.
 #[inline]
 pub(crate) fn append_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     match bytes {
@@ -80,7 +80,7 @@ pub(crate) fn append_map_len(out: &mut Vec<u8>, len: usize) {
     }
 }
 
-/// What has 4 GiB or more is refused for its size afterwards, whatever it says here.
+/// Saturates, because a message of 4 GiB or more fails the size check anyway.
 fn len_u32(len: usize) -> u32 {
     u32::try_from(len).unwrap_or(u32::MAX)
 }

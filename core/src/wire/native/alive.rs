@@ -1,8 +1,8 @@
-//! Announcements, written and read by hand.
+//! A hand-written codec for alive messages.
 //!
-//! Nearly all messages of a node are announcements, thousands at a time in a state exchange. The
-//! bytes are those that serde and postcard would give and accept (a test compares them), in half
-//! the time: here a value is read in one place instead of being handed up piece by piece.
+//! They dominate a node's traffic, with thousands in one push/pull. The encoding is identical to
+//! postcard's, which a test verifies, but decoding in one place takes half the time of serde's
+//! layers.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -14,14 +14,14 @@ use crate::member::Versions;
 use crate::message::{Alive, RawName, SyncEntry, SyncState};
 use crate::serf::intent::Intent;
 
-/// What a member announces about itself in encoded form: an [`Alive`] without its incarnation.
+/// An encoded [`Alive`] without its incarnation.
 ///
-/// A node passes on the same announcements over and over, to others and in state exchanges. Kept
-/// like this, each of them is one copy.
+/// A node sends the same announcements repeatedly, in gossip and push/pull. Keeping them encoded
+/// makes each send a single copy.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Announcement {
     bytes: Box<[u8]>,
-    /// Where the metadata begins; it goes to the end.
+    /// The offset of the metadata, which extends to the end.
     meta: u16,
 }
 
@@ -32,12 +32,12 @@ impl Announcement {
         versions: Versions,
         meta: &[u8],
     ) -> Self {
-        // Nearly always the exact length: IPv4, and lengths of one byte.
+        // Exact in the common case of IPv4 and one-byte lengths.
         let mut bytes = Vec::with_capacity(15 + name.as_bytes().len() + meta.len());
         append_announced(&mut bytes, name, addr, versions, meta);
         Self {
             meta: u16::try_from(bytes.len() - meta.len())
-                .expect("what precedes it is a name of at most 255 bytes and little else"),
+                .expect("the offset is small, because a name has at most 255 bytes"),
             bytes: bytes.into_boxed_slice(),
         }
     }
@@ -46,8 +46,8 @@ impl Announcement {
         &self.bytes[usize::from(self.meta)..]
     }
 
-    /// Appends the kind of the message, the incarnation and the announcement, with their length in
-    /// front. False, with `out` as it was, if that takes `out` past `limit` bytes.
+    /// Appends the kind, the incarnation and the announcement, with a length prefix. Returns
+    /// `false` and leaves `out` unchanged if it would exceed `limit` bytes.
     #[inline]
     pub(super) fn append_sized(
         &self,
@@ -56,13 +56,13 @@ impl Announcement {
         kind: u8,
         incarnation: u32,
     ) -> bool {
-        // At the end of a packet this is asked of several that do not fit.
+        // Fail fast: a nearly full packet is offered several messages that do not fit.
         if limit.saturating_sub(out.len()) < 3 + self.bytes.len() {
             return false;
         }
         let len = u8::try_from(2 + self.bytes.len());
         match (len, u8::try_from(incarnation)) {
-            // Nearly always: all numbers take one byte.
+            // Fast path: every varint is one byte.
             (Ok(len @ 0..0x80), Ok(incarnation @ 0..0x80)) => {
                 out.extend_from_slice(&[len, kind, incarnation]);
                 out.extend_from_slice(&self.bytes);
@@ -76,8 +76,7 @@ impl Announcement {
         }
     }
 
-    /// Appends it as an entry of a state exchange; otherwise like
-    /// [`append_sized`](Self::append_sized).
+    /// Like [`append_sized`](Self::append_sized), but appends a push/pull entry.
     #[inline]
     pub(super) fn append_entry(
         &self,
@@ -94,7 +93,7 @@ impl Announcement {
         );
         let room = limit.saturating_sub(out.len());
         match numbers {
-            // Nearly always: all numbers take one byte.
+            // Fast path: every varint is one byte.
             (Ok(len @ 0..0x80), Ok(intent @ 0..0x80), Ok(incarnation @ 0..0x80)) => {
                 let fits = room > usize::from(len);
                 if fits {
@@ -112,9 +111,8 @@ impl Announcement {
         }
     }
 
-    /// If `bytes` begin with an entry that says nothing new, how long it is: that the member is alive,
-    /// just so announced, at no later incarnation and with no later intent than these. Not all such
-    /// entries are recognised.
+    /// Returns the length of the first entry in `bytes` if it is redundant: the member is alive,
+    /// with this announcement and no later incarnation or intent. May miss some redundant entries.
     #[inline]
     pub(super) fn known_entry(
         &self,
@@ -156,7 +154,7 @@ pub(super) fn read_alive(bytes: &[u8]) -> Option<Alive<'_>> {
     let (incarnation, bytes) = take_u32(bytes)?;
     let (name, bytes) = split_sized(bytes)?;
     let name = RawName::new(name);
-    // Nearly all announcements: one look at the length of all that is fixed.
+    // Fast path: one bounds check covers all fixed-size fields.
     if let [
         6,
         a,

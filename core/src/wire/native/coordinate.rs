@@ -58,7 +58,7 @@ impl fmt::Display for CoordinateError {
             Self::Malformed => f.write_str("a malformed coordinate"),
             Self::Invalid => write!(
                 f,
-                "a coordinate with a number that is not finite or beyond {} seconds",
+                "a coordinate with a component that is not finite or exceeds {} seconds",
                 Coordinate::LIMIT
             ),
         }
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_coordinate_is_refused_with_the_reason() {
+    fn invalid_coordinates_are_rejected_with_the_reason() {
         let origin = written(&Coordinate::ORIGIN);
         assert_eq!(read_coordinate(b""), Err(CoordinateError::Absent));
         assert_eq!(read_coordinate(b"\x02"), Err(CoordinateError::Version(2)));
@@ -131,7 +131,7 @@ mod tests {
         }
 
         #[test]
-        fn what_is_read_writes_the_same_bytes(numbers in prop::array::uniform11(-100f32..100.0)) {
+        fn a_decoded_coordinate_encodes_to_the_same_bytes(numbers in prop::array::uniform11(-100f32..100.0)) {
             let mut payload = alloc::vec![VERSION];
             payload.extend(numbers.iter().flat_map(|x| x.to_le_bytes()));
             match read_coordinate(&payload) {

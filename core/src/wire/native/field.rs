@@ -1,9 +1,8 @@
-//! How single fields are encoded where serde's own way would be long or slow.
+//! Field encodings that are shorter or faster than serde's defaults.
 
 use serde::Serializer;
 
-/// A byte string in one piece. (serde on its own writes it as a sequence, byte by byte, which
-/// looks the same on the wire.)
+/// Serialises a byte string with one copy. Serde's default writes the same bytes one at a time.
 #[inline]
 pub(crate) fn bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
@@ -11,9 +10,8 @@ pub(crate) fn bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok,
 
 /// A socket address as the bytes of the IP, then the port in little-endian order.
 ///
-/// An IPv4-mapped IPv6 address keeps its 16 bytes, as peers of the reference system compare
-/// addresses by their bytes. Flow information and scope of IPv6 mean something on one machine
-/// only, and are left out.
+/// An IPv4-mapped IPv6 address keeps its 16 bytes, because HashiCorp Serf compares addresses
+/// bytewise. The IPv6 flow information and scope are host-local, and are omitted.
 pub(crate) mod addr {
     use core::net::{IpAddr, SocketAddr};
 
@@ -36,7 +34,7 @@ pub(crate) mod addr {
         from_bytes(bytes).ok_or_else(|| D::Error::custom("an address has 6 or 18 bytes"))
     }
 
-    /// Hands on the bytes of an address.
+    /// Calls `f` with the encoded address.
     #[inline]
     pub(crate) fn with_bytes<R>(addr: &SocketAddr, f: impl FnOnce(&[u8]) -> R) -> R {
         let [low, high] = addr.port().to_le_bytes();
@@ -54,7 +52,7 @@ pub(crate) mod addr {
         }
     }
 
-    /// The address that these bytes are, if they are one.
+    /// Decodes an address, or returns `None` if the length is invalid.
     #[inline]
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<SocketAddr> {
         let (ip, port) = bytes.split_last_chunk()?;
@@ -67,7 +65,7 @@ pub(crate) mod addr {
     }
 }
 
-/// A duration as its nanoseconds; longer than 584 years is 584 years.
+/// A duration in nanoseconds, saturating at 584 years.
 pub(crate) mod nanos {
     use core::time::Duration;
 
@@ -90,7 +88,7 @@ pub(crate) mod nanos {
     }
 }
 
-/// The filters of a query, in the native form whatever they came in.
+/// A query's filters, transcoded to the native encoding if necessary.
 pub(crate) mod filters {
     use alloc::vec::Vec;
 

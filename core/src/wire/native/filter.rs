@@ -10,8 +10,8 @@ use crate::message::{self, Filter, Filters, RawName};
 mod kind {
     pub(super) const NODES: u8 = 0;
     pub(super) const TAG: u8 = 1;
-    /// Nobody knows this kind, so nobody passes: what becomes of filters that cannot be read.
-    pub(super) const NOBODY: u8 = 0xff;
+    /// An unassigned kind, which matches no member. It replaces filters that cannot be decoded.
+    pub(super) const MATCH_NONE: u8 = 0xff;
 }
 
 /// Appends a filter that matches members by name.
@@ -28,14 +28,14 @@ fn append_names<'n>(out: &mut Vec<u8>, names: impl Iterator<Item = RawName<'n>>)
     });
 }
 
-/// Appends filters that came in any form.
+/// Appends filters, transcoding them if necessary.
 pub(super) fn append_filters(out: &mut Vec<u8>, filters: Filters<'_>) {
     for filter in filters.iter() {
         match filter {
             Some(Filter::Nodes(names)) => append_names(out, names),
             Some(Filter::Tag { key, pattern }) => append_tag_filter(out, key, pattern),
             None => {
-                append_sized(out, usize::MAX, |out| out.push(kind::NOBODY));
+                append_sized(out, usize::MAX, |out| out.push(kind::MATCH_NONE));
             }
         }
     }

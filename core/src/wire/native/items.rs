@@ -1,4 +1,4 @@
-//! Lists of values, each with its length in front.
+//! Lists of length-prefixed values.
 
 use alloc::vec::Vec;
 use core::marker::PhantomData;

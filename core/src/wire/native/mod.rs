@@ -139,8 +139,8 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The first byte of every packet and of every frame on a stream.
 pub const FIRST_BYTE: u8 = MAGIC | VERSION;
 
-/// The upper half of the first byte, in all versions of this wire. memberlist's bytes are 0 to 13
-/// and 244; this one is neither ASCII nor the start of a text in UTF-8 either.
+/// The upper half of the first byte in every version. It differs from memberlist's first bytes (0
+/// to 13, and 244), and cannot start ASCII or UTF-8 text.
 const MAGIC: u8 = 0xb0;
 
 /// The version of the format: 0 to 15.
@@ -155,8 +155,7 @@ pub const fn is_first_byte(byte: u8) -> bool {
     byte & 0xf0 == MAGIC
 }
 
-/// The kinds of messages. Packets and streams share the numbers, so that a kind means the same
-/// everywhere.
+/// Message kinds. Packets and streams share one numbering.
 mod kind {
     pub(super) const PING: u8 = 1;
     pub(super) const INDIRECT_PING: u8 = 2;
@@ -197,16 +196,16 @@ fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_LEN] {
     [a, b, c, d]
 }
 
-/// Why a first byte is not ours.
-enum Strange {
+/// The reason why a first byte is rejected.
+enum FirstByteError {
     Foreign,
     Version(u8),
 }
 
-fn check_first_byte(byte: u8) -> Result<(), Strange> {
+fn check_first_byte(byte: u8) -> Result<(), FirstByteError> {
     match byte {
         FIRST_BYTE => Ok(()),
-        _ if is_first_byte(byte) => Err(Strange::Version(byte & 0x0f)),
-        _ => Err(Strange::Foreign),
+        _ if is_first_byte(byte) => Err(FirstByteError::Version(byte & 0x0f)),
+        _ => Err(FirstByteError::Foreign),
     }
 }

@@ -1,4 +1,4 @@
-//! Datagrams: several messages behind one checksum.
+//! Datagrams: a checksum followed by messages.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -11,7 +11,7 @@ use super::probe::{
 };
 use super::serf::{append_serf, read_serf};
 use super::sized::{append, begin_sized, end_sized, split_sized, take};
-use super::{CHECKSUM_LEN, FIRST_BYTE, Strange, check_first_byte, checksum, kind};
+use super::{CHECKSUM_LEN, FIRST_BYTE, FirstByteError, check_first_byte, checksum, kind};
 use crate::message::Message;
 
 pub(super) const HEADER_LEN: usize = 1 + CHECKSUM_LEN;
@@ -24,7 +24,7 @@ pub(super) const HEADER_LEN: usize = 1 + CHECKSUM_LEN;
 pub struct PacketWriter<'b> {
     buf: &'b mut Vec<u8>,
     start: usize,
-    /// The length that `buf` must not pass.
+    /// The maximum length of `buf`.
     limit: usize,
 }
 
@@ -41,9 +41,9 @@ impl<'b> PacketWriter<'b> {
         }
     }
 
-    /// Adds a message. If it does not fit in what is left of the budget, leaves the packet as it
-    /// is and returns false; a shorter message may still fit.
-    // Always inlined: of a known kind, a message takes half as long.
+    /// Adds a message. Returns `false` and changes nothing if it exceeds the remaining budget. A
+    /// shorter message may still fit.
+    // Inlining halves the cost when the caller knows the kind.
     #[must_use = "false means that the message is not in the packet"]
     #[inline(always)]
     pub fn push(&mut self, message: &Message<'_>) -> bool {
@@ -55,7 +55,7 @@ impl<'b> PacketWriter<'b> {
         end_sized(self.buf, self.limit, start)
     }
 
-    /// Adds a [`Message::Alive`] whose fields are encoded already, as [`push`](Self::push) would.
+    /// Like [`push`](Self::push), for a [`Message::Alive`] whose fields are already encoded.
     #[must_use = "false means that the message is not in the packet"]
     pub(crate) fn push_alive(&mut self, incarnation: u32, announced: &Announcement) -> bool {
         announced.append_sized(self.buf, self.limit, kind::ALIVE, incarnation)
@@ -124,17 +124,17 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
     }
 }
 
-/// A message that is not worth its code at each place that writes one.
+/// Encodes an infrequent message out of line, to keep callers small.
 #[inline(never)]
 fn append_rare<T: Serialize>(out: &mut Vec<u8>, message: &T) {
     append(out, message);
 }
 
-/// A length that a message has at the least; one that does not fit is then seldom encoded in vain.
-/// Packets are filled with what fits at the end of a queue, so this is asked often.
+/// Returns a lower bound on the encoded length. Filling a packet tries many messages that do not
+/// fit, and this avoids encoding most of them.
 #[inline(always)]
 fn message_min_len(message: &Message<'_>) -> usize {
-    // Length, kind, and one byte for each number and for the length of each string.
+    // The length, the kind, and one byte per integer and string length.
     match message {
         Message::Alive(m) => {
             let addr = if m.addr.is_ipv4() { 6 } else { 18 };
@@ -188,11 +188,11 @@ impl fmt::Display for PacketError {
 
 impl core::error::Error for PacketError {}
 
-impl From<Strange> for PacketError {
-    fn from(strange: Strange) -> Self {
-        match strange {
-            Strange::Foreign => Self::Foreign,
-            Strange::Version(version) => Self::Version(version),
+impl From<FirstByteError> for PacketError {
+    fn from(error: FirstByteError) -> Self {
+        match error {
+            FirstByteError::Foreign => Self::Foreign,
+            FirstByteError::Version(version) => Self::Version(version),
         }
     }
 }
@@ -225,8 +225,8 @@ impl<'a> Messages<'a> {
 impl<'a> Iterator for Messages<'a> {
     type Item = Result<Message<'a>, MessageError>;
 
-    // Always inlined, so that a message is used where it is made: copying it out through an
-    // option and a result took as long as decoding it.
+    // Inlined, because returning a message through `Option<Result<_>>` costs as much as decoding
+    // it.
     #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         match self.next_encoded()? {
@@ -253,7 +253,7 @@ pub fn read_message(message: &[u8]) -> Result<Message<'_>, MessageError> {
     .ok_or(MessageError::Malformed)
 }
 
-/// Everything but announcements, pings and acks.
+/// Decodes the kinds that have no fast path.
 #[inline(never)]
 fn read_other(message: &[u8]) -> Result<Message<'_>, MessageError> {
     let (&kind, fields) = message.split_first().ok_or(MessageError::Malformed)?;

@@ -1,7 +1,7 @@
-//! Pings, acks and accusations, written and read by hand.
+//! Hand-written codecs for pings, acks, and suspect and dead messages.
 //!
-//! They are all that a cluster at rest says, and most of what one in trouble does. As with
-//! [announcements](super::alive) the bytes are those that serde and postcard would give and accept, which a test compares.
+//! They are all the traffic of an idle cluster, and most of it during failures. As for [alive
+//! messages](super::alive), the encoding is identical to postcard's, which a test verifies.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;

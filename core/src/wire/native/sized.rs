@@ -1,4 +1,4 @@
-//! Values with a length in front, so that a reader can step over what it does not know.
+//! Length-prefixed values, which let a decoder skip unknown data.
 
 use alloc::vec::Vec;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::secret;
 
-/// Where postcard writes: the end of a buffer.
+/// A postcard output that appends to a buffer.
 struct Tail<'a>(&'a mut Vec<u8>);
 
 impl Flavor for Tail<'_> {
@@ -16,7 +16,7 @@ impl Flavor for Tail<'_> {
     #[inline]
     fn try_extend(&mut self, data: &[u8]) -> postcard::Result<()> {
         match data {
-            // Most numbers and lengths; much faster than a copy of unknown length.
+            // Most integers and lengths are one byte, and a push is much faster than a copy.
             [byte] => self.0.push(*byte),
             _ => self.0.extend_from_slice(data),
         }
@@ -42,7 +42,7 @@ pub(super) fn append<T: Serialize>(out: &mut Vec<u8>, value: &T) {
         .expect("the flavor never fails, and messages have no sequence of unknown length");
 }
 
-/// Appends a number, as [`append`] would, by one store of all its bytes.
+/// Like [`append`] for a `u32`, but with a single store.
 #[inline(always)]
 pub(super) fn append_u32(out: &mut Vec<u8>, value: u32) {
     let digits = (0..5).fold(0, |word, nth| {
@@ -54,7 +54,7 @@ pub(super) fn append_u32(out: &mut Vec<u8>, value: u32) {
     out.truncate(out.len() - 7 + more as usize);
 }
 
-/// Appends a byte string with its length in front.
+/// Appends a length-prefixed byte string.
 #[inline(always)]
 pub(super) fn append_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     match u8::try_from(bytes.len()) {
@@ -64,8 +64,8 @@ pub(super) fn append_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-/// Appends what `write` appends with its length in front. False, with `out` as it was, if that
-/// takes `out` past `limit` bytes.
+/// Appends the output of `write` with a length prefix. Returns `false` and leaves `out` unchanged
+/// if it would exceed `limit` bytes.
 #[inline]
 pub(super) fn append_sized(
     out: &mut Vec<u8>,
@@ -77,16 +77,15 @@ pub(super) fn append_sized(
     end_sized(out, limit, start)
 }
 
-/// Leaves room for a length; answers where.
+/// Reserves space for a length prefix and returns its offset.
 #[inline(always)]
 pub(super) fn begin_sized(out: &mut Vec<u8>) -> usize {
-    // Nearly all values are shorter than 128 bytes, so that their length takes one byte.
+    // One byte suffices for nearly all values, which are shorter than 128 bytes.
     out.push(0);
     out.len() - 1
 }
 
-/// Puts the length of what has been appended since into the room at `start`; otherwise as
-/// [`append_sized`].
+/// Fills in the length prefix at `start`. Enforces `limit` like [`append_sized`].
 #[inline(always)]
 pub(super) fn end_sized(out: &mut Vec<u8>, limit: usize, start: usize) -> bool {
     match u8::try_from(out.len() - start - 1) {
@@ -100,7 +99,7 @@ pub(super) fn end_sized(out: &mut Vec<u8>, limit: usize, start: usize) -> bool {
     fits
 }
 
-/// Replaces the one byte at `start` by the length of what follows it.
+/// Replaces the one-byte placeholder at `start` with the length of the following bytes.
 #[cold]
 fn lengthen(out: &mut Vec<u8>, start: usize) {
     let len = out.len() - start - 1;
@@ -109,13 +108,13 @@ fn lengthen(out: &mut Vec<u8>, start: usize) {
     out.splice(start..=start, prefix.iter().copied());
 }
 
-/// Reads a value at the start of `bytes`; also gives the bytes after it.
+/// Decodes a value from the start of `bytes`, and returns it with the remainder.
 #[inline]
 pub(super) fn take<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Option<(T, &'a [u8])> {
     postcard::take_from_bytes(bytes).ok()
 }
 
-/// Reads a number at the start of `bytes`, as [`take`] would; most have one byte.
+/// Like [`take`] for a `u32`, optimised for one-byte values.
 #[inline(always)]
 pub(super) fn take_u32(bytes: &[u8]) -> Option<(u32, &[u8])> {
     match bytes.split_first()? {
@@ -129,8 +128,7 @@ fn take_rare_u32(bytes: &[u8]) -> Option<(u32, &[u8])> {
     take_long_u32(bytes)
 }
 
-/// Reads a number at the start of `bytes`, as [`take`] would, by one load of all the bytes that it
-/// can have, if they are there.
+/// Like [`take`] for a `u32`, with a single load if enough input remains.
 #[inline(always)]
 pub(super) fn take_long_u32(bytes: &[u8]) -> Option<(u32, &[u8])> {
     let mut longest = [0x80; 8];
@@ -145,14 +143,14 @@ pub(super) fn take_long_u32(bytes: &[u8]) -> Option<(u32, &[u8])> {
     }
     let last = ends.trailing_zeros() / 8;
     let digits = word & ((1 << (8 * last + 7)) - 1);
-    // Twice two neighbours become one, then the fifth is put on top.
+    // Pack the 7-bit groups: adjacent pairs first, then both pairs and the fifth group.
     let pairs = (digits & 0x7f_007f_007f) | (digits & 0x7f00_7f00) >> 1;
     let value = (pairs & 0x3fff) | (pairs & 0x3fff_0000) >> 2 | (pairs & 0x7f_0000_0000) >> 4;
     Some((u32::try_from(value).ok()?, &bytes[last as usize + 1..]))
 }
 
-/// Splits off what stands behind a length. `None` if the length cannot be read or runs past the
-/// end.
+/// Splits off a length-prefixed value. Returns `None` if the length is invalid or exceeds the
+/// input.
 #[inline(always)]
 pub(super) fn split_sized(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = take_u32(bytes)?;

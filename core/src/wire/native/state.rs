@@ -1,7 +1,7 @@
-//! What Serf adds to a state exchange: clocks, times of members, recent events.
+//! The Serf layer's push/pull state: clocks, members' Lamport times and recent events.
 //!
-//! A sequence of entries like the messages of a packet, so that a reader steps over what it does
-//! not know, and a writer stops where its budget ends.
+//! Entries are length-prefixed like the messages in a packet, so a reader can skip unknown ones and
+//! a writer can stop at its budget.
 
 use alloc::vec::Vec;
 
@@ -24,7 +24,7 @@ mod kind {
 #[derive(Debug)]
 pub struct StateWriter<'b> {
     buf: &'b mut Vec<u8>,
-    /// The length that `buf` must not pass with an entry.
+    /// The maximum length of `buf` after adding an entry.
     limit: usize,
 }
 

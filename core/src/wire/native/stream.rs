@@ -1,4 +1,4 @@
-//! Streams: one message per frame, its length known in advance.
+//! Streams: one message per length-prefixed frame.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -9,7 +9,7 @@ use super::alive::{Announcement, append_entry, read_entry};
 use super::packet::MessageError;
 use super::serf::{append_serf, read_serf};
 use super::sized::{append, append_bytes, append_sized, split_sized, take};
-use super::{CHECKSUM_LEN, FIRST_BYTE, Strange, check_first_byte, checksum, kind};
+use super::{CHECKSUM_LEN, FIRST_BYTE, FirstByteError, check_first_byte, checksum, kind};
 use crate::member::VersionRange;
 use crate::message::{StreamMessage, Sync, SyncEntry, SyncState};
 use crate::serf::intent::Intent;
@@ -17,8 +17,8 @@ use crate::serf::intent::Intent;
 const LEN_LEN: usize = 4;
 const HEADER_LEN: usize = 1 + LEN_LEN + CHECKSUM_LEN;
 
-/// No frame that we write passes this. It is the highest value that
-/// [`max_stream_message`](crate::Config::max_stream_message) may have.
+/// The maximum size of a written frame, and the upper bound of
+/// [`max_stream_message`](crate::Config::max_stream_message).
 const MAX_FRAME: usize = 1 << 30;
 
 /// Whether a frame has been received completely.
@@ -117,13 +117,13 @@ pub fn write_stream_message(buf: &mut Vec<u8>, message: &StreamMessage<'_>) -> u
     end_frame(buf, start)
 }
 
-/// A list that takes all of a frame.
+/// Appends a list as the whole body of a frame.
 fn append_list(buf: &mut Vec<u8>, kind: u8, list: &[u8]) {
     buf.push(kind);
     buf.extend_from_slice(list);
 }
 
-/// Leaves room for the header.
+/// Reserves space for the header.
 fn begin_frame(buf: &mut Vec<u8>) -> usize {
     let start = buf.len();
     buf.extend_from_slice(&[0; HEADER_LEN]);
@@ -140,11 +140,11 @@ fn end_frame(buf: &mut [u8], start: usize) -> usize {
 }
 
 fn size(len: usize) -> u32 {
-    u32::try_from(len).expect("what a node sends is bounded by its member table and queues")
+    u32::try_from(len).expect("the member table and queues bound the frame size")
 }
 
-/// What stands before the entries. Both numbers have a fixed size, as they are only known after
-/// the entries have been written.
+/// The header that precedes the entries. Both integers have a fixed size, because they are filled
+/// in after the entries are written.
 #[derive(Serialize, Deserialize)]
 struct SyncHeader {
     join: bool,
@@ -155,7 +155,7 @@ struct SyncHeader {
     entries_len: u32,
 }
 
-/// Its encoded length; after the kind.
+/// The encoded length of a [`SyncHeader`], excluding the kind.
 const SYNC_HEADER_LEN: usize = 17;
 
 fn read_sync(fields: &[u8]) -> Option<Sync<'_>> {
@@ -178,7 +178,7 @@ fn read_sync(fields: &[u8]) -> Option<Sync<'_>> {
 pub struct SyncWriter<'b> {
     buf: &'b mut Vec<u8>,
     start: usize,
-    /// The length that `buf` must not pass with an entry.
+    /// The maximum length of `buf` after adding an entry.
     limit: usize,
     join: bool,
     versions: VersionRange,
@@ -210,7 +210,7 @@ impl<'b> SyncWriter<'b> {
         done
     }
 
-    /// Adds a member whose announcement is encoded already, as [`push`](Self::push) would.
+    /// Like [`push`](Self::push), for a member whose announcement is already encoded.
     #[must_use = "false means that the entry is not in the frame"]
     pub(crate) fn push_encoded(
         &mut self,
@@ -258,9 +258,8 @@ impl<'a> SyncEntries<'a> {
         Self { rest: sync.entries }
     }
 
-    /// Steps over the next entry if it says nothing but what is known, as nearly all do: that the
-    /// member is alive, just so announced, at no later incarnation and with no later intent than
-    /// these. Not all such entries are recognised.
+    /// Skips the next entry if it is redundant, as nearly all are: the member is alive, with this
+    /// announcement and no later incarnation or intent. May miss some redundant entries.
     #[inline]
     pub(crate) fn skip_known(
         &mut self,
@@ -326,7 +325,7 @@ impl fmt::Display for StreamError {
             Self::Foreign => f.write_str("a stream of another protocol"),
             Self::Version(version) => write!(f, "a stream of unknown version {version}"),
             Self::TooLarge { len, cap } => {
-                write!(f, "a message of {len} bytes, at most {cap} are accepted")
+                write!(f, "a message of {len} bytes exceeds the limit of {cap}")
             }
             Self::Corrupt => f.write_str("a damaged message"),
             Self::Unknown { kind } => write!(f, "a message of unknown kind {kind}"),
@@ -337,11 +336,11 @@ impl fmt::Display for StreamError {
 
 impl core::error::Error for StreamError {}
 
-impl From<Strange> for StreamError {
-    fn from(strange: Strange) -> Self {
-        match strange {
-            Strange::Foreign => Self::Foreign,
-            Strange::Version(version) => Self::Version(version),
+impl From<FirstByteError> for StreamError {
+    fn from(error: FirstByteError) -> Self {
+        match error {
+            FirstByteError::Foreign => Self::Foreign,
+            FirstByteError::Version(version) => Self::Version(version),
         }
     }
 }

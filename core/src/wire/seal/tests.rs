@@ -69,7 +69,7 @@ fn the_label_is_sealed_too() {
 }
 
 #[test]
-fn what_is_no_envelope_is_refused_with_the_reason() {
+fn invalid_envelopes_are_rejected_with_the_reason() {
     let sealer = sealer(&[key(1, 16)]);
     let none = Label::none();
     let open = |bytes: &[u8]| {
@@ -85,7 +85,7 @@ fn what_is_no_envelope_is_refused_with_the_reason() {
 }
 
 #[test]
-fn a_frame_is_refused_as_soon_as_its_header_says_so() {
+fn an_invalid_frame_header_is_rejected_immediately() {
     assert_eq!(frame(b"", 100), Ok(Frame::Partial));
     assert_eq!(frame(b"\x0a\0\0\0", 100), Ok(Frame::Partial));
     assert_eq!(frame(b"\x0a\0\0\0\x40", 100), Ok(Frame::Partial));
@@ -104,7 +104,7 @@ fn a_frame_is_refused_as_soon_as_its_header_says_so() {
 
 #[test]
 fn padding_is_checked() {
-    // Sealed by the key, and yet not as it should be.
+    // Authentic messages with invalid padding.
     let sealer = sealer(&[key(1, 16)]);
     for (padded, expected) in [
         (&[&[7; 15][..], &[1]].concat()[..], Ok(15)),
@@ -144,7 +144,7 @@ fn a_sealer_is_not_printed() {
 
 proptest! {
     #[test]
-    fn what_is_sealed_opens(
+    fn encryption_round_trips(
         plain in vec_of(any::<u8>(), 0..300),
         before in vec_of(any::<u8>(), 0..20),
         size in 0..3_usize,
@@ -171,7 +171,7 @@ proptest! {
     }
 
     #[test]
-    fn any_change_is_seen(
+    fn any_modification_is_detected(
         plain in vec_of(any::<u8>(), 0..100),
         at: prop::sample::Index,
         bit in 0..8_u8,

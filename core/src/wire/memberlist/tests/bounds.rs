@@ -1,4 +1,4 @@
-//! What comes in is refused for a reason that can be counted, within the memory that is stated.
+//! Invalid input is rejected with a specific error, within the documented memory limits.
 
 use alloc::format;
 
@@ -49,7 +49,7 @@ fn a_packet_is_refused_as_a_whole_with_the_reason() {
             b"\x09\x82\xa4Algo\x00\xa3Buf\xc6\xff\xff\xff\xff",
             inflate(InflateError::Malformed),
         ),
-        // Nothing but an end.
+        // Only an LZW end code.
         (
             b"\x09\x82\xa4Algo\x00\xa3Buf\xa2\x01\x01",
             inflate(InflateError::Empty),
@@ -58,7 +58,7 @@ fn a_packet_is_refused_as_a_whole_with_the_reason() {
     ] {
         assert_eq!(refused(packet), expected, "{packet:?}");
     }
-    // An empty packet with a checksum that matches.
+    // An empty packet with a valid checksum.
     assert_eq!(refused(b"\x0c\0\0\0\0"), PacketError::Empty);
 }
 
@@ -124,9 +124,9 @@ fn a_message_is_refused_with_the_reason() {
 }
 
 #[test]
-fn every_message_cut_short_is_refused() {
+fn every_truncated_message_is_rejected() {
     for message in every_message() {
-        // What is relayed goes to the end, whatever that is.
+        // The relayed message extends to the end of the input, so it can have any length.
         let relayed = match message {
             Message::Serf(SerfMessage::Relay(relay)) => relay.message.len(),
             _ => 0,
@@ -145,17 +145,17 @@ fn every_message_cut_short_is_refused() {
 }
 
 #[test]
-fn what_is_around_a_bad_part_is_read() {
+fn parts_around_an_invalid_part_are_decoded() {
     let nack = nack();
     let bad = compound(&[&nack, b"", b"\x42", &nack]);
     let unknown = Err(MessageError::Unknown { kind: 0x42 });
     let (ok, empty) = (Ok(nack.clone()), Err(MessageError::Empty));
     assert_eq!(items(&bad), [ok.clone(), empty, unknown, ok.clone()]);
-    // A part that runs past the end takes those after it with it.
+    // A truncated part also invalidates the parts after it.
     let cut = &compound(&[&nack, &nack, &nack])[..];
     let short = &cut[..cut.len() - nack.len() - 1];
     assert_eq!(items(short), [ok.clone(), Err(MessageError::Truncated)]);
-    // Bytes after the last part are nobody's.
+    // Bytes after the last part are an error.
     let long = [cut, b"rest"].concat();
     let trailing = Err(MessageError::Trailing { len: 4 });
     assert_eq!(items(&long), [ok.clone(), ok.clone(), ok, trailing]);
@@ -163,7 +163,7 @@ fn what_is_around_a_bad_part_is_read() {
 }
 
 #[test]
-fn bytes_behind_a_message_are_ignored_and_counted() {
+fn trailing_bytes_are_ignored_and_counted() {
     let nack = nack();
     let more = [&nack[..], b"more"].concat();
     let broken = [&nack[..3], b"more"].concat();
@@ -185,7 +185,7 @@ fn bytes_behind_a_message_are_ignored_and_counted() {
         );
         assert_eq!(messages.trailed(), trailed);
     }
-    // What is relayed is all the rest, whatever that is.
+    // The relayed message is all remaining input.
     let message = b"\x01\x81\xa5LTime\x01more";
     let relay = Relay {
         dest: SocketAddr::from(([10, 0, 0, 1], 7946)),
@@ -209,7 +209,7 @@ fn a_compound_may_have_255_parts_however_empty() {
 }
 
 #[test]
-fn containers_in_containers_are_taken_apart_up_to_a_depth() {
+fn nested_containers_are_flattened_up_to_the_depth_limit() {
     let nack = nack();
     let ok = Ok(nack.clone());
     let twice = compound(&[&compound(&[&nack, &nack]), &compressed(&nack), &nack]);
@@ -224,20 +224,20 @@ fn containers_in_containers_are_taken_apart_up_to_a_depth() {
         assert_eq!(items(&packet), vec![ok.clone()]);
         assert_eq!(items(&wrap(&packet)), [Err(MessageError::TooDeep)]);
     }
-    // What is broken inside does not take the rest with it.
+    // An invalid inner container does not affect its siblings.
     let broken = compound(&[b"\x07\x05", b"\x09\xc0", &nack]);
     let inflate = MessageError::Inflate(InflateError::Malformed);
     assert_eq!(
         items(&broken),
         [Err(MessageError::Truncated), Err(inflate), ok]
     );
-    // A checksum has its place on the outside only.
+    // A checksum is only valid at the top level.
     let inside = compound(&[b"\x0c\0\0\0\0"]);
     assert_eq!(items(&inside), [Err(MessageError::Unknown { kind: 12 })]);
 }
 
 #[test]
-fn nested_compounds_have_a_number_of_messages_that_is_bounded() {
+fn nested_compounds_have_a_message_limit() {
     let nack = nack();
     let full = compound(&[&nack[..]; 255]);
     let items = items(&compound(&[&full[..]; 5]));
@@ -247,7 +247,7 @@ fn nested_compounds_have_a_number_of_messages_that_is_bounded() {
 
 #[test]
 fn a_decompression_bomb_is_refused() {
-    // The message is its type and then zeros.
+    // A message type followed by zeros.
     let bomb = |len: usize| compressed(&vec![0; len]);
     let too_large = InflateError::TooLarge { cap: MAX_INFLATED };
     let large = bomb(8 << 20);
@@ -262,7 +262,7 @@ fn a_decompression_bomb_is_refused() {
     );
     assert_eq!(items(&bomb(MAX_INFLATED)).len(), 1);
 
-    // Nor does it help to put many small ones into one packet.
+    // The limit also applies to the sum of many small bombs.
     let small = bomb(MAX_INFLATED / 2 + 1);
     let bombs = compound(&[&small[..]; 20]);
     let mut unpacker = Unpacker::new();
@@ -271,7 +271,7 @@ fn a_decompression_bomb_is_refused() {
     assert_eq!(refused.count(), 19);
     assert!(unpacker.flat.len() <= MAX_INFLATED + bombs.len());
 
-    // On a stream the caller says how much there may be.
+    // On a stream, the caller sets the limit.
     let error = read_stream_message(&large, NOWHERE, &mut unpacker, 1 << 20);
     let cap = 1 << 20;
     assert_eq!(
@@ -294,7 +294,7 @@ fn deeply_nested_values_cost_nothing() {
 }
 
 #[test]
-fn a_stream_that_says_it_is_too_long_is_refused_at_once() {
+fn an_oversized_declared_length_is_rejected_immediately() {
     for message in [
         &b"\x08\x81\xaaUserMsgLen\xcf\xff\xff\xff\xff\xff\xff\xff\xff"[..],
         b"\x06\x83\xa5Nodes\xce\x7f\xff\xff\xff\xacUserStateLen\0\xa4Join\xc2",
@@ -311,7 +311,7 @@ fn a_stream_that_says_it_is_too_long_is_refused_at_once() {
             "{message:?}: {error:?}"
         );
     }
-    // And what is longer than accepted, however it came about.
+    // The limit also applies to messages without a declared length.
     let ping = encoded(&every_message()[0]);
     let (len, cap) = (ping.len() as u64, ping.len() - 1);
     let error = StreamError::TooLarge { len, cap };
@@ -319,7 +319,7 @@ fn a_stream_that_says_it_is_too_long_is_refused_at_once() {
 }
 
 #[test]
-fn what_is_no_stream_message_is_refused_at_once() {
+fn invalid_stream_messages_are_rejected_immediately() {
     let malformed = StreamError::Message(MessageError::Malformed);
     let unknown = |kind| StreamError::Message(MessageError::Unknown { kind });
     for (message, expected) in [
@@ -334,14 +334,14 @@ fn what_is_no_stream_message_is_refused_at_once() {
         let framed = framing.advance(message, 1000);
         let mut unpacker = Unpacker::new();
         let read = read_stream_message(message, NOWHERE, &mut unpacker, 1000);
-        // A value that is no record is only seen to be none when it is read.
+        // A value that is not a record passes framing and fails in decoding.
         assert!(
             framed == Err(expected) || read == Err(expected),
             "{message:?}: {framed:?}, {read:?}"
         );
         assert!(read.is_err());
     }
-    // A header that does not end.
+    // An unterminated header.
     let mut endless = b"\x08\xdf\xff\xff\xff\xff".to_vec();
     endless.extend([0xa1, b'x', 0xc0].repeat(100));
     assert_eq!(Framing::new().advance(&endless, 1 << 20), Err(malformed));
@@ -409,7 +409,7 @@ fn entries_around_a_bad_one_are_read() {
 }
 
 #[test]
-fn a_state_with_bad_parts_gives_the_others() {
+fn a_partly_invalid_state_yields_its_valid_entries() {
     let state = b"\x02\x86\xaaEventLTime\x08\xa6Events\x93\xc0\x05\xc0\xa5LTime\x03\xabLeftMembers\x93\xa1a\x05\xa1b\xaaQueryLTime\x04\xacStatusLTimes\x83\xa1a\x01\xa1b\xff\xa1c\x01";
     let entries: Vec<_> = StateEntries::new(state).expect("a state").collect();
     let a = MemberTime {
@@ -418,7 +418,7 @@ fn a_state_with_bad_parts_gives_the_others() {
         left: true,
     };
     assert_eq!(entries[1], Ok(crate::message::StateEntry::Member(a)));
-    // The rest of the members, and the rest of the events.
+    // One error for the remaining members, and one for the remaining events.
     assert_eq!(entries[2..], [Err(MessageError::Malformed); 2]);
     let none = StateEntries::new(b"").map(drop);
     assert_eq!(none, Err(MessageError::Empty));

@@ -1,4 +1,4 @@
-//! What is written is read, in all the ways in which it can be put together.
+//! Round trips of messages, packets and streams.
 
 use super::*;
 use crate::message::{Clocks, Filter, MemberTime, RawName, StateEntry, StreamMessage};
@@ -13,7 +13,7 @@ fn read(packet: &[u8]) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn every_message_comes_back() {
+fn every_message_round_trips() {
     let messages = every_message();
     let expected: Vec<_> = messages.iter().map(encoded).collect();
     for compressor in [None, Some(&mut Compressor::new())] {
@@ -27,7 +27,7 @@ fn every_message_comes_back() {
 }
 
 #[test]
-fn what_a_message_leaves_out_is_filled_in_from_where_it_came() {
+fn omitted_fields_default_to_the_origin() {
     let origin = Origin {
         from: addr("10.9.9.9:1234"),
         own_port: 5555,
@@ -38,7 +38,7 @@ fn what_a_message_leaves_out_is_filled_in_from_where_it_came() {
     };
     assert_eq!((ping.seq, ping.source), (7, origin.from));
     assert_eq!(ping.source_name, RawName::from(""));
-    // One of the two is not enough.
+    // An address without a port is not enough.
     let half = b"\x00\x83\xa4Node\xa1n\xa5SeqNo\x07\xaaSourceAddr\xa4\x0a\x01\x02\x03";
     let Ok(Message::Ping(ping)) = read_message(half, origin) else {
         panic!("a ping");
@@ -59,7 +59,7 @@ fn records_are_read_as_lists_too() {
     let list = b"\x04\x96\x07\xa6member\xa4\x0a\x01\x02\x03\xcd\x1f\x0a\xa2\xff\x80\x96\x01\x05\x02\x02\x05\x05";
     let expected = Message::Alive(alive("member"));
     assert_eq!(read_message(list, NOWHERE), Ok(expected));
-    // Fields that are not there are zero, and those that are not known are skipped.
+    // Missing fields are zero, and unknown fields are skipped.
     let short = b"\x0b\x91\x05";
     assert_eq!(
         read_message(short, NOWHERE),
@@ -102,7 +102,7 @@ fn a_packet_holds_what_fits_and_no_more() {
             } else {
                 assert_eq!(len, 0);
             }
-            // One more would have been too much.
+            // One more message would exceed the budget.
             let headers = if crc { 5 } else { 0 } + if count > 0 { 2 + 2 * (count + 1) } else { 0 };
             assert!(headers + (count + 1) * one > budget);
         }
@@ -110,7 +110,7 @@ fn a_packet_holds_what_fits_and_no_more() {
 }
 
 #[test]
-fn what_stands_behind_a_message_is_counted_and_nothing_else() {
+fn only_messages_with_trailing_bytes_are_counted() {
     for message in every_message() {
         let mut bytes = encoded(&message);
         for trailed in [0, 1] {
@@ -118,7 +118,7 @@ fn what_stands_behind_a_message_is_counted_and_nothing_else() {
             let packet = read_packet(&bytes, NOWHERE, &mut unpacker);
             let mut messages = packet.expect("an intact packet");
             assert_eq!(messages.next(), Some(Ok(message)));
-            // All that follows the header of a relay is the message in it.
+            // A relay's message extends to the end of the input.
             let relayed = matches!(message, Message::Serf(SerfMessage::Relay(_)));
             assert!(messages.trailed() == trailed || relayed, "{message:?}");
             if relayed {
@@ -154,11 +154,11 @@ fn neither_empty_nor_oversized_messages_are_written() {
 }
 
 #[test]
-fn filters_pass_from_wire_to_wire() {
+fn filters_are_transcoded_between_formats() {
     let mut filters = Vec::new();
     native::append_node_filter(&mut filters, ["one", "two"]);
     native::append_tag_filter(&mut filters, "role", "^web");
-    // Of a kind that nobody knows: it passes nobody, and must go on doing so.
+    // An unknown kind matches no member, also after transcoding.
     filters.extend([1, 9]);
     let Message::Serf(SerfMessage::Query(mut query)) = every_message()[10] else {
         panic!("a query");
@@ -187,7 +187,7 @@ fn filters_pass_from_wire_to_wire() {
     };
     assert!(matches!(query.filters, Filters::Native(_)));
     check(query.filters);
-    // From memberlist to memberlist nothing changes.
+    // Re-encoding in the same format preserves the bytes.
     let message = Message::Serf(SerfMessage::Query(query));
     assert_eq!(encoded(&message), memberlist);
 }
@@ -218,7 +218,7 @@ fn user_messages_and_refusals_travel_over_streams() {
             let read = read_stream_message(&buf, NOWHERE, &mut unpacker, len + 100);
             assert_eq!(read, Ok(message));
         }
-        // The native wire has them, too.
+        // The native format supports them too.
         let mut buf = Vec::new();
         native::write_stream_message(&mut buf, &message);
         assert_eq!(native::read_stream_message(&buf), Ok(message));
@@ -226,7 +226,7 @@ fn user_messages_and_refusals_travel_over_streams() {
 }
 
 #[test]
-fn a_state_says_of_each_member_whether_it_left() {
+fn a_state_records_which_members_left() {
     let clocks = Clocks {
         member: LamportTime::new(300),
         event: LamportTime::new(u64::MAX),

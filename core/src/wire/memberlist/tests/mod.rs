@@ -1,5 +1,4 @@
-//! The memberlist wire as a whole: byte for byte what the reference system writes, and bounded in
-//! what it accepts.
+//! Tests that the memberlist codec matches HashiCorp Serf byte for byte, and bounds its input.
 
 mod bounds;
 mod messages;
@@ -21,7 +20,7 @@ use crate::serf::clock::LamportTime;
 use crate::serf::query::QueryFlags;
 use crate::wire::fixtures::{self, addr, alive};
 
-/// Where messages of the tests come from: nowhere, so that what they leave out stays out.
+/// An unspecified origin, so that omitted fields stay empty.
 const NOWHERE: Origin = Origin {
     from: SocketAddr::new(core::net::IpAddr::V4(core::net::Ipv4Addr::UNSPECIFIED), 0),
     own_port: 7946,

@@ -1,4 +1,4 @@
-//! What holds for any messages and any bytes.
+//! Property tests over arbitrary messages and bytes.
 
 use alloc::string::String;
 
@@ -11,7 +11,7 @@ use crate::serf::intent::Intent;
 use crate::wire::msgpack::Reader;
 use crate::wire::native::{self, Frame};
 
-/// Owned material that a message can borrow from.
+/// Owned data that a message can borrow from.
 #[derive(Debug, Clone)]
 struct Parts {
     kind: u8,
@@ -119,7 +119,7 @@ impl Parts {
 }
 
 fn any_addr() -> impl Strategy<Value = SocketAddr> {
-    // Those that are no address of anybody stand for none.
+    // Avoid unspecified addresses and port 0, which encode a missing value.
     let port = 1..=u16::MAX;
     prop_oneof![
         (any::<[u8; 4]>(), port.clone()).prop_map(SocketAddr::from),
@@ -151,7 +151,7 @@ fn any_parts() -> impl Strategy<Value = Parts> {
         )
 }
 
-/// Every decoder, on the same bytes.
+/// Runs every decoder on `bytes`.
 fn drain(bytes: &[u8]) {
     let mut unpacker = Unpacker::new();
     if let Ok(messages) = read_packet(bytes, NOWHERE, &mut unpacker) {
@@ -184,7 +184,7 @@ fn drain(bytes: &[u8]) {
 
 proptest! {
     #[test]
-    fn any_messages_come_back_as_far_as_they_fit(
+    fn messages_within_the_budget_round_trip(
         parts in vec_of(any_parts(), 0..20),
         budget in 0..2000_usize,
         crc: bool,
@@ -214,7 +214,7 @@ proptest! {
     }
 
     #[test]
-    fn a_message_goes_from_wire_to_wire_unchanged(parts in any_parts()) {
+    fn transcoding_preserves_a_message(parts in any_parts()) {
         let message = parts.message();
         let bytes = encoded(&message);
         let there = read_message(&bytes, NOWHERE).expect("a message");
@@ -224,7 +224,7 @@ proptest! {
     }
 
     #[test]
-    fn an_announcement_is_the_same_with_a_field_more(parts in any_parts()) {
+    fn an_extra_field_does_not_change_an_alive_message(parts in any_parts()) {
         let alive = Message::Alive(parts.alive());
         let bytes = encoded(&alive);
         let more = [&b"\x04\x87\xa1x\xc0"[..], &bytes[2..]].concat();
@@ -264,7 +264,7 @@ proptest! {
     }
 
     #[test]
-    fn a_state_exchange_comes_back_however_it_arrives(
+    fn a_push_pull_round_trips_in_any_chunks(
         parts in vec_of(any_parts(), 0..10),
         states in vec_of(0..4_usize, 10),
         user_state in vec_of(any::<u8>(), 0..100),
@@ -315,7 +315,7 @@ proptest! {
         let good = packet(&messages, None);
         let mut bad = good.clone();
         for (at, bit) in flips {
-            // The first byte says that there is a checksum.
+            // Skip the first byte, which marks the packet as checksummed.
             let at = 1 + at.index(bad.len() - 1);
             bad[at] ^= 1 << bit;
         }

@@ -1,4 +1,4 @@
-//! The native wire as a whole: what is written is read, and nothing else is.
+//! Tests that the native codec round-trips valid input and rejects the rest.
 
 mod packet;
 mod properties;

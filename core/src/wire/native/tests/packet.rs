@@ -1,4 +1,4 @@
-//! Packets, case by case.
+//! Example-based tests of packets.
 
 use alloc::string::ToString;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::message::{Digest, EventId, EventOffer};
 
 #[test]
-fn the_first_byte_is_no_message_type_of_memberlist() {
+fn the_first_byte_is_not_a_memberlist_type() {
     for version in 0..16 {
         let first = MAGIC | version;
         assert!(first > 13 && first != 244);
@@ -66,9 +66,9 @@ fn the_bytes_about_large_events_do_not_change() {
 }
 
 #[test]
-fn every_message_comes_back_alone_and_together() {
+fn every_message_round_trips_alone_and_together() {
     let mut messages = every_message();
-    // HashiCorp's wire has none of these.
+    // These messages are native-only.
     messages.push(Message::Digest(Digest::default()));
     let (ltime, from) = (LamportTime::new(7), "holder".into());
     let event = EventId {
@@ -155,7 +155,7 @@ fn lengths_of_one_two_and_three_bytes_work() {
 }
 
 #[test]
-fn foreign_version_and_damage_are_told_apart() {
+fn foreign_version_and_corruption_errors_are_distinct() {
     let good = packet(&every_message());
     let with_first = |first| {
         let mut bytes = good.clone();
@@ -177,7 +177,7 @@ fn foreign_version_and_damage_are_told_apart() {
 }
 
 #[test]
-fn a_message_cut_at_any_byte_is_malformed_and_the_next_one_is_read() {
+fn a_truncated_message_is_malformed_and_the_next_one_is_read() {
     let nack = Message::Nack(Nack { seq: 9 });
     for message in every_message() {
         let whole = packet(&[message]);
@@ -196,7 +196,7 @@ fn a_message_cut_at_any_byte_is_malformed_and_the_next_one_is_read() {
 }
 
 #[test]
-fn a_packet_cut_inside_a_message_ends_with_an_error() {
+fn a_packet_truncated_inside_a_message_ends_with_an_error() {
     let whole = packet(&[every_message()[0]]);
     for len in HEADER_LEN + 1..whole.len() {
         assert_eq!(
@@ -239,7 +239,7 @@ fn messages_of_length_zero_are_malformed_and_bounded() {
 #[test]
 fn impossible_lengths_and_fields_are_malformed() {
     let bad: [&[u8]; 8] = [
-        // Lengths: past the end, unfinished, of more than 32 bits, of too many bytes.
+        // Invalid lengths: past the end, unterminated, over 32 bits, too many bytes.
         &[200, 1],
         &[0x80],
         &[0xff, 0xff, 0xff, 0xff, 0x1f],
@@ -293,7 +293,7 @@ fn impossible_lengths_and_fields_are_malformed() {
             "{bytes:?}"
         );
     }
-    // A length may take more bytes than it needs.
+    // A non-minimal varint is a valid length.
     assert_eq!(
         read(&envelope(&[0x82, 0x80, 0x00, kind::NACK, 5])),
         [Ok(Message::Nack(Nack { seq: 5 }))]
@@ -304,7 +304,7 @@ fn impossible_lengths_and_fields_are_malformed() {
 fn errors_name_what_was_wrong() {
     assert_eq!(
         StreamError::TooLarge { len: 5, cap: 4 }.to_string(),
-        "a message of 5 bytes, at most 4 are accepted"
+        "a message of 5 bytes exceeds the limit of 4"
     );
     assert_eq!(
         PacketError::Version(3).to_string(),

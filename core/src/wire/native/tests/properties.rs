@@ -1,4 +1,4 @@
-//! What holds for any messages and any bytes.
+//! Property tests over arbitrary messages and bytes.
 
 use alloc::string::String;
 
@@ -10,7 +10,7 @@ use crate::message::{StreamMessage, Sync, SyncEntry, SyncState};
 use crate::serf::clock::LamportTime;
 use crate::serf::intent::Intent;
 
-/// Owned material that a message can borrow from.
+/// Owned data that a message can borrow from.
 #[derive(Debug, Clone)]
 struct Parts {
     kind: u8,
@@ -138,7 +138,7 @@ impl Parts {
 }
 
 fn any_addr() -> impl Strategy<Value = SocketAddr> {
-    // Without flow information and scope, which do not travel.
+    // Flow information and scope are not encoded.
     prop_oneof![
         any::<([u8; 4], u16)>().prop_map(SocketAddr::from),
         any::<([u8; 16], u16)>().prop_map(SocketAddr::from),
@@ -174,7 +174,7 @@ fn drain(packet: &[u8]) -> usize {
 
 proptest! {
     #[test]
-    fn any_messages_come_back_as_far_as_they_fit(
+    fn messages_within_the_budget_round_trip(
         parts in vec_of(any_parts(), 0..20),
         budget in 0..2000_usize,
     ) {
@@ -197,7 +197,7 @@ proptest! {
     }
 
     #[test]
-    fn announcements_by_hand_are_what_serde_makes_of_them(
+    fn the_alive_encoder_matches_serde(
         parts in any_parts(),
         state in 0..4_usize,
     ) {
@@ -210,7 +210,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_are_an_announcement_by_hand_where_serde_accepts_them(
+    fn the_alive_decoder_matches_serde(
         parts in any_parts(),
         damage in vec_of((any::<prop::sample::Index>(), any::<u8>()), 0..4),
         cut: prop::sample::Index,
@@ -227,14 +227,14 @@ proptest! {
     }
 
     #[test]
-    fn pings_acks_and_accusations_by_hand_are_what_serde_makes_of_them(
+    fn the_probe_codecs_match_serde(
         parts in any_parts(),
         bits in 0..33_u32,
         damage in vec_of((any::<prop::sample::Index>(), any::<u8>()), 0..4),
         cut: prop::sample::Index,
     ) {
         let [target, source_name] = parts.texts.each_ref().map(|text| (&**text).into());
-        // Numbers of all lengths.
+        // Cover every varint length.
         let seq = u32::try_from(u64::from(parts.numbers.0) & ((1 << bits) - 1)).expect("32 bits");
         let ping = Ping { seq, target, source: parts.addrs[0], source_name };
         let ack = Ack { seq, payload: &parts.bytes };
@@ -256,7 +256,7 @@ proptest! {
             prop_assert_eq!(probe::read_ping(bytes), ping);
             let ack = postcard::take_from_bytes(bytes).ok().map(|(it, _): (Ack<'_>, _)| it);
             prop_assert_eq!(probe::read_ack(bytes), ack);
-            // It has the first three fields of a ping.
+            // A suspect or dead message has the same layout as a ping's first three fields.
             let accusation = postcard::take_from_bytes(bytes).ok().map(|(it, _)| it);
             prop_assert_eq!(probe::read_accusation(bytes), accusation);
             if let Some(accusation) = accusation {
@@ -278,7 +278,7 @@ proptest! {
 
         let expected = packet(&[Message::Alive(alive)]);
         let mut buf = Vec::new();
-        // From too little room to more than enough.
+        // Cover budgets from too small to more than enough.
         let budget = (expected.len() + 10).saturating_sub(short);
         let mut writer = PacketWriter::new(&mut buf, budget);
         prop_assert_eq!(

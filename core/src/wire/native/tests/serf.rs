@@ -1,4 +1,4 @@
-//! Serf's part of a state exchange, and the filters of queries.
+//! Tests of the Serf layer's push/pull state and of query filters.
 
 use alloc::string::String;
 
@@ -97,9 +97,9 @@ fn a_state_begins_with_the_clocks_and_stays_in_its_budget() {
 }
 
 #[test]
-fn what_is_not_known_in_a_state_is_stepped_over() {
+fn unknown_state_entries_are_skipped() {
     let member = StateEntry::Member(member("m"));
-    // A kind of a later version, a field of a later version, an entry cut short, one of no length.
+    // An unknown kind, an unknown field, a truncated entry and an empty entry.
     assert_eq!(
         entries(b"\x02\x09\xff\x07\x02\x01m\x05\x01\xff\xff\x02\x02\x05\x00\x05\x02\x01m\x05\x01"),
         [
@@ -115,7 +115,7 @@ fn what_is_not_known_in_a_state_is_stepped_over() {
 }
 
 #[test]
-fn filters_come_back_and_unknown_ones_do_not_hide_the_others() {
+fn filters_round_trip_and_unknown_ones_do_not_hide_the_others() {
     let mut bytes = Vec::new();
     append_node_filter(&mut bytes, ["a", ""]);
     bytes.extend(b"\x01\x07");
@@ -141,7 +141,7 @@ fn filters_come_back_and_unknown_ones_do_not_hide_the_others() {
 
 proptest! {
     #[test]
-    fn any_state_comes_back_as_far_as_it_fits(
+    fn state_within_the_budget_round_trips(
         times: [u64; 3],
         items in vec_of((".{0,20}", any::<u64>(), any::<bool>(), vec_of(any::<u8>(), 0..200)), 0..20),
         budget in 0..2000_usize,
@@ -166,7 +166,7 @@ proptest! {
     }
 
     #[test]
-    fn any_filters_come_back(
+    fn filters_round_trip(
         names in vec_of(".{0,200}", 0..5),
         tag in (".{0,20}", ".{0,200}"),
     ) {

@@ -1,4 +1,4 @@
-//! Frames on streams, case by case.
+//! Example-based tests of stream frames.
 
 use alloc::format;
 use alloc::string::String;
@@ -9,7 +9,7 @@ use crate::serf::clock::LamportTime;
 use crate::serf::intent::Intent;
 
 #[test]
-fn a_sync_comes_back_entry_by_entry() {
+fn a_sync_round_trips_entry_by_entry() {
     let names: Vec<String> = (0..300).map(|i| format!("node-{i}")).collect();
     let states = [
         SyncState::Alive,
@@ -46,7 +46,7 @@ fn a_sync_comes_back_entry_by_entry() {
         assert_eq!((sync.join, sync.count), (join, 300));
         assert_eq!(sync.user_state, user_state);
         assert!(SyncEntries::new(&sync).eq(entries.iter().copied().map(Ok)));
-        // Written in one piece it is the same.
+        // Encoding the whole message at once gives the same bytes.
         let mut again = Vec::new();
         write_stream_message(&mut again, &StreamMessage::Sync(sync));
         assert_eq!(again, buf[6..]);
@@ -86,7 +86,7 @@ fn a_bad_entry_does_not_hide_the_next() {
     let mut longer = good.clone();
     longer[0] += 3;
     longer.extend(b"new");
-    // Empty, a state that does not exist, good, good with an appended field, cut short.
+    // Empty, an invalid state, valid, valid with an appended field, truncated.
     let bytes = [&[0, 2, 4, 0][..], &good, &longer, &[50, 1]].concat();
     let sync = Sync {
         join: false,
@@ -104,7 +104,7 @@ fn a_bad_entry_does_not_hide_the_next() {
 }
 
 #[test]
-fn pings_and_acks_come_back_over_a_stream() {
+fn pings_and_acks_round_trip_over_a_stream() {
     let ping = Ping {
         seq: 5,
         target: "target".into(),
@@ -144,7 +144,7 @@ fn a_frame_is_partial_until_its_last_byte() {
 }
 
 #[test]
-fn a_frame_that_cannot_become_good_is_refused_at_once() {
+fn an_invalid_header_is_rejected_immediately() {
     assert_eq!(frame(&[6], 100), Err(StreamError::Foreign));
     assert_eq!(frame(&[0xb2], 100), Err(StreamError::Version(2)));
     let body = [0; 91];
@@ -165,7 +165,7 @@ fn a_frame_that_cannot_become_good_is_refused_at_once() {
 }
 
 #[test]
-fn bad_bodies_of_frames_are_told_apart() {
+fn invalid_frame_bodies_have_distinct_errors() {
     assert_eq!(
         read_stream_message(&stream_frame(&[])),
         Err(StreamError::Malformed)
@@ -177,7 +177,7 @@ fn bad_bodies_of_frames_are_told_apart() {
     // The kind and the join flag, then the versions.
     let sync = |join: u8, rest: &[u8]| [&[kind::SYNC, join][..], &[7; 8], rest].concat();
     let bad = [
-        // A join flag of 2, more bytes of entries than there are, no user state, one too long.
+        // A join flag of 2, an entry length past the end, no user state, an overlong user state.
         sync(2, &[0, 0, 0, 0, 0, 0, 0, 0, 0]),
         sync(0, &[1, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0]),
         sync(0, &[0, 0, 0, 0, 0, 0, 0, 0]),

@@ -1,4 +1,4 @@
-//! What two agents said to each other.
+//! Traffic captured between two of HashiCorp's agents.
 
 use super::*;
 

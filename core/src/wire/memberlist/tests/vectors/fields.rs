@@ -1,4 +1,4 @@
-//! A decoded message as the fields of a vector.
+//! Converts decoded messages to fields that can be compared with a test vector.
 
 use super::*;
 
@@ -13,8 +13,8 @@ pub(super) enum Field {
 }
 
 impl Field {
-    /// Vectors have byte strings in hexadecimal, captured ones as text or marked as hexadecimal,
-    /// and null for none.
+    /// Compares with a vector's value. Byte strings are hexadecimal, or in captures either text or
+    /// marked as hexadecimal. Null means empty.
     pub(super) fn is(&self, value: &Value) -> bool {
         match (self, value) {
             (Self::Bytes(bytes), Value::Null) => bytes.is_empty(),
@@ -38,8 +38,8 @@ impl Field {
     }
 }
 
-/// True if the record has these fields. What is not a field of the message (its type, say) begins
-/// with a lower-case letter.
+/// Returns `true` if the record has the expected fields. Keys that start with a lower-case letter,
+/// such as the type, are annotations and not message fields.
 pub(super) fn same(record: &[(&'static str, Field)], expected: &Value) -> bool {
     let expected = expected.as_object().expect("fields");
     let named = expected

@@ -1,5 +1,4 @@
-//! Every vector is read to what it says, and written again byte for byte wherever there is only one
-//! way to write it.
+//! Decodes every test vector, and re-encodes it byte for byte wherever the encoding is unique.
 #![expect(
     clippy::disallowed_methods,
     reason = "to see that no file of vectors is left out"
@@ -37,7 +36,7 @@ struct Vector {
     fields: Value,
 }
 
-/// The name of a file of vectors, what it holds, and how each of them is checked.
+/// A vector file's name, its contents, and the function that checks each vector.
 type File = (&'static str, &'static str, fn(&Vector));
 
 const FILES: [File; 6] = [
@@ -122,7 +121,7 @@ fn text_of(value: &Value) -> &str {
 }
 
 impl Vector {
-    /// The bytes that a field holds in hexadecimal.
+    /// Decodes a hexadecimal field.
     #[track_caller]
     fn hex(&self, field: &str) -> Vec<u8> {
         unhex(text_of(&self.fields[field]))

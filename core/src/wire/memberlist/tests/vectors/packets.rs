@@ -28,7 +28,7 @@ pub(super) fn check_message(vector: &Vector) {
         assert_eq!(encoded(&message), vector.bytes, "{name}");
         return;
     }
-    // An empty payload looks like none, which is written as nil.
+    // An empty payload is encoded as nil.
     let nil: Vec<u8> = vector
         .bytes
         .iter()
@@ -55,7 +55,7 @@ pub(super) fn check_refusal(vector: &Vector, received: &[u8]) {
     }
 }
 
-/// Reads a packet, and writes it again from its messages as they came.
+/// Decodes a packet, and rebuilds it from its encoded messages.
 pub(super) fn parts_and_rewritten(
     packet: &[u8],
     compressor: Option<&mut Compressor>,

@@ -61,7 +61,7 @@ pub(super) fn check_serf(vector: &Vector) {
                         )]),
                     ),
                 ];
-                // Keys of tags are not names of fields.
+                // Tag keys are data, not field names.
                 let (tags, rest) = record.split_last().expect("fields");
                 assert_eq!(fields["Tags"]["role"], "web");
                 assert!(matches!(tags.1, Field::Record(_)));
@@ -147,7 +147,7 @@ pub(super) fn check_serf(vector: &Vector) {
     }
 }
 
-/// Our own states have no empty slots, and so other bytes.
+/// Our encoder omits empty slots, so the bytes differ from the vector's.
 pub(super) fn check_state(vector: &Vector) {
     use crate::message::StateEntry;
     let (name, fields) = (&vector.name, &vector.fields);
@@ -172,7 +172,7 @@ pub(super) fn check_state(vector: &Vector) {
     for member in &members {
         let key = str::from_utf8(member.name.as_bytes()).expect("a name");
         assert_eq!(times[key], member.ltime.get(), "{name}");
-        // The vector's list of those who left has nobody in it of whom there is a time.
+        // No member in the vector's left list has a Lamport time.
         assert!(!member.left);
     }
     let slot = &fields["events_at_slot_3"];

@@ -1,4 +1,4 @@
-//! Vectors of what goes over streams and of what seals them.
+//! Vectors of stream messages and encryption.
 
 use super::*;
 
@@ -23,7 +23,7 @@ pub(super) fn check_framing(vector: &Vector) {
                 parts_and_rewritten(&plain, None)
             );
             assert_eq!(compressed(&plain), vector.bytes, "{name}");
-            // It is longer than in plain form, so that nobody would send it in a packet.
+            // Compression would enlarge the packet, so the writer skips it.
             let (_, rewritten) = parts_and_rewritten(&plain, Some(&mut Compressor::new()));
             assert_eq!(rewritten, plain);
         }
@@ -44,7 +44,7 @@ pub(super) fn check_framing(vector: &Vector) {
                 .collect();
             let (parts, _) = parts_and_rewritten(&vector.bytes, None);
             assert_eq!(parts, [&plain[..]]);
-            // When to clear the dictionary is up to the writer.
+            // The bytes may differ, because the encoder chooses when to clear the dictionary.
             let ours = compressed(&plain);
             assert_eq!(parts_and_rewritten(&ours, None).0, [&plain[..]]);
             assert!(ours.len() < vector.bytes.len() + 10, "{}", ours.len());
@@ -74,7 +74,7 @@ pub(super) fn check_framing(vector: &Vector) {
     }
 }
 
-/// Opens a sealed packet or frame, seals it again with the same nonce and gives what is in it.
+/// Decrypts a packet or frame, re-encrypts it with the same nonce, and returns the plaintext.
 pub(super) fn check_sealed(vector: &Vector) -> Vec<u8> {
     let name = &vector.name;
     let sealer = Sealer::new(&Keyring::new(Key::new(&vector.hex("key")).expect("a key")));
@@ -143,7 +143,7 @@ pub(super) fn check_stream(vector: &Vector) {
         ) => {
             let all: Vec<Value> = serde_json::from_str(FILES[2].1).expect("a list of vectors");
             let fields = match &vector.fields["nodes"] {
-                // All others are the first one in some envelope.
+                // The other vectors wrap the first one in an envelope.
                 Value::Null => &all[0]["fields"],
                 _ => &vector.fields,
             };
@@ -153,7 +153,7 @@ pub(super) fn check_stream(vector: &Vector) {
     }
 }
 
-/// However the bytes arrive.
+/// Checks that framing finds the end of `message` for any chunking of the input.
 pub(super) fn check_frame_is_found(message: &[u8]) {
     let mut framing = Framing::new();
     for len in 0..message.len() {

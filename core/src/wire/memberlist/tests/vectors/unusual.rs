@@ -27,7 +27,7 @@ pub(super) fn read_unusual(bytes: &[u8]) -> Result<Unusual<'_>, Fault> {
 }
 
 impl Unusual<'_> {
-    /// As the vectors show it.
+    /// Formats the value in the notation of the vectors.
     fn shown(&self) -> String {
         let b: String = self.b.iter().map(|byte| format!("{byte:02x}")).collect();
         let s = str::from_utf8(self.s).expect("a text");
@@ -44,9 +44,9 @@ pub(super) fn check_msgpack(vector: &Vector) {
             let shown = read_unusual(&bytes).map_or("ERROR".to_string(), |read| read.shown());
             let generations = [&case["go_msgpack_0.5.5"], &case["go_msgpack_2.1.2"]];
             match text_of(&case["case"]) {
-                // Byte strings are not copied, and no field is ever negative.
+                // Rejected on purpose: byte strings are borrowed, and no field is negative.
                 "B=array with uint8 200" | "I=negative" => assert_eq!(shown, "ERROR"),
-                // What one generation accepts, we accept.
+                // Accept whatever any generation of the codec accepts.
                 case => assert!(
                     generations.iter().any(|accepted| **accepted == *shown),
                     "{case}: {shown}"
@@ -71,7 +71,7 @@ pub(super) fn check_msgpack(vector: &Vector) {
         unhex(text_of(&generations["go_msgpack_0.5.5_gossip"])),
         vector.bytes
     );
-    // Every form of every generation is stepped over, and read to the same where it is a record.
+    // Every generation's encoding can be skipped, and records decode to the same value.
     for encoding in generations.values() {
         let encoding = unhex(text_of(encoding));
         let mut reader = Reader::new(&encoding);
@@ -80,12 +80,12 @@ pub(super) fn check_msgpack(vector: &Vector) {
     }
 }
 
-/// Reads a value of any generation and writes it in the form of ours.
+/// Decodes a value of any generation and re-encodes it in ours.
 pub(super) fn rewritten(vector: &Vector, encoding: &[u8]) -> Vec<u8> {
     let (mut reader, mut out) = (Reader::new(encoding), Vec::new());
     let id = vector.id();
     if id.contains("int64_-") {
-        // No field has a use for negative numbers.
+        // No field is negative.
         assert_eq!(reader.u64(), Err(Fault::Malformed));
         return vector.bytes.clone();
     }
@@ -110,7 +110,7 @@ pub(super) fn rewritten(vector: &Vector, encoding: &[u8]) -> Vec<u8> {
         let reader = &mut reader;
         msgpack::record!(reader: Fault, { b"B" => bytes = reader.bytes()?, }).expect(id);
         match id {
-            // Not what we write for nothing, but what others may.
+            // We encode empty bytes as nil, but peers may use an empty string.
             "bytes_len_0" => msgpack::append_text(&mut out, bytes),
             _ => msgpack::append_bytes(&mut out, bytes),
         }
@@ -124,7 +124,7 @@ pub(super) fn rewritten(vector: &Vector, encoding: &[u8]) -> Vec<u8> {
         header.append(&mut out);
         out.remove(0);
     } else {
-        // No message of ours is like these; it is enough that they are stepped over.
+        // No message has these shapes, so they only need to be skippable.
         assert!(
             [
                 "nil_string_map_field",
