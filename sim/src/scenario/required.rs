@@ -108,13 +108,13 @@ impl Trial {
         if expect.keys_done_by_all {
             add(
                 "key operations are done by all".to_owned(),
-                "so it is".to_owned(),
+                "passed".to_owned(),
             );
         }
         if let Some(down) = expect.down_at_end {
             add(
                 format!("{down} of {} nodes do not run at the end", report.nodes),
-                "so it is".to_owned(),
+                "passed".to_owned(),
             );
         }
         if let Some(limit) = expect.most_bytes(report.nodes) {
