@@ -7,9 +7,8 @@ use core::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Event;
-use crate::serf::collector::{Answer, QuerySummary};
-use crate::serf::key_report::KeyReport;
-use crate::serf::query::QueryKey;
+use crate::keyring::report::KeyReport;
+use crate::query::{Answer, QueryKey, QuerySummary};
 use crate::time::Instant;
 
 /// An operation for the driver to perform, returned by

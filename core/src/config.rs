@@ -8,8 +8,8 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::limits;
 use crate::member::{Name, Versions};
-use crate::serf::limits;
 use crate::tags::Tags;
 use crate::wire::Wires;
 use crate::wire::label::Label;

@@ -4,8 +4,8 @@ use alloc::string::String;
 use core::fmt;
 use core::net::SocketAddr;
 
+use crate::limits::SizeError;
 use crate::member::{InvalidName, Name, Status, Versions};
-use crate::serf::limits::SizeError;
 
 /// The reason why a command was rejected. A rejected command has no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]

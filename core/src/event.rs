@@ -8,10 +8,10 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::clock::LamportTime;
 use crate::member::{InvalidName, Member, Name, Versions};
-use crate::serf::clock::LamportTime;
-use crate::serf::event::UserEvent;
-use crate::serf::query::Query;
+use crate::query::Query;
+use crate::user_event::UserEvent;
 
 /// A notification for the application.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -78,7 +78,7 @@ pub enum Event {
         member: Name,
     },
     /// An unknown node is waiting for [`Node::admit`](crate::Node::admit). Emitted only after
-    /// [`Node::ask_of_newcomers`](crate::Node::ask_of_newcomers).
+    /// [`Node::enable_admission`](crate::Node::enable_admission).
     Newcomer(Member),
     /// Two nodes claim the same name.
     NameConflict {
@@ -157,7 +157,7 @@ impl fmt::Display for Exclusion {
         match self {
             Self::Versions(it) => write!(
                 f,
-                "it speaks version {} of the gossip protocol and {} of Serf's, understood are {} to {} \
+                "it speaks version {} of the gossip protocol and {} of Serf's, on_decrypted are {} to {} \
                  and {} to {}",
                 it.protocol_cur,
                 it.delegate_cur,

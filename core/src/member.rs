@@ -6,18 +6,17 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
-use core::net::SocketAddr;
+use core::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use crate::intent::Intent;
 use crate::message::RawName;
 pub use crate::name::{InvalidName, Name};
-use crate::serf::intent::Intent;
-use crate::swim::ring;
 use crate::tags::Tags;
 use crate::wire::native::Announcement;
-use crate::wire::understands_tree;
-use crate::wire::{Wire, understands_extensions, understands_native};
+use crate::wire::{Wire, understands_extensions, understands_native, understands_tree};
 use description::Description;
 
 /// The protocol versions a member speaks (wire-protocol reference, section 5).
@@ -199,8 +198,8 @@ impl Profile {
             extended: understands_native(meta) && understands_extensions(meta),
             tree: understands_native(meta) && understands_tree(meta),
             id: name_hash((&name).into()),
-            position: ring::position(addr, meta),
-            meta_hash: (xxhash_rust::xxh3::xxh3_64(meta) >> 51) as u16,
+            position: ring_position(addr, meta),
+            meta_hash: (xxh3_64(meta) >> 51) as u16,
             name,
             addr,
             versions,
@@ -363,5 +362,29 @@ impl Member {
 
 /// Returns the hash that identifies a member in hops and in repair. It is part of the wire format.
 pub(crate) fn name_hash(name: RawName<'_>) -> u64 {
-    xxhash_rust::xxh3::xxh3_64(name.as_bytes())
+    xxh3_64(name.as_bytes())
+}
+
+/// A member's place in the table. Stays the same while the member is known; reused afterwards.
+pub(crate) type Slot = u32;
+
+/// The bits of a position below those of the region.
+pub(crate) const ADDRESS_BITS: u32 = 48;
+
+/// The bits of a position below those of the subnet: a /16 in IPv4, a /48 in IPv6.
+pub(crate) const HOST_BITS: u32 = 32;
+
+/// Returns a member's position on the ring. This function is part of the wire format.
+pub(crate) fn ring_position(addr: SocketAddr, meta: &[u8]) -> u64 {
+    let region = crate::tags::find(meta, "region").map_or(0, xxh3_64);
+    let port = u64::from(addr.port());
+    let address = match addr.ip().to_canonical() {
+        IpAddr::V4(ip) => u64::from(ip.to_bits()) << 16 | port,
+
+        IpAddr::V6(ip) => {
+            xxh3_64(&ip.octets()[..6]) >> ADDRESS_BITS << HOST_BITS
+                | xxh3_64_with_seed(&ip.octets(), port) >> HOST_BITS
+        }
+    };
+    region << ADDRESS_BITS | address
 }

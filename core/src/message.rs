@@ -8,23 +8,22 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::clock::LamportTime;
+use crate::intent::Intent;
 use crate::member::{Name, VersionRange, Versions};
-use crate::serf::clock::LamportTime;
-use crate::serf::intent::Intent;
-
-mod broadcast;
-mod serf;
-mod state;
-
 pub(crate) use broadcast::{
     ChainedEvent, Fragment, HopItem, Payload, RepairMessage, RepairStep, SyncExtension, Topic,
 };
 pub use broadcast::{Checksums, Hop, HopAck};
+pub use kv::{StateChange, StateDelta, StateDigest, StateVersion};
 pub use serf::{
     Clocks, EventId, EventOffer, Filter, Filters, JoinIntent, LeaveIntent, MemberTime, Names,
     Query, QueryResponse, Relay, SerfMessage, StateEntry, UserEvent,
 };
-pub use state::{StateChange, StateDelta, StateDigest, StateVersion};
+
+mod broadcast;
+mod kv;
+mod serf;
 
 /// An unvalidated member name from the network. Use [`Name::try_from`] to validate it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -134,7 +133,7 @@ pub struct Digest {
 
 impl Digest {
     /// Whether it says anything of events.
-    pub(crate) fn says_events(&self) -> bool {
+    pub(crate) fn covers_events(&self) -> bool {
         self.since <= self.until
     }
 }

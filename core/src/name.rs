@@ -1,11 +1,10 @@
 //! The names of members.
 
+use alloc::string::String;
 use core::borrow::Borrow;
 use core::fmt;
 use core::ops::Deref;
 use core::str::FromStr;
-
-use alloc::string::String;
 
 use serde::{Deserialize, Deserializer, Serialize, de};
 use smol_str::SmolStr;

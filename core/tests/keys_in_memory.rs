@@ -53,11 +53,11 @@ impl Cluster {
         let mut first = first.with_keyring(Keyring::new(old_key()));
         for n in 2..=NODES {
             first
-                .acquaint(&identity(n), Wires::Auto)
+                .insert_member(&identity(n), Wires::Auto)
                 .expect("a valid identity");
         }
         let twin = |n| {
-            let twin = first.twin(&format!("node-{n}"), [n; 32], now);
+            let twin = first.clone_as(&format!("node-{n}"), [n; 32], now);
             twin.expect("a known member")
         };
         let others: Vec<Node> = (2..=NODES).map(twin).collect();

@@ -211,7 +211,7 @@ fn assemble<R: Runtime>(
     };
     let mut node = make(identity, options.params, seed, clock.now()).map_err(BindError::Refused)?;
     if options.admission.is_some() {
-        node.ask_of_newcomers();
+        node.enable_admission();
     }
     if let Some(keys) = keys {
         node = node.with_keyring(keys);

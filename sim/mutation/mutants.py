@@ -25,7 +25,8 @@ ROOT = Path(__file__).resolve().parents[2]
 OUT = ROOT / "target/mutants"
 TREE = OUT / "tree"
 
-PROTOCOL = ["node/**", "swim/**", "serf/**", "state/**", "state.rs", "reconcile.rs"]
+FEATURES = "broadcast clock context coordinates direct events gossip kv legacy membership probe push_pull queries repair"
+PROTOCOL = [f"{folder}/**" for folder in f"{FEATURES} keyring node snapshot transport".split()]
 # The agent's coalescing, parsers of operator input, and cache hints.
 NOT_PROTOCOL = ["coalesce.rs", "pattern.rs", "keyring.rs", "prefetch.rs"]
 

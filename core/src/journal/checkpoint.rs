@@ -5,12 +5,10 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
-use zeroize::Zeroizing;
 
 use super::{KeyMark, MissingKey};
-use crate::node::Node;
+use crate::keyring::Keyring;
 use crate::rng::Rng;
-use crate::serf::keyring::{Key, Keyring};
 use crate::time::Instant;
 use crate::wire::label::Label;
 use crate::wire::seal::{NONCE_LEN, Sealer};
@@ -27,7 +25,7 @@ pub struct Checkpoint<'a> {
     /// The marks of the keys that it had, the primary first; none if it did not encrypt.
     pub keys: Vec<KeyMark>,
     /// The node; sealed if it had keys.
-    node: Cow<'a, [u8]>,
+    pub(crate) node: Cow<'a, [u8]>,
 }
 
 impl Checkpoint<'_> {
@@ -58,26 +56,6 @@ impl Checkpoint<'_> {
     #[must_use]
     pub const fn at(&self) -> Instant {
         Instant::from_nanos(self.at)
-    }
-
-    /// The node as it was. It records nothing.
-    ///
-    /// # Errors
-    /// See [`CheckpointError`].
-    pub fn build(&self, keys: &[Key]) -> Result<Node, CheckpointError> {
-        if self.keys.is_empty() {
-            return Node::resume(&self.node, None).ok_or(CheckpointError::Unknown);
-        }
-        let found: Result<Vec<Key>, _> = self.keys.iter().map(|mark| mark.find(keys)).collect();
-        let found = found.map_err(CheckpointError::MissingKey)?;
-        let ring = Keyring::from_keys(found).map_err(|_| CheckpointError::Unknown)?;
-        let mut sealed = Zeroizing::new(self.node.to_vec());
-        let opened = Sealer::new(&ring);
-        let opened = opened.open_packet(&mut sealed, &Label::none());
-        let node = opened
-            .ok()
-            .and_then(|node| Node::resume(node, Some(ring.clone())));
-        node.ok_or(CheckpointError::Unknown)
     }
 }
 

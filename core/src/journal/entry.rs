@@ -11,23 +11,20 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::Checkpoint;
 use crate::action::{CommandId, StreamFailure, StreamId, StreamInput};
 use crate::config::{Config, ConfigError, Identity, Params};
 use crate::error::CommandError;
+use crate::keyring::report::KeyOperation;
+use crate::keyring::{Key, Keyring};
+use crate::kv::data::{ClusterState, NodeState, StateBatch, StateScope};
 use crate::member::{InvalidName, Name, Versions};
-use crate::node::Node;
-use crate::serf::key_report::KeyOperation;
-use crate::serf::keyring::{Key, Keyring};
-use crate::serf::query::{NoAnswer, QueryKey, QueryParams};
-use crate::serf::snapshot::EventCursors;
-use crate::serf::snapshot::State;
-use crate::state::{ClusterState, NodeState, StateBatch, StateScope};
+use crate::query::{NoAnswer, QueryKey, QueryParams};
+use crate::snapshot::{EventCursors, State};
 use crate::tags::Tags;
 use crate::time::Instant;
-use crate::wire::label::{Label, LabelTooLong};
+use crate::wire::label::LabelTooLong;
 use crate::wire::seal;
-
-use super::Checkpoint;
 
 /// One entry of a journal.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -77,22 +74,6 @@ impl Start {
             seed,
             at: now.as_nanos(),
         }
-    }
-
-    /// Recreates the node, with recording disabled.
-    ///
-    /// # Errors
-    /// Fails if the recorded parameters are invalid.
-    pub fn build(&self) -> Result<Node, StartError> {
-        let identity = Identity {
-            name: Name::new(&self.name).map_err(StartError::Name)?,
-            addr: self.addr,
-            tags: self.tags.clone(),
-            versions: self.versions,
-            label: Label::new(&self.label).map_err(StartError::Label)?,
-        };
-        let params = Params::new(self.config.clone()).map_err(StartError::Config)?;
-        Node::new(identity, params, self.seed, self.at()).map_err(StartError::Refused)
     }
 
     /// Returns the creation time.
@@ -232,7 +213,7 @@ pub enum Input<'a> {
         #[serde(borrow)]
         failure: Option<&'a str>,
     },
-    /// [`Node::ask_of_newcomers`].
+    /// [`Node::enable_admission`].
     AskOfNewcomers,
     /// [`Node::admit`].
     Admit {
@@ -337,129 +318,6 @@ impl<'a> Input<'a> {
             }
         }
     }
-
-    /// Applies the input to a node, discarding the call's return value.
-    ///
-    /// # Errors
-    /// Fails without effect if a required key is not in `keys`.
-    pub fn apply(&self, node: &mut Node, now: Instant, keys: &[Key]) -> Result<(), MissingKey> {
-        let ring = |marks: &[KeyMark]| -> Result<Option<Keyring>, MissingKey> {
-            let found: Result<Vec<Key>, _> = marks.iter().map(|mark| mark.find(keys)).collect();
-            // No ring has none, or too many: such a journal was made by no node.
-            Ok(Keyring::from_keys(found?).ok())
-        };
-        match self {
-            Self::Datagram { from, bytes } => node.handle_datagram(*from, bytes, now),
-            Self::Tick => node.handle_tick(now),
-            Self::Accept { from } => {
-                let _ = node.accept_stream(*from, now);
-            }
-            Self::Opened(id) => node.handle_stream(StreamId(*id), StreamInput::Opened, now),
-            Self::Data(id, bytes) => {
-                node.handle_stream(StreamId(*id), StreamInput::Data(bytes), now);
-            }
-            Self::Finished(id) => node.handle_stream(StreamId(*id), StreamInput::Finished, now),
-            Self::Failed(id, why) => {
-                node.handle_stream(StreamId(*id), StreamInput::Failed(*why), now);
-            }
-            Self::Join { seeds, replay } => {
-                let _ = match replay {
-                    true => node.join_replaying(seeds, now),
-                    false => node.join(seeds, now),
-                };
-            }
-            Self::Rejoin => {
-                let _ = node.rejoin(now);
-            }
-            Self::Restore(state) => node.restore(state),
-            Self::Leave => {
-                let _ = node.leave(now);
-            }
-            Self::ForceLeave { name, prune } => {
-                let _ = node.force_leave(name, *prune, now);
-            }
-            Self::SetTags(tags) => {
-                let _ = node.set_tags(tags, now);
-            }
-            Self::SetState { key, value, ttl } => {
-                let _ = node.set_state(key, value, *ttl, now);
-            }
-            Self::RemoveState { key } => {
-                let _ = node.remove_state(key, now);
-            }
-            Self::RestoreEventCursors(cursors) => node.restore_event_cursors(cursors),
-            Self::CancelSend(command) => node.cancel_send(*command, now),
-            Self::PauseMessages(paused) => node.pause_messages(*paused),
-            Self::WallTime(time) => node.set_wall_time(*time, now),
-            Self::WriteState(scope, batch) => {
-                let _ = node.write_state(*scope, batch, now);
-            }
-            Self::StateDefaults(defaults) => {
-                let _ = node.set_state_defaults(defaults, now);
-            }
-            Self::RestoreClusterState(saved) => node.restore_cluster_state(saved, now),
-            Self::RestoreState(saved) => {
-                let _ = node.restore_state(saved, now);
-            }
-            Self::UserEvent {
-                name,
-                payload,
-                coalesce,
-            } => {
-                let _ = node.user_event(name, payload, *coalesce, now);
-            }
-            Self::Query {
-                name,
-                payload,
-                params,
-            } => {
-                let _ = node.query(name, payload, params, now);
-            }
-            Self::EndQuery(query) => node.end_query(*query, now),
-            Self::Decline { query, why } => {
-                let _ = node.decline(*query, *why, now);
-            }
-            Self::Respond { query, payload } => {
-                let _ = node.respond(*query, payload, now);
-            }
-            Self::WithKeyring(marks) => {
-                if let Some(ring) = ring(marks)? {
-                    node.encrypt(ring);
-                }
-            }
-            Self::SetKeyring(marks) => {
-                if let Some(ring) = ring(marks)? {
-                    node.set_keyring(ring, now);
-                }
-            }
-            Self::InstallKey(mark) => {
-                let _ = node.key_operation(&KeyOperation::Install(mark.find(keys)?), now);
-            }
-            Self::UseKey(mark) => {
-                let _ = node.key_operation(&KeyOperation::Use(mark.find(keys)?), now);
-            }
-            Self::RemoveKey(mark) => {
-                let _ = node.key_operation(&KeyOperation::Remove(mark.find(keys)?), now);
-            }
-            Self::ListKeys => {
-                let _ = node.key_operation(&KeyOperation::List, now);
-            }
-            Self::WithSavedKeyring => node.save_keyring(),
-            Self::KeyringSaved { changes, failure } => {
-                node.keyring_saved(*changes, *failure, now);
-            }
-            Self::AskOfNewcomers => node.ask_of_newcomers(),
-            Self::SetBans(names) => node.set_bans(names, now),
-            Self::Admit { member, refusal } => {
-                let verdict = refusal.map_or(Ok(()), Err);
-                node.admit(member, verdict, now);
-            }
-            Self::Send { member, payload } => {
-                let _ = node.send(member, payload, now);
-            }
-        }
-        Ok(())
-    }
 }
 
 /// A key's fingerprint: four bytes of ciphertext that identify the key without revealing it.
@@ -478,7 +336,7 @@ impl KeyMark {
         ring.keys().iter().map(Self::of).collect()
     }
 
-    pub(super) fn find(self, keys: &[Key]) -> Result<Key, MissingKey> {
+    pub(crate) fn find(self, keys: &[Key]) -> Result<Key, MissingKey> {
         let found = keys.iter().find(|key| Self::of(key) == self);
         found.cloned().ok_or(MissingKey(self))
     }

@@ -7,8 +7,8 @@ use super::{
     Checkpoint, Entry, HASH_LEN, Input, RECORD_HEADER, Start, hash_action, preamble, record_header,
 };
 use crate::action::Action;
+use crate::keyring::Keyring;
 use crate::rng::{Purpose, Rng};
-use crate::serf::keyring::Keyring;
 use crate::time::Instant;
 
 /// How many bytes may wait to be collected. A node that is driven as it should be has a few

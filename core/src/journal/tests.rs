@@ -13,7 +13,7 @@ use crate::action::{Action, StreamFailure};
 use crate::config::{Config, Identity, Params};
 use crate::member::Name;
 use crate::node::Node;
-use crate::serf::query::{NoAnswer, QueryKey, QueryParams};
+use crate::query::{NoAnswer, QueryKey, QueryParams};
 use crate::time::Instant;
 
 fn start() -> Start {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Member, Name, Profile, Status, Versions};
 use crate::error::CommandError;
-use crate::serf::intent::Intent;
+use crate::intent::Intent;
 use crate::tags::{self, Tags};
 use crate::wire::{Wire, Wires};
 
@@ -140,7 +140,11 @@ mod tests {
     use alloc::string::ToString as _;
 
     use super::*;
-    use crate::{Cause, Event, LamportTime, MemberEvent, MemberEventKind};
+    use crate::Cause;
+    use crate::Event;
+    use crate::LamportTime;
+    use crate::MemberEvent;
+    use crate::MemberEventKind;
 
     fn member() -> Member {
         let name = Name::new("web-1").expect("a valid name");

@@ -6,7 +6,7 @@ use core::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use super::{Alive, Query, QueryResponse, RawName, StateDelta, UserEvent};
-use crate::serf::clock::LamportTime;
+use crate::clock::LamportTime;
 
 /// A batch of payloads for one peer, which acknowledges it with a [`HopAck`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

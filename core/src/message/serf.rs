@@ -6,8 +6,8 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::RawName;
-use crate::serf::clock::LamportTime;
-use crate::serf::query::{QueryFlags, QueryKey};
+use crate::clock::LamportTime;
+use crate::query::{QueryFlags, QueryKey};
 use crate::wire::{memberlist, native};
 
 /// A message of the layer above the membership.

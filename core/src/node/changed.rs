@@ -1,26 +1,24 @@
 //! What a change of beliefs sets off: all that follows from it is decided here.
 
-use super::compat::Gateway;
-use super::dissemination::accusation;
-use crate::message::{Message, Payload, SerfMessage, StateDelta};
 use alloc::vec::Vec;
 
 use super::Node;
-use super::members::{Change, Heard};
-use super::state::StateUpdate;
-use super::transport::outbox::Output;
-use super::transport::streams::{Purpose, Role};
-use super::transport::talk::Closed;
 use crate::action::StreamFailure;
+use crate::clock::LamportTime;
+use crate::context::outbox::Output;
+use crate::context::query::QueuedQuery;
 use crate::event::{Cause, Event, MemberEventKind};
-use crate::member::{Name, Status};
-use crate::message::{self, Accusation, Alive};
-use crate::serf::clock::LamportTime;
-use crate::serf::limits::user_event_fits;
-use crate::serf::query_news::QueryNews;
-use crate::swim::accuser::Accuser;
-use crate::swim::record::State;
-use crate::swim::table::Slot;
+use crate::gossip::accusation;
+use crate::kv::StateUpdate;
+use crate::legacy::Gateway;
+use crate::limits::user_event_fits;
+use crate::member::{Name, Slot, Status};
+use crate::membership::suspicion::accuser::Accuser;
+use crate::membership::table::record::State;
+use crate::membership::{Change, Novelty};
+use crate::message::{self, Accusation, Alive, Message, Payload, SerfMessage, StateDelta};
+use crate::transport::exchange::Closed;
+use crate::transport::streams::{Purpose, Role};
 
 impl Node {
     /// Has the others told of a change, the application, and whoever has to even it out.
@@ -37,10 +35,10 @@ impl Node {
                 updated,
             } => self.on_announced(slot, before, updated),
             Change::Suspected { slot, by } => {
-                self.pass_on(slot, by, by == me);
+                self.rebroadcast(slot, by, by == me);
                 self.on_suspected(slot, by);
             }
-            Change::Confirmed { slot, by } => self.pass_on(slot, by, by == me),
+            Change::Confirmed { slot, by } => self.rebroadcast(slot, by, by == me),
             Change::Gone {
                 slot,
                 by,
@@ -50,7 +48,7 @@ impl Node {
                 self.cx.counters.burials += 1;
                 // A suspicion runs out everywhere at about the same time, and first at the accusers.
                 let accused = matches!(&cause, Cause::SuspicionExpired { accusers } if accusers.contains(&self.cx.name));
-                self.pass_on(slot, by, accused);
+                self.rebroadcast(slot, by, accused);
                 self.report_gone(slot, before, cause);
             }
             Change::Claimed { slot, claimant } => self.on_claimed(slot, claimant),
@@ -71,7 +69,7 @@ impl Node {
                 }
             }
             Change::RefutedHere { accuser } => {
-                self.news.broadcast(self.cx.me, me, &mut self.cx);
+                self.gossip.broadcast(self.cx.me, me, &mut self.cx);
                 self.cx.counters.refutations += 1;
                 let own = self.members.get(self.cx.me);
                 let incarnation = own.map_or(0, |own| own.incarnation);
@@ -84,17 +82,17 @@ impl Node {
         }
     }
 
-    fn pass_on(&mut self, slot: Slot, by: Accuser, urgent: bool) {
+    fn rebroadcast(&mut self, slot: Slot, by: Accuser, urgent: bool) {
         let Self { cx, members, .. } = self;
-        self.news.pass_on(slot, by, urgent, members, cx);
+        self.gossip.rebroadcast(slot, by, urgent, members, cx);
         // Legacy members cannot pull batches.
         if members.table().legacy() > 0
-            && self.news.is_storm(members, cx)
+            && self.gossip.is_pulling(members, cx)
             && let Some(record) = members.get(slot)
         {
             let by = || members.name_of(by).unwrap_or(&members.own(cx).profile.name);
             let update = accusation(record, by).unwrap_or(Message::Alive(record.alive()));
-            self.compat
+            self.legacy
                 .gateway
                 .forward(&update, &mut self.broadcast, members, cx);
         }
@@ -112,9 +110,9 @@ impl Node {
         let live = self.members.table().live();
         self.cx.counters.announcements += 1;
         // A refutation has a deadline, also at those who are too sick to fetch anything.
-        self.pass_on(slot, Accuser::member(slot), before == Some(State::Suspect));
+        self.rebroadcast(slot, Accuser::member(slot), before == Some(State::Suspect));
         if before == Some(State::Dead) {
-            self.sync.count_return(live, &self.cx);
+            self.push_pull.count_return(live, &self.cx);
         }
         if came {
             self.report(slot, MemberEventKind::Join, Cause::Announced);
@@ -153,8 +151,8 @@ impl Node {
         if slot == self.cx.me {
             let Self { cx, members, .. } = self;
             let envelope = &mut self.transport.envelope;
-            let news = self.serf.begin_vote(claimant, members, envelope, cx);
-            self.spread_query(news);
+            let to_gossip = self.queries.begin_vote(claimant, members, envelope, cx);
+            self.spread_query(to_gossip);
         } else if live {
             self.detector.contest(slot);
         }
@@ -183,26 +181,26 @@ impl Node {
             return;
         }
         for &slot in slots {
-            self.news.forget(slot);
+            self.gossip.forget(slot);
             if self.detector.probes(slot) {
                 self.abandon_probe();
             }
-            self.serf.forget_distance(slot);
+            self.coordinates.forget(slot);
             self.states.forget_member(slot);
             self.report(slot, MemberEventKind::Reap, cause.clone());
         }
-        let accusers = self.news.accusers_mut();
+        let accusers = self.gossip.accusers_mut();
         self.members.forget(slots, accusers, &mut self.cx);
     }
 
     /// Ends the probe under way, with the stream that goes with it.
     pub(super) fn abandon_probe(&mut self) {
-        self.hang_up();
+        self.close_probe_stream();
         self.detector.abandon_probe(&mut self.cx);
     }
 
     /// The probed member is not pinged over a stream any more.
-    pub(super) fn hang_up(&mut self) {
+    pub(super) fn close_probe_stream(&mut self) {
         if let Some(stream) = self.detector.take_stream() {
             self.transport.streams.abandon(stream, &mut self.cx);
         }
@@ -210,13 +208,13 @@ impl Node {
 
     #[inline(always)]
     pub(super) fn on_alive(&mut self, alive: &Alive<'_>) {
-        match self.members.hear(alive, &self.cx) {
-            Heard::OldNews => {}
-            Heard::Member(slot) => {
+        match self.members.classify(alive, &self.cx) {
+            Novelty::Stale => {}
+            Novelty::Member(slot) => {
                 let change = self.members.on_alive(slot, alive, &mut self.cx);
                 self.changed(change);
             }
-            Heard::Newcomer => self.on_newcomer(alive),
+            Novelty::Newcomer => self.on_newcomer(alive),
         }
     }
 
@@ -224,7 +222,7 @@ impl Node {
     fn on_newcomer(&mut self, alive: &Alive<'_>) {
         if let Some(name) = self.members.admissible(alive, &mut self.cx)
             && !self.bans.blocks_name(alive.name, alive.addr, &mut self.cx)
-            && self.may_enter(&name, alive)
+            && self.is_admitted(&name, alive)
             && self.make_room()
         {
             let change = self.members.add(&name, alive, &mut self.cx);
@@ -233,7 +231,7 @@ impl Node {
     }
 
     /// Somebody unknown has announced himself, properly. False if that waits for an answer.
-    fn may_enter(&mut self, name: &Name, alive: &Alive<'_>) -> bool {
+    fn is_admitted(&mut self, name: &Name, alive: &Alive<'_>) -> bool {
         match &mut self.admission {
             None => true,
             Some(admission) => {
@@ -254,18 +252,18 @@ impl Node {
         }
         let change = self.members.on_dead(dead, &mut self.cx);
         if matches!(change, Change::RefutedHere { .. }) {
-            self.sync.come_back(&mut self.cx);
+            self.push_pull.on_declared_dead(&mut self.cx);
         }
         self.changed(change);
     }
 
     /// Delivers an event without an origin, and gossips it on.
     pub(super) fn on_user_event(&mut self, message: &message::UserEvent<'_>) {
-        let Some(event) = self.serf.on_gossiped_event(message, &mut self.cx) else {
+        let Some(event) = self.events.on_gossiped_event(message, &mut self.cx) else {
             return;
         };
-        if user_event_fits(message, self.packet_room()) {
-            return self.news.tell_event(event, &mut self.cx);
+        if user_event_fits(message, self.packet_capacity()) {
+            return self.gossip.queue_event(event, &mut self.cx);
         }
         self.cx.counters.skipped_too_large += 1;
         self.send_to_all(&Payload::GossipedEvent(*message));
@@ -274,17 +272,17 @@ impl Node {
 
     /// Delivers the events that the log has released.
     pub(super) fn deliver_events(&mut self) {
-        for event in self.serf.deliver_events(&mut self.cx) {
+        for event in self.events.deliver_events(&mut self.cx) {
             self.forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event.message())));
         }
     }
 
     /// Applies a tag update from the tree. It is gossiped only if it also changes the member's state.
     pub(super) fn on_tags(&mut self, alive: &Alive<'_>) {
-        let slot = match self.members.hear(alive, &self.cx) {
-            Heard::Member(slot) => slot,
-            Heard::Newcomer => return self.on_newcomer(alive),
-            Heard::OldNews => return,
+        let slot = match self.members.classify(alive, &self.cx) {
+            Novelty::Member(slot) => slot,
+            Novelty::Newcomer => return self.on_newcomer(alive),
+            Novelty::Stale => return,
         };
         match self.members.on_alive(slot, alive, &mut self.cx) {
             Change::Alive {
@@ -303,9 +301,9 @@ impl Node {
     }
 
     /// Gossips the query that `serf` returned.
-    pub(super) fn spread_query(&mut self, news: Option<QueryNews>) {
-        if let Some(news) = news {
-            self.news.tell_query(news, &mut self.cx);
+    pub(super) fn spread_query(&mut self, to_gossip: Option<QueuedQuery>) {
+        if let Some(to_gossip) = to_gossip {
+            self.gossip.queue_query(to_gossip, &mut self.cx);
         }
     }
 
@@ -353,7 +351,7 @@ impl Node {
             if enters {
                 broadcast.send_to_all(&Payload::State(delta), None, members, cx);
             }
-            self.compat
+            self.legacy
                 .gateway
                 .forward(&Message::State(delta), broadcast, members, cx);
         }
@@ -365,7 +363,7 @@ impl Node {
     }
 
     pub(super) fn forward_to_legacy(&mut self, message: &Message<'_>) {
-        self.compat
+        self.legacy
             .gateway
             .forward(message, &mut self.broadcast, &self.members, &mut self.cx);
     }
@@ -390,10 +388,10 @@ impl Node {
                 self.detector.on_stream_ping_done(seq, result.is_ok());
                 if result == Err(StreamFailure::Refused) {
                     let Self { cx, members, .. } = self;
-                    self.detector.ask_who_is_refused(seq, members, cx);
+                    self.detector.request_indirect_dials(seq, members, cx);
                 }
             }
-            Role::Knock { seq, requester } => {
+            Role::IndirectDial { seq, requester } => {
                 if result == Err(StreamFailure::Refused) {
                     let to = requester;
                     self.cx.push(Output::Refused { seq, to });

@@ -7,26 +7,23 @@ use alloc::string::String;
 use core::time::Duration;
 
 use super::Node;
-use super::dissemination::Subject;
 use crate::action::{CommandId, StreamFailure};
+use crate::clock::LamportTime;
 use crate::error::CommandError;
 use crate::event::{Cause, Exclusion, MemberEventKind};
+use crate::gossip::Subject;
 use crate::journal::{Input, KeyMark};
+use crate::keyring::Keyring;
+use crate::keyring::report::KeyOperation;
+use crate::kv::data::{ClusterState, NodeState, StateBatch, StateScope};
 use crate::member::{Name, Profile};
+use crate::membership::suspicion::accuser::Accuser;
+use crate::membership::table::record::State;
 use crate::message::{Message, Payload, SerfMessage};
-use crate::serf::clock::LamportTime;
-use crate::serf::key_report::KeyOperation;
-use crate::serf::keyring::Keyring;
-use crate::serf::query::{NoAnswer, QueryKey, QueryParams};
-use crate::serf::responder::RespondError;
-use crate::state::{ClusterState, NodeState, StateBatch, StateScope};
-use crate::swim::accuser::Accuser;
-use crate::swim::record::State;
+use crate::queries::responder::RespondError;
+use crate::query::{NoAnswer, QueryKey, QueryParams};
 use crate::tags::{self, Tags};
 use crate::time::Instant;
-
-/// Commands of one kind that may be under way.
-pub(super) const MAX_COMMANDS: usize = 256;
 
 impl Node {
     /// Replaces this node's tags and broadcasts the change. Completes with
@@ -49,7 +46,7 @@ impl Node {
             .input(Some(now), || Input::SetTags(Cow::Borrowed(tags)));
         self.cx.advance(now);
         self.cx.check_running()?;
-        self.news.check_awaited()?;
+        self.gossip.check_awaited()?;
         self.broadcast.check_awaited()?;
         let me = self.cx.me;
         let old = &self.own_record().profile;
@@ -74,8 +71,8 @@ impl Node {
             );
             self.forward_to_legacy(&Message::Alive(own.alive()));
         } else {
-            self.news.broadcast(me, Accuser::member(me), &mut self.cx);
-            self.await_told(id, Subject::Update(me), self.broadcast_deadline());
+            self.gossip.broadcast(me, Accuser::member(me), &mut self.cx);
+            self.await_sent(id, Subject::Update(me), self.broadcast_deadline());
         }
         Ok(id)
     }
@@ -127,11 +124,11 @@ impl Node {
         self.cx.advance(now);
         self.cx.check_running()?;
         self.broadcast.check_capacity(&self.cx)?;
-        let event = self.serf.new_event(name, payload, coalesce, &self.cx)?;
+        let event = self.events.new_event(name, payload, coalesce, &self.cx)?;
         if self.sends_by_tree() {
-            let chained = self.serf.chain(event, &self.cx);
+            let chained = self.events.chain(event, &mut self.queries.rng, &self.cx);
             self.send_to_all(&Payload::Event(chained));
-            self.serf
+            self.events
                 .on_chained_event(&chained, Some(self.cx.now), &mut self.cx);
             self.deliver_events();
         } else {
@@ -182,10 +179,10 @@ impl Node {
         let Self { cx, members, .. } = self;
         let envelope = &mut self.transport.envelope;
         self.broadcast.check_capacity(cx)?;
-        let (key, news) = self
-            .serf
+        let (key, to_gossip) = self
+            .queries
             .query(name, payload, params, members, envelope, cx)?;
-        match news
+        match to_gossip
             .as_ref()
             .filter(|it| !it.is_about_keys())
             .map(|it| it.message())
@@ -196,7 +193,7 @@ impl Node {
                 self.send_to_all(&Payload::Query(query));
                 self.forward_to_legacy(&Message::Serf(message));
             }
-            _ => self.spread_query(news),
+            _ => self.spread_query(to_gossip),
         }
         Ok(key)
     }
@@ -206,7 +203,7 @@ impl Node {
     pub fn end_query(&mut self, query: QueryKey, now: Instant) {
         self.tape.input(Some(now), || Input::EndQuery(query));
         self.cx.advance(now);
-        self.serf.end_query(query, &mut self.cx);
+        self.queries.end_query(query, &mut self.cx);
     }
 
     /// Responds to a query received as [`Event::Query`](crate::Event::Query).
@@ -226,7 +223,7 @@ impl Node {
         self.cx.advance(now);
         let Self { cx, members, .. } = self;
         let envelope = &self.transport.envelope;
-        self.serf.respond(query, payload, members, envelope, cx)
+        self.queries.respond(query, payload, members, envelope, cx)
     }
 
     /// Declines a query, so that its sender need not wait for the timeout. HashiCorp's agents and
@@ -242,7 +239,7 @@ impl Node {
     ) -> Result<(), RespondError> {
         self.tape.input(Some(now), || Input::Decline { query, why });
         self.cx.advance(now);
-        self.serf.decline(
+        self.queries.decline(
             query,
             why,
             &self.members,
@@ -276,7 +273,7 @@ impl Node {
         self.tape
             .input(Some(now), || Input::Send { member, payload });
         self.cx.advance(now);
-        let room = self.packet_room();
+        let room = self.packet_capacity();
         let Self { cx, members, .. } = self;
         let streams = &mut self.transport.streams;
         self.direct
@@ -445,7 +442,7 @@ impl Node {
     /// Enables admission control. Each unknown node is then reported as
     /// [`Event::Newcomer`](crate::Event::Newcomer), and becomes a member only once it is
     /// [admitted](Self::admit).
-    pub fn ask_of_newcomers(&mut self) {
+    pub fn enable_admission(&mut self) {
         self.tape.input(None, || Input::AskOfNewcomers);
         self.admission.get_or_insert_default();
     }
@@ -472,7 +469,7 @@ impl Node {
         let alive = record.alive();
         if let Err(reason) = verdict {
             let why = Exclusion::Refused(reason.to_owned());
-            self.members.tell_excluded(&alive, why, &mut self.cx);
+            self.members.report_excluded(&alive, why, &mut self.cx);
         } else if self.members.table().find(alive.name).is_none()
             && !self.bans.contains(alive.name)
             && self.make_room()
@@ -527,7 +524,7 @@ impl Node {
             .input(Some(now), || Input::SetKeyring(KeyMark::all(&keys)));
         self.cx.advance(now);
         self.transport.envelope.set_keys(keys);
-        self.serf.keys_to_save(&mut self.cx);
+        self.queries.keys_to_save(&mut self.cx);
     }
 
     /// Runs a key operation on every member, including this node. Completes with
@@ -549,8 +546,10 @@ impl Node {
         self.cx.advance(now);
         let Self { cx, members, .. } = self;
         let envelope = &mut self.transport.envelope;
-        let (id, news) = self.serf.key_operation(operation, members, envelope, cx)?;
-        self.spread_query(news);
+        let (id, to_gossip) = self
+            .queries
+            .key_operation(operation, members, envelope, cx)?;
+        self.spread_query(to_gossip);
         Ok(id)
     }
 
@@ -567,7 +566,7 @@ impl Node {
     }
 
     pub(crate) fn save_keyring(&mut self) {
-        self.serf.await_saving();
+        self.queries.await_saving();
     }
 
     /// Reports the result of saving the keyring as of `changes` changes. A `failure` is sent to the
@@ -578,7 +577,7 @@ impl Node {
         self.cx.advance(now);
         let Self { cx, members, .. } = self;
         let envelope = &self.transport.envelope;
-        self.serf
+        self.queries
             .keyring_saved(changes, failure, now, members, envelope, cx);
     }
 }

@@ -13,25 +13,24 @@ use core::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use super::Node;
-use super::anti_entropy::Join;
-use super::cx::Phase;
-use super::dissemination::{Subject, Told};
-use super::members::Stay;
-use super::timers::Timer;
-use super::transport::streams::Purpose;
 use crate::action::{CommandId, Outcome, StreamFailure};
+use crate::context::Phase;
+use crate::context::timers::Timer;
 use crate::error::CommandError;
 use crate::event::{Cause, MemberEventKind};
+use crate::gossip::{Sent, Subject};
+use crate::intent::{Intent, QueuedIntent};
 use crate::journal::Input;
-use crate::member::Name;
+use crate::member::{Name, Slot};
+use crate::membership::IntentOutcome;
+use crate::membership::order::Order;
+use crate::membership::suspicion::accuser::Accuser;
+use crate::membership::table::record::State;
 use crate::message::{MemberTime, RawName};
-use crate::serf::intent::{Intent, IntentNews};
-use crate::serf::snapshot::{EventCursors, State as Snapshot};
-use crate::swim::accuser::Accuser;
-use crate::swim::order::Order;
-use crate::swim::record::State;
-use crate::swim::table::Slot;
+use crate::push_pull::Join;
+use crate::snapshot::{EventCursors, State as Snapshot};
 use crate::time::Instant;
+use crate::transport::streams::Purpose;
 use crate::wire::Wire;
 
 /// Members of the snapshot that a rejoin tries before it gives up; the failed are retried one by
@@ -102,17 +101,17 @@ impl Node {
     ) -> Result<CommandId, CommandError> {
         self.cx.advance(now);
         self.cx.check_running()?;
-        self.sync.check_join(seeds)?;
+        self.push_pull.check_join(seeds)?;
         let id = self.cx.take_command();
-        self.sync
+        self.push_pull
             .begin_join(Join::new(id, seeds, replay, one_is_enough));
         self.dial_seeds(id);
         Ok(id)
     }
 
     fn dial_seeds(&mut self, id: CommandId) {
-        while let Some(seed) = self.sync.next_seed(id) {
-            let wire = self.cx.stranger_wire();
+        while let Some(seed) = self.push_pull.next_seed(id) {
+            let wire = self.cx.unknown_peer_wire();
             self.exchange(Purpose::Join(id), (seed, wire));
         }
     }
@@ -124,14 +123,14 @@ impl Node {
         seed: SocketAddr,
         result: Result<Wire, StreamFailure>,
     ) {
-        let Some(join) = self.sync.seed_done(id, seed, result) else {
+        let Some(join) = self.push_pull.seed_done(id, seed, result) else {
             return self.dial_seeds(id);
         };
         if join.succeeded() && self.cx.is_running() {
-            let unknown = self.cx.stranger_wire();
-            self.sync.keep_seeds_of(&join, unknown);
-            self.announce_stay();
-            self.sync.exchange_soon(&mut self.cx);
+            let unknown = self.cx.unknown_peer_wire();
+            self.push_pull.keep_seeds_of(&join, unknown);
+            self.announce_join();
+            self.push_pull.exchange_soon(&mut self.cx);
         }
         self.cx.done(join.id, join.outcome());
     }
@@ -154,10 +153,10 @@ impl Node {
             .input(Some(now), || Input::ForceLeave { name, prune });
         self.cx.advance(now);
         self.cx.check_running()?;
-        self.news.check_awaited()?;
+        self.gossip.check_awaited()?;
         let name = self.announce_removal(name, prune)?;
         let id = self.cx.take_command();
-        self.await_told(id, Subject::Intent(name), self.broadcast_deadline());
+        self.await_sent(id, Subject::Intent(name), self.broadcast_deadline());
         Ok(id)
     }
 
@@ -170,16 +169,16 @@ impl Node {
     pub fn restore(&mut self, snapshot: &Snapshot) {
         self.tape
             .input(None, || Input::Restore(Cow::Borrowed(snapshot)));
-        self.serf.restore_clocks(snapshot, &mut self.cx);
+        self.restore_clocks(snapshot);
         for (name, &addr) in snapshot.alive().iter().chain(snapshot.failed()) {
             self.members.restore(name, addr, &self.cx);
         }
         // Who knows of nobody and of no event, as after it left, comes back as a new node does.
         if self.members.table().len() > 1 || snapshot.event_clock() > 0 {
-            self.serf.events.restore(self.serf.clocks.event.time());
-            self.serf
+            self.events.buffer.restore(self.events.clock.time());
+            self.events
                 .log
-                .raise_floor(self.serf.events.floor(), self.cx.now);
+                .raise_floor(self.events.buffer.floor(), self.cx.now);
         }
     }
 
@@ -190,7 +189,7 @@ impl Node {
     pub fn restore_event_cursors(&mut self, cursors: &EventCursors) {
         self.tape
             .input(None, || Input::RestoreEventCursors(Cow::Borrowed(cursors)));
-        self.serf.log.restore(cursors, self.cx.now);
+        self.events.log.restore(cursors, self.cx.now);
     }
 
     /// Tries the failed members in random order until a state exchange succeeds, and delivers
@@ -203,7 +202,7 @@ impl Node {
         self.cx.advance(now);
         // Under another name it may be in its own snapshot, and would answer itself.
         let own = self.cx.addr;
-        let order = Order::new(self.sync.draw(), self.members.table().slots());
+        let order = Order::new(self.push_pull.draw(), self.members.table().slots());
         let failed: Vec<SocketAddr> = order
             .filter_map(|slot| self.members.table().get(slot))
             .filter(|record| record.state() == State::Dead)
@@ -249,32 +248,32 @@ impl Node {
         });
         self.announce_leave();
         let subject = Subject::Intent(self.cx.name.clone());
-        self.await_told(id, subject, self.cx.now + timeout / 2);
+        self.await_sent(id, subject, self.cx.now + timeout / 2);
         Ok(id)
     }
 
     /// Ends the command once everybody has been told, or now if there is nobody else.
-    pub(super) fn await_told(&mut self, id: CommandId, subject: Subject, deadline: Instant) {
+    pub(super) fn await_sent(&mut self, id: CommandId, subject: Subject, deadline: Instant) {
         let Self { cx, members, .. } = self;
-        if let Some(told) = self.news.await_told(id, subject, deadline, members, cx) {
-            self.on_told(told);
+        if let Some(sent) = self.gossip.await_sent(id, subject, deadline, members, cx) {
+            self.on_sent(sent);
         }
     }
 
     /// Ends the commands whose message has just been sent as often as it should.
-    pub(super) fn finish_told(&mut self) {
-        while let Some(told) = self.news.next_told(&self.members, &mut self.cx) {
-            self.on_told(told);
+    pub(super) fn finish_sent(&mut self) {
+        while let Some(sent) = self.gossip.next_sent(&self.members, &mut self.cx) {
+            self.on_sent(sent);
         }
     }
 
-    pub(super) fn on_told(&mut self, told: Told) {
-        let Told {
+    pub(super) fn on_sent(&mut self, sent: Sent) {
+        let Sent {
             id,
             subject,
             complete,
             packets,
-        } = told;
+        } = sent;
         match &mut self.leave {
             Some(leave) if leave.id == id => {
                 leave.complete &= complete;
@@ -299,24 +298,24 @@ impl Node {
         let me = self.cx.me;
         self.members.depart(&mut self.cx);
         self.report(me, MemberEventKind::Leave, Cause::Departed);
-        self.news.broadcast(me, Accuser::member(me), &mut self.cx);
-        self.await_told(id, Subject::Update(me), deadline);
+        self.gossip.broadcast(me, Accuser::member(me), &mut self.cx);
+        self.await_sent(id, Subject::Update(me), deadline);
     }
 
     /// The end: of a leave, or as others keep this node's name.
     pub(super) fn stop(&mut self) {
         self.cx.phase = Phase::Stopped;
         self.transport.streams.abandon_all(&mut self.cx);
-        for join in self.sync.take_joins() {
+        for join in self.push_pull.take_joins() {
             self.cx.done(join.id, join.outcome());
         }
-        while let Some(told) = self.news.next_given_up(&mut self.cx) {
-            let (complete, packets) = (false, told.packets);
-            self.cx.done(told.id, Outcome::Spread { complete, packets });
+        while let Some(sent) = self.gossip.next_given_up(&mut self.cx) {
+            let (complete, packets) = (false, sent.packets);
+            self.cx.done(sent.id, Outcome::Spread { complete, packets });
         }
         self.broadcast
             .finish_commands(Instant::FAR_FUTURE, &mut self.cx);
-        self.serf.end_queries(&self.members, &mut self.cx);
+        self.queries.end_queries(&self.members, &mut self.cx);
         self.direct
             .end_messages(&mut self.transport.streams, &mut self.cx);
         if let Some(leave) = mem::take(&mut self.leave) {
@@ -332,27 +331,27 @@ impl Node {
 
     /// An intent came by gossip.
     pub(super) fn on_intent(&mut self, name: RawName<'_>, intent: Intent, prune: bool) {
-        if !self.serf.clocks.member.witness(intent.ltime()) {
+        if !self.member_clock.witness(intent.ltime()) {
             self.cx.counters.dropped_implausible += 1;
             return;
         }
         let slot = self.members.table().find(name);
-        let news = match slot {
+        let changed = match slot {
             None => self.members.keep_intent(name, intent, &self.cx),
             Some(slot) => {
-                let news = self.take_intent(slot, intent, Cause::Departed);
-                let record = self.members.get(slot).filter(|_| news);
+                let changed = self.take_intent(slot, intent, Cause::Departed);
+                let record = self.members.get(slot).filter(|_| changed);
                 record.map(|record| record.profile.name.clone())
             }
         };
-        let Some(name) = news else { return };
-        let news = IntentNews {
+        let Some(name) = changed else { return };
+        let queued = QueuedIntent {
             name: name.clone(),
             intent,
             prune,
         };
-        self.news
-            .pass_on_intent(slot, news, &self.members, &mut self.cx);
+        self.gossip
+            .rebroadcast_intent(slot, queued, &self.members, &mut self.cx);
         if prune && intent.is_leave() {
             self.prune(&name);
         }
@@ -361,7 +360,7 @@ impl Node {
     /// Takes over an intent that a peer told in a state exchange. It is not passed on: whoever
     /// missed it gets it the same way.
     pub(super) fn on_exchanged_intent(&mut self, slot: Slot, intent: Intent) {
-        if self.serf.clocks.member.witness(intent.ltime()) {
+        if self.member_clock.witness(intent.ltime()) {
             self.take_intent(slot, intent, Cause::Departed);
         } else {
             self.cx.counters.dropped_implausible += 1;
@@ -389,35 +388,35 @@ impl Node {
     /// is news, which are to be passed on.
     fn take_intent(&mut self, slot: Slot, intent: Intent, cause: Cause) -> bool {
         match self.members.on_intent(slot, intent, cause, &mut self.cx) {
-            Stay::Old => false,
-            Stay::News(change) => {
+            IntentOutcome::Old => false,
+            IntentOutcome::Changed(change) => {
                 self.changed(change);
                 true
             }
-            Stay::Unheard(later) => {
-                self.tell_intent(self.cx.name.clone(), later, false);
+            IntentOutcome::Unheard(later) => {
+                self.queue_intent(self.cx.name.clone(), later, false);
                 false
             }
-            Stay::Wrong => {
+            IntentOutcome::Wrong => {
                 self.cx.counters.refutations += 1;
-                self.announce_stay();
+                self.announce_join();
                 false
             }
         }
     }
 
     /// Tells everybody that this node is here to stay.
-    fn announce_stay(&mut self) {
-        let intent = Intent::join(self.serf.clocks.member.tick());
-        self.members.intend(intent, &mut self.cx);
-        self.tell_intent(self.cx.name.clone(), intent, false);
+    fn announce_join(&mut self) {
+        let intent = Intent::join(self.member_clock.tick());
+        self.members.set_own_intent(intent, &mut self.cx);
+        self.queue_intent(self.cx.name.clone(), intent, false);
     }
 
     /// Tells everybody that this node leaves. Who hears of its silence later knows why.
     fn announce_leave(&mut self) {
-        let intent = Intent::leave(self.serf.clocks.member.tick());
-        self.members.intend(intent, &mut self.cx);
-        self.tell_intent(self.cx.name.clone(), intent, false);
+        let intent = Intent::leave(self.member_clock.tick());
+        self.members.set_own_intent(intent, &mut self.cx);
+        self.queue_intent(self.cx.name.clone(), intent, false);
     }
 
     /// Tells everybody that a member is to be treated as having left. It may be this node, who does
@@ -429,13 +428,9 @@ impl Node {
         if let Some(left) = known.filter(|it| prune && it.intent.is_leave()) {
             // HashiCorp's agent adds one to the time of a leave that it finds in our push/pull, and
             // would ignore a prune with that time.
-            let _ = self
-                .serf
-                .clocks
-                .member
-                .witness(left.intent.ltime().after(1));
+            let _ = self.member_clock.witness(left.intent.ltime().after(1));
         }
-        let intent = Intent::leave(self.serf.clocks.member.tick());
+        let intent = Intent::leave(self.member_clock.tick());
         match slot {
             Some(slot) => {
                 let by = self.cx.name.clone();
@@ -444,7 +439,7 @@ impl Node {
             None => drop(self.members.keep_intent((&name).into(), intent, &self.cx)),
         }
         if name != self.cx.name {
-            self.tell_intent(name.clone(), intent, prune);
+            self.queue_intent(name.clone(), intent, prune);
             if prune {
                 self.prune(&name);
             }
@@ -452,13 +447,13 @@ impl Node {
         Ok(name)
     }
 
-    fn tell_intent(&mut self, name: Name, intent: Intent, prune: bool) {
-        let news = self.members.shared(IntentNews {
+    fn queue_intent(&mut self, name: Name, intent: Intent, prune: bool) {
+        let queued = self.members.shared(QueuedIntent {
             name,
             intent,
             prune,
         });
-        self.news.tell_intent(news, &mut self.cx);
+        self.gossip.queue_intent(queued, &mut self.cx);
     }
 
     /// Forgets a member that is gone, or, if it is about to go, once it should be.

@@ -5,17 +5,17 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Node;
-use super::dissemination::batches_suffice;
-use super::members::Change;
-use super::serf::Arrival;
+use super::clocks::Arrival;
 use crate::action::StreamFailure;
+use crate::clock::LamportTime;
 use crate::event::Cause;
+use crate::gossip::batches_suffice;
+use crate::intent::Intent;
+use crate::limits::user_event_fits;
+use crate::member::Slot;
+use crate::membership::Change;
+use crate::membership::table::record::{Record, State};
 use crate::message::{Accusation, Message, SerfMessage, StateEntry, Sync, SyncEntry, SyncState};
-use crate::serf::clock::LamportTime;
-use crate::serf::intent::Intent;
-use crate::serf::limits::user_event_fits;
-use crate::swim::record::{Record, State};
-use crate::swim::table::Slot;
 use crate::wire::native::{self, MessageError};
 use crate::wire::{Wire, memberlist};
 
@@ -23,7 +23,7 @@ use crate::wire::{Wire, memberlist};
 const SHORTEST_ENTRY: usize = 16;
 
 /// So many messages are read, and their members fetched from memory, before the first is dealt with.
-const AT_ONCE: usize = 64;
+const PREFETCH_BATCH: usize = 64;
 
 /// Somebody whom a peer suspects, or holds for dead.
 #[derive(Debug)]
@@ -60,15 +60,15 @@ impl Node {
         let is_peer = |(_, it): (Slot, &Record)| {
             it.profile.addr == peer || extension.is_some_and(|ext| ext.from == it.profile.name)
         };
-        let enters = !self.serf.events.is_in_touch()
+        let enters = !self.events.buffer.has_joined()
             || dialled
                 && sync.join
-                && self.sync.joins_without_past()
+                && self.push_pull.joins_without_replay()
                 && !self.members.table().iter().any(is_peer);
         let newcomer = dialled && self.members.table().len() <= 1;
         let arrival = Arrival {
             enters,
-            skips_past: enters && self.sync.joins_without_past(),
+            skips_past: enters && self.push_pull.joins_without_replay(),
             newcomer,
         };
         if newcomer {
@@ -83,7 +83,7 @@ impl Node {
         {
             admission.unlist_refused();
         }
-        let understood = match wire {
+        let on_decrypted = match wire {
             Wire::Native => {
                 let count = |node: &mut Self, _| node.cx.counters.dropped_malformed += 1;
                 let skip = |entries: &mut native::SyncEntries<'_>, known: &Record| {
@@ -98,11 +98,11 @@ impl Node {
                 self.merge_entries(entries, |_, _| false, count)
             }
         };
-        if !understood {
+        if !on_decrypted {
             return Err(StreamFailure::Incompatible);
         }
         if newcomer {
-            self.news.on_arrival(&self.members, &self.cx);
+            self.gossip.on_arrival(&self.members, &self.cx);
         }
         let forgotten = self.members.take_unconfirmed(sync.count as usize);
         self.forget(&forgotten, &Cause::Expired);
@@ -112,17 +112,17 @@ impl Node {
         self.merge_state(sync, wire, arrival, tree_peer);
         // The past is exactly what the peer has seen. If it does not list that, it is all earlier times.
         let past = if enters {
-            self.serf.events.floor()
+            self.events.buffer.floor()
         } else {
             LamportTime::ZERO
         };
-        self.serf
+        self.events
             .log
             .raise_floor(extension.map_or(past, |it| it.floor.min(past)), self.cx.now);
-        self.serf.gossiped.accounted = self.serf.gossiped.accounted.max(past);
+        self.events.gossiped.accounted = self.events.gossiped.accounted.max(past);
         if let Some(extension) = &extension {
-            self.serf.apply_log(extension.events, past, &mut self.cx);
-            self.serf.apply_gossiped(extension.gossiped, &mut self.cx);
+            self.events.apply_log(extension.events, past, &mut self.cx);
+            self.events.apply_gossiped(extension.gossiped, &mut self.cx);
             if dialled && self.admission.as_ref().is_some_and(|it| it.is_waiting()) {
                 self.states.defer_sync(extension.from, extension.key_values);
             } else if self.members.named(extension.from).is_some() {
@@ -152,7 +152,7 @@ impl Node {
         // What is new here is passed on: where many join at once, those who learnt of a member this way
         // are most of those who could tell.
         let mut near = 0;
-        let (mut strange, mut understood) = (false, false);
+        let (mut strange, mut on_decrypted) = (false, false);
         loop {
             while near != self.cx.me
                 && let Some(record) = self.members.table().get(near)
@@ -160,7 +160,7 @@ impl Node {
                 && skip(&mut entries, record)
             {
                 near += 1;
-                understood = true;
+                on_decrypted = true;
             }
             let Some(entry) = entries.next() else {
                 break;
@@ -177,7 +177,7 @@ impl Node {
             let record = known.and_then(|slot| self.members.table().get(slot));
             let (state, incarnation) = (record.map(Record::state), record.map(|it| it.incarnation));
             match known.is_some() || self.members.understands(&alive, &self.cx) {
-                true => understood = true,
+                true => on_decrypted = true,
                 false => strange = true,
             }
             if let Some(slot) = known {
@@ -187,7 +187,7 @@ impl Node {
                 }
                 let dead = state == Some(State::Dead);
                 differences.returned += usize::from(dead && entry.state == SyncState::Alive);
-                if self.says_nothing_new(slot, &entry) {
+                if self.is_stale(slot, &entry) {
                     self.members.dispute_tags(slot, &alive, &mut self.cx);
                     continue;
                 }
@@ -231,12 +231,12 @@ impl Node {
             }
         }
         self.settle_differences(&differences);
-        understood || !strange
+        on_decrypted || !strange
     }
 
     /// True of nearly every entry: the member is known, by an announcement that is not older. What is
     /// said of it as an announcement then changes nothing (see [`on_alive`](Self::on_alive)).
-    fn says_nothing_new(&self, slot: Slot, entry: &SyncEntry<'_>) -> bool {
+    fn is_stale(&self, slot: Slot, entry: &SyncEntry<'_>) -> bool {
         entry.state == SyncState::Alive
             && slot != self.cx.me
             && self.members.table().get(slot).is_some_and(|record| {
@@ -250,8 +250,8 @@ impl Node {
     fn settle_differences(&mut self, differences: &Differences<'_>) {
         let Differences { accused, returned } = differences;
         let live = self.members.table().live();
-        let (repair, cx) = (&mut self.sync, &self.cx);
-        if repair.shows_a_cut(accused.len(), *returned, live, cx) {
+        let (repair, cx) = (&mut self.push_pull, &self.cx);
+        if repair.indicates_partition(accused.len(), *returned, live, cx) {
             return;
         }
         for accused in accused {
@@ -267,7 +267,7 @@ impl Node {
                 // In this node's name it would be one more piece of news for all, from each of thousands.
                 Change::Suspected { slot, by }
                     if batches_suffice(&self.members, &self.cx)
-                        && self.news.has_much(&self.members, &self.cx) =>
+                        && self.gossip.has_much(&self.members, &self.cx) =>
                 {
                     self.on_suspected(slot, by)
                 }
@@ -280,7 +280,7 @@ impl Node {
         if let Some(admission) = &mut self.admission {
             admission.on_dead(accusation, self.cx.now);
         }
-        let change = self.members.on_held_dead(accusation, &mut self.cx);
+        let change = self.members.on_reported_dead(accusation, &mut self.cx);
         self.changed(change);
     }
 
@@ -313,16 +313,16 @@ impl Node {
         for entry in entries {
             match entry {
                 Ok(StateEntry::Clocks(clocks)) => {
-                    self.serf.merge_clocks(&clocks, arrival, &mut self.cx);
+                    self.merge_clocks(&clocks, arrival);
                 }
                 Ok(StateEntry::Event(_)) if tree_peer => {}
                 Ok(StateEntry::Event(event))
-                    if !join && !user_event_fits(&event, self.packet_room()) =>
+                    if !join && !user_event_fits(&event, self.packet_capacity()) =>
                 {
                     self.on_user_event(&event);
                 }
                 Ok(StateEntry::Event(event)) => {
-                    self.serf.on_gossiped_event(&event, &mut self.cx);
+                    self.events.on_gossiped_event(&event, &mut self.cx);
                 }
                 Ok(StateEntry::Member(member)) => self.on_member_time(&member),
                 Err(_) => self.cx.counters.dropped_malformed += 1,
@@ -334,28 +334,29 @@ impl Node {
     pub(super) fn on_batch(&mut self, packet: &[u8]) {
         // An empty batch has no header.
         let Ok(messages) = native::read_packet(packet) else {
-            return self.news.on_batch(0, &self.members, &mut self.cx);
+            return self.gossip.on_batch(0, &self.members, &mut self.cx);
         };
         self.cx.counters.batches += 1;
         let mut messages = messages.peekable();
-        let mut some = Vec::with_capacity(AT_ONCE);
+        let mut some = Vec::with_capacity(PREFETCH_BATCH);
         while messages.peek().is_some() {
             some.clear();
-            for message in messages.by_ref().take(AT_ONCE) {
+            for message in messages.by_ref().take(PREFETCH_BATCH) {
                 match message {
                     Ok(message) => some.push(message),
                     Err(MessageError::Unknown { .. }) => self.cx.counters.skipped_unknown += 1,
                     Err(MessageError::Malformed) => self.cx.counters.dropped_malformed += 1,
                 }
             }
-            self.news.on_batch(some.len(), &self.members, &mut self.cx);
+            self.gossip
+                .on_batch(some.len(), &self.members, &mut self.cx);
             self.members.prefetch(&some);
             some.iter().for_each(|message| self.on_fetched(message));
         }
     }
 
     fn on_fetched(&mut self, message: &Message<'_>) {
-        let before = self.news.passed_on();
+        let before = self.gossip.passed_on();
         match message {
             Message::Alive(alive) => self.on_alive(alive),
             Message::Suspect(suspect) => self.on_suspect(suspect),
@@ -367,8 +368,8 @@ impl Node {
         }
         // The announcement of that member may still come.
         let early = |dead: &Accusation<'_>| self.members.table().find(dead.name).is_none();
-        if self.news.passed_on() == before && !matches!(message, Message::Dead(it) if early(it)) {
-            self.news.pass_over(message, &self.cx);
+        if self.gossip.passed_on() == before && !matches!(message, Message::Dead(it) if early(it)) {
+            self.gossip.pass_over(message, &self.cx);
         }
     }
 }

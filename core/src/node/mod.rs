@@ -10,7 +10,7 @@
 //! | `dissemination` | what is still to be told | what goes into a packet, and when the next one goes out |
 //! | `broadcast` | the ring, links to peers | who relays a payload, and when it is retransmitted |
 //! | `repair` | backoff and rate limits | when to ask a peer for missing data |
-//! | `compat` | legacy followers | how members without the tree are served |
+//! | `legacy` | legacy followers | how members without the tree are served |
 //! | `anti_entropy` | joins, seeds, signs of a cut | with whom to exchange state, and when |
 //! | `serf` | clocks, events, queries, keys | Serf's layer |
 //! | `state` | the key-value state of all members | what has changed in it, and what a peer lacks |
@@ -36,32 +36,20 @@
 //! - `merge`: merging a push/pull or a batch of updates
 //! - `output`, `packet`: turning decisions into actions and bytes; filling datagrams
 
-mod admission;
-mod anti_entropy;
-mod bans;
-mod broadcast;
+mod aliases;
 mod changed;
+mod clocks;
 mod commands;
-mod compat;
-mod cx;
-mod detector;
-mod direct;
-mod dissemination;
 mod lifecycle;
-mod members;
 mod merge;
 mod output;
 mod packet;
 mod receive;
-mod repair;
+mod replay;
 mod replication;
-mod serf;
-mod state;
 #[cfg(test)]
 mod tests;
 mod tick;
-mod timers;
-mod transport;
 mod view;
 
 use alloc::boxed::Box;
@@ -72,35 +60,38 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use self::admission::Admission;
-use self::anti_entropy::AntiEntropy;
-use self::bans::Bans;
-use self::broadcast::Broadcast;
-use self::compat::Compat;
-use self::cx::Cx;
-use self::detector::Detector;
-use self::direct::Direct;
-use self::dissemination::Dissemination;
 use self::lifecycle::Leave;
-use self::members::Members;
-use self::repair::Repair;
-use self::serf::Serf;
-use self::state::States;
-use self::timers::Timer;
-use self::transport::Transport;
+use crate::broadcast::Broadcast;
+use crate::clock::LamportClock;
 use crate::config::{Identity, Params};
+use crate::context::Cx;
+use crate::context::timers::Timer;
+use crate::coordinates::tracker::Coordinates;
+use crate::direct::Direct;
 use crate::error::CommandError;
 use crate::event::{Cause, MemberEventKind};
+use crate::events::Events;
+use crate::gossip::Gossip;
 use crate::journal::{Start, Tape};
+use crate::keyring::Keyring;
+use crate::kv::States;
+use crate::legacy::Legacy;
 use crate::member::Profile;
+use crate::membership::Members;
+use crate::membership::admission::Admission;
+use crate::membership::bans::Bans;
+use crate::membership::suspicion::accuser::Accuser;
+use crate::membership::table::Table;
+use crate::membership::table::pool::ProfilePool;
+use crate::membership::table::record::{Record, State};
+use crate::probe::Detector;
+use crate::push_pull::PushPull;
+use crate::queries::Queries;
+use crate::repair::Repair;
 use crate::rng::{Purpose, Rng};
-use crate::serf::keyring::Keyring;
-use crate::swim::accuser::Accuser;
-use crate::swim::pool::ProfilePool;
-use crate::swim::record::{Record, State};
-use crate::swim::table::Table;
 use crate::tags;
 use crate::time::{Instant, nanos};
+use crate::transport::Transport;
 use crate::wire::Wires;
 use crate::wire::seal::PACKET_OVERHEAD;
 
@@ -124,12 +115,16 @@ pub struct Node {
     detector: Detector,
     members: Members,
     transport: Transport,
-    news: Dissemination,
-    serf: Serf,
+    gossip: Gossip,
+    coordinates: Coordinates,
+    /// The Lamport clock of joins and leaves.
+    member_clock: LamportClock,
+    events: Events,
+    queries: Queries,
     repair: Repair,
-    compat: Compat,
+    legacy: Legacy,
     broadcast: Broadcast,
-    sync: AntiEntropy,
+    push_pull: PushPull,
     direct: Direct,
     leave: Option<Leave>,
 }
@@ -163,7 +158,7 @@ impl Node {
     ) -> Result<Self, CommandError> {
         let mut node = Self::unannounced(identity, params, seed, now)?;
         let me = node.cx.me;
-        node.news.broadcast(me, Accuser::member(me), &mut node.cx);
+        node.gossip.broadcast(me, Accuser::member(me), &mut node.cx);
         node.report(me, MemberEventKind::Join, Cause::Announced);
         Ok(node)
     }
@@ -210,7 +205,7 @@ impl Node {
 
         let mut cx = Cx::new(params, name, addr, me, first_seq, now);
         cx.tree = members.own(&cx).profile.tree;
-        cx.packet_room -= PACKET_OVERHEAD + label.header_len();
+        cx.packet_capacity -= PACKET_OVERHEAD + label.header_len();
         cx.timers.set(Timer::Probe, probe);
         cx.timers.set(Timer::Reap, reap);
         cx.timers.set(Timer::PushPull, push_pull);
@@ -220,12 +215,15 @@ impl Node {
             detector: Detector::new(&cx.params, seed),
             members,
             transport: Transport::new(label, Rng::new(seed, Purpose::Nonce)),
-            news: Dissemination::new(gossip, seed),
-            serf: Serf::new(&cx.params, seed),
+            gossip: Gossip::new(gossip, seed),
+            coordinates: Coordinates::new(&cx.params, seed),
+            member_clock: LamportClock::new(),
+            events: Events::new(&cx.params),
+            queries: Queries::new(&cx.params, seed),
             repair: Repair::default(),
-            compat: Compat::default(),
+            legacy: Legacy::default(),
             broadcast: Broadcast::default(),
-            sync: AntiEntropy::new(&cx.params, seed),
+            push_pull: PushPull::new(&cx.params, seed),
             direct: Direct::new(first_message),
             admission: None,
             bans: Bans::default(),
@@ -246,11 +244,11 @@ impl Node {
     /// member is known or the table is full.
     ///
     /// Intended for simulations and tests; journals do not record it. See also
-    /// [`twin`](Self::twin).
+    /// [`clone_as`](Self::clone_as).
     ///
     /// # Errors
     /// Fails for the same reasons as [`new`](Self::new).
-    pub fn acquaint(&mut self, member: &Identity, wires: Wires) -> Result<(), CommandError> {
+    pub fn insert_member(&mut self, member: &Identity, wires: Wires) -> Result<(), CommandError> {
         let Identity { name, addr, .. } = member;
         if addr.ip().is_unspecified() || addr.port() == 0 {
             return Err(CommandError::UnspecifiedAddress { addr: *addr });
@@ -261,7 +259,7 @@ impl Node {
             let profile = Profile::new(name.clone(), *addr, member.versions, &meta);
             let record = Record::new(Arc::new(profile), 1, State::Alive, self.cx.now);
             self.members.insert(record);
-            self.serf.events.follow(self.serf.clocks.event.time());
+            self.events.buffer.follow(self.events.clock.time());
         }
         Ok(())
     }
@@ -273,7 +271,7 @@ impl Node {
     /// The new node has no pending operations, broadcasts or events. `seed` and `now` are as for
     /// [`new`](Self::new). Returns `None` unless `name` is a live member, which may be this node.
     #[must_use]
-    pub fn twin(&self, name: &str, seed: [u8; 32], now: Instant) -> Option<Self> {
+    pub fn clone_as(&self, name: &str, seed: [u8; 32], now: Instant) -> Option<Self> {
         let me = self.members.table().find(name.into())?;
         let record = self.members.table().get(me)?;
         if record.state() != State::Alive {
@@ -290,9 +288,12 @@ impl Node {
         let mut twin = Self::unannounced(identity, self.cx.params.clone(), seed, now).ok()?;
         twin.cx.me = me;
         twin.members = self.members.twin();
-        twin.serf.copy_from(&self.serf);
+        twin.member_clock = self.member_clock.clone();
+        twin.events = self.events.fork();
+        twin.queries.clock = self.queries.clock.clone();
+        twin.queries.buffer = self.queries.buffer.clone();
         twin.members.watch_suspicions(&mut twin.cx);
-        twin.sync.begin_anywhere(&twin.members, &mut twin.cx);
+        twin.push_pull.schedule_first(&twin.members, &mut twin.cx);
         match self.keyring() {
             Some(keys) => Some(twin.with_keyring(keys.clone())),
             None => Some(twin),
@@ -371,8 +372,8 @@ impl Node {
     pub(crate) fn resume(saved: &[u8], keys: Option<Keyring>) -> Option<Self> {
         let mut node: Self = postcard::from_bytes(saved).ok()?;
         node.members.reindex();
-        node.news.reindex();
-        node.serf.reindex();
+        node.gossip.reindex();
+        node.coordinates.reindex();
         if let Some(keys) = keys {
             node.transport.envelope.set_keys(keys);
         }
@@ -383,7 +384,7 @@ impl Node {
     /// thousands of nodes can call this before an input to overlap cache misses. It does not affect
     /// behaviour.
     #[inline]
-    pub fn prefetch(&self) {
+    pub fn warm_cache(&self) {
         let Self {
             cx,
             detector,

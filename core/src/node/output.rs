@@ -7,22 +7,24 @@ use core::time::Duration;
 use zeroize::Zeroizing;
 
 use super::Node;
-use super::compat::write_versions;
-use super::cx::Phase;
-use super::dissemination::accusation;
 use super::packet::{Fill, Packer};
-use super::serf::relayed;
-use super::transport::frame::{StreamWrite, write_memberlist_sync, write_sync};
-use super::transport::outbox::Output;
-use super::transport::wires::Dest;
 use crate::action::Action;
+use crate::context::Phase;
+use crate::context::dest::Dest;
+use crate::context::outbox::Output;
+use crate::gossip::accusation;
+use crate::legacy::push_pull::{write_memberlist_state, write_memberlist_sync};
+use crate::legacy::write_versions;
+use crate::limits::RESPONSE_PACKET;
 use crate::member::Name;
 use crate::message::{
     Ack, Direct, IndirectPing, Message, Nack, Payload, Ping, RawName, Relay, SerfMessage,
     StreamMessage,
 };
-use crate::serf::limits::RESPONSE_PACKET;
+use crate::push_pull::write::{write_state, write_sync};
+use crate::queries::respond::relayed;
 use crate::time::Instant;
+use crate::transport::frame::StreamWrite;
 use crate::wire::{Wire, memberlist, native};
 
 impl Node {
@@ -86,7 +88,7 @@ impl Node {
                 Some(Output::Ack {
                     seq,
                     to,
-                    told,
+                    notify,
                     forwarded,
                 }) => {
                     let sums = if to.tree {
@@ -94,7 +96,7 @@ impl Node {
                     } else {
                         None
                     };
-                    self.pack(|it| it.write_ack(seq, to, told.as_ref(), sums, forwarded, buf))
+                    self.pack(|it| it.write_ack(seq, to, notify.as_ref(), sums, forwarded, buf))
                 }
                 Some(other) => match self.render(other, buf) {
                     Some(action) => return action,
@@ -169,8 +171,8 @@ impl Node {
                 accused,
                 counts,
             } => {
-                let fill = if counts { Fill::Told } else { Fill::Untold };
-                let by = accused.and_then(|slot| self.news.told_by(slot));
+                let fill = if counts { Fill::Sent } else { Fill::Untold };
+                let by = accused.and_then(|slot| self.gossip.accuser_of(slot));
                 let by = by.and_then(|by| self.members.name_of(by).cloned());
                 let by = by.as_ref().unwrap_or(&name);
                 let accused = accused.and_then(|slot| self.members.table().get(slot).cloned());
@@ -238,7 +240,7 @@ impl Node {
                 sent(self.pack(|it| it.write_transmission(transmission, buf)))
             }
             Output::HopAck { to, ack } => {
-                let to = Dest::stranger(to, Wire::Native);
+                let to = Dest::unknown(to, Wire::Native);
                 sent(self.pack(|it| it.lone_packet(to, buf, Message::HopAck(ack), false)))
             }
             Output::OpenStream { id, to } => Some(Action::OpenStream { id, to }),
@@ -301,7 +303,7 @@ impl Node {
                 dialled,
                 wire,
                 key,
-                strangers,
+                unknown_names,
             } => {
                 let to = StreamWrite {
                     id,
@@ -310,7 +312,7 @@ impl Node {
                     dialled,
                 };
                 if let Some(admission) = &self.admission
-                    && let Some(refusal) = admission.refusal(&strangers)
+                    && let Some(refusal) = admission.refusal(&unknown_names)
                 {
                     let refusal = StreamMessage::Refusal(&refusal);
                     return Some(
@@ -326,13 +328,23 @@ impl Node {
                         let key_values =
                             self.states
                                 .write_sync(join && !dialled, &self.members, &self.cx);
-                        let state =
-                            self.serf
-                                .write_state(checksums, &key_values, legacy_peer, &self.cx);
+                        let state = write_state(
+                            &self.events,
+                            self.clock_times(),
+                            checksums,
+                            &key_values,
+                            legacy_peer,
+                            &self.cx,
+                        );
                         write_sync(buf, join, &state, &self.members, &mut self.cx);
                     }
                     Wire::Memberlist => {
-                        let state = self.serf.write_memberlist_state(&self.members, &self.cx);
+                        let state = write_memberlist_state(
+                            &self.events,
+                            self.clock_times(),
+                            &self.members,
+                            &self.cx,
+                        );
                         write_memberlist_sync(buf, join, &state, &self.members, &mut self.cx);
                     }
                 }
@@ -374,14 +386,15 @@ impl Node {
     ) -> Option<SocketAddr> {
         let to = write(&mut Packer {
             members: &self.members,
-            serf: &self.serf,
+            coordinates: &self.coordinates,
+            queries: &self.queries,
             states: &mut self.states,
-            news: &mut self.news,
+            gossip: &mut self.gossip,
             transport: &mut self.transport,
             cx: &mut self.cx,
         });
-        if self.news.has_news() {
-            self.finish_told();
+        if self.gossip.has_updates() {
+            self.finish_sent();
         }
         to
     }

@@ -3,27 +3,29 @@
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use super::broadcast::{Content, Transmission};
-use super::cx::Cx;
-use super::dissemination::{Dissemination, accusation};
-use super::members::Members;
-use super::serf::Serf;
-use super::state::States;
-use super::transport::Transport;
-use super::transport::wires::{Dest, Writer};
-use crate::member::Name;
+use crate::broadcast::{Content, Transmission};
+use crate::context::Cx;
+use crate::context::dest::Dest;
+use crate::coordinates::tracker::Coordinates;
+use crate::gossip::{Gossip, accusation};
+use crate::kv::States;
+use crate::limits::RESPONSE_PACKET;
+use crate::member::{Name, Slot};
+use crate::membership::Members;
+use crate::membership::table::record::State;
 use crate::message::{Accusation, Ack, Checksums, Hop, Message, Ping, StateDigest};
-use crate::serf::limits::RESPONSE_PACKET;
-use crate::swim::record::State;
-use crate::swim::table::Slot;
+use crate::queries::Queries;
+use crate::transport::Transport;
+use crate::transport::writer::Writer;
 use crate::wire::{Wire, memberlist, native};
 
 /// The parts that contribute to a datagram, borrowed while one is written.
 pub(super) struct Packer<'a> {
     pub(super) members: &'a Members,
-    pub(super) serf: &'a Serf,
+    pub(super) coordinates: &'a Coordinates,
+    pub(super) queries: &'a Queries,
     pub(super) states: &'a mut States,
-    pub(super) news: &'a mut Dissemination,
+    pub(super) gossip: &'a mut Gossip,
     pub(super) transport: &'a mut Transport,
     pub(super) cx: &'a mut Cx,
 }
@@ -55,28 +57,28 @@ impl Packer<'_> {
                 from: source_name,
             })
         });
-        let leaving = self.members.said_to_leave(target);
+        let leaving = self.members.leave_notice(target);
 
         // A namesake is no member here: what it hears would not be told to anybody else.
         let fill = match target == source_name {
             true => Fill::Not,
-            false => Fill::Told,
+            false => Fill::Sent,
         };
         self.filled_packet(to, buf, checksums, Some(ping), &[accusation, leaving], fill)
     }
 
-    /// An ack, with this node's coordinate if it is its own; `told` hears what is believed of it.
+    /// An ack, with this node's coordinate if it is its own; `notify` hears what is believed of it.
     pub(super) fn write_ack(
         &mut self,
         seq: u32,
         to: Dest,
-        told: Option<&Name>,
+        notify: Option<&Name>,
         checksums: Option<Checksums>,
         forwarded: bool,
         buf: &mut Vec<u8>,
     ) -> Option<SocketAddr> {
         let mut own = Vec::new();
-        if !forwarded && let Some(coordinate) = self.serf.coordinate() {
+        if !forwarded && let Some(coordinate) = self.coordinates.coordinate() {
             own = core::mem::take(&mut self.transport.scratch);
             own.clear();
             match to.wire {
@@ -85,26 +87,26 @@ impl Packer<'_> {
             }
         }
         let ack = Message::Ack(Ack { seq, payload: &own });
-        let name = told.map(|_| self.cx.name.clone());
-        let told = told.zip(name.as_ref());
-        let accusation = told.and_then(|(told, name)| {
+        let name = notify.map(|_| self.cx.name.clone());
+        let notify = notify.zip(name.as_ref());
+        let accusation = notify.and_then(|(notify, name)| {
             let record = self
                 .members
                 .table()
-                .get(self.members.table().find(told.into())?)?;
+                .get(self.members.table().find(notify.into())?)?;
             let by = match record.state() {
-                State::Alive | State::Suspect => return self.members.said_to_leave(told.into()),
+                State::Alive | State::Suspect => return self.members.leave_notice(notify.into()),
                 State::Dead => name,
-                State::Left => told,
+                State::Left => notify,
             };
             Some(Message::Dead(Accusation {
                 incarnation: record.incarnation,
-                name: told.into(),
+                name: notify.into(),
                 from: by.into(),
             }))
         });
         // Nor would what a rival for the name hears, and one that may be gets no other news meanwhile.
-        let fill = match self.serf.is_voting() {
+        let fill = match self.queries.is_voting() {
             true => Fill::Not,
             false => Fill::Ack,
         };
@@ -180,7 +182,10 @@ impl Packer<'_> {
                 let messages: Vec<_> = messages.chain([Some(Message::Ping(ping))]).collect();
                 // Nothing is piggybacked, and unlike a lone packet it keeps to the packet budget.
                 self.filled_packet(
-                    Dest { news: false, ..to },
+                    Dest {
+                        piggyback: false,
+                        ..to
+                    },
                     buf,
                     None,
                     None,
@@ -198,7 +203,7 @@ impl Packer<'_> {
         buf: &mut Vec<u8>,
         message: Message<'_>,
     ) -> Option<SocketAddr> {
-        self.filled_packet(to, buf, None, Some(message), &[], Fill::Told)
+        self.filled_packet(to, buf, None, Some(message), &[], Fill::Sent)
     }
 
     /// A packet of one message and nothing else: an answer, which goes to the one who knows the
@@ -219,10 +224,10 @@ impl Packer<'_> {
     /// Whether a packet is encrypted although others go out in clear: one with keys in it. Key
     /// operations are told in packets of gossip, and in no others.
     #[cold]
-    fn seals_anyway(&self, gossip: bool, fill: Fill) -> bool {
+    fn must_encrypt(&self, gossip: bool, fill: Fill) -> bool {
         match fill {
             Fill::Sealed => true,
-            Fill::Told | Fill::Untold => gossip && self.news.tells_of_keys(),
+            Fill::Sent | Fill::Untold => gossip && self.gossip.has_key_operation(),
             Fill::Ack | Fill::Not => false,
         }
     }
@@ -245,12 +250,12 @@ impl Packer<'_> {
             Fill::Not | Fill::Sealed => self.cx.params.packet_budget.max(RESPONSE_PACKET),
             _ => self.cx.params.packet_budget,
         };
-        let seals = self.cx.params.verify_outgoing || self.seals_anyway(first.is_none(), fill);
+        let seals = self.cx.params.verify_outgoing || self.must_encrypt(first.is_none(), fill);
         self.transport.envelope.exposes = !seals && self.transport.envelope.keys().is_some();
         self.transport.envelope.open_packet(buf, budget);
         let start = buf.len();
         let room = self.transport.envelope.room(budget);
-        let fill = if to.news { fill } else { Fill::Not };
+        let fill = if to.piggyback { fill } else { Fill::Not };
         let len = match to.wire {
             Wire::Native => {
                 let mut writer = native::PacketWriter::new(buf, room);
@@ -317,19 +322,19 @@ impl Packer<'_> {
         if self.states.is_in_use() && to.extended && !to.tree && probes {
             self.push_state_digest(writer);
         }
-        if !self.news.has_news() {
+        if !self.gossip.has_updates() {
             return;
         }
         let counts = match fill {
-            Fill::Told => true,
-            Fill::Ack if self.news.fills_ack(self.cx) => true,
+            Fill::Sent => true,
+            Fill::Ack if self.gossip.fills_ack(self.cx) => true,
             Fill::Untold => false,
             Fill::Ack | Fill::Not | Fill::Sealed => return,
         };
         // Gossip and acks also go to failed members and unknown peers, which must not get keys.
         let exposed = self.transport.envelope.exposes
-            || (self.news.tells_of_keys() && !self.members.is_live_at(to.addr));
-        self.news
+            || (self.gossip.has_key_operation() && !self.members.is_live_at(to.addr));
+        self.gossip
             .fill(writer, self.members, counts, exposed, self.cx);
     }
 
@@ -354,7 +359,7 @@ fn push(writer: &mut impl Writer, message: &Message<'_>) -> bool {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Fill {
     /// What there is to tell, which counts as told then.
-    Told,
+    Sent,
     /// The same, unless it is so with too many of late.
     Ack,
     /// What there is to tell, to be told as often afterwards.

@@ -5,22 +5,23 @@ use core::mem;
 use core::net::SocketAddr;
 
 use super::Node;
-use super::compat::{Compat, answer_versions};
-use super::cx::Phase;
-use super::detector::Acked;
-use super::direct::direct_seq;
-use super::transport::outbox::Output;
-use super::transport::streams::{Purpose, Role};
-use super::transport::talk::{self, Closed, Progress};
-use super::transport::wires::{Dest, given_or};
 use crate::action::{StreamFailure, StreamId, StreamInput};
+use crate::context::Phase;
+use crate::context::dest::{Dest, given_or};
+use crate::context::outbox::Output;
+use crate::direct::direct_seq;
+use crate::intent::Intent;
 use crate::journal::Input;
+use crate::legacy::{Legacy, answer_versions};
 use crate::member::Name;
-use crate::message::{Ack, IndirectPing, Message, Ping, RawName, SerfMessage, StreamMessage};
-use crate::message::{HopAck, StateDelta};
+use crate::message::{
+    Ack, HopAck, IndirectPing, Message, Ping, RawName, SerfMessage, StateDelta, StreamMessage,
+};
+use crate::probe::Acked;
 use crate::secret;
-use crate::serf::intent::Intent;
 use crate::time::Instant;
+use crate::transport::exchange::{self, Closed, Progress};
+use crate::transport::streams::{Purpose, Role};
 use crate::wire::Wire;
 use crate::wire::memberlist::{self, Unpacker};
 use crate::wire::native::{self, MessageError, read_message, read_packet};
@@ -50,7 +51,7 @@ impl Node {
         }
         self.receive(from, bytes);
         // It belongs to a message of the same packet, or to none.
-        (self.repair.received, self.compat.digest) = (None, None);
+        (self.repair.received, self.legacy.digest) = (None, None);
     }
 
     /// Takes a datagram out of its envelope, and the messages out of that.
@@ -152,20 +153,20 @@ impl Node {
                 self.flush_state();
             }
             Message::Checksums(checksums) => self.repair.received = Some(*checksums),
-            Message::Digest(digest) => self.compat.digest = Some(*digest),
+            Message::Digest(digest) => self.legacy.digest = Some(*digest),
             Message::Direct(message) => self.direct.on_direct(message, &self.members, &mut self.cx),
             Message::DirectAck(id) => {
                 self.direct
                     .end_message(*id, Ok(()), &mut self.transport.streams, &mut self.cx)
             }
-            Message::StateDigest(digest) => self.compat.on_state_digest(
+            Message::StateDigest(digest) => self.legacy.on_state_digest(
                 digest,
                 self.states.state_digest(&self.members),
                 &self.members,
                 &mut self.transport.streams,
                 &mut self.cx,
             ),
-            Message::State(offer) if offer.changes.is_empty() => Compat::on_state_offer(
+            Message::State(offer) if offer.changes.is_empty() => Legacy::on_state_offer(
                 offer,
                 &self.states,
                 &self.members,
@@ -194,14 +195,19 @@ impl Node {
             }
             SerfMessage::UserEvent(event) => self.on_user_event(event),
             SerfMessage::Query(query) => {
-                let news = self.serf.on_query(query, members, envelope, cx);
-                self.spread_query(news);
+                let has_joined = self.events.buffer.has_joined();
+                let to_gossip = self
+                    .queries
+                    .on_query(query, has_joined, members, envelope, cx);
+                self.spread_query(to_gossip);
             }
-            SerfMessage::QueryResponse(response) => self.serf.on_response(response, envelope, cx),
-            SerfMessage::Relay(relay) => self.serf.on_relay(wire, relay, members, envelope, cx),
+            SerfMessage::QueryResponse(response) => {
+                self.queries.on_response(response, envelope, cx)
+            }
+            SerfMessage::Relay(relay) => self.queries.on_relay(wire, relay, members, envelope, cx),
             SerfMessage::EventOffer(offer) => {
-                self.compat
-                    .on_event_offer(offer, &self.serf.events, members, streams, cx)
+                self.legacy
+                    .on_event_offer(offer, &self.events.buffer, members, streams, cx)
             }
             // This node offers no events.
             SerfMessage::EventRequest(_) => self.cx.counters.dropped_malformed += 1,
@@ -219,9 +225,9 @@ impl Node {
         if self.bans.blocks_name(ping.source_name, from, &mut self.cx) {
             return;
         }
-        let told = self.thought_gone(ping.source_name);
+        let notify = self.name_if_departed(ping.source_name);
         let to = given_or(ping.source, from);
-        let (checksums, digest) = (self.repair.received.take(), self.compat.digest.take());
+        let (checksums, digest) = (self.repair.received.take(), self.legacy.digest.take());
         if let Some(theirs) = checksums {
             let differ = self.on_checksums(theirs, |node| {
                 node.members
@@ -229,22 +235,25 @@ impl Node {
                     .filter(|it| it.profile.addr == to)
             });
             if differ
-                && self
-                    .sync
-                    .should_dial_namesake(ping.source_name, to, &self.members, &self.cx)
+                && self.push_pull.should_dial_namesake(
+                    ping.source_name,
+                    to,
+                    &self.members,
+                    &self.cx,
+                )
             {
                 self.exchange(Purpose::Periodic, (to, wire));
             }
         }
         if let Some(theirs) = digest {
-            let own = (self.members_checksum(), &self.serf.events);
+            let own = (self.members_checksum(), &self.events.buffer);
             let Self {
                 cx,
                 members,
                 transport,
                 ..
             } = self;
-            self.compat.on_digest(
+            self.legacy.on_digest(
                 (ping.source_name, theirs),
                 own,
                 members,
@@ -260,7 +269,7 @@ impl Node {
                 tree: checksums.is_some(),
                 ..to
             },
-            told,
+            notify,
             forwarded: false,
         });
     }
@@ -268,15 +277,15 @@ impl Node {
     /// A member that pings although it is thought to be gone, or to be leaving, should hear that first
     /// of all: the buddy system, taken one step further.
     #[inline]
-    fn thought_gone(&self, name: RawName<'_>) -> Option<Name> {
+    fn name_if_departed(&self, name: RawName<'_>) -> Option<Name> {
         let table = self.members.table();
         let gone = self.cx.params.lifeguard.buddy && table.len() > table.live();
         if !gone && table.leaving() == 0 {
             return None;
         }
         let record = table.get(table.find(name)?)?;
-        let told = record.is_leaving() || (gone && !record.state().is_live());
-        told.then(|| record.profile.name.clone())
+        let notify = record.is_leaving() || (gone && !record.state().is_live());
+        notify.then(|| record.profile.name.clone())
     }
 
     /// Somebody asks this node to ping another one.
@@ -293,8 +302,8 @@ impl Node {
         let checksums = self.repair.received.take();
         match self.detector.on_ack(ack.seq, &mut self.cx) {
             Acked::Direct { slot, sent } => {
-                let serf = &mut self.serf;
-                serf.hear_distance(slot, sent, wire, ack.payload, &mut self.cx);
+                self.coordinates
+                    .on_ack(slot, sent, wire, ack.payload, &mut self.cx);
                 self.broadcast.on_probe(self.cx.now.since(sent));
                 if let Some(theirs) = checksums {
                     self.on_checksums(theirs, |node| node.members.get(slot));
@@ -316,7 +325,7 @@ impl Node {
                 if self.broadcast.on_ack(hop, &self.members, &mut self.cx) {
                     return;
                 }
-                let rivals = self.serf.take_rivals_ack(ack.seq);
+                let rivals = self.queries.take_claimant_ack(ack.seq);
                 self.cx.counters.dropped_stale_acks += u64::from(!rivals);
                 return;
             }
@@ -388,7 +397,7 @@ impl Node {
         let stream = self.transport.streams.get(id)?;
         let (role, peer) = (stream.role.clone(), stream.peer);
         let mut unpacker = Unpacker::new();
-        let (wire, message) = talk::decode(bytes, peer, &mut unpacker, &mut self.cx);
+        let (wire, message) = exchange::decode(bytes, peer, &mut unpacker, &mut self.cx);
         if exposed && !matches!(message, Ok(StreamMessage::Refusal(_))) {
             // An agent of the reference system names the cause by itself, if it cannot read the answer.
             let sealed = wire == Wire::Memberlist;
@@ -425,9 +434,9 @@ impl Node {
             (Role::Inbound, Ok(StreamMessage::Sync(sync))) => {
                 self.merge(&sync, peer, wire, false).map(|()| {
                     self.cx.counters.syncs_answered += 1;
-                    let strangers = match &self.admission {
+                    let unknown_names = match &self.admission {
                         Some(admission) => {
-                            admission.strangers(&sync, peer, wire, &self.members, &self.cx)
+                            admission.unknown_names(&sync, peer, wire, &self.members, &self.cx)
                         }
                         None => Box::default(),
                     };
@@ -437,7 +446,7 @@ impl Node {
                         dialled: false,
                         wire,
                         key,
-                        strangers,
+                        unknown_names,
                     });
                 })
             }

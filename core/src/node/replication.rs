@@ -8,17 +8,17 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Node;
-use super::broadcast::Peer;
-use super::members::MemberItem;
-use super::repair::{GAP_TIMEOUT_PROBES, MAX_BUDGET, gap_delay, watch_gaps};
+use crate::clock::LamportTime;
+use crate::context::peer::Peer;
+use crate::keyring::report::KeyOperation;
+use crate::membership::MemberItem;
+use crate::membership::table::record::{Record, State};
 use crate::message::{
     Checksums, Hop, Message, Payload, RawName, RepairMessage, RepairStep, SerfMessage, StateDelta,
     SyncExtension, Topic,
 };
-use crate::reconcile::{Delta, Entry, Request, summarize};
-use crate::serf::clock::LamportTime;
-use crate::serf::key_report::KeyOperation;
-use crate::swim::record::{Record, State};
+use crate::repair::reconcile::{Delta, Entry, Request, summarize};
+use crate::repair::{GAP_TIMEOUT_PROBES, MAX_BUDGET, gap_delay, watch_gaps};
 use crate::wire::native::Items;
 
 /// The bits of a checksum that are sent: a varint of four bytes.
@@ -43,17 +43,18 @@ impl Node {
         let Self {
             cx,
             members,
-            serf,
+            events,
+            queries,
             transport,
             ..
         } = self;
         match payload {
             Some(Payload::Event(chained)) => {
-                serf.on_chained_event(&chained, Some(cx.now), cx);
+                events.on_chained_event(&chained, Some(cx.now), cx);
                 self.deliver_events();
             }
             Some(Payload::GossipedEvent(event)) => {
-                if serf.on_gossiped_event(&event, cx).is_some() {
+                if events.on_gossiped_event(&event, cx).is_some() {
                     self.forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event)));
                 }
             }
@@ -61,15 +62,21 @@ impl Node {
                 cx.counters.dropped_key_operations += 1;
             }
             Some(Payload::Query(query)) => {
-                if serf
-                    .on_query(&query, members, &mut transport.envelope, cx)
+                if queries
+                    .on_query(
+                        &query,
+                        events.buffer.has_joined(),
+                        members,
+                        &mut transport.envelope,
+                        cx,
+                    )
                     .is_some()
                 {
                     self.forward_to_legacy(&Message::Serf(SerfMessage::Query(query)));
                 }
             }
             Some(Payload::Response(response)) => {
-                serf.on_response(&response, &transport.envelope, cx)
+                queries.on_response(&response, &transport.envelope, cx)
             }
             Some(Payload::State(delta)) => self.on_state(&delta, false),
             Some(Payload::ClusterKeys { from, changes }) => {
@@ -93,12 +100,12 @@ impl Node {
     #[inline]
     fn compared_checksums(&mut self) -> Option<Checksums> {
         let enabled = self.cx.tree && !self.cx.params.push_pull_interval.is_zero();
-        if !enabled || !self.serf.events.is_in_touch() {
+        if !enabled || !self.events.buffer.has_joined() {
             return None;
         }
         let mut own = self.checksums();
         // During a burst of updates all tables differ, and `Topic::Updates` is cheaper.
-        if !self.cx.is_running() || self.news.is_in_burst(&self.members, &self.cx) {
+        if !self.cx.is_running() || self.gossip.is_in_burst(&self.members, &self.cx) {
             own.topics[Topic::Members as usize] = 0;
         }
         Some(own)
@@ -116,7 +123,7 @@ impl Node {
             return false;
         };
         if theirs.query_clock > own.query_clock && peer(self).is_some() {
-            let _ = self.serf.clocks.query.witness(theirs.query_clock.before(1));
+            let _ = self.queries.clock.witness(theirs.query_clock.before(1));
         }
         let mut members_differ = false;
         for topic in self.repair.compare(own, theirs, &self.cx) {
@@ -145,13 +152,13 @@ impl Node {
         if self.repair.may_request(Topic::Updates, &self.cx)
             && let Some(peer) = self.updates_peer(name, from)
         {
-            let heard = self.news.heard(&self.cx);
-            let budget = self.repair.begin(Topic::Updates, heard.len(), &self.cx);
+            let known = self.gossip.known(&self.cx);
+            let budget = self.repair.begin(Topic::Updates, known.len(), &self.cx);
             self.send_repair(
                 &peer,
                 Topic::Updates,
                 RepairStep::Request { budget },
-                &heard,
+                &known,
             );
         }
     }
@@ -160,16 +167,16 @@ impl Node {
     pub(super) fn repair_gaps(&mut self) {
         let (age, now) = (gap_delay(&self.cx), self.cx.now);
         let timeout = self.cx.params.probe_interval * GAP_TIMEOUT_PROBES;
-        self.serf.log.expire(timeout, now);
+        self.events.log.expire(timeout, now);
         self.deliver_events();
-        let events = self.serf.log.gaps(age, now);
+        let events = self.events.log.gaps(age, now);
         let states = self.states.gaps(age, timeout, &self.members, now);
         for (topic, gaps) in [(Topic::Events, events), (Topic::State, states)] {
             if gaps.is_empty() || self.repair.is_awaiting(topic, &self.cx) {
                 continue;
             }
             let able = |it: &Record| it.state() == State::Alive && it.profile.tree;
-            let peer = self.members.random(self.sync.draw(), &self.cx, able);
+            let peer = self.members.random(self.push_pull.draw(), &self.cx, able);
             if let Some(peer) = self.repair_peer(peer) {
                 self.send_request(&peer, topic, Request::listing(gaps), 0);
             }
@@ -224,7 +231,7 @@ impl Node {
                     admission.unlist_refused();
                 }
                 if before.is_some() && checksum(self) == before {
-                    return self.repair.on_fruitless(topic, body.len(), &self.cx);
+                    return self.repair.on_no_progress(topic, body.len(), &self.cx);
                 }
                 self.repair.on_progress(topic, body.len());
                 if truncated {
@@ -237,7 +244,7 @@ impl Node {
     #[cold]
     fn send_summary(&mut self, to: &Peer, topic: Topic) {
         if self.repair.may_serve(&mut self.cx) {
-            let summary = summarize(&self.entries(topic), self.sync.draw() as u32);
+            let summary = summarize(&self.entries(topic), self.push_pull.draw() as u32);
             self.send_repair(to, topic, RepairStep::Summary, &summary);
         }
     }
@@ -249,9 +256,9 @@ impl Node {
         counters.event_gaps += u64::from(matches!(topic, Topic::Events | Topic::GossipedEvents));
         counters.state_fetches += u64::from(topic == Topic::State);
         request.since = match topic {
-            Topic::Members => self.serf.clocks.member.time().get(),
-            Topic::Events => self.serf.log.floor().get(),
-            Topic::GossipedEvents => self.serf.gossiped.floor().get(),
+            Topic::Members => self.member_clock.time().get(),
+            Topic::Events => self.events.log.floor().get(),
+            Topic::GossipedEvents => self.events.gossiped.floor().get(),
             Topic::State | Topic::ClusterKeys | Topic::Updates => 0,
         };
         let body = request.encode();
@@ -291,7 +298,7 @@ impl Node {
     pub(super) fn members_checksum(&self) -> u64 {
         let refused = self.admission.as_ref().map_or(0, |it| it.live_digest());
         let live = self.members.table().live_digest().wrapping_add(refused);
-        live.wrapping_add(self.serf.clocks.member.time().get())
+        live.wrapping_add(self.member_clock.time().get())
     }
 
     /// Returns a hash of the live members' metadata. The digests of earlier releases do not cover it.
@@ -306,9 +313,9 @@ impl Node {
     pub(super) fn checksums(&mut self) -> Checksums {
         let sums = [
             self.members_checksum().wrapping_add(self.meta_checksum()),
-            self.serf.log.checksum(),
+            self.events.log.checksum(),
             self.states.state_digest(&self.members).into(),
-            self.serf.gossiped.checksum(),
+            self.events.gossiped.checksum(),
             self.states.cluster().map_or(0, |it| it.checksum()),
         ];
         let mut topics = sums.map(|sum| (sum as u32 & CHECKSUM_MASK).max(1));
@@ -316,7 +323,7 @@ impl Node {
             topics[Topic::State as usize] = 0;
             topics[Topic::ClusterKeys as usize] = 0;
         }
-        let query_clock = self.serf.clocks.query.time();
+        let query_clock = self.queries.clock.time();
         Checksums {
             topics,
             query_clock,
@@ -327,12 +334,11 @@ impl Node {
         match topic {
             Topic::Members => {
                 let refused = self.admission.iter().flat_map(|it| it.refused_records());
-                self.members
-                    .entries(refused, self.serf.clocks.member.time())
+                self.members.entries(refused, self.member_clock.time())
             }
-            Topic::Events => self.serf.log.entries(),
+            Topic::Events => self.events.log.entries(),
             Topic::State => self.states.entries(&self.members),
-            Topic::GossipedEvents => self.serf.gossiped.entries(),
+            Topic::GossipedEvents => self.events.gossiped.entries(),
             Topic::ClusterKeys => self.states.cluster_entries(),
             Topic::Updates => Vec::new(),
         }
@@ -341,20 +347,25 @@ impl Node {
     /// Returns `None` if the request is malformed.
     fn delta(&self, topic: Topic, body: &[u8], budget: usize) -> Option<Delta> {
         let Self {
-            cx, members, serf, ..
+            cx,
+            members,
+            events,
+            member_clock,
+            ..
         } = self;
         let request = || Request::decode(body);
         let mut out = Delta::new(budget);
         match topic {
-            Topic::Members => members.delta(&request()?, serf.clocks.member.time(), &mut out),
+            Topic::Members => members.delta(&request()?, member_clock.time(), &mut out),
             Topic::Events => {
-                serf.log
+                events
+                    .log
                     .delta(&request()?, cx.params.gossip_interval, cx.now, &mut out)
             }
             Topic::State => self.states.delta(&request()?, members, cx.now, &mut out),
-            Topic::GossipedEvents => serf.gossiped.delta(&request()?, &mut out),
+            Topic::GossipedEvents => events.gossiped.delta(&request()?, &mut out),
             Topic::ClusterKeys => self.states.cluster_delta(&request()?, &mut out),
-            Topic::Updates => out.list = self.news.batch(body, budget, members, cx)?,
+            Topic::Updates => out.list = self.gossip.batch(body, budget, members, cx)?,
         }
         Some(out)
     }
@@ -365,7 +376,7 @@ impl Node {
                 let entries = Items::new(delta).flatten().filter_map(|item| match item {
                     MemberItem::Member(entry) => Some(entry),
                     MemberItem::Clock(time) => {
-                        let _ = self.serf.clocks.member.witness(time.before(1));
+                        let _ = self.member_clock.witness(time.before(1));
                         None
                     }
                 });
@@ -373,7 +384,8 @@ impl Node {
                 self.merge_entries(entries.into_iter(), |_, _| false, |_, ()| ());
             }
             Topic::Events => {
-                self.serf.apply_log(delta, LamportTime::ZERO, &mut self.cx);
+                self.events
+                    .apply_log(delta, LamportTime::ZERO, &mut self.cx);
                 self.deliver_events();
             }
             Topic::State => {
@@ -381,7 +393,7 @@ impl Node {
                     self.on_state(&delta, false);
                 }
             }
-            Topic::GossipedEvents => self.serf.apply_gossiped(delta, &mut self.cx),
+            Topic::GossipedEvents => self.events.apply_gossiped(delta, &mut self.cx),
             Topic::ClusterKeys => self.states.apply_cluster(delta, None, &mut self.cx),
             Topic::Updates => self.on_batch(delta),
         }

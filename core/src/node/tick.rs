@@ -4,13 +4,13 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Node;
-use super::cx::Phase;
-use super::timers::Timer;
-use super::transport::streams::Purpose;
 use crate::action::{StreamFailure, StreamId};
+use crate::context::Phase;
+use crate::context::timers::Timer;
 use crate::event::Cause;
 use crate::journal::Input;
 use crate::time::Instant;
+use crate::transport::streams::Purpose;
 use crate::wire::Wire;
 
 impl Node {
@@ -29,7 +29,7 @@ impl Node {
         }
         let now = self.cx.now;
         if now > expected {
-            self.make_up_for_stall(now.since(expected));
+            self.compensate_stall(now.since(expected));
         }
         let mut from = 0;
         while let Some((timer, next)) = self.cx.timers.take_due(from, now) {
@@ -65,13 +65,13 @@ impl Node {
             Timer::PushPull => self.push_pull(),
             Timer::Reconnect => self.reconnect(),
             Timer::Reap => self.reap(),
-            Timer::Broadcast => self.expire_told(),
+            Timer::Broadcast => self.expire_awaited(),
             Timer::Prune => self.expire_prunes(),
             Timer::Query => self.expire_queries(),
-            Timer::Reminder => self.serf.remind(members, cx),
+            Timer::Reminder => self.queries.remind(members, cx),
             Timer::Direct => self.direct.retry_messages(members, streams, cx),
             Timer::State => self.states.expire_states(members, cx),
-            Timer::LargeEvent => self.compat.gateway.sync(members, streams, cx),
+            Timer::LargeEvent => self.legacy.gateway.sync(members, streams, cx),
             Timer::Link => {
                 self.broadcast.on_timer(members, cx);
                 self.flush_state();
@@ -83,7 +83,7 @@ impl Node {
 
     /// Lengthens running suspicions by the time for which the whole process stood still: while it
     /// could not hear, silence was no evidence. Standing still is also a sign of poor health.
-    fn make_up_for_stall(&mut self, late: Duration) {
+    fn compensate_stall(&mut self, late: Duration) {
         if late < self.cx.params.probe_interval || !self.cx.params.lifeguard.suspicion {
             return;
         }
@@ -115,7 +115,7 @@ impl Node {
 
     /// Suspects the probed member if nobody has heard of it.
     fn end_probe(&mut self) {
-        self.hang_up();
+        self.close_probe_stream();
         if let Some(silent) = self.detector.end_probe(&self.members, &mut self.cx) {
             let change = self.members.on_failed_probe(silent, &mut self.cx);
             self.changed(change);
@@ -123,8 +123,8 @@ impl Node {
     }
 
     fn gossip(&mut self) {
-        let healing = self.sync.is_healing(&self.cx);
-        if !self.news.gossip(&self.members, healing, &mut self.cx) {
+        let healing = self.push_pull.is_healing(&self.cx);
+        if !self.gossip.gossip(&self.members, healing, &mut self.cx) {
             self.members.rest();
         }
     }
@@ -133,9 +133,9 @@ impl Node {
     fn push_pull(&mut self) {
         let Self { cx, members, .. } = self;
         let busy = self.transport.streams.any(Purpose::Periodic);
-        if let Some(partner) = self
-            .sync
-            .next_partner(members, busy, self.repair.has_agreed(cx), cx)
+        if let Some(partner) =
+            self.push_pull
+                .next_partner(members, busy, self.repair.has_agreed(cx), cx)
         {
             self.exchange(Purpose::Periodic, partner);
         }
@@ -148,10 +148,10 @@ impl Node {
         if !self.cx.is_running() || self.transport.streams.any(Purpose::Reconnect) {
             return;
         }
-        if let Some(member) = self.sync.lost_member(&self.members, &self.cx) {
+        if let Some(member) = self.push_pull.lost_member(&self.members, &self.cx) {
             self.exchange(Purpose::Reconnect, member);
         }
-        if let Some(seed) = self.sync.lost_seed(&self.members) {
+        if let Some(seed) = self.push_pull.lost_seed(&self.members) {
             self.exchange(Purpose::Reconnect, seed);
         }
     }
@@ -166,17 +166,17 @@ impl Node {
     fn reap(&mut self) {
         let at = self.cx.now + self.cx.params.reap_interval;
         self.cx.timers.set(Timer::Reap, at);
-        self.serf.responder.expire(self.cx.now);
-        self.news.expire_recent(&self.cx);
+        self.queries.responder.expire(self.cx.now);
+        self.gossip.expire_recent(&self.cx);
         self.broadcast.reap(&self.cx);
         let expired = self.members.expired(&self.cx);
         self.forget(&expired, &Cause::Expired);
     }
 
     /// Ends those that have waited for too long.
-    fn expire_told(&mut self) {
-        while let Some(told) = self.news.next_untold(&self.members, &mut self.cx) {
-            self.on_told(told);
+    fn expire_awaited(&mut self) {
+        while let Some(sent) = self.gossip.next_timed_out(&self.members, &mut self.cx) {
+            self.on_sent(sent);
         }
     }
 
@@ -189,7 +189,7 @@ impl Node {
 
     fn expire_queries(&mut self) {
         let name_lost = self
-            .serf
+            .queries
             .end_queries_due(self.cx.now, &self.members, &mut self.cx);
         if name_lost {
             self.stop();

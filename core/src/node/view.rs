@@ -4,17 +4,17 @@ use alloc::sync::Arc;
 use core::time::Duration;
 
 use super::Node;
-use super::cx::Phase;
+use crate::clock::LamportTime;
 use crate::config::Params;
+use crate::context::Phase;
+use crate::coordinates::Coordinate;
+use crate::keyring::Keyring;
+use crate::kv::data::{ClusterState, NodeState};
 use crate::member::{Member, Name};
+use crate::membership::table::record::Record;
 use crate::message::Payload;
-use crate::serf::clock::LamportTime;
-use crate::serf::coordinate::Coordinate;
-use crate::serf::keyring::Keyring;
-use crate::serf::snapshot::EventCursors;
-use crate::state::{ClusterState, NodeState};
+use crate::snapshot::EventCursors;
 use crate::stats::{Counters, QueueReport};
-use crate::swim::record::Record;
 
 impl Node {
     /// Returns all known members of any status, including this node. The order is unspecified but
@@ -103,14 +103,14 @@ impl Node {
     /// Returns the number of membership updates queued for gossip: at most one per member.
     #[must_use]
     pub fn queued_broadcasts(&self) -> usize {
-        self.news.updates()
+        self.gossip.updates()
     }
 
     /// Returns the numbers of intents, queries and user events queued for gossip: at most 4,096
     /// each. Use [`queues`](Self::queues) to include tree broadcasts.
     #[must_use]
     pub fn queued_messages(&self) -> [usize; 3] {
-        self.news.messages()
+        self.gossip.messages()
     }
 
     /// Returns the Lamport time of the oldest user event queued for gossip, in linear time.
@@ -119,14 +119,14 @@ impl Node {
     /// [`is_congested`](Self::is_congested).
     #[must_use]
     pub fn oldest_queued_event(&self) -> Option<LamportTime> {
-        self.news.oldest_event()
+        self.gossip.oldest_event()
     }
 
     /// Returns statistics of the gossip queues, combined with those of the longest queue to a peer
     /// in the broadcast tree. Takes time linear in the number of queued messages.
     #[must_use]
     pub fn queues(&self) -> QueueReport {
-        let mut report = self.news.report(self.cx.now);
+        let mut report = self.gossip.report(self.cx.now);
         let queue = |select: fn(Payload<'_>) -> bool| self.broadcast.queue(select, &self.cx);
         report.events = report.events.and(queue(|it| {
             matches!(
@@ -153,7 +153,7 @@ impl Node {
         self.broadcast.is_congested(&self.cx)
             || !self.sends_by_tree()
                 && self.alive_count() > 1
-                && self.news.oldest_event().is_some_and(lags)
+                && self.gossip.oldest_event().is_some_and(lags)
     }
 
     /// Returns `true` once the node has stopped.
@@ -170,8 +170,8 @@ impl Node {
     }
 
     pub(crate) fn event_cursors(&self, event_clock: u64) -> EventCursors {
-        let mut cursors = self.serf.log.save(event_clock);
-        cursors.floor = cursors.floor.max(self.serf.gossiped.unclaimed_until());
+        let mut cursors = self.events.log.save(event_clock);
+        cursors.floor = cursors.floor.max(self.events.gossiped.unclaimed_until());
         cursors
     }
 
@@ -180,33 +180,34 @@ impl Node {
     }
 
     /// How many bytes the messages of a packet may take.
-    pub(super) fn packet_room(&self) -> usize {
+    pub(super) fn packet_capacity(&self) -> usize {
         self.transport.envelope.room(self.cx.params.packet_budget)
     }
 
     /// Returns the Lamport time of the next join or leave.
     #[must_use]
     pub fn member_time(&self) -> LamportTime {
-        self.serf.clocks.member.time()
+        self.member_clock.time()
     }
 
     /// Returns the Lamport time of the next user event.
     #[must_use]
     pub fn event_time(&self) -> LamportTime {
-        self.serf.clocks.event.time()
+        self.events.clock.time()
     }
 
     /// Returns the Lamport time of the next query.
     #[must_use]
     pub fn query_time(&self) -> LamportTime {
-        self.serf.clocks.query.time()
+        self.queries.clock.time()
     }
 
     /// Returns the network coordinate of a member or of this node. Returns `None` if none is cached
     /// or coordinates are disabled.
     #[must_use]
     pub fn coordinate(&self, name: &str) -> Option<Coordinate> {
-        self.serf.coordinate_of(name, &self.members, &self.cx)
+        self.coordinates
+            .coordinate_of(name, &self.members, &self.cx)
     }
 
     /// Estimates the round-trip time between two members. Returns `None` if either coordinate is
@@ -219,7 +220,7 @@ impl Node {
     /// Returns how often this node's coordinate became invalid and was reset.
     #[must_use]
     pub fn coordinate_resets(&self) -> u32 {
-        self.serf.coordinate_resets()
+        self.coordinates.coordinate_resets()
     }
 
     /// Returns the keyring, if encryption is enabled. Persist it on each
@@ -233,7 +234,7 @@ impl Node {
     /// [`with_saved_keyring`](Self::with_saved_keyring).
     #[must_use]
     pub fn keyring_changes(&self) -> u64 {
-        self.serf.keyring_changes()
+        self.queries.keyring_changes()
     }
 
     /// Returns the local copy of a member's state, or `None` if there is none. The member may be

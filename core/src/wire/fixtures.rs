@@ -5,13 +5,13 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
+use crate::clock::LamportTime;
 use crate::member::Versions;
 use crate::message::{
     Accusation, Ack, Alive, Filters, IndirectPing, JoinIntent, LeaveIntent, Message, Nack, Ping,
     Query, QueryResponse, Relay, SerfMessage, UserEvent,
 };
-use crate::serf::clock::LamportTime;
-use crate::serf::query::QueryFlags;
+use crate::query::QueryFlags;
 
 pub(super) const V4: &str = "10.1.2.3:7946";
 pub(super) const V6: &str = "[2001:db8::1]:443";

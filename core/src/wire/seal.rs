@@ -25,7 +25,7 @@ use zeroize::{Zeroize as _, Zeroizing};
 
 use super::label::Label;
 use super::native::Frame;
-use crate::serf::keyring::{Key, Keyring};
+use crate::keyring::{Key, Keyring};
 
 /// The number of bytes that encryption adds to a packet.
 pub const PACKET_OVERHEAD: usize = 1 + NONCE_LEN + TAG_LEN;

@@ -60,7 +60,7 @@ impl Job {
     /// may answer immediately.
     pub(crate) fn run(&mut self) {
         let (node, now) = (&mut self.node, self.now);
-        node.prefetch();
+        node.warm_cache();
         match &self.input {
             Input::Tick => node.handle_tick(now),
             Input::Datagram(from, payload) => node.handle_datagram(*from, payload, now),

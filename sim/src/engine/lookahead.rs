@@ -156,7 +156,7 @@ impl Lookahead {
     pub(crate) fn finish(&mut self, io: &mut Sockets<'_>, entry: &Occurrence) -> (usize, Output) {
         let job = self.pool.wait_for_oldest();
         let (node, mut output) = (receiver(io, entry) as usize, job.output);
-        job.node.prefetch();
+        job.node.warm_cache();
         io.hosts[node].node = Some(job.node);
         match (entry, job.input) {
             (Occurrence::Datagram { from, .. }, Input::Datagram(_, payload)) => {

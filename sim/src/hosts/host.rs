@@ -190,7 +190,7 @@ impl Host {
             u64::from(self.journal.is_some()) ^ self.alarm.deadline().as_nanos() ^ self.usage.ticks;
         std::hint::black_box(lines);
         if let Some(node) = &self.node {
-            node.prefetch();
+            node.warm_cache();
         }
     }
 

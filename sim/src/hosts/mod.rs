@@ -112,7 +112,7 @@ impl Hosts {
             .with_pool(self.profiles.clone());
         for other in self[..count].iter().filter(|it| it.apart == host.apart) {
             let wires = other.params.wires;
-            template.acquaint(&other.identity, wires).expect(valid);
+            template.insert_member(&other.identity, wires).expect(valid);
         }
         template
     }

@@ -57,7 +57,7 @@ impl Hosts {
         host.reset(now);
         let (wall_time, now) = (host.wall_time(now), host.clock.local(now));
         let twin = match memory {
-            Memory::Of(template) => template.twin(&host.identity.name, seed, now),
+            Memory::Of(template) => template.clone_as(&host.identity.name, seed, now),
             Memory::Empty | Memory::Snapshot(_) => None,
         };
         let create = match host.journal {
@@ -73,7 +73,7 @@ impl Hosts {
             node = node.with_keyring(keys.clone());
         }
         if host.has_rule {
-            node.ask_of_newcomers();
+            node.enable_admission();
         }
         node.pause_messages(host.is_queue_full());
         node.set_wall_time(wall_time, now);

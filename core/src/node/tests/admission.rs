@@ -10,7 +10,7 @@ impl Cluster {
     fn choosy(count: usize, refuses: &[(usize, usize)]) -> Self {
         let mut cluster = Self::new(count, Config::lan());
         for &(by, who) in refuses {
-            cluster.nodes[by].ask_of_newcomers();
+            cluster.nodes[by].enable_admission();
             cluster.refuses.insert((by, who));
         }
         cluster
@@ -150,7 +150,7 @@ fn a_journal_repeats_who_was_admitted_and_what_was_sent_to_one_member() {
     let params = params.expect("valid settings");
     let recorded = Node::recorded(identity, params, [3; 32], cluster.now);
     cluster.nodes[0] = recorded.expect("it can be made");
-    cluster.nodes[0].ask_of_newcomers();
+    cluster.nodes[0].enable_admission();
     cluster.join_through(0, 1..3);
     cluster.run(5 * SECOND);
     let now = cluster.now;

@@ -30,7 +30,7 @@ fn member_told_of(own: usize, news: usize) -> Node {
     for n in 1..500 {
         let addr = SocketAddr::from(([10, 1, (n / 256) as u8, (n % 256) as u8], 7946));
         let member = Identity::new(name(n), addr);
-        let known = node.acquaint(&member, Wires::Auto);
+        let known = node.insert_member(&member, Wires::Auto);
         known.expect("it can be reached");
         if n <= news {
             let alive = Message::Alive(Alive {
@@ -140,7 +140,7 @@ fn gossip_carries_all_updates_only_if_many_members_cannot_pull() {
         let mut node = told_of(0);
         for n in 0..legacy {
             let theirs = Identity::new(name(600 + n), addr(7 + n));
-            node.acquaint(&theirs, Wires::Memberlist).unwrap();
+            node.insert_member(&theirs, Wires::Memberlist).unwrap();
         }
         fetch(&mut node, &mut holder_of(300), 0);
         assert_eq!(node.queued_broadcasts(), queued);

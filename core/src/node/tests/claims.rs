@@ -5,6 +5,7 @@ use alloc::vec;
 use super::*;
 use crate::CommandError;
 use crate::message::{Accusation, Ping};
+
 #[test]
 fn new_tags_reach_the_others_as_an_update() {
     let mut cluster = Cluster::joined(2, Config::lan());
@@ -201,11 +202,11 @@ fn a_suspected_member_whose_name_is_claimed_elsewhere_has_the_shortest_time_what
 #[test]
 fn accusations_against_strangers_add_nobody() {
     let mut cluster = Cluster::joined(2, Config::lan());
-    let (stranger, accuser) = (name(50), name(1));
+    let (unknown, accuser) = (name(50), name(1));
     let now = cluster.now;
     let accusation = Accusation {
         incarnation: 3,
-        name: (&stranger).into(),
+        name: (&unknown).into(),
         from: (&accuser).into(),
     };
     for message in [Message::Suspect(accusation), Message::Dead(accusation)] {
@@ -351,8 +352,8 @@ fn accusers_are_believed_however_many_members_were_forgotten() {
             .expect("accepted");
         assert!(lone.member(name).is_none(), "forgotten");
     }
-    let (accused, stranger) = (FORGOTTEN + 1, FORGOTTEN + 2);
-    lone.handle_datagram(at(accused), &dead(accused, stranger), Instant::ZERO);
+    let (accused, unknown) = (FORGOTTEN + 1, FORGOTTEN + 2);
+    lone.handle_datagram(at(accused), &dead(accused, unknown), Instant::ZERO);
     let member = lone.member(&names[accused]).expect("known");
     assert_eq!(member.status(), Status::Failed);
 }

@@ -4,6 +4,7 @@ use alloc::vec;
 
 use super::*;
 use crate::CommandError;
+
 #[test]
 fn a_leave_is_seen_as_left_and_stops_the_node() {
     let mut cluster = Cluster::joined(3, Config::lan());

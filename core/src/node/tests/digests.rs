@@ -1,10 +1,10 @@
 //! What nodes compare with each probe.
 
 use super::*;
+use crate::context::Cx;
 use crate::message::{Checksums, Clocks, Topic};
-use crate::node::cx::Cx;
-use crate::node::repair::Repair;
-use crate::node::serf::Arrival;
+use crate::node::clocks::Arrival;
+use crate::repair::Repair;
 use crate::wire::native::read_packet;
 use crate::{Counters, LamportTime, QueryParams, Wires};
 
@@ -119,8 +119,7 @@ fn probes_spread_the_query_clock() {
         skips_past: false,
         newcomer: false,
     };
-    let Node { serf, cx, .. } = &mut cluster.nodes[3];
-    serf.merge_clocks(&ahead, arrival, cx);
+    cluster.nodes[3].merge_clocks(&ahead, arrival);
     cluster.run(5 * SECOND);
     let (params, now) = (QueryParams::default(), cluster.now);
     let sent = cluster.nodes[0].query("load", b"", &params, now);
@@ -145,12 +144,12 @@ fn late_copies_of_a_delta_do_not_suspend_repair() {
     repair.on_progress(Topic::Events, 0);
     assert!(differs(&mut repair));
     for _ in 0..10 {
-        repair.on_fruitless(Topic::Events, 0, &cx);
+        repair.on_no_progress(Topic::Events, 0, &cx);
     }
     assert!(differs(&mut repair));
     for _ in 0..3 {
         repair.begin(Topic::Events, 0, &cx);
-        repair.on_fruitless(Topic::Events, 0, &cx);
+        repair.on_no_progress(Topic::Events, 0, &cx);
     }
     assert!(!differs(&mut repair));
 }

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::message::{self, Alive, Message, SerfMessage};
-use crate::node::transport::streams::Purpose;
+use crate::transport::streams::Purpose;
 use crate::wire::Wire;
 use crate::wire::native::{PacketWriter, read_packet};
 use crate::{CommandError, LamportTime, SizeError, Versions};
@@ -116,12 +116,12 @@ fn one_ack_in_a_gossip_interval_carries_news() {
     };
     let mut cluster = Cluster::joined(2, gossip);
     cluster.send(0, "news");
-    let (target, asker) = (name(0), name(1));
+    let (target, requester) = (name(0), name(1));
     let ping = Message::Ping(message::Ping {
         seq: 7,
         target: (&target).into(),
         source: addr(1),
-        source_name: (&asker).into(),
+        source_name: (&requester).into(),
     });
     let ping = super::packet(&ping);
     let mut now = cluster.now;
@@ -322,12 +322,12 @@ fn an_event_that_is_too_large_is_refused_with_its_size_and_the_limit() {
 #[test]
 fn what_is_too_large_for_a_packet_is_delivered_and_not_queued() {
     let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
-    let (payload, asker) = ([7; 3000], name(1));
+    let (payload, requester) = ([7; 3000], name(1));
     let query = message::Query {
         ltime: LamportTime::new(1),
         id: 7,
         source: addr(1),
-        source_name: (&asker).into(),
+        source_name: (&requester).into(),
         filters: message::Filters::default(),
         flags: crate::QueryFlags::default(),
         relay_factor: 0,

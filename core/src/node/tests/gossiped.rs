@@ -5,7 +5,7 @@ use core::ops::Range;
 use super::*;
 use crate::LamportTime;
 use crate::message::UserEvent;
-use crate::reconcile::Delta;
+use crate::repair::reconcile::Delta;
 
 /// Returns two nodes that remember four Lamport times, after a tree event at time 1.
 fn cluster() -> Cluster {
@@ -30,7 +30,7 @@ fn repair(cluster: &mut Cluster, time: u64) -> Vec<Range<u64>> {
         coalesce: false,
     });
     let node = &mut cluster.nodes[1];
-    node.serf.apply_gossiped(&delta.list, &mut node.cx);
+    node.events.apply_gossiped(&delta.list, &mut node.cx);
     cluster.drain(1);
     reported(cluster)
 }
@@ -46,7 +46,7 @@ fn reported(cluster: &mut Cluster) -> Vec<Range<u64>> {
 #[test]
 fn unseen_times_are_reported_once_a_gossiped_event_turns_up() {
     let mut cluster = cluster();
-    let sender_clock = &mut cluster.nodes[0].serf.clocks.event;
+    let sender_clock = &mut cluster.nodes[0].events.clock;
     assert!(sender_clock.witness(LamportTime::new(19)));
     cluster.send(0, "at time 20");
     cluster.run(SECOND);

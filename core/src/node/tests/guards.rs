@@ -96,7 +96,7 @@ fn operations_on_keys_never_travel_in_clear_where_there_are_keys() {
 #[test]
 fn a_stranger_without_a_key_neither_reads_nor_changes_keys() {
     let mut cluster = half_encrypted(2);
-    let stranger = addr(7);
+    let unknown = addr(7);
     let mut request = Vec::new();
     let key = [9; 32];
     crate::wire::memberlist::write_key_request(
@@ -108,7 +108,7 @@ fn a_stranger_without_a_key_neither_reads_nor_changes_keys() {
         let query = packet(&Message::Serf(SerfMessage::Query(Query {
             ltime: cluster.nodes[0].query_time(),
             id: id as u32,
-            source: stranger,
+            source: unknown,
             source_name: "stranger".into(),
             filters: Filters::Native(&[]),
             flags: QueryFlags::NATIVE,
@@ -118,7 +118,7 @@ fn a_stranger_without_a_key_neither_reads_nor_changes_keys() {
             payload: &request,
         })));
         let now = cluster.now;
-        cluster.nodes[0].handle_datagram(stranger, &query, now);
+        cluster.nodes[0].handle_datagram(unknown, &query, now);
     }
     assert_eq!(cluster.nodes[0].counters().dropped_key_operations, 2);
     cluster.run(5 * SECOND);
@@ -134,7 +134,7 @@ fn also_who_takes_what_is_in_clear_hears_that_a_key_is_missing() {
     let mut other = node(5, Config::lan(), 1, cluster.now).with_keyring(Keyring::new(key(3)));
     let now = cluster.now + SECOND;
     other
-        .acquaint(&Identity::new(name(0), addr(0)), crate::Wires::Auto)
+        .insert_member(&Identity::new(name(0), addr(0)), crate::Wires::Auto)
         .expect("valid");
     other.handle_tick(now);
     let packets = sent(&mut other);

@@ -67,7 +67,7 @@ impl Cluster {
 fn who_has_not_heard_a_query_is_asked_by_itself() {
     let mut cluster = cluster(&[1, 1, 1]);
     // Nothing that goes around while the query does reaches node 2.
-    let unheard = |cluster: &mut Cluster| {
+    let unacknowledged = |cluster: &mut Cluster| {
         cluster.deaf = [(0, 2), (1, 2)].into();
         cluster.run(Duration::from_millis(500));
         cluster.deaf.clear();
@@ -79,13 +79,13 @@ fn who_has_not_heard_a_query_is_asked_by_itself() {
     let now = cluster.now;
     let asked = cluster.nodes[0].query("load", b"", &params, now);
     asked.expect("it may ask");
-    unheard(&mut cluster);
+    unacknowledged(&mut cluster);
     cluster.run(Duration::from_millis(200));
     let heard = |(n, event): &(usize, Event)| *n == 2 && matches!(event, Event::Query(_));
     assert!(cluster.events.iter().any(heard));
     let (list, now) = (KeyOperation::List, cluster.now);
     cluster.nodes[0].key_operation(&list, now).expect("it may");
-    unheard(&mut cluster);
+    unacknowledged(&mut cluster);
     cluster.run(Duration::from_millis(200));
     let complete = |(_, outcome): &(usize, Outcome)| match outcome {
         Outcome::Keys(report) => report.is_complete(),

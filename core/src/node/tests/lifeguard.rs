@@ -37,7 +37,7 @@ fn accuse(cluster: &mut Cluster, accused: usize, accuser: usize) {
 
 /// A cluster of eight in which nobody hears node 0 of what it suspects, neither the accused, who would
 /// refute, nor others, who would confirm.
-fn unheard(lifeguard: Lifeguard) -> Cluster {
+fn unacknowledged(lifeguard: Lifeguard) -> Cluster {
     let lonely = Config {
         push_pull_interval: Duration::ZERO,
         reconnect_interval: Duration::ZERO,
@@ -51,7 +51,7 @@ fn unheard(lifeguard: Lifeguard) -> Cluster {
 
 /// How long a suspicion that nobody confirms lasts, in a cluster of eight.
 fn suspicion_lasts(lifeguard: Lifeguard) -> Duration {
-    let mut cluster = unheard(lifeguard);
+    let mut cluster = unacknowledged(lifeguard);
     // Its own probes confirm nothing, as the accusation is in its own name.
     accuse(&mut cluster, 3, 0);
     let start = cluster.now;
@@ -71,7 +71,7 @@ fn an_unconfirmed_suspicion_lasts_longest_with_lifeguard_and_shortest_without() 
 
 #[test]
 fn a_suspicion_that_ends_by_late_confirmations_does_not_look_like_standing_still() {
-    let mut cluster = unheard(NO_PROBE);
+    let mut cluster = unacknowledged(NO_PROBE);
     accuse(&mut cluster, 3, 0);
     cluster.run(10 * SECOND);
     // With these it would have ended after four seconds.

@@ -5,11 +5,11 @@ use alloc::vec;
 use proptest::prelude::*;
 
 use super::*;
+use crate::context::timers::Timer;
+use crate::intent::Intent;
 use crate::member::VersionRange;
+use crate::membership::table::record::State;
 use crate::message::{Accusation, Alive, Message, SyncEntry, SyncState};
-use crate::node::timers::Timer;
-use crate::serf::intent::Intent;
-use crate::swim::record::State;
 use crate::wire::native::{PacketWriter, SyncWriter};
 use crate::{Counters, LamportTime, Versions, Wires};
 
@@ -98,7 +98,7 @@ fn a_state_exchange_makes_a_member_suspected_but_confirms_no_suspicion() {
     // Enough others for a suspicion to wait for confirmations.
     for n in 3..9 {
         let other = Identity::new(name(n), addr(n));
-        lone.acquaint(&other, Wires::Auto)
+        lone.insert_member(&other, Wires::Auto)
             .expect("it can be reached");
     }
     tell(&mut lone, News::Suspect(1));
@@ -135,7 +135,7 @@ fn whom_a_peer_holds_for_dead_has_the_shortest_time_to_refute_and_no_more() {
         tell(&mut lone, News::Alive(1));
         for n in 3..9 {
             let other = Identity::new(name(n), addr(n));
-            lone.acquaint(&other, Wires::Auto)
+            lone.insert_member(&other, Wires::Auto)
                 .expect("it can be reached");
         }
         for &state in said {
@@ -188,7 +188,7 @@ fn settled() -> impl Strategy<Value = News> {
     })
 }
 
-fn any_news() -> impl Strategy<Value = News> {
+fn any_updates() -> impl Strategy<Value = News> {
     prop_oneof![settled(), (1u32..6).prop_map(News::Suspect)]
 }
 
@@ -230,7 +230,7 @@ fn merged(entries: &[Said]) -> (Vec<(State, u32, Intent)>, Counters) {
     let mut node = node(0, Config::lan(), 1, Instant::ZERO);
     for n in 1..=OTHERS {
         let member = Identity::new(name(n), addr(n));
-        node.acquaint(&member, Wires::Auto)
+        node.insert_member(&member, Wires::Auto)
             .expect("it can be reached");
     }
     let mut frame = Vec::new();
@@ -280,7 +280,7 @@ proptest! {
 
     #[test]
     fn hearing_the_same_again_changes_nothing(
-        news in prop::collection::vec(any_news(), 1..12), repeats: prop::sample::Index,
+        news in prop::collection::vec(any_updates(), 1..12), repeats: prop::sample::Index,
     ) {
         let at = repeats.index(news.len());
         let mut node = node(0, Config::lan(), 1, Instant::ZERO);
@@ -294,7 +294,7 @@ proptest! {
     }
 
     #[test]
-    fn incarnations_never_go_back(news in prop::collection::vec(any_news(), 1..20)) {
+    fn incarnations_never_go_back(news in prop::collection::vec(any_updates(), 1..20)) {
         let mut node = node(0, Config::lan(), 1, Instant::ZERO);
         tell(&mut node, News::Alive(1));
         let mut last = 1;

@@ -114,14 +114,14 @@ fn a_seed_is_dialled_again_on_the_wire_on_which_it_answered() {
         (Wires::Auto, Wire::Native),
     ] {
         let cluster = Cluster::of(&[seed, Wires::Auto]);
-        assert_eq!(cluster.nodes[1].sync.seeds(), [(addr(0), wire)]);
+        assert_eq!(cluster.nodes[1].push_pull.seeds(), [(addr(0), wire)]);
     }
 }
 
 #[test]
 fn queries_are_answered_across_the_wires_directly_and_through_relays() {
     let mut cluster = Cluster::of(&KINDS);
-    for asker in [0, 1] {
+    for requester in [0, 1] {
         let params = QueryParams {
             request_ack: true,
             relay_factor: 3,
@@ -132,7 +132,7 @@ fn queries_are_answered_across_the_wires_directly_and_through_relays() {
         cluster.answers.clear();
         cluster.events.clear();
         let now = cluster.now;
-        let query = cluster.nodes[asker]
+        let query = cluster.nodes[requester]
             .query("load", b"1m", &params, now)
             .expect("a query");
         cluster.run(5 * SECOND);
@@ -145,7 +145,7 @@ fn queries_are_answered_across_the_wires_directly_and_through_relays() {
         let mut responses = vec![];
         let mut acks = BTreeSet::new();
         for (at, key, answer) in &cluster.answers {
-            assert_eq!((*at, *key), (asker, query));
+            assert_eq!((*at, *key), (requester, query));
             match answer {
                 Answer::Ack { from } => assert!(acks.insert(from.clone())),
                 Answer::Response { from, payload } => {
@@ -501,15 +501,15 @@ fn a_stranger_on_the_memberlist_wire_gets_an_answer_without_news() {
     cluster.nodes[0]
         .user_event("news", b"", false, now)
         .expect("it is small");
-    let stranger = name(9);
-    let mut answer_to = |asker: &Name, from: SocketAddr| {
+    let unknown = name(9);
+    let mut answer_to = |requester: &Name, from: SocketAddr| {
         let mut ping = vec![];
         let mut writer = memberlist::PacketWriter::new(&mut ping, 1400, false);
         assert!(writer.push(&Message::Ping(Ping {
             seq: 7,
             target: (&name(0)).into(),
             source: from,
-            source_name: asker.into(),
+            source_name: requester.into(),
         })));
         writer.finish(None);
         cluster.nodes[0].handle_datagram(from, &ping, now);
@@ -523,7 +523,7 @@ fn a_stranger_on_the_memberlist_wire_gets_an_answer_without_news() {
         }
     };
     let tells = |bytes: &[u8]| bytes.windows(4).any(|part| part == b"news");
-    assert!(!tells(&answer_to(&stranger, addr(9))));
+    assert!(!tells(&answer_to(&unknown, addr(9))));
     let member = answer_to(&name(1), addr(1));
     assert!(tells(&member));
     assert_eq!(

@@ -27,7 +27,7 @@ mod refusals;
 mod restarts;
 mod states;
 mod stories;
-mod strangers;
+mod unknown_peers;
 mod verification;
 
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -67,26 +67,26 @@ fn whoever_is_gone_comes_back_at_another_address_by_a_newer_word_only() {
     for from in [0, 2] {
         let mut lone = node(0, unverified(), 1, Instant::ZERO);
         let names: Vec<Name> = (0..3).map(name).collect();
-        let mut hear = |bytes: &[u8]| {
+        let mut classify = |bytes: &[u8]| {
             lone.handle_datagram(addr(9), bytes, Instant::ZERO);
             let member = lone.member(&names[2]).expect("known");
             (member.status(), member.addr())
         };
-        hear(&alive_message(2, addr(2), 5, &names));
+        classify(&alive_message(2, addr(2), 5, &names));
         let gone = Message::Dead(Accusation {
             incarnation: 5,
             name: (&names[2]).into(),
             from: (&names[from]).into(),
         });
-        let (status, _) = hear(&packet(&gone));
+        let (status, _) = classify(&packet(&gone));
         assert!(matches!(status, Status::Failed | Status::Left));
         for stale in [1, 5] {
-            let heard = hear(&alive_message(2, addr(7), stale, &names));
+            let heard = classify(&alive_message(2, addr(7), stale, &names));
             assert_eq!(heard, (status, addr(2)));
         }
         let back = (Status::Alive, addr(7));
-        assert_eq!(hear(&alive_message(2, addr(7), 6, &names)), back);
-        assert_eq!(hear(&packet(&gone)), back, "of its old self");
+        assert_eq!(classify(&alive_message(2, addr(7), 6, &names)), back);
+        assert_eq!(classify(&packet(&gone)), back, "of its old self");
     }
 }
 

@@ -62,7 +62,8 @@ fn a_seed_is_dialled_unless_there_is_a_member() {
     };
     let start = Instant::from_millis(1_000);
     let mut one = node(0, config, 1, start);
-    one.sync.keep_seeds([(addr(1), Wire::Native)].into_iter());
+    one.push_pull
+        .keep_seeds([(addr(1), Wire::Native)].into_iter());
     let mut other = one.clone();
     assert_eq!(dialled(&mut one, start), [addr(1)].into());
     let names = [name(0), name(1)];
@@ -76,13 +77,13 @@ fn the_seeds_of_the_latest_join_are_kept_first_and_sixteen_at_most() {
     let start = Instant::from_millis(1_000);
     let mut one = node(0, Config::lan(), 1, start);
     let seeds = |from: usize, to: usize| (from..to).map(|n| (addr(n), Wire::Native));
-    one.sync.keep_seeds(seeds(1, 15));
-    one.sync.keep_seeds(seeds(10, 14).chain(seeds(30, 34)));
+    one.push_pull.keep_seeds(seeds(1, 15));
+    one.push_pull.keep_seeds(seeds(10, 14).chain(seeds(30, 34)));
     let kept: Vec<_> = seeds(10, 14)
         .chain(seeds(30, 34))
         .chain(seeds(1, 9))
         .collect();
-    assert_eq!(one.sync.seeds(), kept);
+    assert_eq!(one.push_pull.seeds(), kept);
 }
 
 #[test]
@@ -90,9 +91,9 @@ fn a_lost_seed_is_dialled_however_many_others_are_members() {
     let start = Instant::from_millis(1_000);
     let mut one = node(0, Config::lan(), 1, start);
     let seeds = [addr(0), addr(1)].map(|seed| (seed, Wire::Native));
-    one.sync.keep_seeds(seeds.into_iter());
+    one.push_pull.keep_seeds(seeds.into_iter());
     for _ in 0..20 {
-        assert_eq!(one.sync.lost_seed(&one.members), Some(seeds[1]));
+        assert_eq!(one.push_pull.lost_seed(&one.members), Some(seeds[1]));
     }
 }
 
@@ -101,10 +102,10 @@ fn a_member_of_three_dials_each_of_two_lost_seeds_within_six_intervals() {
     let mut cluster = Cluster::joined(3, Config::lan());
     let one = &mut cluster.nodes[0];
     let seeds = [addr(7), addr(8)];
-    one.sync
+    one.push_pull
         .keep_seeds(seeds.into_iter().map(|seed| (seed, Wire::Native)));
     for _ in 0..10 {
-        let dials = (0..6).filter_map(|_| one.sync.lost_seed(&one.members));
+        let dials = (0..6).filter_map(|_| one.push_pull.lost_seed(&one.members));
         let mut dialled: Vec<_> = dials.map(|(seed, _)| seed).collect();
         dialled.sort();
         assert_eq!(dialled, seeds);

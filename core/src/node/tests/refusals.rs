@@ -48,14 +48,17 @@ fn a_process_that_starts_again_in_time_has_not_failed() {
 #[test]
 fn a_refusal_alone_proves_nothing() {
     // How many are refused, and of how many the datagrams are lost, so that they dial at all.
-    for (refused, unheard) in [(4, 1), (1, 4)] {
+    for (refused, unacknowledged) in [(4, 1), (1, 4)] {
         let mut cluster = Cluster::joined(5, Config::lan());
         cluster.refusing = (0..refused).map(|n| (n, 4)).collect();
-        cluster.deaf = (0..unheard).map(|n| (n, 4)).collect();
+        cluster.deaf = (0..unacknowledged).map(|n| (n, 4)).collect();
         cluster.run(30 * SECOND);
         let evidence = |it: &Node| it.counters().refused_probes;
         let evidence: u64 = cluster.nodes.iter().map(evidence).sum();
-        assert_eq!(evidence, 0, "{refused} refused, {unheard} unheard");
+        assert_eq!(
+            evidence, 0,
+            "{refused} refused, {unacknowledged} unacknowledged"
+        );
     }
 }
 

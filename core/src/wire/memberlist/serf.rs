@@ -7,11 +7,11 @@ use super::error::MessageError;
 use super::field::{append_ip, read_ip, read_name, read_str};
 use super::filter::{append_filters, read_filters};
 use super::serf_kind as kind;
+use crate::clock::LamportTime;
 use crate::message::{
     Filters, JoinIntent, LeaveIntent, Query, QueryResponse, RawName, Relay, SerfMessage, UserEvent,
 };
-use crate::serf::clock::LamportTime;
-use crate::serf::query::QueryFlags;
+use crate::query::QueryFlags;
 use crate::wire::msgpack::{
     Reader, append_bool, append_bytes, append_map_len, append_text, append_uint, record,
 };

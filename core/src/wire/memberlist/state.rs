@@ -6,8 +6,8 @@ use super::error::MessageError;
 use super::field::{read_name, read_str};
 use super::serf::read_ltime;
 use super::serf_kind as kind;
+use crate::clock::LamportTime;
 use crate::message::{Clocks, MemberTime, StateEntry, UserEvent};
-use crate::serf::clock::LamportTime;
 use crate::wire::msgpack::{
     Fault, Reader, append_array_len, append_bytes, append_map_len, append_text, append_uint, record,
 };

@@ -7,9 +7,9 @@ use super::error::{MessageError, StreamError};
 use super::field::{Origin, append_ip, append_versions, read_name, read_versions};
 use super::kind;
 use super::message::announcement;
+use crate::intent::Intent;
 use crate::member::{Profile, VersionRange};
 use crate::message::{Alive, RawName, Sync, SyncEntry, SyncState};
-use crate::serf::intent::Intent;
 use crate::wire::msgpack::{
     Fault, Reader, append_bool, append_bytes, append_map_len, append_text, append_uint, record,
 };

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::sized::{append, take};
-use crate::serf::coordinate::{CompactCoordinate, Coordinate};
+use crate::coordinates::{CompactCoordinate, Coordinate};
 
 /// The version of the payload.
 const VERSION: u8 = 1;

@@ -10,9 +10,9 @@ use super::packet::MessageError;
 use super::serf::{append_serf, read_serf};
 use super::sized::{append, append_bytes, append_sized, split_sized, take};
 use super::{CHECKSUM_LEN, FIRST_BYTE, FirstByteError, check_first_byte, checksum, kind};
+use crate::intent::Intent;
 use crate::member::VersionRange;
 use crate::message::{StreamMessage, Sync, SyncEntry, SyncState};
-use crate::serf::intent::Intent;
 
 const LEN_LEN: usize = 4;
 const HEADER_LEN: usize = 1 + LEN_LEN + CHECKSUM_LEN;

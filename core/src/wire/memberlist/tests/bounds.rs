@@ -3,8 +3,8 @@
 use alloc::format;
 
 use super::*;
+use crate::intent::Intent;
 use crate::message::{MemberTime, StreamMessage, SyncEntry, SyncState};
-use crate::serf::intent::Intent;
 use crate::wire::native::Frame;
 
 fn refused(packet: &[u8]) -> PacketError {

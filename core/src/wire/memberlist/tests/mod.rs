@@ -11,13 +11,13 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::*;
+use crate::clock::LamportTime;
 use crate::member::Versions;
 use crate::message::{
     Accusation, Ack, Alive, Filters, IndirectPing, JoinIntent, LeaveIntent, Message, Nack, Ping,
     Query, QueryResponse, Relay, SerfMessage, UserEvent,
 };
-use crate::serf::clock::LamportTime;
-use crate::serf::query::QueryFlags;
+use crate::query::QueryFlags;
 use crate::wire::fixtures::{self, addr, alive};
 
 /// An unspecified origin, so that omitted fields stay empty.

@@ -6,8 +6,8 @@ use proptest::collection::vec as vec_of;
 use proptest::prelude::*;
 
 use super::*;
+use crate::intent::Intent;
 use crate::message::{StreamMessage, SyncEntry, SyncState};
-use crate::serf::intent::Intent;
 use crate::wire::msgpack::Reader;
 use crate::wire::native::{self, Frame};
 

@@ -12,13 +12,13 @@ use core::time::Duration;
 
 use super::packet::HEADER_LEN;
 use super::*;
+use crate::clock::LamportTime;
 use crate::member::{VersionRange, Versions};
 use crate::message::{
     Accusation, Ack, Alive, Filters, IndirectPing, JoinIntent, LeaveIntent, Message, Nack, Ping,
     Query, QueryResponse, Relay, SerfMessage, UserEvent,
 };
-use crate::serf::clock::LamportTime;
-use crate::serf::query::QueryFlags;
+use crate::query::QueryFlags;
 use crate::wire::fixtures::{self, MAPPED, V4, V6, addr, alive};
 
 fn every_message() -> Vec<Message<'static>> {

@@ -6,9 +6,9 @@ use proptest::collection::vec as vec_of;
 use proptest::prelude::*;
 
 use super::*;
+use crate::clock::LamportTime;
+use crate::intent::Intent;
 use crate::message::{StreamMessage, Sync, SyncEntry, SyncState};
-use crate::serf::clock::LamportTime;
-use crate::serf::intent::Intent;
 
 /// Owned data that a message can borrow from.
 #[derive(Debug, Clone)]

@@ -4,9 +4,9 @@ use alloc::format;
 use alloc::string::String;
 
 use super::*;
+use crate::clock::LamportTime;
+use crate::intent::Intent;
 use crate::message::{StreamMessage, Sync, SyncEntry, SyncState};
-use crate::serf::clock::LamportTime;
-use crate::serf::intent::Intent;
 
 #[test]
 fn a_sync_round_trips_entry_by_entry() {

@@ -21,9 +21,9 @@ use serde_json::Value;
 
 use self::{captured::*, fields::*, packets::*, serf::*, streams::*, unusual::*};
 use super::*;
+use crate::coordinates::Coordinate;
+use crate::keyring::{Key, Keyring};
 use crate::message::{Filter, StreamMessage, SyncState};
-use crate::serf::coordinate::Coordinate;
-use crate::serf::keyring::{Key, Keyring};
 use crate::tags;
 use crate::wire::label::Label;
 use crate::wire::msgpack::{self, Fault, Reader};

@@ -1,0 +1,330 @@
+//! Acknowledged delivery to one peer: batching, retransmission and congestion control.
+//!
+//! A link neither orders nor deduplicates, and it gives up after a bounded time. Each kind of
+//! payload carries its own version, and repair recovers whatever a link drops.
+
+use alloc::collections::VecDeque;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::congestion::{RoundTrip, Window};
+use super::ring::Sector;
+use crate::action::CommandId;
+use crate::context::Cx;
+use crate::context::peer::Peer;
+use crate::message::Topic;
+use crate::time::Instant;
+
+/// Bytes that may be queued for a peer.
+pub(super) const MAX_QUEUED_BYTES: usize = 2 << 20;
+
+/// Bytes that may be queued for a peer that has not answered for a probe timeout.
+const MAX_STALLED_BYTES: usize = 16 << 10;
+
+/// Consecutive timeouts after which a peer is bypassed, and is sent only empty packets.
+const SILENT_TIMEOUTS: u8 = 2;
+
+/// Consecutive timeouts after which exponential backoff starts.
+const BACKOFF_TIMEOUTS: u8 = 3;
+
+/// Bytes of items that fit any ordinary path, so that their loss says nothing about its MTU.
+const SMALL_PACKET: usize = 400;
+
+/// Transmissions after which an item is dropped.
+const MAX_ATTEMPTS: u8 = 8;
+
+/// The same for a copy that bypasses a relay. If the fault is local, there is one for every member.
+const MAX_BYPASS_ATTEMPTS: u8 = 4;
+
+/// Probe intervals after which an item is dropped.
+pub(super) const LIFETIME_PROBES: u32 = 5;
+
+/// How long a partial packet waits for an outstanding ack on a fast link.
+const BATCH_DELAY: Duration = Duration::from_millis(2);
+
+/// How long an item waits before it goes to a legacy peer. The peer gossips it on, and that copy
+/// should not overtake the tree.
+const LEGACY_DELAY: Duration = Duration::from_millis(25);
+
+/// Items per packet. A memberlist packet holds at most 255 messages.
+const MAX_PACKET_ITEMS: usize = 250;
+
+/// A payload on its way to a peer.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Item {
+    pub(crate) payload: Arc<[u8]>,
+    /// An upper bound on the bytes that it takes in a packet.
+    pub(super) size: usize,
+    /// The ring positions after its own that the peer has to cover, and the members known there.
+    pub(super) span: u64,
+    pub(super) members: u32,
+    /// The command that waits for this item.
+    pub(super) command: Option<CommandId>,
+    /// The topic, if this is a repair delta or a fragment of one.
+    pub(super) delta: Option<Topic>,
+    pub(super) created: Instant,
+    attempts: u8,
+    max_attempts: u8,
+}
+
+impl Item {
+    pub(super) const fn new(payload: Arc<[u8]>, size: usize, created: Instant) -> Self {
+        Self {
+            payload,
+            size,
+            span: 0,
+            members: 0,
+            command: None,
+            delta: None,
+            created,
+            attempts: 0,
+            max_attempts: MAX_ATTEMPTS,
+        }
+    }
+
+    /// Relieves the peer at `position` of forwarding this item, and returns that duty.
+    pub(super) fn reclaim(&mut self, position: u64) -> Option<(Self, Sector)> {
+        if self.members == 0 {
+            return None;
+        }
+        let sector = Sector {
+            after: position,
+            span: self.span,
+        };
+        (self.span, self.members) = (0, 0);
+        let copy = Self {
+            attempts: 0,
+            max_attempts: MAX_BYPASS_ATTEMPTS,
+            ..self.clone()
+        };
+        Some((copy, sector))
+    }
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct InFlight {
+    seq: u32,
+    sent: Instant,
+    items: Vec<Item>,
+}
+
+/// The sending side of the link to one peer. The receiving side has no state.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Link {
+    pub(super) peer: Peer,
+    /// True while the outbox holds a request to transmit on this link.
+    pub(super) scheduled: bool,
+    queue: VecDeque<Item>,
+    queued_bytes: usize,
+    in_flight: VecDeque<InFlight>,
+    round_trip: RoundTrip,
+    window: Window,
+    last_sent: Instant,
+    last_timeout: Instant,
+    /// When the first packet since the last ack was sent.
+    unanswered_since: Option<Instant>,
+    timeouts: u8,
+    /// Timeouts of large packets since an item was acknowledged. Unlike `timeouts`, this keeps
+    /// growing on a path that passes only small packets.
+    losses: u8,
+}
+
+impl Link {
+    pub(super) fn new(peer: Peer, expected_round_trip: Duration) -> Self {
+        Self {
+            peer,
+            scheduled: false,
+            queue: VecDeque::new(),
+            queued_bytes: 0,
+            in_flight: VecDeque::new(),
+            round_trip: RoundTrip::guess(expected_round_trip),
+            window: Window::default(),
+            last_sent: Instant::ZERO,
+            last_timeout: Instant::ZERO,
+            unanswered_since: None,
+            timeouts: 0,
+            losses: 0,
+        }
+    }
+
+    /// Queues an item, or counts a drop if the queue is full.
+    pub(super) fn push(&mut self, item: Item, cx: &mut Cx) {
+        let limit = self
+            .backlog(cx)
+            .map_or(MAX_STALLED_BYTES, |_| MAX_QUEUED_BYTES);
+        if self.queued_bytes + item.size > limit {
+            cx.counters.link_drops += 1;
+            return;
+        }
+        self.queued_bytes += item.size;
+        self.queue.push_back(item);
+    }
+
+    /// Returns when the next packet may be sent; `None` if there is none or it needs an ack first.
+    pub(super) fn ready_at(&self, room: usize) -> Option<Instant> {
+        let window = if self.is_silent() || self.losses >= BACKOFF_TIMEOUTS {
+            1
+        } else {
+            self.window.packets()
+        };
+        if self.queue.is_empty() || self.in_flight.len() >= window {
+            return None;
+        }
+        if self.peer.legacy.is_some() {
+            return self.queue.front().map(|item| item.created + LEGACY_DELAY);
+        }
+        if self.in_flight.is_empty() || self.queued_bytes >= room {
+            return Some(Instant::ZERO);
+        }
+        // Spread partial packets over the round trip, so that they never fill the window.
+        let spacing = self.round_trip.measured() * 2 / window as u32;
+        Some(self.last_sent + spacing.max(BATCH_DELAY))
+    }
+
+    /// Moves up to `room` bytes, but at least one item, from the queue into a packet.
+    pub(super) fn transmit(&mut self, seq: u32, room: usize, cx: &mut Cx) -> &[Item] {
+        let (mut items, mut size) = (Vec::new(), 0);
+        // Repeated losses may be due to the path MTU.
+        let repeated = |it: &Item| it.attempts >= SILENT_TIMEOUTS;
+        let room = if self.queue.front().is_some_and(repeated) {
+            room / 2
+        } else {
+            room
+        };
+        while !self.is_silent()
+            && let Some(next) = self.queue.front()
+            && (items.is_empty() || size + next.size <= room && items.len() < MAX_PACKET_ITEMS)
+            && let Some(mut item) = self.queue.pop_front()
+        {
+            cx.counters.link_retransmits += u64::from(item.attempts > 0);
+            item.attempts += 1;
+            size += item.size;
+            items.push(item);
+        }
+        self.queued_bytes -= size;
+        self.last_sent = cx.now;
+        self.unanswered_since.get_or_insert(cx.now);
+        let sent = cx.now;
+        self.in_flight.push_back(InFlight { seq, sent, items });
+        self.in_flight.back().map_or(&[], |packet| &packet.items)
+    }
+
+    /// Handles an ack and returns the packet's items; none if it has already timed out.
+    pub(super) fn on_ack(&mut self, seq: u32, round_trip: Duration) -> Vec<Item> {
+        self.round_trip.sample(round_trip);
+        (self.timeouts, self.unanswered_since) = (0, None);
+        self.window.on_ack();
+        let index = self.in_flight.iter().position(|packet| packet.seq == seq);
+        let packet = index.and_then(|index| self.in_flight.remove(index));
+        let items = packet.map_or_else(Vec::new, |packet| packet.items);
+        if !items.is_empty() {
+            self.losses = 0;
+        }
+        self.shrink_if_idle();
+        items
+    }
+
+    /// Returns when the oldest packet in flight times out.
+    pub(super) fn timeout_at(&self, cx: &Cx) -> Option<Instant> {
+        let oldest = self.in_flight.front()?;
+        let timeout = self.round_trip.timeout();
+        let failures = self.timeouts.max(self.losses);
+        let doublings = failures.saturating_sub(BACKOFF_TIMEOUTS).min(16);
+        let backoff = (timeout * (1 << doublings)).min(cx.params.probe_interval);
+        // The late acks of a paused peer must not delay a retransmission until the items expire.
+        let longest = cx.params.probe_interval * LIFETIME_PROBES / 2;
+        Some(oldest.sent + timeout.max(backoff).min(longest))
+    }
+
+    /// Requeues the packets that have timed out. Adds to `reclaimed` the items that this peer is no
+    /// longer trusted to forward.
+    pub(super) fn expire(&mut self, reclaimed: &mut Vec<(Item, Sector)>, cx: &mut Cx) {
+        let mut lost = Vec::new();
+        let was_silent = self.is_silent();
+        while self.timeout_at(cx).is_some_and(|at| at <= cx.now)
+            && let Some(packet) = self.in_flight.pop_front()
+        {
+            // Packets that were in flight together count as one loss.
+            if packet.sent >= self.last_timeout {
+                self.last_timeout = cx.now;
+                self.window.on_loss();
+                let unanswered = self.unanswered_since.is_some_and(|at| at <= packet.sent);
+                self.timeouts = self.timeouts.saturating_add(unanswered.into());
+                let size: usize = packet.items.iter().map(|item| item.size).sum();
+                self.losses = self.losses.saturating_add((size > SMALL_PACKET).into());
+            }
+            lost.extend(packet.items);
+        }
+        let position = self.peer.position;
+        for mut item in lost.into_iter().rev() {
+            if item.attempts >= SILENT_TIMEOUTS {
+                reclaimed.extend(item.reclaim(position));
+            }
+            if item.attempts < item.max_attempts {
+                self.queued_bytes += item.size;
+                self.queue.push_front(item);
+            } else {
+                cx.counters.link_drops += 1;
+            }
+        }
+        if self.is_silent() && !was_silent {
+            let in_flight = self.in_flight.iter_mut().flat_map(|it| &mut it.items);
+            let items = in_flight.chain(&mut self.queue);
+            reclaimed.extend(items.filter_map(|item| item.reclaim(position)));
+        }
+        let lifetime = cx.params.probe_interval * LIFETIME_PROBES;
+        while let Some(oldest) = self.queue.front()
+            && oldest.created + lifetime <= cx.now
+        {
+            self.queued_bytes -= oldest.size;
+            self.queue.pop_front();
+            cx.counters.link_drops += 1;
+        }
+        self.shrink_if_idle();
+    }
+
+    /// Frees the buffers. Repair opens links to many peers, and uses most of them only once.
+    fn shrink_if_idle(&mut self) {
+        if self.idle_since().is_some() {
+            self.queue.shrink_to_fit();
+            self.in_flight.shrink_to_fit();
+        }
+    }
+
+    pub(super) const fn is_silent(&self) -> bool {
+        self.timeouts >= SILENT_TIMEOUTS
+    }
+
+    /// Returns when the link was last used, if it has nothing to do.
+    pub(super) fn idle_since(&self) -> Option<Instant> {
+        (self.queue.is_empty() && self.in_flight.is_empty()).then_some(self.last_sent)
+    }
+
+    /// Returns the queued bytes; `None` if the peer has not answered for a probe timeout.
+    pub(super) fn backlog(&self, cx: &Cx) -> Option<usize> {
+        let overdue = |since| cx.now.since(since) >= cx.params.probe_timeout;
+        let stalled = self.is_silent() && self.unanswered_since.is_some_and(overdue);
+        (!stalled).then_some(self.queued_bytes)
+    }
+
+    /// Estimates how long a new item would take to be acknowledged.
+    pub(super) fn delay(&self, now: Instant) -> Duration {
+        let queued = self.queue.front().map_or(now, |item| item.created);
+        self.round_trip.measured() + now.since(queued)
+    }
+
+    /// Returns true if a part of a repair delta has yet to be sent for the first time.
+    pub(super) fn has_unsent_delta(&self, topic: Topic) -> bool {
+        let is_unsent = |item: &Item| item.delta == Some(topic) && item.attempts == 0;
+        self.queue.iter().any(is_unsent)
+    }
+
+    /// Returns the items that are in flight or queued.
+    pub(super) fn items(&self) -> impl Iterator<Item = &Item> {
+        let in_flight = self.in_flight.iter().flat_map(|packet| &packet.items);
+        in_flight.chain(&self.queue)
+    }
+}

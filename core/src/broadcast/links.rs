@@ -1,0 +1,226 @@
+//! The bounded table of a node's links, and their timer.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::link::{Item, LIFETIME_PROBES, Link};
+use super::ring::Sector;
+use crate::context::Cx;
+use crate::context::dest::Dest;
+use crate::context::outbox::Output;
+use crate::context::peer::{Peer, PeerId};
+use crate::context::timers::Timer;
+use crate::member::Name;
+use crate::message::{HopItem, Message, Payload, SerfMessage};
+use crate::time::Instant;
+use crate::wire::native::{append_item, read_message};
+
+/// Links at once. A node needs a few dozen, and more while it bypasses failed members.
+const MAX_LINKS: usize = 512;
+
+/// Probe intervals for which an idle link keeps its round-trip estimate.
+const IDLE_PROBES: u32 = 30;
+
+/// Bytes of a packet that are not items: the packet's header and that of the hop.
+pub(super) const HOP_OVERHEAD: usize = 40;
+
+/// The same for a legacy peer: the packet's headers and a ping, without its two names.
+const PING_OVERHEAD: usize = 100;
+
+impl Peer {
+    /// Decodes an item for this peer. For a legacy peer, only events and queries are recognised.
+    pub(super) fn decode<'a>(&self, item: &'a [u8]) -> Option<Payload<'a>> {
+        if self.legacy.is_none() {
+            return Payload::decode(item);
+        }
+        match read_message(item).ok()? {
+            Message::Serf(SerfMessage::UserEvent(event)) => Some(Payload::GossipedEvent(event)),
+            Message::Serf(SerfMessage::Query(query)) => Some(Payload::Query(query)),
+            _ => None,
+        }
+    }
+
+    /// Returns the bytes available for items in a packet to this peer.
+    fn room(&self, cx: &Cx) -> usize {
+        let ping = |name: &Name| PING_OVERHEAD + name.len() + cx.name.len();
+        let overhead = self.legacy.as_ref().map_or(HOP_OVERHEAD, ping);
+        cx.packet_capacity.saturating_sub(overhead)
+    }
+}
+
+/// A packet that a link wants sent.
+#[derive(Debug)]
+pub(crate) struct Transmission {
+    pub(crate) to: Dest,
+    pub(crate) seq: u32,
+    pub(crate) content: Content,
+}
+
+#[derive(Debug)]
+pub(crate) enum Content {
+    /// The fields of a [`Hop`](crate::message::Hop).
+    Hop { target: u32, items: Vec<u8> },
+    /// Items to send as plain gossip messages, followed by a ping.
+    Legacy { target: Name, items: Vec<Item> },
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Links {
+    by_peer: BTreeMap<PeerId, Box<Link>>,
+    /// The links that have something queued or in flight.
+    active: BTreeSet<PeerId>,
+    /// Packets without an ack. They stay after their timeout, so that a late ack still corrects
+    /// the round-trip estimate.
+    unacked: BTreeMap<u32, (PeerId, Instant)>,
+    /// A decaying maximum of the probes' round-trip times: the estimate for a new link.
+    expected_round_trip: Duration,
+}
+
+impl Links {
+    pub(super) fn get(&self, peer: PeerId) -> Option<&Link> {
+        self.by_peer.get(&peer).map(|link| &**link)
+    }
+
+    /// Returns the links that have something queued or in flight.
+    pub(super) fn active(&self) -> impl Iterator<Item = &Link> {
+        self.active.iter().filter_map(|peer| self.get(*peer))
+    }
+
+    pub(super) fn on_probe(&mut self, round_trip: Duration) {
+        let decayed = self.expected_round_trip - self.expected_round_trip / 16;
+        self.expected_round_trip = round_trip.max(decayed);
+    }
+
+    /// Queues an item for a peer, or counts a drop.
+    pub(super) fn push(&mut self, peer: Peer, item: Item, cx: &mut Cx) {
+        let full = self.by_peer.len() >= MAX_LINKS && !self.by_peer.contains_key(&peer.id);
+        if full && !self.evict_idle() {
+            cx.counters.link_drops += 1;
+            return;
+        }
+        let new = || Box::new(Link::new(peer.clone(), self.expected_round_trip));
+        let link = self.by_peer.entry(peer.id).or_insert_with(new);
+        if link.peer.legacy.is_some() != peer.legacy.is_some() {
+            // The member was upgraded or downgraded, and cannot read what is queued for it.
+            cx.counters.link_drops += link.items().count() as u64;
+            *link = new();
+        }
+        self.active.insert(peer.id);
+        link.peer = peer;
+        link.push(item, cx);
+        schedule(link, cx);
+    }
+
+    /// Returns the next packet for a peer, if one may be sent now.
+    pub(super) fn transmit(&mut self, peer: PeerId, cx: &mut Cx) -> Option<Transmission> {
+        let link = self.by_peer.get_mut(&peer)?;
+        link.scheduled = false;
+        let (to, room) = (link.peer.dest, link.peer.room(cx));
+        let ready = link.ready_at(room).is_some_and(|at| at <= cx.now);
+        let transmission = ready.then(|| {
+            let seq = cx.take_seq();
+            self.unacked.insert(seq, (peer, cx.now));
+            let legacy = link.peer.legacy.clone();
+            let items = link.transmit(seq, room, cx);
+            let content = match legacy {
+                Some(target) => Content::Legacy {
+                    target,
+                    items: items.to_vec(),
+                },
+                None => Content::Hop {
+                    target: peer as u32,
+                    items: encode(items),
+                },
+            };
+            Transmission { to, seq, content }
+        });
+        schedule(link, cx);
+        transmission
+    }
+
+    /// Handles an ack. Returns the peer's position and the acknowledged items, or `None` if no
+    /// link has sent such a packet.
+    pub(super) fn on_ack(&mut self, seq: u32, cx: &mut Cx) -> Option<(u64, Vec<Item>)> {
+        let (peer, sent) = self.unacked.remove(&seq)?;
+        let link = self.by_peer.get_mut(&peer)?;
+        let items = link.on_ack(seq, cx.now.since(sent));
+        if link.idle_since().is_some() {
+            self.active.remove(&peer);
+        }
+        if self.active.is_empty() {
+            cx.timers.stop(Timer::Link);
+        }
+
+        schedule(link, cx);
+        Some((link.peer.position, items))
+    }
+
+    /// Handles [`Timer::Link`]. Returns the items that need another relay.
+    pub(super) fn on_timer(&mut self, cx: &mut Cx) -> Vec<(Item, Sector)> {
+        let mut reclaimed = Vec::new();
+        self.active.retain(|peer| {
+            self.by_peer.get_mut(peer).is_some_and(|link| {
+                link.expire(&mut reclaimed, cx);
+                schedule(link, cx);
+                link.idle_since().is_none()
+            })
+        });
+        reclaimed.sort_by_key(|(item, _)| item.created);
+        reclaimed
+    }
+
+    /// Frees idle links, and stops waiting for old acks.
+    pub(super) fn reap(&mut self, cx: &Cx) {
+        let recent = |at: Instant, probes| cx.now.since(at) < cx.params.probe_interval * probes;
+        self.by_peer
+            .retain(|_, link| link.idle_since().is_none_or(|at| recent(at, IDLE_PROBES)));
+        self.unacked
+            .retain(|_, (_, sent)| recent(*sent, LIFETIME_PROBES));
+    }
+
+    fn evict_idle(&mut self) -> bool {
+        let idle = self
+            .by_peer
+            .values()
+            .filter_map(|it| Some((it.idle_since()?, it.peer.id)));
+        let oldest = idle.min();
+        oldest.is_some_and(|(_, peer)| self.by_peer.remove(&peer).is_some())
+    }
+}
+
+/// Arranges the link's next transmission and timeout. The packet is assembled only when the node is
+/// polled, so everything that one batch of inputs queues shares it.
+fn schedule(link: &mut Link, cx: &mut Cx) {
+    if link.scheduled {
+        return;
+    }
+    match link.ready_at(link.peer.room(cx)) {
+        Some(at) if at <= cx.now => {
+            link.scheduled = true;
+            return cx.push(Output::Transmit(link.peer.id));
+        }
+        Some(at) => cx.timers.set_earlier(Timer::Link, at),
+        None => {}
+    }
+    if let Some(at) = link.timeout_at(cx) {
+        // An ack can shorten the timeout of an older packet to one that has passed.
+        cx.timers.set_earlier(Timer::Link, at.max(cx.now));
+    }
+}
+
+fn encode(items: &[Item]) -> Vec<u8> {
+    let mut list = Vec::with_capacity(items.iter().map(|item| item.size).sum());
+    for item in items {
+        let item = HopItem {
+            span: item.span,
+            members: item.members,
+            payload: &item.payload,
+        };
+        let _ = append_item(&mut list, usize::MAX, &item);
+    }
+    list
+}

@@ -1,0 +1,321 @@
+//! Sends payloads to all members, or to one, over acknowledged datagrams.
+//!
+//! A broadcast follows a tree that is computed from the [ring](crate::broadcast::ring), so there is no
+//! tree to maintain. The sender divides the ring among its children, and each child divides its
+//! part in turn. If a child does not acknowledge, its parent covers that part itself.
+//!
+//! - `tree`: the choice of children
+//! - `links`, `link`, `congestion`: batching, retransmission and flow control per peer
+//! - `fragments`: payloads that are larger than a packet
+
+mod congestion;
+mod fragments;
+mod link;
+mod links;
+mod ring;
+mod tree;
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use self::fragments::Reassembly;
+use self::link::{Item, LIFETIME_PROBES, Link, MAX_QUEUED_BYTES};
+pub(crate) use self::links::{Content, Transmission};
+use self::links::{HOP_OVERHEAD, Links};
+use self::ring::{Ring, Sector};
+use self::tree::Forwarded;
+use crate::action::{CommandId, Outcome};
+use crate::context::Cx;
+use crate::context::outbox::Output;
+use crate::context::peer::{Peer, PeerId};
+use crate::context::timers::Timer;
+use crate::error::CommandError;
+use crate::limits::{MAX_COMMANDS, gossip_len};
+use crate::membership::Members;
+use crate::message::{Fragment, Hop, HopAck, HopItem, Message, Payload, RepairStep, Topic};
+use crate::stats::QueueStats;
+use crate::time::Instant;
+use crate::wire::Wire;
+use crate::wire::native::{Items, append_message};
+
+/// Bytes that a hop adds to each payload, at most.
+const ITEM_OVERHEAD: usize = 18;
+
+/// The largest unfragmented payload. It fits an MTU of 1,280, whatever the sender's packet size.
+const MAX_PIECE: usize = 1100;
+
+/// Bytes queued for a child above which senders should wait.
+const CONGESTED_BYTES: usize = 32 << 10;
+
+/// A command that ends when the children have acknowledged its broadcast.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Awaited {
+    id: CommandId,
+    deadline: Instant,
+    acks: u32,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Broadcast {
+    links: Links,
+    #[serde(skip)]
+    ring: Ring,
+    forwarded: Forwarded,
+    reassembly: Reassembly,
+    /// The children of this node's last broadcast. Their queues decide on backpressure.
+    children: Vec<PeerId>,
+    awaited: Vec<Awaited>,
+}
+
+impl Broadcast {
+    /// Sends a payload to all other members that support the tree. `command`, if any, ends with
+    /// [`Outcome::Spread`].
+    pub(crate) fn send_to_all(
+        &mut self,
+        payload: &Payload<'_>,
+        command: Option<CommandId>,
+        members: &Members,
+        cx: &mut Cx,
+    ) {
+        if !cx.params.wires.include(Wire::Native) {
+            return;
+        }
+        let ring = self.ring.view(members.table());
+        let everyone = Sector {
+            after: members.own(cx).profile.position,
+            span: u64::MAX,
+        };
+        for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {
+            let mut item = item(&piece, cx);
+            item.command = command;
+            self.children = tree::cover(everyone, &item, ring, &mut self.links, cx);
+        }
+        if let Some(id) = command {
+            let deadline = cx.now + cx.params.broadcast_timeout;
+            self.awaited.push(Awaited {
+                id,
+                deadline,
+                acks: 0,
+            });
+            self.finish_commands(cx.now, cx);
+        }
+    }
+
+    /// Sends a payload to one peer that supports the tree.
+    pub(crate) fn send(&mut self, to: &Peer, payload: &Payload<'_>, cx: &mut Cx) {
+        let delta = match payload {
+            Payload::Repair(it) if matches!(it.step, RepairStep::Delta { .. }) => Some(it.topic),
+            _ => None,
+        };
+        for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {
+            let mut item = item(&piece, cx);
+            item.delta = delta;
+            self.links.push(to.clone(), item, cx);
+        }
+    }
+
+    /// Returns true if an earlier repair delta for this peer is still waiting in its link.
+    pub(crate) fn has_unsent_delta(&self, to: &Peer, topic: Topic) -> bool {
+        let link = self.links.get(to.id);
+        link.is_some_and(|link| link.has_unsent_delta(topic))
+    }
+
+    /// Sends a gossip message to a legacy peer.
+    pub(crate) fn send_legacy(&mut self, to: Peer, message: &Message<'_>, cx: &mut Cx) {
+        let mut encoded = Vec::new();
+        append_message(&mut encoded, message);
+        let size = gossip_len(message, encoded.len());
+        self.links
+            .push(to, Item::new(encoded.into(), size, cx.now), cx);
+    }
+
+    /// Forwards and acknowledges a hop. Returns its encoded payloads for local delivery.
+    pub(crate) fn on_hop<'a>(
+        &mut self,
+
+        hop: &Hop<'a>,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Vec<&'a [u8]> {
+        let own = &members.own(cx).profile;
+        if hop.target != own.id as u32 {
+            cx.counters.dropped_misdirected += 1;
+            return Vec::new();
+        }
+        let (mut payloads, mut partial) = (Vec::new(), false);
+        for received in Items::<HopItem<'_>>::new(hop.items) {
+            let Ok(received) = received else {
+                cx.counters.dropped_malformed += 1;
+                continue;
+            };
+            payloads.push(received.payload);
+            partial |= self.relay(&received, own.position, members, cx) < received.members as usize;
+        }
+        let ack = HopAck {
+            seq: hop.seq,
+            partial,
+        };
+        cx.push(Output::HopAck {
+            to: hop.source,
+            ack,
+        });
+        payloads
+    }
+
+    /// Forwards an item to its sector, and returns how many members that covers.
+    fn relay(&mut self, received: &HopItem<'_>, own: u64, members: &Members, cx: &mut Cx) -> usize {
+        let HopItem { span, payload, .. } = *received;
+        if span == 0 || payload.len() > largest_piece(cx) {
+            return 0;
+        }
+        let ring = self.ring.view(members.table());
+        let sector = Sector { after: own, span };
+        let known = ring.members(sector).len();
+        if known > 0
+            && let Some(sector) = self.forwarded.extend(payload, sector)
+        {
+            tree::cover(sector, &item(payload, cx), ring, &mut self.links, cx);
+        }
+        known
+    }
+
+    /// Handles an ack. Returns false if no link expects it.
+    pub(crate) fn on_ack(&mut self, ack: HopAck, members: &Members, cx: &mut Cx) -> bool {
+        let Some((position, items)) = self.links.on_ack(ack.seq, cx) else {
+            return false;
+        };
+        for mut item in items {
+            for awaited in &mut self.awaited {
+                awaited.acks += u32::from(item.command == Some(awaited.id));
+            }
+            if ack.partial
+                && let Some((item, sector)) = item.reclaim(position)
+            {
+                self.bypass(&item, sector, members, cx);
+            }
+        }
+        self.finish_commands(cx.now, cx);
+        true
+    }
+
+    /// Handles [`Timer::Link`].
+    pub(crate) fn on_timer(&mut self, members: &Members, cx: &mut Cx) {
+        for (item, sector) in self.links.on_timer(cx) {
+            self.bypass(&item, sector, members, cx);
+        }
+        self.finish_commands(cx.now, cx);
+    }
+
+    fn bypass(&mut self, item: &Item, sector: Sector, members: &Members, cx: &mut Cx) {
+        cx.counters.relays_bypassed += 1;
+        let ring = self.ring.view(members.table());
+        tree::cover(sector, item, ring, &mut self.links, cx);
+    }
+
+    /// Ends the commands that every responsive child has acknowledged, or that are due at `now`.
+    pub(crate) fn finish_commands(&mut self, now: Instant, cx: &mut Cx) {
+        self.awaited.retain(|&Awaited { id, deadline, acks }| {
+            let responsive = self.links.active().filter(|link| !link.is_silent());
+            let mut pending = responsive.flat_map(Link::items);
+            let complete = acks > 0 && !pending.any(|item| item.command == Some(id));
+            if complete || deadline <= now {
+                cx.done(
+                    id,
+                    Outcome::Spread {
+                        complete,
+                        packets: acks,
+                    },
+                );
+                return false;
+            }
+            cx.timers.set_earlier(Timer::Link, deadline);
+            true
+        });
+    }
+
+    /// Returns the next packet for a peer, in answer to [`Output::Transmit`].
+    pub(crate) fn transmit(&mut self, peer: PeerId, cx: &mut Cx) -> Option<Transmission> {
+        self.links.transmit(peer, cx)
+    }
+
+    /// Stores a fragment. Returns the encoded payload if this completes it.
+    pub(crate) fn reassemble(&mut self, fragment: &Fragment<'_>, cx: &Cx) -> Option<Vec<u8>> {
+        self.reassembly.insert(fragment, cx.now)
+    }
+
+    /// Records a probe's round-trip time, from which new links take their first timeout.
+    pub(crate) fn on_probe(&mut self, round_trip: Duration) {
+        self.links.on_probe(round_trip);
+    }
+
+    /// Returns true if senders should wait.
+    pub(crate) fn is_congested(&self, cx: &Cx) -> bool {
+        self.backlog_exceeds(CONGESTED_BYTES, cx)
+    }
+
+    /// Refuses a new broadcast if the queues are half full. The other half is for relaying.
+    pub(crate) fn check_capacity(&self, cx: &Cx) -> Result<(), CommandError> {
+        if self.backlog_exceeds(MAX_QUEUED_BYTES / 2, cx) {
+            return Err(CommandError::Overloaded);
+        }
+        Ok(())
+    }
+
+    /// Refuses a command if too many are waiting for their broadcast.
+    pub(crate) fn check_awaited(&self) -> Result<(), CommandError> {
+        if self.awaited.len() >= MAX_COMMANDS {
+            return Err(CommandError::Busy {
+                limit: MAX_COMMANDS,
+            });
+        }
+        Ok(())
+    }
+
+    /// Only a majority of the children counts, so that one slow receiver slows no sender.
+    fn backlog_exceeds(&self, bytes: usize, cx: &Cx) -> bool {
+        let backlogs = self.children.iter();
+        let backlogs = backlogs.filter_map(|child| self.links.get(*child)?.backlog(cx));
+        backlogs.clone().filter(|it| *it > bytes).count() * 2 > backlogs.count()
+    }
+
+    /// Returns the depth and the age of the longest queue to a responsive peer, counting the
+    /// payloads that `select` accepts.
+    pub(crate) fn queue(&self, select: fn(Payload<'_>) -> bool, cx: &Cx) -> QueueStats {
+        let stats = |link: &Link| {
+            let mut items = link
+                .items()
+                .filter(|it| link.peer.decode(&it.payload).is_some_and(select));
+            let age = cx.now.since(items.next()?.created);
+            let depth = 1 + items.count();
+            Some(QueueStats {
+                depth,
+                age,
+                displaced: 0,
+            })
+        };
+        let queues = self
+            .links
+            .active()
+            .filter(|it| it.backlog(cx).is_some())
+            .filter_map(stats);
+        queues.max_by_key(|it| it.depth).unwrap_or_default()
+    }
+
+    /// Frees the memory of past traffic.
+    pub(crate) fn reap(&mut self, cx: &Cx) {
+        let lifetime = cx.params.probe_interval * LIFETIME_PROBES;
+        self.reassembly.retain(|at| cx.now.since(at) < lifetime);
+        self.forwarded.rotate();
+        self.links.reap(cx);
+    }
+}
+
+fn item(payload: &[u8], cx: &Cx) -> Item {
+    Item::new(payload.into(), payload.len() + ITEM_OVERHEAD, cx.now)
+}
+
+const fn largest_piece(cx: &Cx) -> usize {
+    cx.packet_capacity - HOP_OVERHEAD - ITEM_OVERHEAD
+}

@@ -1,0 +1,208 @@
+//! The ring from which broadcast trees are computed.
+//!
+//! Members are ordered by `region` tag and then by address, so that neighbours on the ring are
+//! usually close on the network. Ranges are expressed in positions rather than in members, so two
+//! nodes need not agree on the membership to agree on a range.
+
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use crate::member::{ADDRESS_BITS, HOST_BITS, Slot};
+use crate::membership::table::Table;
+use crate::membership::table::record::Record;
+
+/// Children per node. A relay sends this many times the mean.
+const FAN_OUT: usize = 4;
+
+/// A range that covers at most this many regions, or else subnets, gets one child for each.
+const MAX_GROUPS: usize = 8;
+
+/// The positions after `after`, up to and including `after + span`, wrapping around.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Sector {
+    pub(crate) after: u64,
+    pub(crate) span: u64,
+}
+
+/// The live members that support the tree, sorted by position. A cache of the member table.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Ring {
+    slots: Vec<Slot>,
+    epoch: Option<u64>,
+}
+
+impl Ring {
+    /// Returns the ring of `table`, sorting it again if the membership has changed.
+    pub(crate) fn view<'a>(&'a mut self, table: &'a Table) -> RingView<'a> {
+        if self.epoch.replace(table.epoch()) != Some(table.epoch()) {
+            let mut members: Vec<_> = table
+                .iter()
+                .filter(|(_, record)| record.state().is_live() && record.profile.tree)
+                .map(|(slot, record)| (record.profile.position, slot))
+                .collect();
+            members.sort_unstable();
+            self.slots = members.iter().map(|(_, slot)| *slot).collect();
+        }
+        let slots = &self.slots;
+        RingView { slots, table }
+    }
+}
+
+/// An up-to-date [`Ring`]. Indexes wrap around.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RingView<'a> {
+    slots: &'a [Slot],
+    table: &'a Table,
+}
+
+impl<'a> RingView<'a> {
+    /// Returns the member at an index that [`members`](Self::members) has returned.
+    pub(crate) fn get(self, index: usize) -> &'a Record {
+        self.record(self.slots[index % self.slots.len()])
+    }
+
+    /// Returns the indexes of the members in a sector.
+    pub(crate) fn members(self, sector: Sector) -> Range<usize> {
+        let (last, wraps) = sector.after.overflowing_add(sector.span);
+        let lap = if wraps { self.slots.len() } else { 0 };
+        self.first_after(sector.after)..self.first_after(last) + lap
+    }
+
+    /// Divides a sector among children. Returns the members of each part, of which the first is
+    /// the child, and the last position of that part.
+    pub(crate) fn split(self, sector: Sector) -> Vec<(Range<usize>, u64)> {
+        let members = self.members(sector);
+        if members.is_empty() {
+            return Vec::new();
+        }
+        let (count, children) = (members.len(), members.len().min(FAN_OUT));
+        let evenly = (0..children).map(|n| members.start + n * count / children);
+        // Scattered public addresses are no sign of distance, so subnets must be populated.
+        let subnets = || {
+            self.groups(&members, HOST_BITS)
+                .filter(|it| it.len() * 2 <= count)
+        };
+        let groups = self.groups(&members, ADDRESS_BITS).or_else(subnets);
+        let mut starts = groups.unwrap_or_else(|| evenly.collect());
+        // Two members share a position while an address is being reused. They stay in one part.
+        starts.retain(|&it| it == members.start || self.position(it) != self.position(it - 1));
+        let child = |(n, &start): (usize, &usize)| match starts.get(n + 1) {
+            Some(&next) => (start..next, self.position(next).wrapping_sub(1)),
+            None => (start..members.end, sector.after.wrapping_add(sector.span)),
+        };
+        starts.iter().enumerate().map(child).collect()
+    }
+
+    /// Groups members by their position without its `low_bits`, and returns where each group starts.
+    /// Returns `None` if there is one group, or more than [`MAX_GROUPS`].
+    fn groups(self, members: &Range<usize>, low_bits: u32) -> Option<Vec<usize>> {
+        let len = self.slots.len();
+        let group_end = |index| self.position(index) | ((1 << low_bits) - 1);
+        if group_end(0) == group_end(len - 1) {
+            return None;
+        }
+        let next = |&index: &usize| Some(index / len * len + self.first_after(group_end(index)));
+        let starts = core::iter::successors(Some(members.start), next)
+            .take_while(|index| *index < members.end);
+        let starts: Vec<_> = starts.take(MAX_GROUPS + 1).collect();
+        (2..=MAX_GROUPS).contains(&starts.len()).then_some(starts)
+    }
+
+    fn first_after(self, position: u64) -> usize {
+        self.slots
+            .partition_point(|slot| self.record(*slot).profile.position <= position)
+    }
+
+    fn position(self, index: usize) -> u64 {
+        self.get(index).profile.position
+    }
+
+    fn record(self, slot: Slot) -> &'a Record {
+        let record = self.table.get(slot);
+        record.expect("removing a live member changes the table's epoch")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+    use alloc::sync::Arc;
+
+    use core::net::{IpAddr, SocketAddr};
+
+    use super::*;
+    use crate::Instant;
+    use crate::Tags;
+    use crate::Wires;
+    use crate::member::Name;
+    use crate::member::Profile;
+    use crate::member::Versions;
+    use crate::membership::table::record::State;
+    use crate::rng::Purpose;
+    use crate::rng::Rng;
+    use crate::tags;
+
+    /// Returns the positions of parent and child for each edge of the tree below a sector.
+    fn edges(ring: RingView<'_>, sector: Sector) -> Vec<(u64, u64)> {
+        let subtree = |(members, last): (Range<usize>, u64)| {
+            let after = ring.position(members.start);
+            let span = last.wrapping_sub(after);
+            edges(ring, Sector { after, span })
+                .into_iter()
+                .chain([(sector.after, after)])
+        };
+        ring.split(sector).into_iter().flat_map(subtree).collect()
+    }
+
+    #[test]
+    fn a_tree_reaches_each_member_once_and_enters_each_subnet_once() {
+        let meta = tags::announce(&Tags::new(), Versions::CURRENT, Wires::Auto).unwrap();
+        for seed in 0..100 {
+            let mut rng = Rng::new([seed; 32], Purpose::Setup);
+            let (count, subnets) = (20 + rng.below(200) as u8, 1 + rng.below(20) as u8);
+            let mut table = Table::new(0);
+            for n in 0..count {
+                let v4 = IpAddr::from([10, n % subnets, 0, n]);
+                let v6 = IpAddr::from([0xfd00, 0, u16::from(n % subnets), 0, 0, 0, 0, n.into()]);
+                let addr = SocketAddr::new(if seed % 2 == 0 { v4 } else { v6 }, 7946);
+                let profile = Profile::new(
+                    Name::new(&format!("n{n}")).unwrap(),
+                    addr,
+                    Versions::CURRENT,
+                    &meta,
+                );
+                table.insert(Record::new(
+                    Arc::new(profile),
+                    1,
+                    State::Alive,
+                    Instant::ZERO,
+                ));
+            }
+            let mut ring = Ring::default();
+            let ring = ring.view(&table);
+            let after = ring.position(rng.below(count.into()) as usize);
+            let edges = edges(
+                ring,
+                Sector {
+                    after,
+                    span: u64::MAX,
+                },
+            );
+
+            let mut reached: Vec<_> = edges.iter().map(|it| it.1).chain([after]).collect();
+            reached.sort_unstable();
+            assert!(
+                reached
+                    .into_iter()
+                    .eq((0..count.into()).map(|n| ring.position(n))),
+                "seed {seed}"
+            );
+            if usize::from(subnets) < MAX_GROUPS {
+                let crossings = edges
+                    .iter()
+                    .filter(|(from, to)| (from ^ to) >> HOST_BITS != 0);
+                assert_eq!(crossings.count(), usize::from(subnets) - 1, "seed {seed}");
+            }
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Routing: which peers get an item, and which part of the ring each has to cover.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::mem;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::congestion::TIMEOUT_MARGIN;
+use super::link::Item;
+use super::links::Links;
+use super::ring::{RingView, Sector};
+use crate::context::Cx;
+use crate::context::peer::{Peer, PeerId};
+use crate::membership::table::record::{Record, State};
+
+/// A child is bypassed if its link is this many times slower than its successor's.
+const SLOW_FACTOR: u32 = 4;
+
+/// Payloads in each of the two generations of [`Forwarded`].
+const FORWARDED_PAYLOADS: usize = 2048;
+
+/// Queues an item so that it reaches every member in a sector. Returns the children.
+pub(super) fn cover(
+    sector: Sector,
+    item: &Item,
+    ring: RingView<'_>,
+    links: &mut Links,
+    cx: &mut Cx,
+) -> Vec<PeerId> {
+    let mut children = Vec::new();
+    for (mut members, last) in ring.split(sector) {
+        let mut child = ring.get(members.start);
+        let first = members.start;
+        while members.len() > 1
+            && let next = ring.get(members.start + 1)
+            && (next.profile.position == child.profile.position
+                || members.start == first && is_faster(next, child, links, cx))
+        {
+            links.push(Peer::member(&child.profile, cx), item.clone(), cx);
+            members.start += 1;
+            child = next;
+        }
+        let rest = Sector {
+            after: child.profile.position,
+            span: last.wrapping_sub(child.profile.position),
+        };
+        let mut copy = item.clone();
+        if relay_delay(child, links, cx).is_some() {
+            (copy.span, copy.members) = (rest.span, members.len() as u32 - 1);
+        } else {
+            children.extend(cover(rest, item, ring, links, cx));
+        }
+        children.push(child.profile.id);
+        links.push(Peer::member(&child.profile, cx), copy, cx);
+    }
+    children
+}
+
+/// Returns true if `successor` is a clearly better relay than `child`. Comparing two neighbours
+/// tells a slow member from a distant one.
+fn is_faster(successor: &Record, child: &Record, links: &Links, cx: &Cx) -> bool {
+    let delay = relay_delay(child, links, cx).unwrap_or(Duration::MAX);
+    let beats = |other| other * SLOW_FACTOR + TIMEOUT_MARGIN < delay;
+    beats(Duration::ZERO) && relay_delay(successor, links, cx).is_some_and(beats)
+}
+
+/// Returns the delay of the link to a member; `None` if the member should not relay.
+fn relay_delay(member: &Record, links: &Links, cx: &Cx) -> Option<Duration> {
+    if member.state() != State::Alive {
+        return None;
+    }
+    match links.get(member.profile.id) {
+        Some(link) if link.is_silent() => None,
+        Some(link) => Some(link.delay(cx.now)),
+        None => Some(Duration::ZERO),
+    }
+}
+
+/// How far this node has forwarded recent payloads. Without it, each lost ack would duplicate a
+/// whole subtree's traffic.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Forwarded {
+    current: BTreeMap<u64, u64>,
+    previous: BTreeMap<u64, u64>,
+}
+
+impl Forwarded {
+    /// Records that `sector`, which starts at this node, is covered. Returns the part that was not.
+    pub(super) fn extend(&mut self, payload: &[u8], sector: Sector) -> Option<Sector> {
+        let hash = xxh3_64(payload);
+        let covered = self.current.get(&hash).or_else(|| self.previous.get(&hash));
+        let covered = covered.copied().unwrap_or(0);
+        if sector.span <= covered {
+            return None;
+        }
+        if self.current.len() >= FORWARDED_PAYLOADS {
+            self.rotate();
+        }
+        self.current.insert(hash, sector.span);
+        Some(Sector {
+            after: sector.after.wrapping_add(covered),
+            span: sector.span - covered,
+        })
+    }
+
+    /// Forgets the older generation.
+    pub(super) fn rotate(&mut self) {
+        self.previous = mem::take(&mut self.current);
+    }
+}

@@ -1,0 +1,159 @@
+//! What every part of a node may use: the time, the settings, who this node is, its timers, and
+//! the outbox.
+
+pub(crate) mod dest;
+pub(crate) mod outbox;
+pub(crate) mod peer;
+pub(crate) mod query;
+pub(crate) mod timers;
+
+use alloc::boxed::Box;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use self::outbox::{Outbox, Output};
+use self::timers::Timers;
+use crate::action::{CommandId, Outcome};
+use crate::config::Params;
+use crate::error::CommandError;
+use crate::event::Event;
+use crate::member::{Name, Slot};
+use crate::stats::Counters;
+use crate::time::Instant;
+
+/// The life of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Phase {
+    Running,
+    Leaving,
+    Stopped,
+}
+
+/// The context in which a part works. In memory, what every input touches comes first.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[repr(C)]
+pub(crate) struct Cx {
+    /// The time of the input in hand. It never goes back.
+    pub(crate) now: Instant,
+    pub(crate) params: Params,
+    pub(crate) name: Name,
+    /// As in the own record, which would have to be looked up for each packet.
+    pub(crate) addr: SocketAddr,
+    /// This node's own place in the member table.
+    pub(crate) me: Slot,
+    next_seq: u32,
+    pub(crate) phase: Phase,
+    /// True if this node advertises the broadcast tree. Copied from its own record.
+    pub(crate) tree: bool,
+    /// The bytes of a packet that remain after the label and encryption.
+    pub(crate) packet_capacity: usize,
+    pub(crate) outbox: Outbox,
+    pub(crate) timers: Timers,
+    pub(crate) counters: Counters,
+    next_command: u64,
+    /// The last reading of the wall clock, and when it was taken.
+    pub(crate) wall: Option<(Duration, Instant)>,
+}
+
+impl Cx {
+    /// `first_seq` is the number of the first ping.
+    pub(crate) fn new(
+        params: Params,
+        name: Name,
+        addr: SocketAddr,
+        me: Slot,
+        first_seq: u32,
+        now: Instant,
+    ) -> Self {
+        Self {
+            now,
+            name,
+            addr,
+            me,
+            next_seq: first_seq,
+            phase: Phase::Running,
+            tree: false,
+            packet_capacity: params.packet_budget,
+            outbox: Outbox::new(params.max_pending_actions),
+            timers: Timers::new(),
+            counters: Counters::default(),
+            next_command: 0,
+            wall: None,
+            params,
+        }
+    }
+
+    /// Moves the clock, which never goes back.
+    #[inline]
+    pub(crate) fn advance(&mut self, now: Instant) {
+        if now < self.now {
+            self.counters.clock_went_back += 1;
+        }
+        self.now = self.now.max(now);
+    }
+
+    /// Returns the microseconds since 1970, if the application has supplied the wall time.
+    pub(crate) fn wall_micros(&self) -> Option<u64> {
+        let (wall, at) = self.wall?;
+        u64::try_from(wall.saturating_add(self.now.since(at)).as_micros()).ok()
+    }
+
+    /// Has something done, or counts that it is not: see [`Outbox::push`].
+    #[inline]
+    pub(crate) fn push(&mut self, output: Output) {
+        if !self.outbox.push(output) {
+            self.counters.dropped_actions += 1;
+        }
+    }
+
+    /// Tells the application.
+    pub(crate) fn event(&mut self, event: Event) {
+        self.push(Output::Event(Box::new(event)));
+    }
+
+    /// Ends a command.
+    pub(crate) fn done(&mut self, id: CommandId, outcome: Outcome) {
+        self.push(Output::Done {
+            id,
+            outcome: Box::new(outcome),
+        });
+    }
+
+    /// The id of the next command.
+    pub(crate) fn take_command(&mut self) -> CommandId {
+        self.next_command += 1;
+        CommandId(self.next_command)
+    }
+
+    /// The number of the next ping, in order; after four billion they begin again.
+    pub(crate) fn take_seq(&mut self) -> u32 {
+        let seq = self.next_seq;
+        self.next_seq = seq.wrapping_add(1);
+        seq
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.phase == Phase::Running
+    }
+
+    /// Commands are for nodes that have not begun to leave.
+    pub(crate) fn check_running(&self) -> Result<(), CommandError> {
+        match self.is_running() {
+            true => Ok(()),
+            false => Err(CommandError::NotRunning),
+        }
+    }
+}
+
+#[cfg(test)]
+impl Cx {
+    /// For tests of a part alone: of the node `me` at 10.0.0.1, whose slot is the first.
+    pub(crate) fn alone(config: crate::Config) -> Self {
+        let params = Params::new(config).expect("a valid configuration");
+        let name = Name::new("me").expect("a valid name");
+        let addr = SocketAddr::from(([10, 0, 0, 1], 7946));
+        Self::new(params, name, addr, 0, 7, Instant::from_millis(1_000))
+    }
+}

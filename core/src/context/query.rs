@@ -1,0 +1,159 @@
+//! Owned forms of queries and responses, for the outbox and the gossip queue.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::keyring::report::KeyOperation;
+use crate::member::Name;
+use crate::message::{self, Filters, QueryResponse, RawName, SerfMessage};
+use crate::query::{NoAnswer, QueryFlags, QueryKey};
+use crate::secret::Secret;
+
+/// A query on its way to everybody.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct QueuedQuery {
+    key: QueryKey,
+    source: SocketAddr,
+    source_name: Option<Name>,
+    filters: KeptFilters,
+    flags: QueryFlags,
+    relay_factor: u8,
+    timeout: Duration,
+    name: Box<str>,
+    payload: Secret,
+}
+
+/// Filters in the form in which they came.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+enum KeptFilters {
+    Native(Arc<[u8]>),
+    Memberlist(Arc<[u8]>),
+}
+
+impl From<Filters<'_>> for KeptFilters {
+    fn from(filters: Filters<'_>) -> Self {
+        match filters {
+            Filters::Native(bytes) => Self::Native(bytes.into()),
+            Filters::Memberlist(bytes) => Self::Memberlist(bytes.into()),
+        }
+    }
+}
+
+impl KeptFilters {
+    fn borrow(&self) -> Filters<'_> {
+        match self {
+            Self::Native(bytes) => Filters::Native(bytes),
+            Self::Memberlist(bytes) => Filters::Memberlist(bytes),
+        }
+    }
+}
+
+impl QueuedQuery {
+    pub(crate) fn new(query: &message::Query<'_>) -> Self {
+        Self {
+            key: query.key(),
+            source: query.source,
+            source_name: Name::try_from(query.source_name).ok(),
+            filters: KeptFilters::from(query.filters),
+            flags: query.flags,
+            relay_factor: query.relay_factor,
+            timeout: query.timeout,
+            name: query.name.into(),
+            payload: query.payload.into(),
+        }
+    }
+
+    pub(crate) const fn key(&self) -> QueryKey {
+        self.key
+    }
+
+    pub(crate) fn message(&self) -> SerfMessage<'_> {
+        SerfMessage::Query(message::Query {
+            ltime: self.key.ltime,
+            id: self.key.id,
+            source: self.source,
+            source_name: self.source_name.as_ref().map_or("".into(), RawName::from),
+            filters: self.filters.borrow(),
+            flags: self.flags,
+            relay_factor: self.relay_factor,
+            timeout: self.timeout,
+            name: &self.name,
+            payload: &self.payload,
+        })
+    }
+
+    /// Whether it operates on keys.
+    pub(crate) fn is_about_keys(&self) -> bool {
+        KeyOperation::is_asked_by(&self.name)
+    }
+}
+
+/// Where the answer to a query goes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReplyTo {
+    pub(crate) addr: SocketAddr,
+    pub(crate) name: Option<Name>,
+    /// Whether it understands the native wire, as far as it has said so.
+    pub(crate) native: bool,
+    /// Through how many other members it also travels.
+    pub(crate) relay_factor: u8,
+    /// Whether the asker wants to hear, too, that there is no answer.
+    pub(crate) counts_silence: bool,
+}
+
+/// An ack or a response on its way to the asker.
+#[derive(Debug, Clone)]
+pub(crate) struct Response {
+    pub(crate) key: QueryKey,
+    pub(crate) flags: QueryFlags,
+    pub(crate) payload: Secret,
+    /// Goes out encrypted, also where others do not: it may have keys in it.
+    pub(crate) sealed: bool,
+}
+
+impl Response {
+    pub(crate) fn new(key: QueryKey, payload: &[u8]) -> Self {
+        Self {
+            key,
+            flags: QueryFlags::default(),
+            payload: payload.into(),
+            sealed: false,
+        }
+    }
+
+    /// The answer to an operation on keys.
+    pub(crate) fn about_keys(key: QueryKey, payload: &[u8]) -> Self {
+        Self {
+            sealed: true,
+            ..Self::new(key, payload)
+        }
+    }
+
+    pub(crate) fn none(key: QueryKey, why: NoAnswer) -> Self {
+        Self {
+            flags: QueryFlags::NO_ANSWER,
+            ..Self::new(key, &[why.to_byte()])
+        }
+    }
+
+    pub(crate) fn ack(key: QueryKey) -> Self {
+        Self {
+            flags: QueryFlags::ACK,
+            ..Self::new(key, &[])
+        }
+    }
+
+    pub(crate) fn message<'a>(&'a self, from: RawName<'a>) -> QueryResponse<'a> {
+        QueryResponse {
+            ltime: self.key.ltime,
+            id: self.key.id,
+            from,
+            flags: self.flags,
+            payload: &self.payload,
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Events that arrived by gossip or in a legacy push/pull, and so without an origin.
+//!
+//! Such an event is either from a legacy member, or a legacy member's copy of a tree event. The two
+//! look the same.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::buffer;
+use super::time_set::TimeSet;
+use crate::clock::LamportTime;
+use crate::limits::MAX_USER_EVENT;
+use crate::repair::reconcile::{Delta, Entry, Request};
+use crate::user_event::UserEvent;
+
+/// Events kept for repair. All nodes keep the same number, so that their checksums agree.
+const MAX_RECENT: usize = 512;
+
+/// Deliveries that are remembered in case the tree brings the same event.
+const MAX_UNCLAIMED: usize = 16_384;
+
+type Key = (LamportTime, u64);
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct GossipedEvents {
+    checksum: u64,
+    recent: BTreeMap<Key, UserEvent>,
+    unclaimed: BTreeSet<Key>,
+    /// Earlier events predate this node's membership, or have been reported as missed.
+    pub(crate) accounted: LamportTime,
+    /// Times that have left the event buffer without an event, and that the log has not explained yet.
+    pub(crate) unseen: TimeSet,
+}
+
+impl GossipedEvents {
+    /// Keeps an event for repair. Returns false if it is already kept, or too old or large for that.
+    pub(crate) fn keep(&mut self, event: UserEvent) -> bool {
+        let key = key(&event);
+        let allowed = event.name.len() + event.payload.len() <= MAX_USER_EVENT;
+        if !allowed || self.recent.insert(key, event).is_some() {
+            return false;
+        }
+        self.checksum ^= key.1;
+        if self.recent.len() > MAX_RECENT
+            && let Some((oldest, _)) = self.recent.pop_first()
+        {
+            self.checksum ^= oldest.1;
+            return oldest != key;
+        }
+        true
+    }
+
+    /// Records that an event was delivered.
+    pub(crate) fn on_delivered(&mut self, event: &UserEvent) {
+        self.keep(event.clone());
+        self.unclaimed.insert(key(event));
+        if self.unclaimed.len() > MAX_UNCLAIMED {
+            self.unclaimed.pop_first();
+        }
+    }
+
+    /// Returns true if a gossiped copy of this tree event was delivered. Each copy counts once, so an
+    /// equal event from another sender is still delivered.
+    pub(crate) fn claim(&mut self, event: &UserEvent) -> bool {
+        !self.unclaimed.is_empty() && self.unclaimed.remove(&key(event))
+    }
+
+    /// Returns the time after that of the last delivery for which the log has no cursor.
+    pub(crate) fn unclaimed_until(&self) -> LamportTime {
+        self.unclaimed
+            .last()
+            .map_or(LamportTime::ZERO, |(time, _)| time.after(1))
+    }
+
+    pub(crate) fn newest(&self) -> Option<LamportTime> {
+        self.recent.last_key_value().map(|((time, _), _)| *time)
+    }
+
+    pub(crate) const fn checksum(&self) -> u64 {
+        self.checksum
+    }
+
+    pub(crate) fn entries(&self) -> Vec<Entry> {
+        self.recent
+            .keys()
+            .map(|&(_, key)| Entry {
+                key,
+                version: (1, 0),
+            })
+            .collect()
+    }
+
+    /// Returns the time before which a peer's events would not be kept.
+    pub(crate) fn floor(&self) -> LamportTime {
+        let oldest = self
+            .recent
+            .keys()
+            .next()
+            .filter(|_| self.recent.len() >= MAX_RECENT);
+        oldest.map_or(LamportTime::ZERO, |(time, _)| *time)
+    }
+
+    /// Writes the events that a requester lacks.
+    pub(crate) fn delta(&self, request: &Request, out: &mut Delta) {
+        for ((_, hash), event) in self.recent.range((LamportTime::new(request.since), 0)..) {
+            if request.version(*hash) == Some((0, 0)) {
+                out.push(&event.message());
+            }
+        }
+    }
+}
+
+fn key(event: &UserEvent) -> Key {
+    (event.ltime, buffer::id(event).hash)
+}

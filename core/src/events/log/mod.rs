@@ -1,0 +1,345 @@
+//! Delivers each sender's events in order and at most once, and keeps a history for repair.
+//!
+//! The Lamport times of one sender's events increase strictly, and each event names the time of
+//! its predecessor. This chain does the work of a sequence number: it reveals duplicates and gaps
+//! exactly. Unlike a counter, it also gives a gap as a range of times, which is what applications and
+//! snapshots use.
+//!
+//! - `delta`: what repair reads from the log and applies to it
+
+mod delta;
+#[cfg(test)]
+mod tests;
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+use core::ops::Range;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::delta::{LogItem, seen_at};
+use crate::clock::LamportTime;
+use crate::message::ChainedEvent;
+use crate::repair::reconcile::Entry;
+use crate::snapshot::EventCursors;
+use crate::time::Instant;
+use crate::user_event::UserEvent;
+
+/// Origins that are remembered. Above this, those that have been idle longest are forgotten.
+const MAX_ORIGINS: usize = 16_384;
+
+/// Bytes of bookkeeping that a stored event counts for.
+const EVENT_OVERHEAD: usize = 96;
+
+/// An event with its position in its origin's chain.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Logged {
+    pub(crate) origin: u64,
+    pub(crate) previous: LamportTime,
+    pub(crate) event: UserEvent,
+    /// When the tree brought the event, here or to the peer that repaired it. `None` if that was
+    /// before the clock started.
+    pub(crate) seen: Option<Instant>,
+}
+
+impl Logged {
+    pub(crate) fn message(&self) -> ChainedEvent<'_> {
+        ChainedEvent {
+            origin: self.origin,
+            previous: self.previous,
+            event: self.event.message(),
+        }
+    }
+
+    fn size(&self) -> usize {
+        self.event.name.len() + self.event.payload.len() + EVENT_OVERHEAD
+    }
+}
+
+/// What the log has for the application.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Released {
+    Event(UserEvent),
+    /// At least one event with a time in this range is lost.
+    Missed(Range<LamportTime>),
+}
+
+/// How far one origin's chain has been followed.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+struct Cursor {
+    /// The last event that was delivered, ignored or reported as missed.
+    last: LamportTime,
+    /// When the newest event that is not in the history was first seen, if that is known.
+    absent: Option<Instant>,
+    /// The last event that was evicted from the history.
+    evicted: LamportTime,
+}
+
+/// An origin of which events are known to be missing.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct Gap {
+    /// When the gap was found, or repair last made progress on it.
+    since: Instant,
+    /// Later events, by time.
+    held: BTreeMap<LamportTime, Logged>,
+    /// An event that a peer knows of but does not have.
+    expected: LamportTime,
+}
+
+impl Gap {
+    /// Returns the time of the last event in the first missing run.
+    fn end(&self) -> LamportTime {
+        let first = self.held.first_key_value();
+        first.map_or(self.expected, |(_, held)| held.previous)
+    }
+
+    /// Returns when the event after the first missing run was seen. The run is no newer.
+    fn end_seen(&self) -> Option<Instant> {
+        self.held.first_key_value().and_then(|(_, held)| held.seen)
+    }
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct EventLog {
+    checksum: u64,
+    cursors: BTreeMap<u64, Cursor>,
+    /// Events before this time are never delivered: an earlier run may have delivered them.
+    floor: LamportTime,
+    /// When the floor was set. A later event below it, from a sender whose clock lags, is reported.
+    floor_set: Instant,
+    gaps: BTreeMap<u64, Gap>,
+    held_bytes: usize,
+    /// Delivered events, oldest first.
+    history: VecDeque<Logged>,
+    history_bytes: usize,
+    /// The limit on `history_bytes`, and separately on `held_bytes`.
+    capacity: usize,
+    #[serde(skip)]
+    released: Vec<Released>,
+}
+
+impl EventLog {
+    pub(crate) fn new(capacity: usize) -> Self {
+        Self {
+            capacity,
+            ..Self::default()
+        }
+    }
+
+    /// Returns true if the event has been neither received nor given up.
+    pub(crate) fn lacks(&self, origin: u64, time: LamportTime) -> bool {
+        let held = |gap: &Gap| gap.held.contains_key(&time);
+        time > self.last(origin) && !self.gaps.get(&origin).is_some_and(held)
+    }
+
+    /// Returns the time of the last event of an origin that is accounted for.
+    pub(crate) fn last(&self, origin: u64) -> LamportTime {
+        self.cursors
+            .get(&origin)
+            .map_or(LamportTime::ZERO, |it| it.last)
+    }
+
+    /// Adds an event that the log [`lacks`](Self::lacks). Call [`take`](Self::take) afterwards.
+    pub(crate) fn insert(&mut self, logged: Logged, now: Instant) {
+        let origin = logged.origin;
+        if logged.previous <= self.last(origin) {
+            self.release(logged);
+            self.release_held(origin, now);
+        } else {
+            self.held_bytes += logged.size();
+            self.gap(origin, now)
+                .held
+                .insert(logged.event.ltime, logged);
+        }
+        self.enforce_bounds(now);
+    }
+
+    /// Takes what has become ready for the application, in order.
+    pub(crate) fn take(&mut self) -> Vec<Released> {
+        core::mem::take(&mut self.released)
+    }
+
+    /// Passes over an origin's events up to `last`, which predate this node's membership.
+    pub(crate) fn ignore(
+        &mut self,
+        origin: u64,
+        last: LamportTime,
+        seen: Option<Instant>,
+        now: Instant,
+    ) {
+        if last > self.last(origin) {
+            self.advance(origin, last).absent = seen;
+            self.release_held(origin, now);
+            self.enforce_bounds(now);
+        }
+    }
+
+    /// Delivers no more events before `floor`.
+    pub(crate) fn raise_floor(&mut self, floor: LamportTime, now: Instant) {
+        if floor > self.floor {
+            (self.floor, self.floor_set) = (floor, now);
+        }
+    }
+
+    /// Returns the cursors, for a snapshot with this event clock.
+    pub(crate) fn save(&self, event_clock: u64) -> EventCursors {
+        let origins = self.cursors.iter().map(|(id, it)| (*id, it.last)).collect();
+        EventCursors {
+            event_clock,
+            floor: self.floor,
+            origins,
+        }
+    }
+
+    /// Replaces the floor of a snapshot by its cursors. Cursors of another snapshot are ignored.
+    pub(crate) fn restore(&mut self, saved: &EventCursors, now: Instant) {
+        if self.is_empty() && self.floor == LamportTime::new(saved.event_clock).after(1) {
+            self.floor = self.floor.min(saved.floor);
+            for (&origin, &last) in &saved.origins {
+                self.ignore(origin, last, None, now);
+            }
+        }
+    }
+
+    /// Gives up the gaps on which repair has made no progress for `timeout`.
+    pub(crate) fn expire(&mut self, timeout: Duration, now: Instant) {
+        for origin in self.gaps.keys().copied().collect::<Vec<_>>() {
+            while let Some(gap) = self.gaps.get(&origin)
+                && gap.since + timeout <= now
+            {
+                // Giving up is not progress: a later gap keeps its own age.
+                let since = gap.since;
+                self.skip(origin, gap.end(), gap.end_seen(), since);
+            }
+        }
+        self.enforce_bounds(now);
+    }
+
+    /// Returns true if no origin is known.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.cursors.is_empty() && self.gaps.is_empty()
+    }
+
+    pub(crate) fn has_gaps(&self) -> bool {
+        !self.gaps.is_empty()
+    }
+
+    fn gap(&mut self, origin: u64, since: Instant) -> &mut Gap {
+        let new = || Gap {
+            since,
+            ..Gap::default()
+        };
+        self.gaps.entry(origin).or_insert_with(new)
+    }
+
+    fn advance(&mut self, origin: u64, last: LamportTime) -> &mut Cursor {
+        let cursor = self.cursors.entry(origin).or_default();
+        self.checksum ^= share(origin, cursor.last) ^ share(origin, last);
+        cursor.last = last;
+        cursor
+    }
+
+    /// Advances past events without delivering them, and reports those that concern this run.
+    fn lose(&mut self, origin: u64, last: LamportTime, seen: Option<Instant>) {
+        let first = self.last(origin).after(1);
+        if first > last {
+            return;
+        }
+        self.advance(origin, last).absent = seen;
+        if last >= self.floor || seen > Some(self.floor_set) {
+            // Without a cursor, the range would start at the beginning of time.
+            let first = if first.get() == 1 && last >= self.floor {
+                first.max(self.floor)
+            } else {
+                first
+            };
+            self.released.push(Released::Missed(first..last.after(1)));
+        }
+    }
+
+    fn release(&mut self, logged: Logged) {
+        let (origin, time) = (logged.origin, logged.event.ltime);
+        if time < self.floor {
+            self.lose(origin, time, logged.seen);
+        } else if time > self.last(origin) {
+            self.advance(origin, time);
+            self.history_bytes += logged.size();
+            self.released.push(Released::Event(logged.event.clone()));
+            self.history.push_back(logged);
+        }
+    }
+
+    /// Releases the held events that have no missing predecessor any more.
+    fn release_held(&mut self, origin: u64, progress: Instant) {
+        let Some(mut gap) = self.gaps.remove(&origin) else {
+            return;
+        };
+        while gap.end() <= self.last(origin) {
+            let Some((_, next)) = gap.held.pop_first() else {
+                return;
+            };
+            self.held_bytes -= next.size();
+            self.release(next);
+        }
+        gap.since = progress.max(gap.end_seen().unwrap_or_default());
+        self.gaps.insert(origin, gap);
+    }
+
+    /// Gives up the origin's missing events up to `last`, and reports them.
+    fn skip(&mut self, origin: u64, last: LamportTime, seen: Option<Instant>, progress: Instant) {
+        loop {
+            let end = self
+                .gaps
+                .get(&origin)
+                .map_or(last, |gap| gap.end().min(last));
+            self.lose(origin, end, seen);
+            self.release_held(origin, progress);
+            if end == last {
+                return;
+            }
+        }
+    }
+
+    fn enforce_bounds(&mut self, now: Instant) {
+        while (self.held_bytes > self.capacity || self.gaps.len() > MAX_ORIGINS)
+            && let Some((&origin, gap)) = self.gaps.iter().min_by_key(|(_, gap)| gap.since)
+        {
+            self.skip(origin, gap.end(), gap.end_seen(), now);
+        }
+        while self.history_bytes > self.capacity
+            && let Some(oldest) = self.history.pop_front()
+        {
+            self.history_bytes -= oldest.size();
+            if let Some(cursor) = self.cursors.get_mut(&oldest.origin) {
+                cursor.evicted = oldest.event.ltime;
+                cursor.absent = cursor.absent.max(oldest.seen);
+            }
+        }
+        // All nodes forget the same origins, so their checksums still agree. The floor keeps a
+        // forgotten origin's events from being delivered again.
+        while self.cursors.len() > MAX_ORIGINS
+            && let Some((last, origin)) = self.cursors.iter().map(|(id, it)| (it.last, *id)).min()
+        {
+            self.cursors.remove(&origin);
+            self.checksum ^= share(origin, last);
+            self.raise_floor(last.after(1), now);
+        }
+    }
+}
+
+const fn entry(origin: u64, last: LamportTime) -> Entry {
+    Entry {
+        key: origin,
+        version: (last.get(), 0),
+    }
+}
+
+/// Returns a cursor's contribution to the checksum.
+fn share(origin: u64, last: LamportTime) -> u64 {
+    if last == LamportTime::ZERO {
+        0
+    } else {
+        entry(origin, last).hash()
+    }
+}

@@ -1,0 +1,177 @@
+use alloc::vec;
+
+use super::*;
+use crate::repair::reconcile::{Delta, Request};
+use crate::rng::{Purpose, Rng};
+use crate::wire::native::Items;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn add(log: &mut EventLog, origin: u64, previous: u64, time: u64) {
+    let mut event = UserEvent::new("name", b"");
+    event.ltime = LamportTime::new(time);
+    if log.lacks(origin, event.ltime) {
+        let (previous, seen) = (LamportTime::new(previous), Some(Instant::ZERO));
+        log.insert(
+            Logged {
+                origin,
+                previous,
+                event,
+                seen,
+            },
+            Instant::ZERO,
+        );
+    }
+}
+
+/// Returns the time of each delivery, or the range of each loss report.
+fn released(log: &mut EventLog) -> Vec<Result<u64, Range<u64>>> {
+    let times = |released| match released {
+        Released::Event(event) => Ok(event.ltime.get()),
+        Released::Missed(times) => Err(times.start.get()..times.end.get()),
+    };
+    log.take().into_iter().map(times).collect()
+}
+
+fn repair(log: &mut EventLog, peer: &EventLog) {
+    let mut request = Request::everything(log.entries());
+    request.since = log.floor().get();
+    let mut delta = Delta::new(usize::MAX);
+    peer.delta(&request, Duration::ZERO, Instant::ZERO, &mut delta);
+    for item in Items::new(&delta.list) {
+        match item.unwrap() {
+            LogItem::Event(it, _) => add(log, it.origin, it.previous.get(), it.event.ltime.get()),
+            LogItem::Omitted(it) => log.on_omitted(it, Instant::ZERO),
+        }
+    }
+}
+
+/// Returns a log with room for `events`, which has received the times 1 to 10 of origin 7.
+fn peer(events: usize, floor: u64) -> EventLog {
+    let mut log = EventLog::new(events * 100);
+    log.raise_floor(LamportTime::new(floor), Instant::ZERO);
+    (1..=10).for_each(|time| add(&mut log, 7, time - 1, time));
+    log
+}
+
+#[test]
+fn each_event_is_delivered_or_reported_once_and_in_order() {
+    for seed in 0..200 {
+        let mut rng = Rng::new([seed; 32], Purpose::Setup);
+        let mut log = EventLog::new(100 * (1 + rng.below(60) as usize));
+        for _ in 0..rng.below(200) {
+            let time = 1 + rng.below(50);
+            add(&mut log, 7, time - 1, time);
+            assert!(log.held_bytes.max(log.history_bytes) <= log.capacity);
+        }
+        add(&mut log, 7, 49, 50);
+        log.expire(SECOND, Instant::ZERO + SECOND);
+        let accounted = released(&mut log)
+            .into_iter()
+            .flat_map(|it| it.map_or_else(|lost| lost, |time| time..time + 1));
+        assert!(accounted.eq(1..=50), "seed {seed}");
+        assert_eq!(log.held_bytes, 0);
+    }
+}
+
+#[test]
+fn a_gap_blocks_only_its_own_origin_and_only_until_the_timeout() {
+    let mut log = EventLog::new(1000);
+    add(&mut log, 7, 3, 5);
+    add(&mut log, 8, 0, 6);
+    log.expire(SECOND, Instant::from_millis(999));
+    assert_eq!(released(&mut log), [Ok(6)]);
+    log.expire(SECOND, Instant::from_millis(1000));
+    assert_eq!(released(&mut log), [Err(1..4), Ok(5)]);
+}
+
+#[test]
+fn events_that_have_left_the_history_are_reported_at_once() {
+    let (mut log, peer) = (EventLog::new(1000), peer(2, 0));
+    add(&mut log, 7, 3, 4);
+    repair(&mut log, &peer);
+    assert_eq!(
+        released(&mut log),
+        [Err(1..4), Ok(4), Err(5..9), Ok(9), Ok(10)]
+    );
+    assert_eq!(log.checksum(), peer.checksum());
+}
+
+#[test]
+fn events_that_a_newcomer_never_had_are_fetched_from_another_peer() {
+    let mut log = EventLog::new(1000);
+    repair(&mut log, &peer(10, 9));
+    assert_eq!(released(&mut log), vec![]);
+    repair(&mut log, &peer(10, 0));
+    assert!(released(&mut log).into_iter().eq((1..=10).map(Ok)));
+}
+
+#[test]
+fn a_newcomer_agrees_with_its_peers_without_receiving_the_past() {
+    let (mut log, peer) = (EventLog::new(1000), peer(2, 0));
+    log.raise_floor(LamportTime::new(11), Instant::ZERO);
+    repair(&mut log, &peer);
+    assert_eq!(
+        (log.checksum(), released(&mut log)),
+        (peer.checksum(), vec![])
+    );
+}
+
+#[test]
+fn a_forgotten_origin_can_go_on_but_is_not_delivered_twice() {
+    let mut log = EventLog::new(1000);
+    (1..=MAX_ORIGINS as u64 + 2).for_each(|n| add(&mut log, n, 0, n));
+    log.take();
+    add(&mut log, 1, 0, 1);
+    add(&mut log, 2, 2, 20_000);
+    log.expire(SECOND, Instant::ZERO + SECOND);
+    assert_eq!(released(&mut log), [Ok(20_000)]);
+    assert_eq!(log.cursors.len(), MAX_ORIGINS);
+}
+
+#[test]
+fn a_new_event_below_the_floor_is_reported() {
+    let mut log = peer(10, 20);
+    let now = Instant::ZERO + SECOND;
+    let mut event = UserEvent::new("name", b"");
+    event.ltime = LamportTime::new(11);
+    let previous = LamportTime::new(10);
+    log.insert(
+        Logged {
+            origin: 7,
+            previous,
+            event,
+            seen: Some(now),
+        },
+        now,
+    );
+    assert_eq!(released(&mut log), [Err(11..12)]);
+}
+
+#[test]
+fn a_gap_below_the_floor_is_reported_if_it_may_be_new() {
+    let mut log = peer(10, 20);
+    let now = Instant::ZERO + SECOND;
+    let mut event = UserEvent::new("name", b"");
+    event.ltime = LamportTime::new(25);
+    let logged = Logged {
+        origin: 7,
+        previous: LamportTime::new(14),
+        event,
+        seen: Some(now),
+    };
+    log.insert(logged, now);
+    log.expire(SECOND, now + SECOND);
+    assert_eq!(released(&mut log), [Err(11..15), Ok(25)]);
+}
+
+#[test]
+fn an_event_at_the_floor_that_one_peer_lacks_is_still_awaited() {
+    let mut restarted = EventLog::new(1000);
+    restarted.ignore(7, LamportTime::new(10), None, Instant::ZERO);
+    let mut log = EventLog::new(1000);
+    log.raise_floor(LamportTime::new(10), Instant::ZERO);
+    repair(&mut log, &restarted);
+    repair(&mut log, &peer(10, 0));
+    assert_eq!(released(&mut log), [Ok(10)]);
+}

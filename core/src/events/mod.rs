@@ -1,0 +1,262 @@
+//! User events: sending, deduplication and delivery (wire-protocol reference, section 8.4).
+//!
+//! An event from the tree has an origin and passes through the [log](crate::events::log). A
+//! gossiped event has none, and is deduplicated by the Lamport window of the event buffer. Tree events
+//! enter that buffer too, because legacy members gossip them back and fetch them by push/pull.
+
+pub(crate) mod buffer;
+pub mod coalesce;
+mod gossiped;
+mod log;
+mod time_set;
+
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use self::buffer::EventBuffer;
+use self::gossiped::GossipedEvents;
+use self::log::{EventLog, LogItem, Logged, Released, seen_at};
+use crate::clock::window::Refused;
+use crate::clock::{LamportClock, LamportTime};
+use crate::config::Params;
+use crate::context::Cx;
+use crate::error::CommandError;
+use crate::event::Event;
+use crate::limits::check_user_event;
+use crate::message::{self, ChainedEvent};
+use crate::repair::watch_gaps;
+use crate::rng::Rng;
+use crate::time::Instant;
+use crate::user_event::UserEvent;
+use crate::wire::native::{self, Items};
+
+/// Bytes of event history for each unit of `event_buffer`.
+const HISTORY_PER_TIME: usize = 4096;
+
+/// The user events that a node has received.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Events {
+    pub(crate) clock: LamportClock,
+    pub(crate) buffer: EventBuffer,
+    pub(crate) log: EventLog,
+    pub(crate) gossiped: GossipedEvents,
+    /// The origin of this run, and the time of its last event.
+    own_chain: Option<(u64, LamportTime)>,
+}
+
+impl Events {
+    pub(crate) fn new(params: &Params) -> Self {
+        Self {
+            clock: LamportClock::new(),
+            buffer: EventBuffer::new(params.event_buffer),
+            log: EventLog::new((params.event_buffer as usize).saturating_mul(HISTORY_PER_TIME)),
+            gossiped: GossipedEvents::default(),
+            own_chain: None,
+        }
+    }
+
+    /// Returns a copy for another node, which starts a chain of its own.
+    pub(crate) fn fork(&self) -> Self {
+        Self {
+            own_chain: None,
+            ..self.clone()
+        }
+    }
+
+    /// Checks a new event of this node and gives it the next time.
+    pub(crate) fn new_event<'a>(
+        &mut self,
+        name: &'a str,
+        payload: &'a [u8],
+        coalesce: bool,
+        cx: &Cx,
+    ) -> Result<message::UserEvent<'a>, CommandError> {
+        let ltime = self.clock.time();
+        let event = message::UserEvent {
+            ltime,
+            name,
+            payload,
+            coalesce,
+        };
+        check_user_event(&event, cx.params.user_event_size_limit)
+            .map_err(CommandError::TooLarge)?;
+        self.clock.tick();
+        Ok(event)
+    }
+
+    /// Appends a new event to this node's chain.
+    pub(crate) fn chain<'a>(
+        &mut self,
+        event: message::UserEvent<'a>,
+        rng: &mut Rng,
+        cx: &Cx,
+    ) -> ChainedEvent<'a> {
+        let (origin, previous) = self.own_chain.unwrap_or_else(|| {
+            // The times tell two runs apart even if they have the same seed.
+            let run = (rng.next_u64(), &cx.name, cx.now, event.ltime);
+            (xxh3_64(&native::encode(&run)), LamportTime::ZERO)
+        });
+        self.own_chain = Some((origin, event.ltime));
+        ChainedEvent {
+            origin,
+            previous,
+            event,
+        }
+    }
+
+    /// Adds an event to the log. Call [`deliver_events`](Self::deliver_events) afterwards.
+    pub(crate) fn on_chained_event(
+        &mut self,
+        chained: &ChainedEvent<'_>,
+        seen: Option<Instant>,
+        cx: &mut Cx,
+    ) {
+        let ChainedEvent {
+            origin,
+            previous,
+            event,
+        } = *chained;
+        if previous >= event.ltime || !self.clock.witness(event.ltime) {
+            cx.counters.dropped_implausible += 1;
+        } else if self.log.lacks(origin, event.ltime) {
+            let buffered = self.buffer.insert(&event, self.clock.time());
+            let event = buffered.unwrap_or_else(|_| UserEvent::from(&event));
+            self.log.insert(
+                Logged {
+                    origin,
+                    previous,
+                    event,
+                    seen,
+                },
+                cx.now,
+            );
+        } else {
+            cx.counters.duplicate_events += 1;
+        }
+    }
+
+    /// Applies a delta of the log, ignoring the events before `from`. Call
+    /// [`deliver_events`](Self::deliver_events) afterwards.
+    pub(crate) fn apply_log(&mut self, delta: &[u8], from: LamportTime, cx: &mut Cx) {
+        for item in Items::<LogItem<'_>>::new(delta) {
+            match item {
+                Ok(LogItem::Event(it, age)) if it.event.ltime < from => {
+                    self.log
+                        .ignore(it.origin, it.event.ltime, seen_at(age, cx.now), cx.now)
+                }
+                Ok(LogItem::Omitted(it)) if it.last < from => {
+                    self.log
+                        .ignore(it.origin, it.last, seen_at(it.age, cx.now), cx.now)
+                }
+                Ok(LogItem::Event(it, age)) => self.on_chained_event(&it, seen_at(age, cx.now), cx),
+                Ok(LogItem::Omitted(it)) if self.clock.witness(it.last) => {
+                    self.log.on_omitted(it, cx.now);
+                }
+                Ok(LogItem::Omitted(_)) => cx.counters.dropped_implausible += 1,
+                Err(_) => cx.counters.dropped_malformed += 1,
+            }
+        }
+    }
+
+    /// Applies a delta of the gossiped events, and reports those that are too old to be delivered.
+    pub(crate) fn apply_gossiped(&mut self, delta: &[u8], cx: &mut Cx) {
+        for event in Items::<message::UserEvent<'_>>::new(delta).flatten() {
+            // One that is not delivered is still kept, or the checksums would never agree.
+            if self.on_gossiped_event(&event, cx).is_none()
+                && self.clock.is_plausible(event.ltime)
+                && self.gossiped.keep(UserEvent::from(&event))
+            {
+                self.report_unseen_times(cx);
+                let first = self.gossiped.accounted.max(self.log.floor());
+                if (first..self.buffer.floor()).contains(&event.ltime) {
+                    report_missed(event.ltime..event.ltime.after(1), cx);
+                }
+            }
+        }
+    }
+
+    /// Delivers and returns an event without an origin, unless it is a duplicate or too old.
+    pub(crate) fn on_gossiped_event(
+        &mut self,
+        event: &message::UserEvent<'_>,
+        cx: &mut Cx,
+    ) -> Option<UserEvent> {
+        if !self.clock.witness(event.ltime) {
+            cx.counters.dropped_implausible += 1;
+            return None;
+        }
+        match self.buffer.insert(event, self.clock.time()) {
+            Ok(event) => {
+                self.gossiped.on_delivered(&event);
+                self.report_unseen_times(cx);
+                deliver(event.clone(), cx);
+                return Some(event);
+            }
+            Err(Refused::Duplicate) => cx.counters.duplicate_events += 1,
+            Err(Refused::TooOld) => cx.counters.dropped_old_events += 1,
+            Err(Refused::Full) => cx.counters.dropped_flooding_events += 1,
+        }
+        None
+    }
+
+    /// Gives the application the events and loss reports that are ready. Returns the events.
+    pub(crate) fn deliver_events(&mut self, cx: &mut Cx) -> Vec<UserEvent> {
+        self.report_unseen_times(cx);
+        if self.log.has_gaps() {
+            watch_gaps(cx);
+        }
+        let released = self
+            .log
+            .take()
+            .into_iter()
+            .filter_map(|released| match released {
+                Released::Event(event) => {
+                    let time = event.ltime..event.ltime.after(1);
+                    self.gossiped.unseen.remove(time);
+                    if !self.gossiped.claim(&event) {
+                        deliver(event.clone(), cx);
+                    }
+                    Some(event)
+                }
+                Released::Missed(times) => {
+                    self.gossiped.unseen.remove(times.clone());
+                    report_missed(times, cx);
+                    None
+                }
+            });
+        released.collect()
+    }
+
+    /// Reports the times that have left the buffer without an event, if they may belong to gossiped
+    /// events. The others wait until the log explains them, or until a gossiped event turns up.
+    fn report_unseen_times(&mut self, cx: &mut Cx) {
+        for times in self.buffer.take_missed() {
+            self.gossiped.unseen.insert(times);
+        }
+        let until = match self.gossiped.newest() {
+            _ if self.log.is_empty() => self.buffer.floor(),
+            Some(newest) => newest.after(cx.params.event_buffer),
+            None => return,
+        };
+        while let Some(times) = self.gossiped.unseen.pop_until(until) {
+            self.gossiped.accounted = self.gossiped.accounted.max(times.end);
+            report_missed(times, cx);
+        }
+    }
+}
+
+fn deliver(event: UserEvent, cx: &mut Cx) {
+    cx.counters.user_events += 1;
+    cx.event(Event::User(event));
+}
+
+fn report_missed(times: Range<LamportTime>, cx: &mut Cx) {
+    cx.counters.events_missed += 1;
+    cx.event(Event::EventsMissed {
+        from: times.start,
+        until: times.end,
+    });
+}

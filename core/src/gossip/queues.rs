@@ -1,0 +1,151 @@
+//! What Serf's layer has to tell: intents, queries and user events.
+
+use alloc::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::Gossip;
+use super::broadcasts::{Broadcast, Broadcasts, MAX_QUEUED};
+use crate::context::Cx;
+use crate::context::query::QueuedQuery;
+use crate::intent::{Intent, QueuedIntent};
+use crate::member::Name;
+use crate::message::{JoinIntent, LeaveIntent, RawName, SerfMessage};
+use crate::stats::{QueueReport, QueueStats};
+use crate::time::Instant;
+use crate::user_event::UserEvent;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Queues {
+    pub(super) intents: Broadcasts<Arc<QueuedIntent>>,
+    pub(super) queries: Broadcasts<QueuedQuery>,
+    /// Queries that operate on keys. They never go out in clear where there are keys.
+    pub(super) keys: Broadcasts<QueuedQuery>,
+    pub(super) events: Broadcasts<UserEvent>,
+    /// Whose turn it is to be first in a packet: they take it in turns, so that many of one kind
+    /// do not starve the other.
+    pub(super) events_first: bool,
+}
+
+impl Default for Queues {
+    fn default() -> Self {
+        Self {
+            intents: Broadcasts::new(MAX_QUEUED),
+            queries: Broadcasts::new(MAX_QUEUED),
+            keys: Broadcasts::new(MAX_QUEUED),
+            events: Broadcasts::new(MAX_QUEUED),
+            events_first: false,
+        }
+    }
+}
+
+impl Queues {
+    /// Gives memory back after a storm.
+    pub(super) fn shrink_if_idle(&mut self) {
+        self.intents.shrink_if_idle();
+        self.queries.shrink_if_idle();
+        self.keys.shrink_if_idle();
+        self.events.shrink_if_idle();
+    }
+
+    pub(super) fn reindex(&mut self) {
+        self.intents.reindex();
+        self.queries.reindex();
+        self.keys.reindex();
+        self.events.reindex();
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.intents.is_empty()
+            && self.queries.is_empty()
+            && self.keys.is_empty()
+            && self.events.is_empty()
+    }
+
+    pub(super) fn len(&self) -> [usize; 3] {
+        [
+            self.intents.len(),
+            self.queries.len() + self.keys.len(),
+            self.events.len(),
+        ]
+    }
+
+    pub(super) fn report(&self, members: QueueStats, now: Instant) -> QueueReport {
+        QueueReport {
+            members,
+            intents: self.intents.stats(now),
+            queries: self.queries.stats(now).and(self.keys.stats(now)),
+            events: self.events.stats(now),
+        }
+    }
+}
+
+impl Gossip {
+    /// Has everybody told that a member stays, or leaves.
+    pub(crate) fn queue_intent(&mut self, queued: Arc<QueuedIntent>, cx: &mut Cx) {
+        self.queues.intents.push(queued, cx.now);
+        self.arm(cx);
+    }
+
+    /// Has everybody told of an event.
+    pub(crate) fn queue_event(&mut self, event: UserEvent, cx: &mut Cx) {
+        self.queues.events.push(event, cx.now);
+        self.arm(cx);
+    }
+
+    /// Has everybody asked.
+    pub(crate) fn queue_query(&mut self, query: QueuedQuery, cx: &mut Cx) {
+        let queue = match query.is_about_keys() {
+            true => &mut self.queues.keys,
+            false => &mut self.queues.queries,
+        };
+        queue.push(query, cx.now);
+        self.arm(cx);
+    }
+
+    /// Whether there is something about keys to tell, which must not go out in clear.
+    pub(crate) fn has_key_operation(&self) -> bool {
+        !self.queues.keys.is_empty()
+    }
+}
+
+impl Broadcast for Arc<QueuedIntent> {
+    type Subject = Name;
+
+    fn subject(&self) -> Option<&Name> {
+        Some(&self.name)
+    }
+}
+
+impl QueuedIntent {
+    pub(super) fn message(&self) -> SerfMessage<'_> {
+        self.intent.message((&self.name).into(), self.prune)
+    }
+}
+
+impl Intent {
+    pub(super) fn message(self, node: RawName<'_>, prune: bool) -> SerfMessage<'_> {
+        let ltime = self.ltime();
+        match self.is_leave() {
+            true => SerfMessage::LeaveIntent(LeaveIntent { ltime, node, prune }),
+            false => SerfMessage::JoinIntent(JoinIntent { ltime, node }),
+        }
+    }
+}
+
+impl Broadcast for QueuedQuery {
+    type Subject = ();
+
+    fn subject(&self) -> Option<&()> {
+        None
+    }
+}
+
+impl Broadcast for UserEvent {
+    type Subject = ();
+
+    /// None: two events are never about the same thing.
+    fn subject(&self) -> Option<&()> {
+        None
+    }
+}

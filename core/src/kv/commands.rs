@@ -1,0 +1,119 @@
+//! What the application sets and asks for.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::data::{MAX_KEY, NodeState, StateBatch, StateScope};
+use super::{StateUpdate, States, run_number, state_limit};
+use crate::clock::LamportTime;
+use crate::context::Cx;
+use crate::error::CommandError;
+use crate::member::Slot;
+use crate::membership::Members;
+
+impl States {
+    /// Replaces the state of this node.
+    pub(crate) fn restore_state(
+        &mut self,
+        saved: &NodeState,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Result<(), CommandError> {
+        cx.check_running()?;
+        saved.iter().try_for_each(|(key, _)| check_key(key))?;
+        check_state_size(saved, cx)?;
+        let store = self.store.get_or_insert_default();
+        let _ = store.clock.adopt(saved.upto());
+        let before = store.get(cx.me).generation();
+        let state = saved.begin(before, run_number(cx), store.clock.tick());
+        store.unsent = Some(LamportTime::ZERO);
+        self.put_state(cx.me, state, members, cx);
+        Ok(())
+    }
+
+    pub(crate) fn set_defaults(
+        &mut self,
+        defaults: &BTreeMap<String, String>,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Result<(), CommandError> {
+        let own = self.state_of(cx.me).cloned().unwrap_or_default();
+        let next = own.with_defaults(defaults);
+        if next == *own {
+            return Ok(());
+        }
+        self.restore_state(&next, members, cx)
+    }
+
+    /// Writes a batch. Returns its version and the encoded changes of cluster keys, to be broadcast.
+    pub(crate) fn write(
+        &mut self,
+        scope: StateScope,
+        batch: &StateBatch,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Result<(LamportTime, Vec<u8>), CommandError> {
+        cx.check_running()?;
+        batch.iter().try_for_each(|(key, ..)| check_key(key))?;
+        let store = self.store.get_or_insert_default();
+        let (own, version) = (store.get(cx.me), store.clock.time());
+        let next = (scope != StateScope::Cluster).then(|| own.write(batch, version, cx.now));
+        if let Some(next) = next.as_ref().filter(|it| it.size() > own.size()) {
+            check_state_size(next, cx)?;
+        }
+        let changes = store.cluster.write(scope, batch, version, cx)?;
+        store.clock.tick();
+        if let Some(mut next) = next.filter(|it| it.upto() > own.upto()) {
+            if next.generation() == 0 {
+                next = next.begin(0, run_number(cx), version);
+            }
+            store.unsent.get_or_insert(own.upto());
+            self.put_state(cx.me, next, members, cx);
+        }
+        Ok((version, changes))
+    }
+
+    pub(crate) fn has_unsent(&self) -> bool {
+        self.store.as_ref().is_some_and(|it| it.unsent.is_some())
+    }
+
+    /// Returns all of this node's changes since the last call as one update, without superseded values.
+    pub(crate) fn take_unsent(&mut self, cx: &Cx) -> Option<StateUpdate> {
+        let store = self.store.as_mut()?;
+        let own = store.get(cx.me);
+        let since = own.missing(own.generation(), store.unsent.take()?)?;
+        Some(StateUpdate { slot: cx.me, since })
+    }
+
+    /// Returns the state of a member, if any is known.
+    pub(crate) fn state_of(&self, slot: Slot) -> Option<&Arc<NodeState>> {
+        self.store.as_ref()?.of.get(&slot)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Slot, &Arc<NodeState>)> {
+        self.store.iter().flat_map(|store| &store.of)
+    }
+}
+
+fn check_key(key: &str) -> Result<(), CommandError> {
+    match key.len() {
+        1..=MAX_KEY => Ok(()),
+        size => Err(CommandError::BadStateKey {
+            size,
+            limit: MAX_KEY,
+        }),
+    }
+}
+
+fn check_state_size(state: &NodeState, cx: &Cx) -> Result<(), CommandError> {
+    let limit = state_limit(cx);
+    match state.size() > limit {
+        true => Err(CommandError::StateTooLarge {
+            size: state.size(),
+            limit,
+        }),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,101 @@
+//! Taking over what has changed in the state of another node.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::{MAX_KEY, NodeState, StateValue};
+use crate::clock::LamportTime;
+use crate::message::{StateChange, StateDelta};
+use crate::time::Instant;
+use crate::wire::native::Items;
+
+/// How many generations ahead one may be. One forged number near the end of them would leave no room for
+/// those to come.
+const MAX_LEAP: u64 = 1 << 20;
+
+/// What became of changes.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Merged {
+    /// The state is another one now.
+    Changed(NodeState),
+    /// They are known, or cannot be used before others have come.
+    Unused,
+    /// They take more than there is room for.
+    TooLarge,
+    /// They are damaged, or forged.
+    Invalid,
+}
+
+impl NodeState {
+    /// Applies changes that continue this state, if the result has at most `room` bytes.
+    pub(crate) fn merge(&self, delta: &StateDelta<'_>, room: usize, now: Instant) -> Merged {
+        if self.knows(delta.generation, delta.upto) || self.has_gap_before(delta) {
+            return Merged::Unused;
+        }
+        // No encoded change takes more than it counts for.
+        if delta.changes.len() > room {
+            return Merged::TooLarge;
+        }
+        let Some(changes) = read(delta) else {
+            return Merged::Invalid;
+        };
+        if !is_plausible(self.generation, delta.generation) {
+            return Merged::Invalid;
+        }
+        let mut next = if delta.generation == self.generation {
+            self.clone()
+        } else {
+            Self::default()
+        };
+        let known = next.upto;
+        (next.generation, next.upto) = (delta.generation, delta.upto);
+        for change in changes.iter().filter(|it| it.version > known) {
+            next.take(change, now);
+        }
+        if delta.since == LamportTime::ZERO {
+            // A whole state comes without tombstones.
+            let named: BTreeSet<&str> = changes.iter().map(|it| it.key).collect();
+            next.entries.retain(|key, _| named.contains(&**key));
+            next.floor = delta.upto;
+        }
+        next.settle();
+        match next.size > room {
+            true => Merged::TooLarge,
+            false => Merged::Changed(next),
+        }
+    }
+
+    /// Whether all up to this version is known, or a later generation.
+    pub(crate) fn knows(&self, generation: u64, upto: LamportTime) -> bool {
+        (generation, upto) <= (self.generation, self.upto)
+    }
+
+    /// Returns true if changes that precede `delta` are missing.
+    pub(crate) fn has_gap_before(&self, delta: &StateDelta<'_>) -> bool {
+        delta.since != LamportTime::ZERO && !self.knows(delta.generation, delta.since)
+    }
+
+    fn take(&mut self, change: &StateChange<'_>, now: Instant) {
+        let has_ttl = change.ttl > 0 && change.value.is_some();
+        let expires = has_ttl.then(|| now + Duration::from_millis(change.ttl));
+        let value = StateValue::new(change.value, change.version, expires);
+        self.entries.insert(change.key.into(), value);
+    }
+}
+
+/// Whether a generation may follow one that is known.
+pub(crate) const fn is_plausible(known: u64, generation: u64) -> bool {
+    generation >> 32 <= (known >> 32) + MAX_LEAP
+}
+
+/// The changes, if all of them can be ones.
+fn read<'a>(delta: &StateDelta<'a>) -> Option<Vec<StateChange<'a>>> {
+    let valid = |it: &StateChange<'_>| {
+        (1..=MAX_KEY).contains(&it.key.len())
+            && delta.since < it.version
+            && it.version <= delta.upto
+    };
+    let changes = Items::<StateChange<'_>>::new(delta.changes);
+    changes.map(|it| it.ok().filter(valid)).collect()
+}

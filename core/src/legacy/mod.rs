@@ -1,0 +1,100 @@
+//! Everything that only legacy members need: HashiCorp's agents, and releases without the tree.
+//!
+//! Legacy members send by gossip, which all nodes still relay. They receive tree broadcasts from a
+//! gateway, and repair by full push/pull. This module aims to be correct, not fast.
+//!
+//! - `gateway`: passing broadcasts on to legacy members
+//! - `gossiped`: events that arrive without an origin
+//! - `state`: the stream protocol for key-value state of the second release
+//! - this file: that release's digests and event offers, which start a push/pull
+
+mod gateway;
+mod kv;
+pub(crate) mod push_pull;
+
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::gateway::Gateway;
+pub(crate) use self::kv::{answer_versions, write_versions};
+use crate::context::Cx;
+use crate::events::buffer::EventBuffer;
+use crate::membership::Members;
+use crate::message::{Digest, EventOffer, RawName};
+use crate::time::Instant;
+use crate::transport::streams::{Purpose, Streams};
+use crate::wire::Wire;
+
+/// Probe intervals between two push/pulls for differing members.
+const MEMBER_SYNC_PROBES: u32 = 4;
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Legacy {
+    /// The digest that precedes the ping in the packet being read.
+    pub(crate) digest: Option<Digest>,
+    pub(crate) gateway: Gateway,
+    last_sync: Option<Instant>,
+    next_state_fetch: Instant,
+}
+
+impl Legacy {
+    /// Starts a push/pull with a peer whose digest differs from this node's `members_digest` and
+    /// `events`.
+    pub(crate) fn on_digest(
+        &mut self,
+        (peer, theirs): (RawName<'_>, Digest),
+        (members_digest, events): (u64, &EventBuffer),
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) {
+        let comparable = theirs.covers_events() && events.floor() <= theirs.since;
+        let spacing = if theirs.members != 0 && theirs.members != (members_digest as u32).max(1) {
+            cx.params.probe_interval * MEMBER_SYNC_PROBES
+        } else if comparable && events.digest(theirs.since..events.end()) as u32 != theirs.events {
+            // Under load this is always true, so it must cost no more than periodic push/pull.
+            cx.params.push_pull_interval
+        } else {
+            return;
+        };
+        if !cx.params.push_pull_interval.is_zero() {
+            self.sync(peer, spacing, members, streams, cx);
+        }
+    }
+
+    /// Starts a push/pull with a peer that offers a large event, unless this node has it.
+    pub(crate) fn on_event_offer(
+        &mut self,
+        offer: &EventOffer<'_>,
+        events: &EventBuffer,
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) {
+        if events.lacks(offer.event) {
+            self.sync(offer.from, Duration::ZERO, members, streams, cx);
+        } else {
+            cx.counters.duplicate_events += 1;
+        }
+    }
+
+    fn sync(
+        &mut self,
+        peer: RawName<'_>,
+        spacing: Duration,
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) {
+        if cx.is_running()
+            && self.last_sync.is_none_or(|last| last + spacing <= cx.now)
+            && !streams.any(Purpose::Periodic)
+            && let Some(peer) = members.named(peer).filter(|it| it.state().is_live())
+        {
+            self.last_sync = Some(cx.now);
+            cx.counters.differences += 1;
+            streams.exchange(Purpose::Periodic, peer.profile.addr, Wire::Native, cx);
+        }
+    }
+}

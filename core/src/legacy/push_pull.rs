@@ -1,0 +1,66 @@
+//! Encoding a push/pull in memberlist's wire format.
+
+use alloc::vec::Vec;
+
+use crate::context::Cx;
+use crate::events::Events;
+use crate::member::Status;
+use crate::membership::Members;
+use crate::membership::table::record::sync_state;
+use crate::message::{Clocks, MemberTime};
+use crate::push_pull::write::{FRAME_ROOM, STATE_BUDGET};
+use crate::wire::memberlist::{self, Compressor};
+
+/// Writes a state exchange on the memberlist wire: all members, then Serf's `state`.
+pub(crate) fn write_memberlist_sync(
+    buf: &mut Vec<u8>,
+    join: bool,
+    state: &[u8],
+    members: &Members,
+    cx: &mut Cx,
+) {
+    let budget = cx
+        .params
+        .max_stream_message
+        .saturating_sub(state.len() + FRAME_ROOM);
+    let mut writer = memberlist::SyncWriter::new(buf, join, budget);
+    for (slot, record) in members.table().iter() {
+        let state = sync_state(members.state_for_peers(slot, record));
+        if !writer.push_profile(state, record.incarnation, &record.profile) {
+            cx.counters.sync_entries_left_out += 1;
+        }
+    }
+    let mut compressor = Compressor::new();
+    let compressor = cx.params.compress_streams.then_some(&mut compressor);
+    writer.finish(state, compressor);
+}
+
+/// The state, encoded for the memberlist wire. There it also says what is known of the joins
+/// and leaves of members.
+pub(crate) fn write_memberlist_state(
+    events: &Events,
+    clocks: Clocks,
+    members: &Members,
+    cx: &Cx,
+) -> Vec<u8> {
+    let budget = STATE_BUDGET.max(cx.params.max_stream_message / 4);
+    let mut writer = memberlist::StateWriter::new(&clocks, budget);
+    for (_, record) in members.table().iter() {
+        let member = MemberTime {
+            name: (&record.profile.name).into(),
+            ltime: record.intent.ltime(),
+            left: record.status() == Status::Left,
+        };
+        if !writer.push_member(&member) {
+            break;
+        }
+    }
+    for event in events.buffer.iter() {
+        if !writer.push_event(&event.message()) {
+            break;
+        }
+    }
+    let mut state = Vec::new();
+    writer.finish(&mut state);
+    state
+}

@@ -1,0 +1,194 @@
+//! Who may be a member here, where the application wants to be asked.
+//!
+//! Whoever is unknown and announces himself waits outside the member table until the application
+//! has answered [`Event::Newcomer`] by [`Node::admit`](super::Node::admit). Those who were refused
+//! are remembered with what others believe of them: so this node says in its digests that it holds
+//! the same as the others, and nobody exchanges state with it again and again for what it does not
+//! want.
+
+use alloc::borrow::ToOwned;
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::sync::Arc;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::Members;
+use super::table::pool;
+use super::table::record::{Record, State};
+use crate::context::Cx;
+use crate::context::outbox::Output;
+use crate::event::Event;
+use crate::member::Name;
+use crate::message::{Accusation, Alive, RawName, Sync, SyncState};
+use crate::time::Instant;
+use crate::transport::exchange::NOT_ADMITTED;
+use crate::wire::{Wire, memberlist, native};
+
+/// After this time the application is asked again of somebody whom it has refused.
+const REFUSED_FOR: Duration = Duration::from_secs(60);
+
+/// The most who are remembered as refused. Of more, the application is asked more often.
+const MAX_REFUSED: usize = 1024;
+
+/// Who waits for an answer, and who had one that was no.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Admission {
+    waiting: BTreeMap<Name, Record>,
+    refused: BTreeMap<Name, Refused>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Refused {
+    /// As it would stand in the member table.
+    record: Record,
+    at: Instant,
+    reason: String,
+    /// Whether peers are assumed to list it, so that it counts towards the member checksum.
+    listed: bool,
+}
+
+impl Admission {
+    /// Asks the application of somebody unknown, unless it has just been.
+    pub(crate) fn ask(&mut self, name: &Name, alive: &Alive<'_>, cx: &mut Cx) {
+        if let Some(refused) = self.refused.get_mut(name) {
+            refused.listed = true;
+            let record = &mut refused.record;
+            if alive.incarnation > record.incarnation {
+                record.incarnation = alive.incarnation;
+                record.set_state(State::Alive, cx.now);
+            }
+            if pool::matches(&record.profile, alive) && cx.now.since(refused.at) < REFUSED_FOR {
+                cx.counters.refused_members += 1;
+                return;
+            }
+        }
+        let asked =
+            |it: &Record| it.incarnation >= alive.incarnation && pool::matches(&it.profile, alive);
+        if self.waiting.get(name).is_some_and(asked) {
+            return;
+        }
+        if self.waiting.len() >= cx.params.max_members as usize {
+            cx.counters.dropped_table_full += 1;
+            return;
+        }
+        let profile = Arc::new(pool::profile(name.clone(), alive));
+        let record = Record::new(profile, alive.incarnation, State::Alive, cx.now);
+        let newcomer = Event::Newcomer(record.to_member(cx.params.wires));
+        // If there is no room for the question, it is asked with the next announcement.
+        if cx.outbox.push(Output::Event(Box::new(newcomer))) {
+            self.waiting.insert(name.clone(), record);
+        }
+    }
+
+    pub(crate) fn is_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    fn refuse(&mut self, record: Record, reason: &str, now: Instant) {
+        if self.refused.len() >= MAX_REFUSED {
+            self.refused.clear();
+        }
+        let refused = Refused {
+            reason: reason.to_owned(),
+            at: now,
+            listed: true,
+            record,
+        };
+        let name = refused.record.profile.name.clone();
+        self.refused.insert(name, refused);
+    }
+
+    /// Somebody is said to be dead, or to have left, who may be one of those that were refused.
+    pub(crate) fn on_dead(&mut self, dead: &Accusation<'_>, now: Instant) {
+        let name = core::str::from_utf8(dead.name.as_bytes());
+        if let Some(refused) = name.ok().and_then(|name| self.refused.get_mut(name))
+            && dead.incarnation >= refused.record.incarnation
+        {
+            refused.record.set_state(State::Dead, now);
+        }
+    }
+
+    /// What those who were refused add to the digest of those who have them for members.
+    pub(crate) fn live_digest(&self) -> u64 {
+        let shares = self.refused_records().map(Record::live_share);
+        shares.fold(0, u64::wrapping_add)
+    }
+
+    /// Returns the refused members as other nodes know them.
+    pub(crate) fn refused_records(&self) -> impl Iterator<Item = &Record> {
+        let listed = self.refused.values().filter(|it| it.listed);
+        listed.map(|it| &it.record)
+    }
+
+    /// Stops counting refused members until a peer announces them again. A difference that repair
+    /// does not resolve may be a newcomer that no node admitted.
+    pub(crate) fn unlist_refused(&mut self) {
+        self.refused.values_mut().for_each(|it| it.listed = false);
+    }
+
+    /// Applies the verdict on a waiting newcomer. Returns its record, or `None` if it was not waiting.
+    pub(crate) fn decide(
+        &mut self,
+        member: &str,
+        verdict: Result<(), &str>,
+        cx: &mut Cx,
+    ) -> Option<Record> {
+        let record = self.waiting.remove(member)?;
+        if let Err(reason) = verdict {
+            self.refuse(record.clone(), reason, cx.now);
+            cx.counters.refused_members += 1;
+        } else {
+            self.refused.remove(member);
+        }
+        Some(record)
+    }
+
+    /// The members that a join brings, if none of them is known here; otherwise nobody.
+    pub(crate) fn unknown_names(
+        &self,
+        sync: &Sync<'_>,
+        peer: SocketAddr,
+        wire: Wire,
+        members: &Members,
+        cx: &Cx,
+    ) -> Box<[Name]> {
+        if !sync.join {
+            return Box::default();
+        }
+        let known = |name: RawName<'_>| name != cx.name && members.table().find(name).is_some();
+        let live = |state| matches!(state, SyncState::Alive | SyncState::Suspect);
+        let mut names = alloc::vec::Vec::new();
+        let mut note = |state, name: RawName<'_>| {
+            if live(state)
+                && let Ok(name) = Name::try_from(name)
+            {
+                names.push(name);
+            }
+            !known(name)
+        };
+        let all = match wire {
+            Wire::Native => native::SyncEntries::new(sync)
+                .flatten()
+                .all(|it| note(it.state, it.alive.name)),
+            Wire::Memberlist => memberlist::SyncEntries::new(sync, cx.origin(peer))
+                .flatten()
+                .all(|it| note(it.state, it.alive.name)),
+        };
+        match all {
+            true => names.into(),
+            false => Box::default(),
+        }
+    }
+
+    /// Why a join is declined that brings these members: all of them are refused.
+    pub(crate) fn refusal(&self, unknown_names: &[Name]) -> Option<String> {
+        let refused = &self.refused;
+        let first = refused.get(unknown_names.first()?)?;
+        let all = unknown_names.iter().all(|name| refused.contains_key(name));
+        all.then(|| alloc::format!("{NOT_ADMITTED}{}", first.reason))
+    }
+}

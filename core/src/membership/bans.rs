@@ -1,0 +1,122 @@
+//! Names that cannot be members, and how to recognize their traffic.
+//!
+//! Forgetting a banned member is not enough: while it runs it would still send events and, as its
+//! probes go unanswered, report healthy members as failed. Most messages do not name their sender,
+//! so its address is tracked too.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Members, same_endpoint};
+use crate::context::Cx;
+use crate::member::{Name, Slot};
+use crate::message::{RawName, StreamMessage, SyncState};
+use crate::wire::{Wire, memberlist, native};
+
+/// The banned names, each with its last known address.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Bans(BTreeMap<Name, Option<SocketAddr>>);
+
+impl Bans {
+    /// Replaces the banned names. Returns the members that must be removed.
+    pub(crate) fn replace(&mut self, names: &[Name], members: &Members, cx: &Cx) -> Vec<Slot> {
+        let others = names.iter().filter(|name| **name != cx.name);
+        self.0 = others
+            .map(|name| (name.clone(), self.0.get(name).copied().flatten()))
+            .collect();
+        let known = self.0.iter_mut().filter_map(|(name, addr)| {
+            let slot = members.table().find(name.into())?;
+            *addr = Some(members.get(slot)?.profile.addr);
+            Some(slot)
+        });
+        known.collect()
+    }
+
+    pub(crate) fn contains(&self, name: RawName<'_>) -> bool {
+        Name::try_from(name).is_ok_and(|name| self.0.contains_key(&name))
+    }
+
+    /// Returns whether `name` is banned, and if so, records that it was seen at `addr`.
+    #[inline]
+    pub(crate) fn blocks_name(&mut self, name: RawName<'_>, addr: SocketAddr, cx: &mut Cx) -> bool {
+        if self.0.is_empty() {
+            return false;
+        }
+        let Some(known) = Name::try_from(name)
+            .ok()
+            .and_then(|name| self.0.get_mut(&name))
+        else {
+            return false;
+        };
+        *known = Some(addr);
+        cx.counters.refused_members += 1;
+        true
+    }
+
+    /// Returns whether a datagram comes from a banned node.
+    #[inline]
+    pub(crate) fn blocks_datagram(
+        &mut self,
+        from: SocketAddr,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> bool {
+        let mut addrs = self.0.values_mut();
+        let Some(addr) = addrs.find(|addr| addr.is_some_and(|addr| same_endpoint(addr, from)))
+        else {
+            return false;
+        };
+        if members.is_live_at(from) {
+            // Another member has taken over the address.
+            *addr = None;
+            return false;
+        }
+        cx.counters.refused_members += 1;
+        true
+    }
+
+    /// Returns whether a probe or push/pull on a stream comes from a banned node.
+    pub(crate) fn blocks_stream(
+        &self,
+        message: &StreamMessage<'_>,
+        peer: SocketAddr,
+        wire: Wire,
+        members: &Members,
+        cx: &Cx,
+    ) -> bool {
+        match (message, wire) {
+            _ if self.0.is_empty() => false,
+            (StreamMessage::Ping(ping), _) => self.contains(ping.source_name),
+            // A node is the first entry of its own table.
+            (StreamMessage::Sync(sync), Wire::Native) => {
+                let first = native::SyncEntries::new(sync).next();
+                matches!(first, Some(Ok(sender)) if self.contains(sender.alive.name))
+            }
+            // HashiCorp Serf shuffles its table. The sender is a live entry that uses this wire format,
+            // and one at the peer's IP address if there is any.
+            (StreamMessage::Sync(sync), Wire::Memberlist) => {
+                let entries = memberlist::SyncEntries::new(sync, cx.origin(peer)).flatten();
+                let (mut all_at_peer, mut all) = (None, None);
+                for entry in entries.filter(|entry| entry.state == SyncState::Alive) {
+                    let known = members
+                        .table()
+                        .find(entry.alive.name)
+                        .and_then(|slot| members.get(slot));
+                    if known.is_some_and(|known| cx.dest(&known.profile).wire == Wire::Native) {
+                        continue;
+                    }
+                    let banned = self.contains(entry.alive.name);
+                    *all.get_or_insert(true) &= banned;
+                    if entry.alive.addr.ip().to_canonical() == peer.ip().to_canonical() {
+                        *all_at_peer.get_or_insert(true) &= banned;
+                    }
+                }
+                all_at_peer.or(all).unwrap_or(false)
+            }
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! The member table as a data set for repair.
+//!
+//! There is one entry per live member, and one for the member clock, which reveals intents about
+//! members that are not live.
+
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::Members;
+use super::table::record::{Record, sync_state};
+use crate::clock::LamportTime;
+use crate::context::Cx;
+use crate::context::outbox::Output;
+use crate::member::Slot;
+use crate::message::{Alive, SyncEntry};
+use crate::repair::reconcile::{Delta, Entry, Request, Version};
+
+/// One item of a delta.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum MemberItem<'a> {
+    Member(#[serde(borrow)] SyncEntry<'a>),
+    Clock(LamportTime),
+}
+
+impl Members {
+    /// Lists the entries. `refused` are members of the cluster that this node keeps out of its table.
+    pub(crate) fn entries<'a>(
+        &'a self,
+        refused: impl Iterator<Item = &'a Record>,
+        clock: LamportTime,
+    ) -> Vec<Entry> {
+        let records = self.table.iter().map(|(_, record)| record).chain(refused);
+        let live = records.filter(|record| record.state().is_live());
+        let mut entries = Vec::with_capacity(self.table.live() + 1);
+        entries.push(Entry {
+            key: 0,
+            version: (clock.get(), 0),
+        });
+        live.for_each(|it| {
+            entries.push(Entry {
+                key: it.profile.id,
+                version: version(it),
+            })
+        });
+        entries
+    }
+
+    /// Writes the records that may be newer than a requester's.
+    pub(crate) fn delta(&self, request: &Request, clock: LamportTime, out: &mut Delta) {
+        for (slot, record) in self.table.iter() {
+            let own = version(record);
+            let newer = request.version(record.profile.id).is_some_and(|theirs| {
+                let equal = if record.state().is_live() {
+                    own
+                } else {
+                    (0, 0)
+                };
+                theirs != equal && theirs.0 <= own.0
+            });
+            if newer || record.intent.ltime().get() >= request.since {
+                out.push(&MemberItem::Member(SyncEntry {
+                    state: sync_state(self.state_for_peers(slot, record)),
+                    intent: record.intent,
+                    alive: record.alive(),
+                }));
+            }
+        }
+        out.push(&MemberItem::Clock(clock));
+    }
+
+    /// Sends a member its announcement if a peer has other tags under the same incarnation.
+    ///
+    /// That follows a restart which the member did not have to refute. Only the member knows which
+    /// tags are current, and it refutes the others.
+    pub(crate) fn dispute_tags(&self, member: Slot, theirs: &Alive<'_>, cx: &mut Cx) {
+        if let Some(record) = self.table.get(member)
+            && record.incarnation == theirs.incarnation
+            && record.profile.meta() != theirs.meta
+        {
+            let to = cx.dest(&record.profile);
+            cx.push(Output::Announcement { member, to });
+        }
+    }
+}
+
+fn version(record: &Record) -> Version {
+    let details = u64::from(record.profile.meta_hash) << 1 | u64::from(record.is_leaving());
+    (record.incarnation.into(), details)
+}

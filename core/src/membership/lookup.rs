@@ -1,0 +1,75 @@
+//! Operations of the context that need a member's record.
+
+use core::net::SocketAddr;
+
+use super::Members;
+use super::table::record::Record;
+use crate::context::Cx;
+use crate::context::dest::Dest;
+use crate::event::{Cause, Event, MemberEvent, MemberEventKind};
+use crate::message::RawName;
+use crate::wire::Wire;
+
+impl Cx {
+    /// Tells the application what became of a member.
+    pub(crate) fn member_event(&mut self, record: &Record, kind: MemberEventKind, cause: Cause) {
+        let member = record.to_member(self.params.wires);
+        self.event(Event::Member(MemberEvent {
+            kind,
+            member,
+            cause,
+        }));
+    }
+
+    /// How to answer somebody who asked on this wire and says that this is its name.
+    pub(crate) fn answer_to(
+        &self,
+        members: &Members,
+        name: RawName<'_>,
+        addr: SocketAddr,
+        wire: Wire,
+    ) -> Dest {
+        match wire {
+            Wire::Native => Dest::unknown(addr, wire),
+            Wire::Memberlist => match known_at(members, name, addr) {
+                Some(record) => Dest {
+                    wire,
+                    extended: false,
+                    tree: false,
+                    ..self.dest(&record.profile)
+                },
+                None => Dest::unknown(addr, wire),
+            },
+        }
+    }
+
+    /// How to reach somebody who may be a known member. Whoever is not is spoken to as everybody
+    /// understands it, unless it has said that it understands the native wire.
+    pub(crate) fn dest_named(
+        &self,
+        members: &Members,
+        name: RawName<'_>,
+        addr: SocketAddr,
+        native: bool,
+    ) -> Dest {
+        match known_at(members, name, addr) {
+            Some(record) => self.dest(&record.profile),
+            None => Dest::unknown(addr, self.params.wires.best(native)),
+        }
+    }
+
+    /// The wire in which to dial a member. One of which nothing but the address is left from an
+    /// earlier run of this node is dialled like a stranger.
+    pub(crate) fn dial_wire(&self, record: &Record) -> Wire {
+        match record.incarnation {
+            0 => self.unknown_peer_wire(),
+            _ => self.wire_to(&record.profile),
+        }
+    }
+}
+
+fn known_at<'a>(members: &'a Members, name: RawName<'_>, addr: SocketAddr) -> Option<&'a Record> {
+    let table = members.table();
+    let known = table.get(table.find(name)?)?;
+    (known.profile.addr == addr).then_some(known)
+}

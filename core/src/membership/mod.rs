@@ -1,0 +1,365 @@
+//! What this node believes of the members, itself included. Nobody else changes that.
+//!
+//! News about a member is ordered by (incarnation, state), later states overriding earlier ones:
+//! alive, suspect, dead, left. A dead message about a live member takes effect only once this node
+//! has verified it. Only an announcement with a higher incarnation revives a member.
+//!
+//! [`classify`] judges what others say, and [`Members::transition`] writes it down; what changed is told,
+//! reported and evened out by [`Node::changed`](super::Node::changed).
+//!
+//! - `classify`: announcements, suspicion, death, refutation (wire-protocol reference, sections 6.2 to 6.6)
+//! - `verify`: pinging a suspect before it is marked as failed
+//! - `stay`: whether a member stays or leaves (section 8.2)
+//! - `delta`: the table as a data set for repair
+//! - `excluded`: who cannot be a member here
+//! - `forget`: who is forgotten, and when
+//! - `restored`: members that are known from a snapshot alone
+//! - `prefetch`: fetching memory early for a batch of news
+
+pub(crate) mod admission;
+pub(crate) mod apply;
+pub(crate) mod bans;
+mod delta;
+mod excluded;
+mod intents;
+mod lookup;
+pub(crate) mod order;
+mod pending_intents;
+mod prefetch;
+mod reap;
+mod restored;
+pub(crate) mod scaling;
+pub(crate) mod suspicion;
+pub(crate) mod table;
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::apply::{Novelty, same_endpoint};
+pub(crate) use self::delta::MemberItem;
+use self::excluded::Excluded;
+pub(crate) use self::intents::IntentOutcome;
+use self::order::Order;
+use self::pending_intents::Intents;
+use self::scaling::Scale;
+use self::suspicion::accuser::{Accuser, UnknownAccusers};
+use self::suspicion::set::Suspicions;
+use self::suspicion::verify::Pings;
+use self::suspicion::{Stage, Suspicion};
+use self::table::Table;
+use self::table::pool::{self, ProfilePool};
+use self::table::record::{Record, State};
+use crate::context::Cx;
+use crate::context::timers::Timer;
+use crate::event::Cause;
+use crate::intent::{Intent, QueuedIntent};
+use crate::member::{Name, Profile, Slot, Status};
+use crate::message::{Alive, RawName};
+use crate::time::Instant;
+
+/// Unknown members of whom an intent is kept.
+const MAX_INTENTS: usize = 4096;
+
+/// The members, and what is believed of them.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[repr(C, align(64))]
+pub(crate) struct Members {
+    table: Table,
+    suspicions: Suspicions,
+    pings: Pings,
+    /// Accusers that are no members here.
+    unknown_names: UnknownAccusers,
+    /// Intents about members that are not known yet.
+    intents: Intents,
+    #[serde(skip)]
+    pool: Option<ProfilePool>,
+    excluded: Excluded,
+    /// Members of the snapshot that nobody has told of in this run.
+    unconfirmed: BTreeSet<Slot>,
+    /// Members to be forgotten when they have left, and when that should be.
+    prunes: Vec<(Instant, Name)>,
+}
+
+/// What is believed of a member from now on.
+#[derive(Debug)]
+enum Transition {
+    /// It is there.
+    Alive { incarnation: u32 },
+    /// It may have failed, on the word of `by`.
+    Suspect { incarnation: u32, by: Accuser },
+    /// It is dead, or has left.
+    Gone { state: State, incarnation: u32 },
+    /// It stays, or will leave.
+    Intent(Intent),
+}
+
+/// What has changed in what is believed of a member. Whoever gets one passes it to
+/// [`Node::changed`](super::Node::changed), which has the others told.
+#[derive(Debug)]
+#[must_use = "others have to be told"]
+pub(crate) enum Change {
+    /// Nothing.
+    None,
+    /// It announced itself. `before` is its state until then, if it was known; `updated` is true if
+    /// it says something else of itself now.
+    Alive {
+        slot: Slot,
+        before: Option<State>,
+        updated: bool,
+    },
+    /// It is suspected, on the word of `by`.
+    Suspected { slot: Slot, by: Accuser },
+    /// Another member suspects it, too.
+    Confirmed { slot: Slot, by: Accuser },
+    /// It was declared dead, or has left, on the word of `by`.
+    Gone {
+        slot: Slot,
+        by: Accuser,
+        before: Status,
+        cause: Cause,
+    },
+    /// Somebody at another address claims its name.
+    Claimed { slot: Slot, claimant: SocketAddr },
+    /// It is said to stay, or to leave, and was not before.
+    Intent {
+        slot: Slot,
+        before: Status,
+        cause: Cause,
+    },
+    /// This node was spoken of wrongly, and is alive under a higher incarnation.
+    RefutedHere { accuser: Option<Name> },
+}
+
+impl Members {
+    /// Just this node, as it announces itself.
+    pub(crate) fn new(table: Table) -> Self {
+        Self {
+            table,
+            suspicions: Suspicions::default(),
+            pings: Pings::default(),
+            unknown_names: UnknownAccusers::default(),
+            intents: Intents::new(MAX_INTENTS),
+            pool: None,
+            excluded: Excluded::default(),
+            unconfirmed: BTreeSet::new(),
+            prunes: Vec::new(),
+        }
+    }
+
+    /// What another node knows, as that of a twin of it.
+    pub(crate) fn twin(&self) -> Self {
+        Self {
+            pool: self.pool.clone(),
+            table: self.table.clone(),
+            intents: self.intents.clone(),
+            suspicions: self.suspicions.clone(),
+            unknown_names: self.unknown_names.clone(),
+            ..Self::new(Table::new(0))
+        }
+    }
+
+    /// To look members up in.
+    #[inline(always)]
+    pub(crate) fn table(&self) -> &Table {
+        &self.table
+    }
+
+    pub(crate) fn get(&self, slot: Slot) -> Option<&Record> {
+        self.table.get(slot)
+    }
+
+    /// Returns the record of this node.
+    pub(crate) fn own(&self, cx: &Cx) -> &Record {
+        self.get(cx.me).expect("a node never forgets itself")
+    }
+
+    /// Returns the member of this name.
+    pub(crate) fn named(&self, name: RawName<'_>) -> Option<&Record> {
+        self.table.get(self.table.find(name)?)
+    }
+
+    /// A member picked by a random key among those that `eligible` accepts, never this node.
+    pub(crate) fn random(
+        &self,
+        key: u64,
+        cx: &Cx,
+        eligible: impl Fn(&Record) -> bool,
+    ) -> Option<&Record> {
+        let mut order = Order::new(key, self.table.slots());
+        let slot =
+            order.find(|&slot| slot != cx.me && self.table.get(slot).is_some_and(&eligible))?;
+        self.table.get(slot)
+    }
+
+    /// The name of an accuser.
+    pub(crate) fn name_of(&self, by: Accuser) -> Option<&Name> {
+        self.unknown_names.name(by, &self.table)
+    }
+
+    /// Draws profiles from `pool` from now on.
+    pub(crate) fn share(&mut self, pool: ProfilePool) {
+        self.pool = Some(pool);
+    }
+
+    /// One copy for all nodes that share a pool.
+    pub(crate) fn shared(&self, queued: QueuedIntent) -> Arc<QueuedIntent> {
+        match &self.pool {
+            Some(pool) => pool.share(queued),
+            None => Arc::new(queued),
+        }
+    }
+
+    fn intern(&self, name: &Name, alive: &Alive<'_>) -> Arc<Profile> {
+        match &self.pool {
+            Some(pool) => pool.intern(name, alive),
+            None => Arc::new(pool::profile(name.clone(), alive)),
+        }
+    }
+
+    /// Makes the indexes anew, which are not saved.
+    pub(crate) fn reindex(&mut self) {
+        self.table.reindex();
+    }
+
+    /// Makes room for so many members that come at once.
+    pub(crate) fn reserve(&mut self, more: usize) {
+        self.table.reserve(more);
+    }
+
+    /// Takes in a member without a word about it: this node at its start, or one of a simulation.
+    pub(crate) fn insert(&mut self, record: Record) -> Slot {
+        self.table.insert(record)
+    }
+
+    /// Writes down what is believed of a member from now on. Nothing else changes its state, its
+    /// incarnation or its intent.
+    fn transition(&mut self, slot: Slot, belief: Transition, cx: &mut Cx) {
+        match belief {
+            Transition::Alive { incarnation } => {
+                let gone = self.table.get(slot).is_some_and(|it| !it.state().is_live());
+                self.suspicions.remove(slot);
+                self.table
+                    .set_state(slot, State::Alive, incarnation, cx.now);
+                if gone && let Some(record) = self.table.get(slot) {
+                    // Back again: whatever was said of its leaving is over.
+                    let intent = record.intent.withdrawn();
+                    self.table.set_intent(slot, intent, cx.now);
+                }
+            }
+            Transition::Suspect { incarnation, by } => {
+                self.suspicions.remove(slot);
+                self.table
+                    .set_state(slot, State::Suspect, incarnation, cx.now);
+                let suspicion = self.suspicion(by, cx);
+                self.table.set_confirmed(slot, suspicion.is_confirmed());
+                self.suspicions.insert(slot, suspicion);
+            }
+            Transition::Gone { state, incarnation } => {
+                self.suspicions.remove(slot);
+                self.table.set_state(slot, state, incarnation, cx.now);
+            }
+            Transition::Intent(intent) => self.table.set_intent(slot, intent, cx.now),
+        }
+        self.watch_suspicions(cx);
+    }
+
+    /// A suspicion that begins now. How long it lasts says [`suspicion`](crate::membership::suspicion).
+    fn suspicion(&self, by: Accuser, cx: &Cx) -> Suspicion {
+        let members = self.table.live();
+        let wanted = cx.params.suspicion_mult.saturating_sub(2);
+        // Without enough others to confirm there is no point in waiting for them.
+        let others = members.saturating_sub(2);
+        let enough = cx.params.lifeguard.suspicion && others >= wanted as usize;
+        let wanted = if enough { wanted } else { 0 };
+        let mut suspicion = Suspicion::new(by, wanted, Scale::of(members), &cx.params, cx.now);
+        if !self.has_few_suspects() {
+            suspicion.enter(Stage::Waiting, suspicion.last_round(&cx.params).max(cx.now));
+        }
+        suspicion
+    }
+
+    /// Enters when the first suspicion ends.
+    pub(crate) fn watch_suspicions(&self, cx: &mut Cx) {
+        let first = self.suspicions.first_deadline();
+        cx.timers.set_first(Timer::Suspicion, first);
+    }
+
+    /// Gives all suspects so much longer: for a time in which this node could not have heard them.
+    pub(crate) fn postpone_suspicions(&mut self, by: Duration, cx: &mut Cx) {
+        self.suspicions.postpone(by, &cx.params, cx.now);
+        self.watch_suspicions(cx);
+    }
+
+    /// Announces this node anew, with other tags if `profile` is given.
+    pub(crate) fn announce(&mut self, profile: Option<Profile>, cx: &mut Cx) {
+        let incarnation = self.table.get(cx.me).map_or(0, |own| own.incarnation);
+        if let Some(profile) = profile {
+            self.table.set_profile(cx.me, Arc::new(profile));
+        }
+        let incarnation = incarnation.saturating_add(1);
+        self.transition(cx.me, Transition::Alive { incarnation }, cx);
+    }
+
+    /// This node has left.
+    pub(crate) fn depart(&mut self, cx: &mut Cx) {
+        let incarnation = self.table.get(cx.me).map_or(0, |own| own.incarnation);
+        let state = State::Left;
+        self.transition(cx.me, Transition::Gone { state, incarnation }, cx);
+    }
+
+    /// There is nothing left to tell of anybody.
+    pub(crate) fn rest(&mut self) {
+        if self.suspicions.is_empty() {
+            self.unknown_names.clear();
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn suspicion_of(&self, slot: Slot) -> Option<&Suspicion> {
+        self.suspicions.get(slot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Config;
+    use crate::Versions;
+    use crate::message::Accusation;
+
+    #[test]
+    fn what_is_said_of_a_member_changes_what_is_believed_of_it_once() {
+        let mut cx = Cx::alone(Config::lan());
+        let mut members = Members::new(Table::new(7));
+        for (name, host) in [("me", 1), ("other", 2), ("third", 3)] {
+            let name = Name::new(name).expect("a valid name");
+            let addr = SocketAddr::from(([10, 0, 0, host], 7946));
+            let profile = Arc::new(Profile::new(name, addr, Versions::CURRENT, &[]));
+            members.insert(Record::new(profile, 1, State::Alive, cx.now));
+        }
+        let said = |incarnation| Accusation {
+            incarnation,
+            name: "other".into(),
+            from: "third".into(),
+        };
+        let state = |members: &Members| members.get(1).map(Record::state);
+        let suspected = members.on_suspect(&said(1), &mut cx);
+        assert!(matches!(suspected, Change::Suspected { slot: 1, .. }));
+        let again = members.on_suspect(&said(1), &mut cx);
+        assert!(matches!(again, Change::None), "{again:?}");
+        assert_eq!(state(&members), Some(State::Suspect));
+        // It has not refuted in time.
+        let gone = (0..10).find_map(|_| {
+            cx.now = cx.timers.at(Timer::Suspicion);
+            members.expire_suspicion(&mut cx)
+        });
+        assert!(matches!(gone, Some(Change::Gone { slot: 1, .. })));
+        assert_eq!(state(&members), Some(State::Dead));
+        assert!(members.expire_suspicion(&mut cx).is_none());
+    }
+}

@@ -1,0 +1,140 @@
+//! Who accuses: a name in four bytes.
+//!
+//! After a partition a node remembers who accused each of the others, several times over. Nearly
+//! all of them are members that it knows.
+
+use alloc::vec::Vec;
+use core::num::NonZeroU32;
+
+use serde::{Deserialize, Serialize};
+
+use crate::member::{Name, Slot};
+use crate::membership::table::Table;
+use crate::message::RawName;
+
+/// Who accused a member: another one that is known, by its slot, or one of the [`UnknownAccusers`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Accuser(NonZeroU32);
+
+/// Set in an accuser that is a stranger.
+const UNKNOWN: u32 = 1 << 31;
+
+impl Accuser {
+    /// The member in a slot.
+    pub(crate) const fn member(slot: Slot) -> Self {
+        Self::of(slot & !UNKNOWN)
+    }
+
+    const fn unknown(place: usize) -> Self {
+        Self::of(place as u32 | UNKNOWN)
+    }
+
+    /// The slot of a member; `None` for a stranger.
+    pub(crate) const fn slot(self) -> Option<Slot> {
+        match self.number() {
+            slot if slot & UNKNOWN == 0 => Some(slot),
+            _ => None,
+        }
+    }
+
+    /// One more than the number, so that nobody is not a member.
+    const fn of(number: u32) -> Self {
+        Self(NonZeroU32::MIN.saturating_add(number))
+    }
+
+    const fn number(self) -> u32 {
+        self.0.get() - 1
+    }
+}
+
+/// The most accusers remembered at a time that are no members here. Accusations by others are
+/// ignored then, so that nobody fills the memory with names that he makes up.
+const MAX_UNKNOWN: usize = 64;
+
+/// The names of accusers that are not known as members (any more).
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct UnknownAccusers(Vec<Name>);
+
+impl UnknownAccusers {
+    /// The accuser called `name`, a member of `table` or not; `None` if it is no valid name, or there
+    /// are too many strangers. A stranger that becomes a member has two numbers until nobody is accused
+    /// any more, and may confirm a suspicion twice.
+    pub(crate) fn accuser(&mut self, name: RawName<'_>, table: &Table) -> Option<Accuser> {
+        match table.find(name) {
+            Some(slot) => Some(Accuser::member(slot)),
+            None => self.unknown(name),
+        }
+    }
+
+    /// The same for somebody who is no member, or will not be one any more.
+    pub(crate) fn unknown(&mut self, name: RawName<'_>) -> Option<Accuser> {
+        let place = self.0.iter().position(|known| name == *known);
+        let place = match place {
+            Some(place) => place,
+            None if self.0.len() >= MAX_UNKNOWN => return None,
+            None => {
+                self.0.push(Name::try_from(name).ok()?);
+                self.0.len() - 1
+            }
+        };
+        Some(Accuser::unknown(place))
+    }
+
+    /// Its name.
+    pub(crate) fn name<'a>(&'a self, accuser: Accuser, table: &'a Table) -> Option<&'a Name> {
+        let number = accuser.number();
+        if number & UNKNOWN != 0 {
+            self.0.get((number & !UNKNOWN) as usize)
+        } else {
+            table.get(number).map(|record| &record.profile.name)
+        }
+    }
+
+    /// Forgets all, once nobody is accused.
+    pub(crate) fn clear(&mut self) {
+        self.0 = Vec::new();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+    use alloc::sync::Arc;
+
+    use super::*;
+    use crate::member::Profile;
+    use crate::member::Versions;
+    use crate::membership::table::record::Record;
+    use crate::membership::table::record::State;
+    use crate::time::Instant;
+
+    #[test]
+    fn members_and_strangers_keep_their_names_and_strangers_are_bounded() {
+        let name = |text: &str| Name::new(text).expect("test names are valid");
+        let mut table = Table::new(7);
+        let addr = "10.0.0.1:7946".parse().expect("a valid address");
+        let profile = Profile::new(name("member"), addr, Versions::CURRENT, &[]);
+        table.insert(Record::new(
+            Arc::new(profile),
+            1,
+            State::Alive,
+            Instant::ZERO,
+        ));
+        let mut unknown_names = UnknownAccusers::default();
+        for n in 0..MAX_UNKNOWN {
+            let text = format!("stranger-{n}");
+            let accuser = unknown_names.accuser((&*text).into(), &table);
+            let accuser = accuser.expect("there is room");
+            assert_eq!(unknown_names.name(accuser, &table), Some(&name(&text)));
+            assert_eq!(
+                unknown_names.accuser((&*text).into(), &table),
+                Some(accuser),
+                "the same one again"
+            );
+        }
+        assert_eq!(unknown_names.accuser("one more".into(), &table), None);
+        let member = unknown_names.accuser("member".into(), &table);
+        let member = member.expect("a member needs no room");
+        assert_eq!(unknown_names.name(member, &table), Some(&name("member")));
+    }
+}

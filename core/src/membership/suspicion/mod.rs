@@ -1,0 +1,405 @@
+//! A suspicion and its timer (Lifeguard, section IV.B; wire-protocol reference, section 6.9).
+
+pub(crate) mod accuser;
+pub(crate) mod set;
+mod tournament;
+pub(crate) mod verify;
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use self::accuser::Accuser;
+use super::scaling::{Scale, suspicion_timeouts};
+use crate::config::Config;
+use crate::time::{Instant, nanos};
+
+/// As many accusers as the default settings ask for are kept in place.
+const FEW: usize = 3;
+
+/// One member's time to refute. The more members confirm the suspicion on their own account, the
+/// shorter it gets.
+///
+/// After a partition a node has one of these for every other member, so it is kept small.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Suspicion {
+    deadline: Instant,
+    stage: Stage,
+    /// When the stage ends.
+    wake: Instant,
+    /// The member refuses connections, or another node has declared it dead.
+    reported_dead: bool,
+    /// The size of the cluster when it began.
+    scale: Scale,
+    /// How many independent confirmations bring the timeout down to the shortest.
+    wanted: u16,
+    /// The first accuser, then those who confirmed. At most `wanted + 1`.
+    accusers: Accusers,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+enum Accusers {
+    Few([Option<Accuser>; FEW]),
+    #[expect(clippy::box_collection, reason = "rare, and keeps the enum small")]
+    Many(Box<Vec<Option<Accuser>>>),
+}
+
+impl Accusers {
+    fn slots(&self) -> &[Option<Accuser>] {
+        match self {
+            Self::Few(few) => few,
+            Self::Many(many) => many,
+        }
+    }
+
+    fn slots_mut(&mut self) -> &mut [Option<Accuser>] {
+        match self {
+            Self::Few(few) => few,
+            Self::Many(many) => many,
+        }
+    }
+
+    fn push(&mut self, accuser: Accuser) {
+        match self.slots_mut().iter_mut().find(|slot| slot.is_none()) {
+            Some(slot) => *slot = Some(accuser),
+            None => *self = Self::Many(Box::new([self.slots(), &[Some(accuser)]].concat())),
+        }
+    }
+}
+
+/// How far this node is in verifying a suspicion with a round of pings.
+///
+/// `isolated` is true if no other member was in trouble during the round.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Stage {
+    /// Waits for the early round, which ends just after `refusal_timeout`.
+    New,
+    /// Waits for the last round, which ends at the deadline.
+    Waiting,
+    /// The first ping of a round is in flight.
+    Pinged { isolated: bool },
+    /// The second one is, too.
+    PingedAgain { isolated: bool },
+    /// A round has just ended without an answer.
+    Silent { isolated: bool },
+    /// The last round has no ping of its own, because too many are in flight.
+    Unsampled,
+}
+
+const _: () = assert!(
+    size_of::<Suspicion>() <= 40,
+    "one for each pair of members after a partition"
+);
+
+impl Suspicion {
+    /// A suspicion raised by `accuser`. With no confirmations wanted (a tiny cluster, or Lifeguard
+    /// off) it runs for the shortest time.
+    pub(crate) fn new(
+        accuser: Accuser,
+        wanted: u32,
+        scale: Scale,
+        config: &Config,
+        now: Instant,
+    ) -> Self {
+        let wanted = u16::try_from(wanted).unwrap_or(u16::MAX);
+        let mut suspicion = Self {
+            stage: Stage::New,
+            wake: now + early_round_delay(config),
+            reported_dead: false,
+            deadline: now + timeout(0, wanted, suspicion_timeouts(config, scale)),
+            scale,
+            wanted,
+            accusers: Accusers::Few([Some(accuser), None, None]),
+        };
+        suspicion.wake_for_last_round(config, now);
+        suspicion
+    }
+
+    /// Takes note that `accuser` suspects, too. True if that is news that others should hear; it
+    /// ends earlier then, though not before `now`: an end that was over already would look as if this
+    /// node had slept through it.
+    pub(crate) fn confirm(&mut self, accuser: Accuser, config: &Config, now: Instant) -> bool {
+        if self.is_confirmed() || self.accusers().any(|known| known == accuser) {
+            return false;
+        }
+        let bounds = suspicion_timeouts(config, self.scale);
+        let before = timeout(self.confirmations(), self.wanted, bounds);
+        self.accusers.push(accuser);
+        let after = timeout(self.confirmations(), self.wanted, bounds);
+        let earlier = self.deadline - before.saturating_sub(after);
+        self.deadline = earlier.max(now.min(self.deadline));
+        self.wake_for_last_round(config, now);
+        true
+    }
+
+    /// Leaves it no more than the shortest time since it began, as if all had confirmed it; though, like a
+    /// confirmation, it does not end it before `now`.
+    pub(crate) fn hasten(&mut self, config: &Config, now: Instant) {
+        let bounds = suspicion_timeouts(config, self.scale);
+        let total = timeout(self.confirmations(), self.wanted, bounds);
+        let earlier = self.deadline - total.saturating_sub(bounds.0);
+        self.deadline = earlier.max(now.min(self.deadline));
+        self.wake_for_last_round(config, now);
+        self.wanted = self.confirmations();
+    }
+
+    /// Grants at least the shortest timeout from `now`, because the member has answered a ping.
+    pub(crate) fn restart(&mut self, config: &Config, now: Instant) {
+        let bounds = suspicion_timeouts(config, self.scale);
+        self.deadline = now + timeout(self.confirmations(), self.wanted, bounds);
+        self.reported_dead = false;
+        self.enter(Stage::New, now + early_round_delay(config));
+        self.wake_for_last_round(config, now);
+    }
+
+    /// Allows the suspicion to end before its deadline. Returns true if it can end now.
+    pub(crate) fn report_dead(&mut self, now: Instant) -> bool {
+        if !self.reported_dead && self.stage == Stage::Waiting {
+            self.wake = self.wake.min(now);
+        }
+        self.reported_dead = true;
+        self.stage == Stage::Silent { isolated: true } && now <= self.wake
+    }
+
+    pub(crate) const fn is_reported_dead(&self) -> bool {
+        self.reported_dead
+    }
+
+    pub(crate) const fn stage(&self) -> Stage {
+        self.stage
+    }
+
+    /// Returns when the stage ends.
+    pub(crate) const fn wake(&self) -> Instant {
+        self.wake
+    }
+
+    pub(crate) fn enter(&mut self, stage: Stage, until: Instant) {
+        (self.stage, self.wake) = (stage, until);
+    }
+
+    /// Returns when a round has to begin in order to end at the deadline.
+    pub(crate) fn last_round(&self, config: &Config) -> Instant {
+        self.deadline - round_time(config)
+    }
+
+    fn wake_for_last_round(&mut self, config: &Config, now: Instant) {
+        if matches!(self.stage, Stage::New | Stage::Waiting) {
+            self.wake = self.wake.min(self.last_round(config).max(now));
+        }
+    }
+
+    /// True if no more confirmations make it any shorter.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.confirmations() >= self.wanted
+    }
+
+    fn confirmations(&self) -> u16 {
+        self.accusers().count() as u16 - 1
+    }
+
+    /// When it ends, unless confirmed or refuted before.
+    pub(crate) const fn deadline(&self) -> Instant {
+        self.deadline
+    }
+
+    /// Adds time in which this node could not have heard a refutation.
+    pub(crate) fn postpone(&mut self, by: Duration, config: &Config, now: Instant) {
+        // A suspicion that began with the input read after the stall has lost no time.
+        let full = timeout(
+            self.confirmations(),
+            self.wanted,
+            suspicion_timeouts(config, self.scale),
+        );
+        let early_round = (self.wake + by).min(now + early_round_delay(config));
+        let by = by.min((now + full).since(self.deadline));
+        self.deadline = self.deadline + by;
+        // Pings from before the stall prove nothing about the present.
+        self.enter(Stage::New, early_round.max(self.wake + by));
+        self.wake_for_last_round(config, now);
+    }
+
+    /// Who raised it, and who confirmed.
+    pub(crate) fn accusers(&self) -> impl Iterator<Item = Accuser> {
+        self.accusers.slots().iter().flatten().copied()
+    }
+
+    /// The same, to know them by other numbers.
+    pub(crate) fn accusers_mut(&mut self) -> impl Iterator<Item = &mut Accuser> {
+        self.accusers.slots_mut().iter_mut().flatten()
+    }
+}
+
+/// Returns how long a round takes: `probe_timeout` for the first ping, a fifth of it for the second.
+pub(crate) fn round_time(config: &Config) -> Duration {
+    config.probe_timeout + config.probe_timeout / 5
+}
+
+/// The second ping of the early round leaves at `refusal_timeout`. Gossip gets a head start in any
+/// case, or every node would ping every suspect.
+fn early_round_delay(config: &Config) -> Duration {
+    let delay = config.refusal_timeout.saturating_sub(config.probe_timeout);
+    delay.max(config.probe_timeout)
+}
+
+/// How long a suspicion runs in all with so many confirmations. `bounds` are the shortest and the
+/// longest time.
+fn timeout(confirmations: u16, wanted: u16, bounds: (Duration, Duration)) -> Duration {
+    let (min, max) = bounds;
+    if wanted < 1 {
+        return min;
+    }
+    let fraction = match confirmations {
+        // Without logarithms, which would give the same.
+        0 => 0.0,
+        all if all == wanted => 1.0,
+        some => libm::log(f64::from(some) + 1.0) / libm::log(f64::from(wanted) + 1.0),
+    };
+    let cut = fraction * nanos(max - min) as f64;
+    let total = nanos(max).saturating_sub(cut as u64);
+    let whole_millis = Duration::from_millis(total / 1_000_000);
+    whole_millis.max(min)
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn accuser(number: u32) -> Accuser {
+        Accuser::member(number)
+    }
+
+    /// Settings and a scale with these bounds, in seconds, of the timeout.
+    fn settings(min_s: u32, max_s: u32) -> (Config, Scale) {
+        let config = Config {
+            suspicion_mult: min_s,
+            suspicion_max_mult: max_s / min_s,
+            ..Config::lan()
+        };
+        (config, Scale::of(10))
+    }
+
+    #[test]
+    fn timeout_shrinks_with_confirmations_as_in_the_reference() {
+        let bounds = (Duration::from_secs(2), Duration::from_secs(30));
+        let timeouts = [0, 1, 2, 3].map(|n| timeout(n, 3, bounds).as_millis());
+        assert_eq!(timeouts, [30_000, 16_000, 7_810, 2_000]);
+    }
+
+    #[test]
+    fn each_confirmation_brings_the_end_nearer() {
+        let (config, scale) = settings(2, 30);
+        let start = Instant::from_millis(500);
+        let mut s = Suspicion::new(accuser(0), 3, scale, &config, start);
+        let mut ends = vec![s.deadline().since(start).as_millis()];
+        for n in 1..=3 {
+            assert!(s.confirm(accuser(n), &config, Instant::ZERO));
+            ends.push(s.deadline().since(start).as_millis());
+        }
+        assert_eq!(ends, [30_000, 16_000, 7_810, 2_000]);
+        s.postpone(Duration::from_secs(1), &Config::lan(), s.deadline());
+        assert_eq!(s.deadline().since(start).as_millis(), 3_000);
+    }
+
+    #[test]
+    fn a_late_confirmation_ends_it_at_once_and_not_before() {
+        let (config, scale) = settings(2, 30);
+        let start = Instant::from_millis(500);
+        let mut s = Suspicion::new(accuser(0), 3, scale, &config, start);
+        let late = start + Duration::from_secs(20);
+        assert!(s.confirm(accuser(1), &config, late));
+        assert_eq!(s.deadline(), late);
+        let later = late + Duration::from_secs(1);
+        assert!(s.confirm(accuser(2), &config, later));
+        assert!(s.deadline() <= late, "it was to end before");
+    }
+
+    #[test]
+    fn one_that_is_hastened_ends_as_if_all_had_confirmed_it_and_not_before() {
+        let (config, scale) = settings(2, 30);
+        let start = Instant::from_millis(500);
+        for (accusers, after, end) in [
+            (1, 0, 2),
+            (1, 1, 2),
+            (1, 10, 10),
+            (2, 1, 2),
+            (2, 15, 15),
+            (3, 9, 7),
+        ] {
+            let mut s = Suspicion::new(accuser(0), 3, scale, &config, start);
+            for n in 1..accusers {
+                assert!(s.confirm(accuser(n), &config, start));
+            }
+            let due = s.deadline();
+            let now = start + Duration::from_secs(after);
+            s.hasten(&config, now);
+            assert!(s.deadline() <= due && s.deadline() >= now.min(due));
+            assert_eq!(s.deadline().since(start).as_secs(), end);
+            assert!(s.is_confirmed());
+            assert!(!s.confirm(accuser(9), &config, start));
+        }
+    }
+
+    #[test]
+    fn an_accuser_counts_once_and_no_more_are_taken_than_wanted() {
+        let (config, scale) = settings(1, 6);
+        for wanted in [2, 5] {
+            let mut s = Suspicion::new(accuser(0), wanted, scale, &config, Instant::ZERO);
+            assert!(!s.confirm(accuser(0), &config, Instant::ZERO));
+            for n in 1..=wanted {
+                assert!(!s.is_confirmed());
+                assert!(s.confirm(accuser(n), &config, Instant::ZERO));
+                assert!(!s.confirm(accuser(n), &config, Instant::ZERO));
+            }
+            assert!(s.is_confirmed());
+            assert!(!s.confirm(accuser(99), &config, Instant::ZERO));
+            let expected: Vec<Accuser> = (0..=wanted).map(accuser).collect();
+            assert_eq!(s.accusers().collect::<Vec<_>>(), expected);
+            let last = s.accusers_mut().last().expect("there is one");
+            *last = accuser(70);
+            assert_eq!(s.accusers().last(), Some(accuser(70)));
+        }
+    }
+
+    #[test]
+    fn without_wanted_confirmations_it_runs_for_the_minimum() {
+        let (config, scale) = settings(4, 24);
+        let mut s = Suspicion::new(accuser(0), 0, scale, &config, Instant::ZERO);
+        assert_eq!(s.deadline().since(Instant::ZERO), Duration::from_secs(4));
+        assert!(!s.confirm(accuser(1), &config, Instant::ZERO));
+    }
+
+    proptest! {
+        #[test]
+        fn timeout_never_grows_and_stays_within_bounds(
+            wanted in 0u32..20, mult in 1u32..100, factor in 1u32..20, members in 1usize..100_000,
+            accusers: Vec<u8>,
+        ) {
+            let config = Config {
+                suspicion_mult: mult,
+                suspicion_max_mult: factor,
+                ..Config::lan()
+            };
+            let scale = Scale::of(members);
+            let bounds = suspicion_timeouts(&config, scale);
+            let mut s = Suspicion::new(accuser(300), wanted, scale, &config, Instant::ZERO);
+            let mut last = s.deadline().since(Instant::ZERO);
+            prop_assert!(last <= bounds.1);
+            for n in accusers {
+                s.confirm(accuser(u32::from(n)), &config, Instant::ZERO);
+                let timeout = s.deadline().since(Instant::ZERO);
+                prop_assert!(bounds.0 <= timeout && timeout <= last);
+                last = timeout;
+            }
+            if s.is_confirmed() {
+                prop_assert_eq!(last, bounds.0);
+            }
+        }
+    }
+}

@@ -1,0 +1,437 @@
+//! The member table.
+//!
+//! A cluster of n nodes holds n² records, so the memory per member limits the size of a simulation.
+//!
+//! - A `Record` is the mutable part, at most 24 bytes: a pointer to the profile, the latest intent,
+//!   the incarnation, the state and the time of the last change. That time has steps of 0.27 s and
+//!   wraps after 52 days, so no timeout may exceed 30 days.
+//! - A `Profile` is a member's immutable announcement. A `ProfilePool` interns profiles and intents
+//!   for the nodes of one process.
+//! - Records are stored in copy-on-write pages, which clones of a node share. A member keeps its
+//!   slot, and freed slots are reused, so the order of slots depends only on the order of arrival.
+//! - The `Index` maps names to slots. Its hash is keyed per node, because names come from the
+//!   network. It takes 5 or 6 bytes per member and one memory access, where hashbrown takes 8 and
+//!   two.
+//! - No probe order is stored. Targets come from `Order`, a keyed permutation of the slots.
+
+mod census;
+pub(crate) mod index;
+pub(crate) mod pool;
+mod prefetch;
+pub(crate) mod record;
+#[cfg(test)]
+mod tests;
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::array;
+use core::hash::{BuildHasher, Hasher};
+
+use foldhash::quality::FixedState;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use self::census::Census;
+use self::index::Index;
+use self::record::{Record, State};
+use crate::intent::Intent;
+use crate::member::{Profile, Slot, Status};
+use crate::message::RawName;
+use crate::time::Instant;
+
+/// Records of a page. One less than there are numbers for, so that a page with the two counts of an
+/// [`Arc`] takes no more than 1,536 bytes, which allocators have a size for; the next is a sixth more.
+const PAGE: usize = 63;
+
+/// The numbers of slots go on at the next multiple of this with each page.
+const STEP: usize = 64;
+
+type Page = [Option<Record>; PAGE];
+
+/// A slab of records with an index by name.
+///
+/// Records live in pages that clones of a node share until one of them writes; the index maps a
+/// name to its slot. The order of slots depends on the order of arrival alone, never on hashes.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[repr(C)]
+pub(crate) struct Table {
+    #[serde(with = "pages")]
+    pages: Vec<Arc<Page>>,
+    /// Slots by name. Hashes are keyed per node: names come from the network, and a peer must
+    /// not be able to choose names that collide.
+    #[serde(skip)]
+    index: Index,
+    #[serde(skip)]
+    hasher: FixedState,
+    counts: [u32; 4],
+    /// Live members that are said to leave.
+    leaving: u32,
+    /// Slots ever used.
+    slots: u32,
+    free: Vec<Slot>,
+    census: Census,
+    shares: Shares,
+}
+
+impl Table {
+    pub(crate) fn new(hash_key: u64) -> Self {
+        Self {
+            pages: Vec::new(),
+            index: Index::default(),
+            hasher: FixedState::with_seed(hash_key),
+            free: Vec::new(),
+            slots: 0,
+            counts: [0; 4],
+            leaving: 0,
+            census: Census::default(),
+            shares: Shares::default(),
+        }
+    }
+
+    /// Makes the index anew, which is not saved.
+    pub(crate) fn reindex(&mut self) {
+        let key = |record: &Record| hash(&self.hasher, (&record.profile.name).into());
+        let keys: Vec<(Slot, u64)> = self.iter().map(|(slot, it)| (slot, key(it))).collect();
+        let mut index = Index::default();
+        let rehash = |slot| self.get(slot).map_or(0, key);
+        index.reserve(keys.len(), rehash);
+        for (slot, key) in keys {
+            index.insert(key, slot, rehash);
+        }
+        self.index = index;
+    }
+
+    /// The slot of the member called `name`.
+    pub(crate) fn find(&self, name: RawName<'_>) -> Option<Slot> {
+        let key = hash(&self.hasher, name);
+        self.index.find(key, |slot| {
+            self.get(slot)
+                .is_some_and(|record| name == record.profile.name)
+        })
+    }
+
+    /// The same for one of many names in the order of somebody else's table, which mostly is that
+    /// of this one, too: `near` is where it is then.
+    pub(crate) fn find_near(&self, near: Slot, name: RawName<'_>) -> Option<Slot> {
+        let there = self.get(near);
+        match there.is_some_and(|record| name == record.profile.name) {
+            true => Some(near),
+            false => self.find(name),
+        }
+    }
+
+    pub(crate) fn get(&self, slot: Slot) -> Option<&Record> {
+        let page = self.pages.get(slot as usize / STEP)?;
+        page.get(slot as usize % STEP)?.as_ref()
+    }
+
+    fn get_mut(&mut self, slot: Slot) -> Option<&mut Record> {
+        let page = self.pages.get_mut(slot as usize / STEP)?;
+        Arc::make_mut(page).get_mut(slot as usize % STEP)?.as_mut()
+    }
+
+    /// Makes room in the index for so many members that come at once.
+    pub(crate) fn reserve(&mut self, more: usize) {
+        let (pages, hasher) = (&self.pages, &self.hasher);
+        self.index.reserve(more, rehash(pages, hasher));
+    }
+
+    /// Adds a member that is not there yet.
+    pub(crate) fn insert(&mut self, record: Record) -> Slot {
+        #[cfg(any(test, debug_assertions))]
+        assert!(
+            self.find((&record.profile.name).into()).is_none(),
+            "names are unique"
+        );
+        let slot = self.free.pop().unwrap_or_else(|| {
+            let slot = self.slots + u32::from(self.slots as usize % STEP == PAGE);
+            self.slots = slot + 1;
+            slot
+        });
+        let page = slot as usize / STEP;
+        if page == self.pages.len() {
+            self.pages.push(Arc::new(array::from_fn(|_| None)));
+        }
+        self.counts[record.state() as usize] += 1;
+        self.leaving += u32::from(record.is_leaving());
+        self.shares.replace(Shares::default(), Shares::of(&record));
+        self.census
+            .add(record.profile.versions, record.state() == State::Alive);
+        let key = hash(&self.hasher, (&record.profile.name).into());
+        Arc::make_mut(&mut self.pages[page])[slot as usize % STEP] = Some(record);
+        let (pages, hasher) = (&self.pages, &self.hasher);
+        self.index.insert(key, slot, rehash(pages, hasher));
+        slot
+    }
+
+    /// Removes a member, freeing its slot.
+    pub(crate) fn remove(&mut self, slot: Slot) -> Option<Record> {
+        let page = self.pages.get_mut(slot as usize / STEP)?;
+        let record = Arc::make_mut(page).get_mut(slot as usize % STEP)?.take()?;
+        let key = hash(&self.hasher, (&record.profile.name).into());
+        self.index.remove(key, slot);
+        self.counts[record.state() as usize] -= 1;
+        self.leaving -= u32::from(record.is_leaving());
+        self.shares.replace(Shares::of(&record), Shares::default());
+        self.census
+            .remove(record.profile.versions, record.state() == State::Alive);
+        self.free.push(slot);
+        Some(record)
+    }
+
+    /// Changes a member's state and incarnation, noting the time if the state is new.
+    pub(crate) fn set_state(&mut self, slot: Slot, state: State, incarnation: u32, now: Instant) {
+        let Some(record) = self.get_mut(slot) else {
+            return;
+        };
+        let before = record.state();
+        if (before, record.incarnation) == (state, incarnation) {
+            return;
+        }
+        let (was_leaving, shares_before) = (record.is_leaving(), Shares::of(record));
+        record.incarnation = incarnation;
+        if before != state {
+            record.set_state(state, now);
+        }
+        let (is_leaving, shares_after) = (record.is_leaving(), Shares::of(record));
+        let versions = record.profile.versions;
+        self.shares.replace(shares_before, shares_after);
+        if before == state {
+            return;
+        }
+        self.count_leaving(was_leaving, is_leaving);
+        self.counts[before as usize] -= 1;
+        self.counts[state as usize] += 1;
+        if (before == State::Alive) != (state == State::Alive) {
+            self.census.remove(versions, before == State::Alive);
+            self.census.add(versions, state == State::Alive);
+        }
+    }
+
+    /// Notes whether more accusers of a suspected member would make no difference; it would until
+    /// then.
+    pub(crate) fn set_confirmed(&mut self, slot: Slot, confirmed: bool) {
+        if self
+            .get(slot)
+            .is_some_and(|it| it.is_confirmed() != confirmed)
+            && let Some(record) = self.get_mut(slot)
+        {
+            record.set_confirmed(confirmed);
+        }
+    }
+
+    /// Notes that another address claims the name of a member, until the member's status changes.
+    pub(crate) fn claim(&mut self, slot: Slot) {
+        if self.get(slot).is_some_and(|it| !it.is_claimed())
+            && let Some(record) = self.get_mut(slot)
+        {
+            record.claim();
+        }
+    }
+
+    /// Replaces what a member announces about itself. The name must be the same.
+    pub(crate) fn set_profile(&mut self, slot: Slot, profile: Arc<Profile>) {
+        let Some(record) = self.get_mut(slot) else {
+            return;
+        };
+        #[cfg(any(test, debug_assertions))]
+        assert_eq!(record.profile.name, profile.name, "a record keeps its name");
+        let alive = record.state() == State::Alive;
+        let (old, new) = (record.profile.versions, profile.versions);
+        let before = Shares::of(record);
+        record.profile = profile;
+        let after = Shares::of(record);
+        self.shares.replace(before, after);
+        if old != new {
+            self.census.remove(old, alive);
+            self.census.add(new, alive);
+        }
+    }
+
+    /// Takes over the latest word on whether a member stays, noting the time if its status is
+    /// another one now.
+    pub(crate) fn set_intent(&mut self, slot: Slot, intent: Intent, now: Instant) {
+        if let Some(record) = self.get_mut(slot) {
+            let (before, was_leaving) = (record.status(), record.is_leaving());
+            let shares_before = Shares::of(record);
+            record.intent = intent;
+            if record.status() != before {
+                record.set_state(record.state(), now);
+            }
+            let (is_leaving, shares_after) = (record.is_leaving(), Shares::of(record));
+            self.count_leaving(was_leaving, is_leaving);
+            self.shares.replace(shares_before, shares_after);
+        }
+    }
+
+    fn count_leaving(&mut self, before: bool, after: bool) {
+        self.leaving = self.leaving + u32::from(after) - u32::from(before);
+    }
+
+    /// All members, in slot order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Slot, &Record)> {
+        let pages = (0..).step_by(STEP).zip(&self.pages);
+        pages.flat_map(|(first, page)| {
+            let slots = (first..).zip(page.iter());
+            slots.filter_map(|(slot, record)| Some((slot, record.as_ref()?)))
+        })
+    }
+
+    /// Every slot is below this.
+    pub(crate) fn slots(&self) -> u32 {
+        self.slots
+    }
+
+    /// Members of any state.
+    pub(crate) fn len(&self) -> usize {
+        self.index.len()
+    }
+
+    pub(crate) fn count(&self, state: State) -> usize {
+        self.counts[state as usize] as usize
+    }
+
+    /// Members that take part: alive or suspected.
+    pub(crate) fn live(&self) -> usize {
+        self.count(State::Alive) + self.count(State::Suspect)
+    }
+
+    /// Live members that are said to leave.
+    pub(crate) fn leaving(&self) -> usize {
+        self.leaving as usize
+    }
+
+    /// A number that is the same in all tables which hold the same members, at the same addresses, for
+    /// alive.
+    pub(crate) fn digest(&self) -> u64 {
+        self.shares.view
+    }
+
+    /// A number that is the same in all tables of which the live members are the same, each under the
+    /// same incarnation, and to stay or to leave.
+    pub(crate) fn live_digest(&self) -> u64 {
+        self.shares.live
+    }
+
+    /// Returns a hash of the metadata of all live members.
+    pub(crate) fn meta_digest(&self) -> u64 {
+        self.shares.meta
+    }
+
+    /// Returns how many live members do not support the broadcast tree.
+    pub(crate) fn legacy(&self) -> usize {
+        self.shares.legacy as usize
+    }
+
+    /// Returns a number that grows whenever the live members, their positions or their capabilities change.
+    pub(crate) fn epoch(&self) -> u64 {
+        self.shares.epoch
+    }
+
+    pub(crate) fn census(&self) -> &Census {
+        &self.census
+    }
+}
+
+/// Pages are saved as one row of slots.
+mod pages {
+    use serde::ser::SerializeSeq as _;
+    use serde::{Deserializer, Serializer};
+
+    use super::*;
+
+    pub(super) fn serialize<S: Serializer>(
+        pages: &[Arc<Page>],
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        let mut slots = serializer.serialize_seq(Some(pages.len() * PAGE))?;
+        for slot in pages.iter().flat_map(|page| page.iter()) {
+            slots.serialize_element(slot)?;
+        }
+        slots.end()
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Vec<Arc<Page>>, D::Error> {
+        let mut slots = Vec::<Option<Record>>::deserialize(deserializer)?.into_iter();
+        let pages = 0..slots.len().div_ceil(PAGE);
+        Ok(pages
+            .map(|_| Arc::new(array::from_fn(|_| slots.next().flatten())))
+            .collect())
+    }
+}
+
+/// What members add to the digests of a table: each a hash, so that one can be taken out again.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Shares {
+    /// See [`Table::digest`].
+    view: u64,
+    /// See [`Table::live_digest`]. Nodes compare it, so that its hash has to stay what it is.
+    live: u64,
+    /// See [`Table::meta_digest`].
+    meta: u64,
+    /// See [`Table::legacy`].
+    legacy: u32,
+    /// For one record, a nonzero number that changes with its place on the ring. For the table, see
+    /// [`Table::epoch`].
+    epoch: u64,
+}
+
+impl Record {
+    /// What the member would add to [`Table::live_digest`].
+    pub(crate) fn live_share(&self) -> u64 {
+        Shares::of(self).live
+    }
+
+    /// Returns what the member would add to [`Table::meta_digest`].
+    pub(crate) fn meta_share(&self) -> u64 {
+        let hash = u64::from(self.state().is_live()) * u64::from(self.profile.meta_hash);
+        hash.wrapping_mul(self.profile.id | 1)
+    }
+}
+
+impl Shares {
+    fn of(record: &Record) -> Self {
+        let Profile { name, addr, .. } = &*record.profile;
+        let view = record.status() == Status::Alive;
+        let live = u64::from(record.incarnation) << 1 | u64::from(record.is_leaving());
+        Self {
+            view: match view {
+                true => FixedState::with_seed(0).hash_one((name, addr)),
+                false => 0,
+            },
+            live: match record.state().is_live() {
+                true => xxh3_64_with_seed(name.as_bytes(), live),
+                false => 0,
+            },
+            meta: record.meta_share(),
+            legacy: u32::from(record.state().is_live() && !record.profile.tree),
+            epoch: u64::from(record.state().is_live()) * record.profile.position.max(1),
+        }
+    }
+
+    fn replace(&mut self, before: Self, after: Self) {
+        self.view = self.view.wrapping_sub(before.view).wrapping_add(after.view);
+        self.live = self.live.wrapping_sub(before.live).wrapping_add(after.live);
+        self.meta = self.meta.wrapping_sub(before.meta).wrapping_add(after.meta);
+        self.legacy = self.legacy - before.legacy + after.legacy;
+        let place = |it: Self| (it.epoch, it.legacy);
+        self.epoch += u64::from(place(before) != place(after));
+    }
+}
+
+/// The hash of a member that is there.
+fn rehash(pages: &[Arc<Page>], hasher: &FixedState) -> impl Fn(Slot) -> u64 {
+    |slot| {
+        let record = pages[slot as usize / STEP][slot as usize % STEP].as_ref();
+        record.map_or(0, |record| hash(hasher, (&record.profile.name).into()))
+    }
+}
+
+fn hash(hasher: &FixedState, name: RawName<'_>) -> u64 {
+    // In one write and without a length: nothing else is hashed along with it.
+    let mut hasher = hasher.build_hasher();
+    hasher.write(name.as_bytes());
+    hasher.finish()
+}

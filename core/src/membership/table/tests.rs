@@ -1,0 +1,124 @@
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::clock::LamportTime;
+use crate::member::{Name, Versions};
+
+fn record(name: &str, state: State) -> Record {
+    record_at(name, state, 1)
+}
+
+fn record_at(name: &str, state: State, host: u8) -> Record {
+    let name = Name::new(name).expect("test names are valid");
+    let addr = SocketAddr::from(([10, 0, 0, host], 7946));
+    let profile = Profile::new(name, addr, Versions::CURRENT, &[]);
+    Record::new(Arc::new(profile), 1, state, Instant::ZERO)
+}
+
+fn state(n: u8) -> State {
+    [State::Alive, State::Suspect, State::Dead, State::Left][usize::from(n % 4)]
+}
+
+proptest! {
+    /// Against a model: a map from name to state.
+    #[test]
+    fn lookups_and_counts_follow_any_history(ops: Vec<(u8, u8, u8)>) {
+        let mut table = Table::new(7);
+        let mut model = BTreeMap::<String, State>::new();
+        for (op, name, new) in ops {
+            let name = format!("member-{}", name % 100);
+            let found = table.find((&*name).into());
+            prop_assert_eq!(found.is_some(), model.contains_key(&name));
+            match (op % 5, found) {
+                (0, None) => {
+                    table.insert(record(&name, state(new)));
+                    model.insert(name, state(new));
+                }
+                (1, Some(slot)) => {
+                    table.remove(slot);
+                    model.remove(&name);
+                }
+                (2, Some(slot)) => {
+                    table.set_state(slot, state(new), 2, Instant::from_millis(5));
+                    model.insert(name, state(new));
+                }
+                (3, Some(slot)) => {
+                    let moved = record_at(&name, state(new), new).profile;
+                    table.set_profile(slot, moved);
+                }
+                (4, Some(slot)) => {
+                    let time = LamportTime::new(u64::from(new) + 1);
+                    let intent = match new % 2 {
+                        0 => Intent::leave(time),
+                        _ => Intent::join(time),
+                    };
+                    table.set_intent(slot, intent, Instant::from_millis(7));
+                }
+                _ => {}
+            }
+            prop_assert_eq!(table.len(), model.len());
+            let mut shares = Shares::default();
+            table.iter().for_each(|(_, record)| shares.replace(Shares::default(), Shares::of(record)));
+            prop_assert!(table.epoch() >= shares.epoch);
+            shares.epoch = table.epoch();
+            prop_assert_eq!(table.shares, shares);
+            for n in 0..4 {
+                let counted = model.values().filter(|&&s| s == state(n)).count();
+                prop_assert_eq!(table.count(state(n)), counted);
+            }
+        }
+        let listed: BTreeMap<String, State> = table
+            .iter()
+            .map(|(_, record)| (String::from(record.profile.name.as_str()), record.state()))
+            .collect();
+        prop_assert_eq!(listed, model);
+    }
+}
+
+#[test]
+fn a_clone_shares_pages_until_one_side_writes() {
+    let mut table = Table::new(7);
+    for n in 0..200 {
+        table.insert(record(&format!("member-{n}"), State::Alive));
+    }
+    let mut clone = table.clone();
+    assert!(
+        table
+            .pages
+            .iter()
+            .zip(&clone.pages)
+            .all(|(a, b)| Arc::ptr_eq(a, b))
+    );
+    clone.set_state(70, State::Dead, 1, Instant::ZERO);
+    let shared: Vec<bool> = table
+        .pages
+        .iter()
+        .zip(&clone.pages)
+        .map(|(a, b)| Arc::ptr_eq(a, b))
+        .collect();
+    assert_eq!(shared, [true, false, true, true]);
+    assert_eq!(table.get(70).map(Record::state), Some(State::Alive));
+}
+
+#[test]
+fn ages_are_right_across_the_wrap_of_the_stored_time() {
+    use core::time::Duration;
+    let start = Instant::ZERO + Duration::from_secs(52 * 24 * 3600);
+    let mut table = Table::new(7);
+    let slot = table.insert(record("a", State::Alive));
+    table.set_state(slot, State::Dead, 1, start);
+    let age = table
+        .get(slot)
+        .expect("just added")
+        .age(start + Duration::from_secs(86_400));
+    assert!(
+        age.abs_diff(Duration::from_secs(86_400)) < Duration::from_millis(300),
+        "{age:?}"
+    );
+}

@@ -1,0 +1,82 @@
+//! Synchronises the three Lamport clocks with a peer or a snapshot (wire-protocol reference, section 7.4).
+
+use super::Node;
+use crate::clock::{LamportClock, LamportTime};
+use crate::message::Clocks;
+use crate::snapshot::State as Snapshot;
+
+/// Whether a push/pull is this node's first contact with a cluster.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Arrival {
+    /// The node was not in the peer's cluster before.
+    pub(super) enters: bool,
+    /// It enters by a join without replay.
+    pub(super) skips_past: bool,
+    /// It chose the peer and knew no other member, so it has no clocks to judge the peer's by.
+    pub(super) newcomer: bool,
+}
+
+impl Node {
+    pub(super) fn clock_times(&self) -> Clocks {
+        let (member, event, query) = (&self.member_clock, &self.events.clock, &self.queries.clock);
+        Clocks {
+            member: member.time(),
+            event: event.time(),
+            query: query.time(),
+        }
+    }
+
+    /// Follows the clocks of a peer.
+    pub(super) fn merge_clocks(&mut self, peer: &Clocks, arrival: Arrival) {
+        // Earlier queries have been answered, and could only be replayed.
+        if arrival.enters {
+            self.queries.buffer.raise_minimum(peer.query);
+        }
+        let (member, event, query) = (
+            &mut self.member_clock,
+            &mut self.events.clock,
+            &mut self.queries.clock,
+        );
+        for (own, peer) in [(member, peer.member), (query, peer.query)] {
+            if !follow(own, peer, arrival.newcomer) {
+                self.cx.counters.dropped_implausible += 1;
+            }
+        }
+        if !follow(event, peer.event, arrival.newcomer) {
+            self.cx.counters.dropped_implausible += 1;
+        } else if arrival.skips_past {
+            self.events.buffer.begin(peer.event);
+        } else {
+            self.events.buffer.follow(event.time());
+        }
+    }
+
+    /// Continues the clocks of an earlier run.
+    pub(super) fn restore_clocks(&mut self, snapshot: &Snapshot) {
+        let restored = [
+            restore_clock(&mut self.member_clock, snapshot.clock()),
+            restore_clock(&mut self.events.clock, snapshot.event_clock()),
+            restore_clock(&mut self.queries.clock, snapshot.query_clock()),
+        ];
+        let refused = restored.iter().filter(|restored| !**restored).count();
+        self.cx.counters.dropped_implausible += refused as u64;
+        let asked = self.queries.clock.time();
+        self.queries.buffer.raise_minimum(asked);
+    }
+}
+
+/// Moves a clock to where a peer's stands. False if that is implausible.
+fn follow(own: &mut LamportClock, peer: LamportTime, newcomer: bool) -> bool {
+    if peer == LamportTime::ZERO {
+        return true;
+    }
+    match newcomer {
+        true => own.adopt(peer.before(1)),
+        false => own.witness(peer.before(1)),
+    }
+}
+
+/// Moves a clock past the last time that the snapshot knows. False if that cannot be.
+fn restore_clock(clock: &mut LamportClock, last: u64) -> bool {
+    last == 0 || clock.adopt(LamportTime::new(last))
+}

@@ -1,0 +1,204 @@
+//! Applies journals and snapshots to a node.
+
+use alloc::vec::Vec;
+
+use zeroize::Zeroizing;
+
+use super::Node;
+use crate::action::{StreamId, StreamInput};
+use crate::config::{Identity, Params};
+use crate::journal::{Checkpoint, CheckpointError, Input, KeyMark, MissingKey, Start, StartError};
+use crate::keyring::report::KeyOperation;
+use crate::keyring::{Key, Keyring};
+use crate::member::Name;
+use crate::snapshot::{EventCursors, Record, Recorder};
+use crate::time::Instant;
+use crate::wire::label::Label;
+use crate::wire::seal::Sealer;
+
+impl Start {
+    /// Recreates the node, with recording disabled.
+    ///
+    /// # Errors
+    /// Fails if the recorded parameters are invalid.
+    pub fn build(&self) -> Result<Node, StartError> {
+        let identity = Identity {
+            name: Name::new(&self.name).map_err(StartError::Name)?,
+            addr: self.addr,
+            tags: self.tags.clone(),
+            versions: self.versions,
+            label: Label::new(&self.label).map_err(StartError::Label)?,
+        };
+        let params = Params::new(self.config.clone()).map_err(StartError::Config)?;
+        Node::new(identity, params, self.seed, self.at()).map_err(StartError::Refused)
+    }
+}
+
+impl Checkpoint<'_> {
+    /// The node as it was. It records nothing.
+    ///
+    /// # Errors
+    /// See [`CheckpointError`].
+    pub fn build(&self, keys: &[Key]) -> Result<Node, CheckpointError> {
+        if self.keys.is_empty() {
+            return Node::resume(&self.node, None).ok_or(CheckpointError::Unknown);
+        }
+        let found: Result<Vec<Key>, _> = self.keys.iter().map(|mark| mark.find(keys)).collect();
+        let found = found.map_err(CheckpointError::MissingKey)?;
+        let ring = Keyring::from_keys(found).map_err(|_| CheckpointError::Unknown)?;
+        let mut sealed = Zeroizing::new(self.node.to_vec());
+        let opened = Sealer::new(&ring);
+        let opened = opened.open_packet(&mut sealed, &Label::none());
+        let node = opened
+            .ok()
+            .and_then(|node| Node::resume(node, Some(ring.clone())));
+        node.ok_or(CheckpointError::Unknown)
+    }
+}
+
+impl Input<'_> {
+    /// Applies the input to a node, discarding the call's return value.
+    ///
+    /// # Errors
+    /// Fails without effect if a required key is not in `keys`.
+    pub fn apply(&self, node: &mut Node, now: Instant, keys: &[Key]) -> Result<(), MissingKey> {
+        let ring = |marks: &[KeyMark]| -> Result<Option<Keyring>, MissingKey> {
+            let found: Result<Vec<Key>, _> = marks.iter().map(|mark| mark.find(keys)).collect();
+            // No ring has none, or too many: such a journal was made by no node.
+            Ok(Keyring::from_keys(found?).ok())
+        };
+        match self {
+            Self::Datagram { from, bytes } => node.handle_datagram(*from, bytes, now),
+            Self::Tick => node.handle_tick(now),
+            Self::Accept { from } => {
+                let _ = node.accept_stream(*from, now);
+            }
+            Self::Opened(id) => node.handle_stream(StreamId(*id), StreamInput::Opened, now),
+            Self::Data(id, bytes) => {
+                node.handle_stream(StreamId(*id), StreamInput::Data(bytes), now);
+            }
+            Self::Finished(id) => node.handle_stream(StreamId(*id), StreamInput::Finished, now),
+            Self::Failed(id, why) => {
+                node.handle_stream(StreamId(*id), StreamInput::Failed(*why), now);
+            }
+            Self::Join { seeds, replay } => {
+                let _ = match replay {
+                    true => node.join_replaying(seeds, now),
+                    false => node.join(seeds, now),
+                };
+            }
+            Self::Rejoin => {
+                let _ = node.rejoin(now);
+            }
+            Self::Restore(state) => node.restore(state),
+            Self::Leave => {
+                let _ = node.leave(now);
+            }
+            Self::ForceLeave { name, prune } => {
+                let _ = node.force_leave(name, *prune, now);
+            }
+            Self::SetTags(tags) => {
+                let _ = node.set_tags(tags, now);
+            }
+            Self::SetState { key, value, ttl } => {
+                let _ = node.set_state(key, value, *ttl, now);
+            }
+            Self::RemoveState { key } => {
+                let _ = node.remove_state(key, now);
+            }
+            Self::RestoreEventCursors(cursors) => node.restore_event_cursors(cursors),
+            Self::CancelSend(command) => node.cancel_send(*command, now),
+            Self::PauseMessages(paused) => node.pause_messages(*paused),
+            Self::WallTime(time) => node.set_wall_time(*time, now),
+            Self::WriteState(scope, batch) => {
+                let _ = node.write_state(*scope, batch, now);
+            }
+            Self::StateDefaults(defaults) => {
+                let _ = node.set_state_defaults(defaults, now);
+            }
+            Self::RestoreClusterState(saved) => node.restore_cluster_state(saved, now),
+            Self::RestoreState(saved) => {
+                let _ = node.restore_state(saved, now);
+            }
+            Self::UserEvent {
+                name,
+                payload,
+                coalesce,
+            } => {
+                let _ = node.user_event(name, payload, *coalesce, now);
+            }
+            Self::Query {
+                name,
+                payload,
+                params,
+            } => {
+                let _ = node.query(name, payload, params, now);
+            }
+            Self::EndQuery(query) => node.end_query(*query, now),
+            Self::Decline { query, why } => {
+                let _ = node.decline(*query, *why, now);
+            }
+            Self::Respond { query, payload } => {
+                let _ = node.respond(*query, payload, now);
+            }
+            Self::WithKeyring(marks) => {
+                if let Some(ring) = ring(marks)? {
+                    node.encrypt(ring);
+                }
+            }
+            Self::SetKeyring(marks) => {
+                if let Some(ring) = ring(marks)? {
+                    node.set_keyring(ring, now);
+                }
+            }
+            Self::InstallKey(mark) => {
+                let _ = node.key_operation(&KeyOperation::Install(mark.find(keys)?), now);
+            }
+            Self::UseKey(mark) => {
+                let _ = node.key_operation(&KeyOperation::Use(mark.find(keys)?), now);
+            }
+            Self::RemoveKey(mark) => {
+                let _ = node.key_operation(&KeyOperation::Remove(mark.find(keys)?), now);
+            }
+            Self::ListKeys => {
+                let _ = node.key_operation(&KeyOperation::List, now);
+            }
+            Self::WithSavedKeyring => node.save_keyring(),
+            Self::KeyringSaved { changes, failure } => {
+                node.keyring_saved(*changes, *failure, now);
+            }
+            Self::AskOfNewcomers => node.enable_admission(),
+            Self::SetBans(names) => node.set_bans(names, now),
+            Self::Admit { member, refusal } => {
+                let verdict = refusal.map_or(Ok(()), Err);
+                node.admit(member, verdict, now);
+            }
+            Self::Send { member, payload } => {
+                let _ = node.send(member, payload, now);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Recorder {
+    /// Produces records for the clocks that have advanced.
+    pub fn clocks(&mut self, node: &Node, out: &mut Vec<Record>) {
+        let clock = node.member_time().before(1).get();
+        if clock > self.clock {
+            self.clock = clock;
+            out.push(Record::Clock(clock));
+        }
+        let clock = node.query_time().before(1).get();
+        if clock > self.query_clock {
+            self.query_clock = clock;
+            out.push(Record::QueryClock(clock));
+        }
+    }
+
+    /// Returns the event cursors of a drained node that will get no more input; `None` if it has none.
+    #[must_use]
+    pub fn cursors(&self, node: &Node) -> Option<EventCursors> {
+        Some(node.event_cursors(self.event_clock)).filter(|it| !it.origins.is_empty())
+    }
+}

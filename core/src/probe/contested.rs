@@ -1,0 +1,66 @@
+//! Selects members to probe out of turn, because another address claims their names.
+
+use alloc::collections::BTreeSet;
+use core::mem;
+
+use serde::{Deserialize, Serialize};
+
+use crate::context::Cx;
+use crate::member::Slot;
+use crate::membership::Members;
+use crate::membership::table::record::Record;
+use crate::rng::Rng;
+
+/// The number of peers that probe a contested member per probe interval. It is enough to detect a
+/// move within seconds, and few enough for a live member to answer.
+const CONTESTED_PROBERS: u64 = 64;
+
+/// The contested members that wait for a probe.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Contested {
+    slots: BTreeSet<Slot>,
+    /// The value of the probe counter after the last probe of a contested member.
+    last_probe: u64,
+    /// Whether the previous probe found the holder of a claimed name silent.
+    found_move: bool,
+}
+
+impl Contested {
+    pub(super) fn insert(&mut self, slot: Slot) {
+        self.slots.insert(slot);
+    }
+
+    /// Records that a probe of a claimed name's holder failed.
+    pub(super) const fn on_silent_holder(&mut self) {
+        self.found_move = true;
+    }
+
+    /// Returns `true` if the previous probe found a holder silent. Call it once per probe, after
+    /// [`Self::take`].
+    #[inline]
+    pub(super) fn take_found_move(&mut self) -> bool {
+        mem::take(&mut self.found_move)
+    }
+
+    /// Returns a random contested member, if it is this node's turn to probe one. That happens less
+    /// often the more peers share the work.
+    #[inline]
+    pub(super) fn take(&mut self, members: &Members, rng: &mut Rng, cx: &Cx) -> Option<Slot> {
+        // Holders that answer get at most every second probe, so that a storm of claims cannot stop
+        // the round.
+        if self.slots.is_empty() || cx.counters.probes == self.last_probe && !self.found_move {
+            return None;
+        }
+        let unresolved = |record: &Record| record.is_claimed() && record.state().is_live();
+        self.slots
+            .retain(|&slot| members.get(slot).is_some_and(unresolved));
+        let count = self.slots.len() as u64;
+        let draw = rng.below(members.table().live() as u64);
+        if draw >= CONTESTED_PROBERS * count {
+            return None;
+        }
+        self.last_probe = cx.counters.probes + 1;
+        let slot = *self.slots.iter().nth((draw % count) as usize)?;
+        self.slots.take(&slot)
+    }
+}

@@ -1,0 +1,168 @@
+//! Probes that are made for others: somebody could not reach a member, and asks this node to try.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::Detector;
+use crate::context::Cx;
+use crate::context::dest::{Dest, given_or};
+use crate::context::outbox::Output;
+use crate::context::timers::Timer;
+use crate::member::Name;
+use crate::membership::Members;
+use crate::message::IndirectPing;
+use crate::time::Instant;
+use crate::transport::Transport;
+use crate::wire::Wire;
+
+/// A probe made for somebody else.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct HelperProbe {
+    requester: Dest,
+    /// The requester's number.
+    seq: u32,
+    deadline: Instant,
+}
+
+impl Detector {
+    /// Pings a member, which is to be found at `target`, for somebody else.
+    pub(crate) fn on_indirect_ping(
+        &mut self,
+        ping: &IndirectPing<'_>,
+        requester: Dest,
+        target: Dest,
+        cx: &mut Cx,
+    ) {
+        let open = self.helping.len().max(self.nacks.len());
+        if open >= cx.params.max_helper_probes {
+            cx.counters.refused_helper_probes += 1;
+            return;
+        }
+        let Ok(name) = Name::try_from(ping.target) else {
+            cx.counters.dropped_malformed += 1;
+            return;
+        };
+        let seq = cx.take_seq();
+        let helper = HelperProbe {
+            requester,
+            seq: ping.seq,
+            deadline: cx.now + cx.params.probe_timeout,
+        };
+        self.helping.insert(seq, helper);
+        if ping.nack {
+            self.nacks.push_back((cx.now + nack_after(cx), seq));
+        }
+        self.watch_helping(cx);
+        cx.push(Output::Ping {
+            seq,
+            target: name,
+            to: target,
+            suspected: None,
+        });
+    }
+
+    /// Passes an ack on to whoever asked for the probe. False if it is for nobody.
+    pub(super) fn forward_ack(&mut self, seq: u32, cx: &mut Cx) -> bool {
+        let Some(helper) = self.helping.remove(&seq) else {
+            return false;
+        };
+        self.skip_nacks();
+        self.watch_helping(cx);
+        cx.push(Output::Ack {
+            seq: helper.seq,
+            to: helper.requester,
+            notify: None,
+            forwarded: true,
+        });
+        true
+    }
+
+    /// Tells requesters of the probes made for them that nobody has answered so far. If somebody
+    /// still does, they are told that, too.
+    pub(crate) fn send_nacks(&mut self, cx: &mut Cx) {
+        while let Some(&(at, seq)) = self.nacks.front()
+            && at <= cx.now
+        {
+            self.nacks.pop_front();
+            if let Some(helper) = self.helping.get(&seq) {
+                let (seq, to) = (helper.seq, helper.requester);
+                cx.push(Output::Nack { seq, to });
+            }
+        }
+        self.skip_nacks();
+        self.watch_helping(cx);
+    }
+
+    /// Forgets nacks that are not needed any more, so that nobody wakes up for them.
+    fn skip_nacks(&mut self) {
+        while let Some((_, seq)) = self.nacks.front()
+            && !self.helping.contains_key(seq)
+        {
+            self.nacks.pop_front();
+        }
+    }
+
+    /// Gives up the probes made for others that nobody answered.
+    ///
+    /// Numbers are given out in order, and all wait equally long, so the first one in the map is the
+    /// first to expire. When the numbers wrap, after four billion probes, some are given up late;
+    /// nothing else.
+    pub(crate) fn expire_helping(&mut self, cx: &mut Cx) {
+        while let Some(entry) = self.helping.first_entry()
+            && entry.get().deadline <= cx.now
+        {
+            entry.remove();
+        }
+        self.watch_helping(cx);
+    }
+
+    fn watch_helping(&self, cx: &mut Cx) {
+        let first = self.helping.first_key_value();
+        let first = first.map(|(_, probe)| probe.deadline);
+        cx.timers.set_first(Timer::HelperProbe, first);
+        let nack = self.nacks.front().map(|(at, _)| *at);
+        cx.timers.set_first(Timer::Nack, nack);
+    }
+}
+
+/// How long a helper waits for an ack before it nacks. The requester waits for what is left of
+/// its interval after its timeout, and the nack has to be there by then: a nack that is late
+/// counts as missing, and the requester would blame itself for each member that crashes.
+fn nack_after(cx: &Cx) -> Duration {
+    let (interval, timeout) = (cx.params.probe_interval, cx.params.probe_timeout);
+    interval.saturating_sub(timeout).min(timeout) * 4 / 5
+}
+
+/// Members that are dialled for others at once: each takes a file descriptor, and anybody may ask.
+const MAX_INDIRECT_DIALS: usize = 32;
+
+impl Transport {
+    /// Somebody is refused connections by a member, and asks whether this node is, too.
+    #[cold]
+    pub(crate) fn on_indirect_dial(
+        &mut self,
+        from: SocketAddr,
+        wire: Wire,
+        dial: &IndirectPing<'_>,
+        members: &Members,
+        cx: &mut Cx,
+    ) {
+        // Only members are dialled, and only where this node knows them to be.
+        let slot = members.table().find(dial.target);
+        let target = slot.and_then(|slot| members.get(slot));
+        let Some(target) = target.filter(|it| it.profile.addr == dial.target_addr) else {
+            cx.counters.dropped_unknown_member += 1;
+            return;
+        };
+        if self.streams.indirect_dials() >= MAX_INDIRECT_DIALS {
+            cx.counters.refused_helper_probes += 1;
+            return;
+        }
+        let requester = given_or(dial.source, from);
+        let requester = cx.answer_to(members, dial.source_name, requester, wire);
+        self.streams
+            .dial_for_peer(dial.seq, requester, target.profile.addr, cx);
+    }
+}

@@ -1,0 +1,95 @@
+//! Encoding a push/pull in the native wire format.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::context::Cx;
+use crate::events::Events;
+use crate::member::VersionRange;
+use crate::membership::Members;
+use crate::membership::table::record::{Record, sync_state};
+use crate::message::{Checksums, Clocks, SyncExtension};
+use crate::repair::reconcile::{Delta, Request};
+use crate::wire::native;
+
+/// What a state exchange has besides its entries and the state, at the most: headers, seal, label.
+pub(crate) const FRAME_ROOM: usize = 512;
+
+/// Writes a state exchange on the native wire: all members, then Serf's `state`.
+pub(crate) fn write_sync(
+    buf: &mut Vec<u8>,
+    join: bool,
+    state: &[u8],
+    members: &Members,
+    cx: &mut Cx,
+) {
+    let mut versions = VersionRange::EMPTY;
+    members.table().census().survey(&mut versions);
+    let budget = cx
+        .params
+        .max_stream_message
+        .saturating_sub(state.len() + FRAME_ROOM);
+    // About what members take with short names and few tags; it saves growing step by step.
+    buf.reserve((members.table().len() * 64).min(budget));
+    let mut writer = native::SyncWriter::new(buf, join, versions, budget);
+    for (slot, record) in members.table().iter() {
+        let Record {
+            profile,
+            intent,
+            incarnation,
+            ..
+        } = record;
+        let state = sync_state(members.state_for_peers(slot, record));
+        if !writer.push_encoded(state, *intent, *incarnation, &profile.announced) {
+            cx.counters.sync_entries_left_out += 1;
+        }
+    }
+    writer.finish(state);
+}
+
+/// How far the user state of an exchange may grow: the clocks and the whole event buffer.
+pub(crate) const STATE_BUDGET: usize = 2 << 20;
+
+/// Encodes the state for the native wire format. `legacy_peer` is false if the peer is known to
+/// support the tree.
+pub(crate) fn write_state(
+    history: &Events,
+    clocks: Clocks,
+    checksums: Checksums,
+    key_values: &[u8],
+    legacy_peer: bool,
+    cx: &Cx,
+) -> Vec<u8> {
+    let mut state = Vec::new();
+    let mut writer = if cx.tree {
+        let mut recent = Request::everything(Vec::new());
+        recent.since = history.buffer.floor().get();
+        let budget = STATE_BUDGET.min(cx.params.max_stream_message / 16);
+        let (mut events, mut gossiped) = (Delta::new(budget), Delta::new(budget));
+        history
+            .log
+            .delta(&recent, Duration::ZERO, cx.now, &mut events);
+        history.gossiped.delta(&recent, &mut gossiped);
+        let extension = SyncExtension {
+            from: (&cx.name).into(),
+            checksums,
+            floor: if events.truncated {
+                clocks.event
+            } else {
+                history.log.floor()
+            },
+            events: &events.list,
+            gossiped: &gossiped.list,
+            key_values,
+        };
+        native::StateWriter::extended(&mut state, &clocks, &extension, STATE_BUDGET)
+    } else {
+        native::StateWriter::new(&mut state, &clocks, STATE_BUDGET)
+    };
+    for event in history.buffer.iter() {
+        if !legacy_peer || !writer.push_event(&event.message()) {
+            break;
+        }
+    }
+    state
+}

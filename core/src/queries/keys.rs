@@ -1,0 +1,373 @@
+//! Key operations: queries that every member answers by itself (wire-protocol reference, section
+//! 8.7).
+
+use alloc::borrow::ToOwned;
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+use zeroize::{Zeroize as _, Zeroizing};
+
+use super::Queries;
+use crate::action::{CommandId, Outcome};
+use crate::context::Cx;
+use crate::context::query::{QueuedQuery, ReplyTo, Response};
+use crate::error::CommandError;
+use crate::event::Event;
+use crate::keyring::report::{KeyOperation, KeyReport};
+use crate::keyring::{Key, Keyring, KeyringError};
+use crate::member::Name;
+use crate::membership::Members;
+use crate::message;
+use crate::query::{Answer, QueryKey, QueryParams};
+use crate::time::Instant;
+use crate::transport::envelope::Envelope;
+use crate::wire::memberlist::{
+    KeyRequest, read_key_request, read_key_response, write_key_request, write_key_response,
+};
+
+/// The longest message of a member that is kept, in bytes.
+const MAX_MESSAGE: usize = 256;
+
+/// What is said of a member that missed a rotation.
+const LACKS_KEY: &str = "does not have the key in use: install it again";
+
+/// The most different keys that are counted.
+const MAX_KEYS: usize = 256;
+
+/// A key takes about this many bytes in an answer.
+const BYTES_PER_KEY: usize = 25;
+
+/// More bytes than a request has, and than an answer with all keys of a ring: buffers that hold keys
+/// must not be moved, as that would leave a copy behind.
+const MAX_REQUEST: usize = 16 + Key::MAX_LEN;
+const MAX_ANSWER: usize = MAX_MESSAGE + (Keyring::MAX_KEYS + 1) * 48;
+
+/// The most answers that wait until keys are saved. What comes while a disk hangs for so long is not
+/// answered.
+const MAX_WAITING: usize = 1024;
+
+/// Through how many others each answer travels besides: an operator who reads that somebody was
+/// silent has work to do, which a lost packet should not cause.
+const RELAYS: u8 = 3;
+
+/// A key operation of this node under way.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct KeyTask {
+    id: CommandId,
+    /// Those that have not answered yet.
+    silent: BTreeSet<Name>,
+    report: KeyReport,
+}
+
+/// The key operations of this node, and what others wait for that asked for one.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct KeyTasks {
+    asked: BTreeMap<QueryKey, KeyTask>,
+    /// None if nobody says how the saving went, so that no answer waits for it.
+    saving: Option<Box<Saving>>,
+}
+
+/// Answers that wait until the keys are saved.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct Saving {
+    /// How often there was something to save.
+    changes: u64,
+    /// In the order of the changes.
+    waiting: Vec<Unsaved>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Unsaved {
+    /// The number of the change that has to be saved.
+    change: u64,
+    query: QueryKey,
+    reply_to: ReplyTo,
+    /// Until when the asker listens.
+    deadline: Instant,
+}
+
+impl KeyTasks {
+    pub(super) const fn new() -> Self {
+        Self {
+            asked: BTreeMap::new(),
+            saving: None,
+        }
+    }
+
+    /// Who has not answered an operation so far.
+    pub(super) fn silent(&self, query: QueryKey) -> impl Iterator<Item = &Name> {
+        let task = self.asked.get(&query);
+        task.into_iter().flat_map(|task| &task.silent)
+    }
+
+    pub(crate) fn has_asked(&self, query: QueryKey) -> bool {
+        self.asked.contains_key(&query)
+    }
+}
+
+impl Queries {
+    /// Starts a key operation. Returns its id and the query to broadcast.
+    pub(crate) fn key_operation(
+        &mut self,
+        operation: &KeyOperation,
+        members: &Members,
+        envelope: &mut Envelope,
+        cx: &mut Cx,
+    ) -> Result<(CommandId, Option<QueuedQuery>), CommandError> {
+        let records = members.table().iter().map(|(_, record)| record);
+        let live = records.filter(|record| record.state().is_live());
+        let silent: BTreeSet<Name> = live.map(|record| record.profile.name.clone()).collect();
+        let expected = silent.len();
+        let mut payload = Zeroizing::new(Vec::with_capacity(MAX_REQUEST));
+        let key = operation.key();
+        write_key_request(&mut payload, &KeyRequest { key });
+        let name = operation.query_name();
+        let id = cx.take_command();
+        let mut report = KeyReport::default();
+        report.expected = expected;
+        let task = KeyTask { id, silent, report };
+        // The answer of this node itself comes before the query returns.
+        let params = QueryParams {
+            relay_factor: RELAYS,
+            ..QueryParams::default()
+        };
+        let begun = |serf: &mut Self, key| {
+            serf.key_tasks.asked.insert(key, task);
+        };
+        let (_, to_gossip) =
+            self.begin_query((name, &payload), &params, begun, members, envelope, cx)?;
+        Ok((id, to_gossip))
+    }
+
+    /// Takes an answer to a key operation of this node. Gives it back if it is none.
+    pub(super) fn take_key_answer(
+        &mut self,
+        query: QueryKey,
+        answer: Answer,
+        envelope: &Envelope,
+        cx: &mut Cx,
+    ) -> Option<Answer> {
+        let Some(task) = self.key_tasks.asked.get_mut(&query) else {
+            return Some(answer);
+        };
+        if let Answer::Response { from, mut payload } = answer {
+            task.silent.remove(&from);
+            let primary = envelope.keys().map(|ring| ring.primary().to_base64());
+            let primary = primary.as_ref().map(|key| key.as_str());
+            task.report.take(from, &payload, primary);
+            // It may list keys. Nobody else has it.
+            if let Some(payload) = Arc::get_mut(&mut payload) {
+                payload.zeroize();
+            }
+            if task.report.responses >= task.report.expected {
+                self.collectors.close(query);
+                self.watch_queries(cx);
+                self.end_key_task(query, cx);
+            }
+        }
+        None
+    }
+
+    /// The time for a key operation is over. False if it is no key operation.
+    pub(super) fn end_key_task(&mut self, query: QueryKey, cx: &mut Cx) -> bool {
+        let Some(KeyTask {
+            id,
+            silent,
+            mut report,
+        }) = self.key_tasks.asked.remove(&query)
+        else {
+            return false;
+        };
+        report.silent = silent.into_iter().collect();
+        cx.done(id, Outcome::Keys(report));
+        true
+    }
+
+    /// Whether others may have this node do something with its keys, by the message in hand. Not if it
+    /// came in clear, whatever the settings accept: anybody can have sent it. Nor before this node
+    /// is in touch with a cluster: it cannot tell then whether an operation is an old one, repeated
+    /// by somebody who once recorded it.
+    pub(super) fn may_operate_on_keys(&self, envelope: &Envelope, has_joined: bool) -> bool {
+        envelope.keys().is_none() || (!envelope.is_exposed() && has_joined)
+    }
+
+    /// Does what a key query asks for, and says how it went; `None` if that is to be seen.
+    pub(super) fn answer_key_query(
+        &mut self,
+        name: &str,
+        query: &message::Query<'_>,
+        envelope: &mut Envelope,
+        cx: &mut Cx,
+    ) -> Option<Zeroizing<Vec<u8>>> {
+        if name == "list-keys" {
+            let mut answer = Zeroizing::new(Vec::with_capacity(MAX_ANSWER));
+            self.list_keys(&mut answer, envelope, cx);
+            return Some(answer);
+        }
+        let done = self.change_keys(name, query.payload, envelope, cx);
+        if done.is_ok()
+            && let Some(saving) = &mut self.key_tasks.saving
+        {
+            if saving.waiting.len() < MAX_WAITING {
+                saving.waiting.push(Unsaved {
+                    change: saving.changes,
+                    query: query.key(),
+                    reply_to: ReplyTo::from(query),
+                    deadline: cx.now + query.timeout,
+                });
+            }
+            return None;
+        }
+        Some(key_answer(done.err().as_deref()))
+    }
+
+    fn change_keys(
+        &mut self,
+        name: &str,
+        payload: &[u8],
+        envelope: &mut Envelope,
+        cx: &mut Cx,
+    ) -> Result<(), String> {
+        let Ok(KeyRequest { key }) = read_key_request(payload) else {
+            return Err("the key request cannot be read".to_owned());
+        };
+        let Some(ring) = envelope.keys() else {
+            return Err("No keyring to modify (encryption not enabled)".to_owned());
+        };
+        let mut ring = ring.clone();
+        let changed = match name {
+            "install-key" => ring.install(key),
+            "use-key" => ring.use_key(key),
+            _ => ring.remove(key),
+        };
+        if changed.map_err(|error: KeyringError| error.to_string())? {
+            envelope.set_keys(ring);
+        }
+        // Also if it was so before: that may not have been saved.
+        self.keys_to_save(cx);
+        Ok(())
+    }
+
+    pub(crate) fn keys_to_save(&mut self, cx: &mut Cx) {
+        if let Some(saving) = &mut self.key_tasks.saving {
+            saving.changes += 1;
+        }
+        cx.event(Event::KeyringChanged);
+    }
+
+    /// As many keys as fit in an answer.
+    fn list_keys(&self, answer: &mut Vec<u8>, envelope: &Envelope, cx: &Cx) {
+        let Some(ring) = envelope.keys() else {
+            let none = None::<core::iter::Empty<&str>>;
+            let reason = "Keyring is empty (encryption not enabled)";
+            return write_key_response(answer, false, reason, none, "");
+        };
+        let limit = cx.params.query_response_size_limit;
+        let keys: Vec<_> = ring.keys().iter().map(|key| key.to_base64()).collect();
+        let all = keys.len();
+        for shown in (0..=all.min(limit / BYTES_PER_KEY)).rev() {
+            let message = match shown == all {
+                true => String::new(),
+                false => {
+                    format!("truncated key list response, showing first {shown} of {all} keys")
+                }
+            };
+            answer.clear();
+            let list = keys[..shown].iter().map(|key| key.as_str());
+            write_key_response(answer, true, &message, Some(list), &keys[0]);
+            if self.response_fits(answer, envelope, cx) {
+                return;
+            }
+        }
+    }
+
+    /// Delays the answers to key operations until the keyring is saved.
+    pub(crate) fn await_saving(&mut self) {
+        self.key_tasks.saving = Some(Box::default());
+    }
+
+    pub(crate) fn keyring_changes(&self) -> u64 {
+        let saving = self.key_tasks.saving.as_ref();
+        saving.map_or(0, |saving| saving.changes)
+    }
+
+    /// Answers the key operations that waited for the first `changes` changes to be saved.
+    pub(crate) fn keyring_saved(
+        &mut self,
+        changes: u64,
+        failure: Option<&str>,
+        now: Instant,
+        members: &Members,
+        envelope: &Envelope,
+        cx: &mut Cx,
+    ) {
+        let Some(saving) = &mut self.key_tasks.saving else {
+            return;
+        };
+        let saved = saving.waiting.partition_point(|it| it.change <= changes);
+        let saved: Vec<Unsaved> = saving.waiting.drain(..saved).collect();
+        for it in saved.iter().filter(|it| now <= it.deadline) {
+            let answer = key_answer(failure);
+            self.send_response(
+                Response::about_keys(it.query, &answer),
+                &it.reply_to,
+                members,
+                envelope,
+                cx,
+            );
+        }
+    }
+}
+
+/// The answer of a member that did what it was asked for, or that it did not, and why.
+fn key_answer(failure: Option<&str>) -> Zeroizing<Vec<u8>> {
+    let mut answer = Zeroizing::new(Vec::with_capacity(MAX_ANSWER));
+    let reason: String = failure.unwrap_or("").chars().take(MAX_MESSAGE).collect();
+    let none = None::<core::iter::Empty<&str>>;
+    write_key_response(&mut answer, failure.is_none(), &reason, none, "");
+    answer
+}
+
+impl KeyReport {
+    /// `primary` is the key that this node encrypts with.
+    fn take(&mut self, from: Name, payload: &[u8], primary: Option<&str>) {
+        self.responses += 1;
+        let Ok(response) = read_key_response(payload) else {
+            self.failed
+                .insert(from, "the answer cannot be read".to_owned());
+            return;
+        };
+        let message: String = response.message.chars().take(MAX_MESSAGE).collect();
+        if !response.done {
+            self.failed.insert(from, message);
+            return;
+        }
+        let (mut listed, lists) = (response.keys, response.keys.count() > 0);
+        let lacks = |primary| !listed.any(|key| key == primary);
+        if lists && message.is_empty() && primary.is_some_and(lacks) {
+            self.messages.insert(from, LACKS_KEY.to_owned());
+        } else if !message.is_empty() {
+            self.messages.insert(from, message);
+        }
+        for key in response.keys {
+            count(&mut self.keys, key);
+        }
+        if !response.primary.is_empty() {
+            count(&mut self.primary_keys, response.primary);
+        }
+    }
+}
+
+fn count(counts: &mut BTreeMap<String, usize>, key: &str) {
+    // No copy of a key is made that is not kept.
+    if let Some(count) = counts.get_mut(key) {
+        *count += 1;
+    } else if counts.len() < MAX_KEYS {
+        counts.insert(key.to_owned(), 1);
+    }
+}

@@ -1,0 +1,375 @@
+//! Questions to all members or to some, and their answers (wire-protocol reference, section 8.5).
+
+mod buffer;
+mod collector;
+mod conflict;
+mod filter;
+mod keys;
+pub mod pattern;
+mod reminder;
+pub(crate) mod respond;
+pub(crate) mod responder;
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use self::buffer::QueryBuffer;
+use self::collector::{Bounds, Collected, Collectors};
+use self::conflict::Vote;
+use self::keys::KeyTasks;
+use self::reminder::Reminders;
+use self::responder::Responder;
+use crate::clock::LamportClock;
+use crate::clock::window::Refused;
+use crate::config::Params;
+use crate::context::Cx;
+use crate::context::outbox::Output;
+use crate::context::query::{QueuedQuery, ReplyTo, Response};
+use crate::context::timers::Timer;
+use crate::error::CommandError;
+use crate::event::Event;
+use crate::keyring::report::KeyOperation;
+use crate::limits::{PACKET_OVERHEAD, check_query, query_fits};
+use crate::member::Versions;
+use crate::membership::Members;
+use crate::message::{self, Filters, QueryResponse};
+use crate::query::{
+    Answer, INTERNAL_PREFIX, QueryFlags, QueryKey, QueryParams, TIMEOUT_MULT, default_timeout,
+};
+use crate::rng::{Purpose, Rng};
+use crate::time::Instant;
+use crate::transport::envelope::Envelope;
+use crate::wire::Wire;
+
+/// The queries that a node has sent and received.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Queries {
+    pub(crate) clock: LamportClock,
+    pub(crate) buffer: QueryBuffer,
+    /// This node's open queries and their responses.
+    collectors: Collectors,
+    /// Queries that the application may still answer.
+    pub(crate) responder: Responder,
+    key_tasks: KeyTasks,
+    reminders: Reminders,
+    vote: Option<Vote>,
+    pub(crate) rng: Rng,
+}
+
+impl Queries {
+    pub(crate) fn new(params: &Params, seed: [u8; 32]) -> Self {
+        Self {
+            clock: LamportClock::new(),
+            buffer: QueryBuffer::new(params.query_buffer),
+            collectors: Collectors::default(),
+            responder: Responder::default(),
+            key_tasks: KeyTasks::new(),
+            reminders: Reminders::default(),
+            vote: None,
+            rng: Rng::new(seed, Purpose::Query),
+        }
+    }
+
+    /// Arms the timer for the earliest deadline of an open query.
+    fn watch_queries(&self, cx: &mut Cx) {
+        cx.timers
+            .set_first(Timer::Query, self.collectors.deadline());
+    }
+
+    /// Starts a query of the application. Returns its key and the message to broadcast.
+    pub(crate) fn query(
+        &mut self,
+        name: &str,
+        payload: &[u8],
+        params: &QueryParams,
+        members: &Members,
+        envelope: &mut Envelope,
+        cx: &mut Cx,
+    ) -> Result<(QueryKey, Option<QueuedQuery>), CommandError> {
+        let begun = |serf: &mut Self, key| {
+            // Who asks whether everybody is there wants to hear of those, too, whom he does not expect.
+            if name.starts_with(INTERNAL_PREFIX) {
+                return;
+            }
+            let asked = filter::Asked::new(params);
+            let members = members.table().iter().map(|(_, record)| record);
+            let live = members.filter(|record| record.state().is_live());
+            let asked = live.filter(|record| asked.includes(&record.profile));
+            let asked = asked.map(|record| record.profile.name.clone()).collect();
+            serf.collectors.expect(key, asked);
+        };
+        self.begin_query((name, payload), params, begun, members, envelope, cx)
+    }
+
+    /// `begun` is called before the query is considered by this node itself.
+    pub(crate) fn begin_query(
+        &mut self,
+        (name, payload): (&str, &[u8]),
+        params: &QueryParams,
+        begun: impl FnOnce(&mut Self, QueryKey),
+        members: &Members,
+        envelope: &mut Envelope,
+        cx: &mut Cx,
+    ) -> Result<(QueryKey, Option<QueuedQuery>), CommandError> {
+        cx.check_running()?;
+        let spoken = members.own(cx).profile.versions.delegate_cur;
+        if spoken < Versions::QUERIES_SINCE {
+            return Err(CommandError::NoQueries { spoken });
+        }
+        let mut filters = Vec::new();
+        check_filters(params)?;
+        params.append_filters(&mut filters);
+        let live = members.table().live();
+        let own_name = cx.name.clone();
+        let interval = cx.params.gossip_interval;
+        let query = message::Query {
+            ltime: self.clock.time(),
+            id: self.rng.next_u32() >> 1,
+            source: cx.addr,
+            source_name: (&own_name).into(),
+            filters: Filters::Native(&filters),
+            flags: match cx.params.wires.include(Wire::Native) {
+                true => params.flags() | QueryFlags::NO_ANSWER | QueryFlags::NATIVE,
+                false => params.flags() | QueryFlags::NO_ANSWER,
+            },
+            relay_factor: params.relay_factor,
+            timeout: params
+                .timeout
+                .unwrap_or_else(|| default_timeout(interval, TIMEOUT_MULT, live)),
+            name,
+            payload,
+        };
+        let fits = envelope
+            .room(cx.params.packet_budget)
+            .saturating_sub(PACKET_OVERHEAD);
+        check_query(&query, cx.params.query_size_limit.min(fits))
+            .map_err(CommandError::TooLarge)?;
+        let key = query.key();
+        let deadline = cx.now + query.timeout;
+        let bounds = Bounds {
+            members: live,
+            response_size: cx.params.query_response_size_limit,
+        };
+        self.collectors
+            .open(key, deadline, params.request_ack, bounds)?;
+        self.watch_queries(cx);
+        // Its own time cannot be implausible.
+        let _ = self.clock.witness(query.ltime);
+        begun(self, key);
+        if params.request_ack || KeyOperation::is_asked_by(name) {
+            let query = QueuedQuery::new(&query);
+            self.reminders.plan(query, cx);
+        }
+        Ok((key, self.take_query(&query, members, envelope, cx)))
+    }
+
+    /// Ends a query of this node early.
+    pub(crate) fn end_query(&mut self, query: QueryKey, cx: &mut Cx) {
+        if let Some(summary) = self.collectors.close(query) {
+            self.watch_queries(cx);
+            cx.push(Output::QueryEnded { query, summary });
+        }
+    }
+
+    /// A query came by gossip.
+    /// Returns the message to broadcast.
+    #[must_use]
+    pub(crate) fn on_query(
+        &mut self,
+        query: &message::Query<'_>,
+        has_joined: bool,
+        members: &Members,
+        envelope: &mut Envelope,
+        cx: &mut Cx,
+    ) -> Option<QueuedQuery> {
+        if KeyOperation::is_asked_by(query.name)
+            && !(self.may_operate_on_keys(envelope, has_joined) && members.is_live_at(query.source))
+        {
+            cx.counters.dropped_key_operations += 1;
+            return None;
+        }
+        if self.clock.witness(query.ltime) {
+            self.take_query(query, members, envelope, cx)
+        } else {
+            cx.counters.dropped_implausible += 1;
+            None
+        }
+    }
+
+    /// Handles a query unless it is a duplicate. Returns the message to broadcast.
+    fn take_query(
+        &mut self,
+        query: &message::Query<'_>,
+        members: &Members,
+        envelope: &mut Envelope,
+        cx: &mut Cx,
+    ) -> Option<QueuedQuery> {
+        // The window follows the queries themselves: a probe can move the clock ahead of a backlog.
+        if let Err(refused) = self.buffer.insert(query.key(), query.ltime.after(1)) {
+            let counter = match refused {
+                Refused::Duplicate => &mut cx.counters.duplicate_queries,
+                Refused::TooOld => &mut cx.counters.dropped_old_queries,
+                Refused::Full => &mut cx.counters.dropped_flooding_queries,
+            };
+            *counter += 1;
+            return None;
+        }
+        let to_gossip = queued_query(query, envelope.room(cx.params.packet_budget), cx);
+        let tags = members.own(cx).to_member(cx.params.wires).tags();
+        if !filter::passes(query.filters, &cx.name, &tags) {
+            return to_gossip;
+        }
+        cx.counters.queries += 1;
+        let reply_to = ReplyTo::from(query);
+        if query.flags.contains(QueryFlags::ACK) {
+            self.send_response(Response::ack(query.key()), &reply_to, members, envelope, cx);
+        }
+        if query.name.starts_with(INTERNAL_PREFIX) {
+            if let Some(payload) = self.answer_internal(query, members, envelope, cx) {
+                let response = match KeyOperation::is_asked_by(query.name) {
+                    true => Response::about_keys(query.key(), &payload),
+                    false => Response::new(query.key(), &payload),
+                };
+                self.send_response(response, &reply_to, members, envelope, cx);
+            }
+        } else {
+            let query = self.responder.open(query, cx.now);
+            cx.event(Event::Query(query));
+        }
+        to_gossip
+    }
+
+    /// An answer came, for this node or for nobody.
+    pub(crate) fn on_response(
+        &mut self,
+        response: &QueryResponse<'_>,
+        envelope: &Envelope,
+        cx: &mut Cx,
+    ) {
+        let query = response.key();
+        if envelope.is_exposed() && self.key_tasks.has_asked(query) {
+            cx.counters.dropped_key_operations += 1;
+            return;
+        }
+        if self.collectors.lacks_ack(response) {
+            // Whoever answers has heard the query, also if the packet that says so is late or lost.
+            let (flags, payload) = (QueryFlags::ACK, &[][..]);
+            self.on_response(
+                &QueryResponse {
+                    flags,
+                    payload,
+                    ..*response
+                },
+                envelope,
+                cx,
+            );
+        }
+        match self.collectors.receive(response, cx.now) {
+            Collected::New(answer) => {
+                match answer {
+                    Answer::Ack { .. } => cx.counters.query_acks += 1,
+                    _ => cx.counters.query_responses += 1,
+                }
+                let answer = self.take_key_answer(query, answer, envelope, cx);
+                if let Some(answer) = answer.and_then(|it| self.take_vote(query, it, cx)) {
+                    let answer = Box::new(answer);
+                    cx.push(Output::Answer { query, answer });
+                    if let Some(summary) = self.collectors.take_complete(query) {
+                        self.watch_queries(cx);
+                        cx.push(Output::QueryEnded { query, summary });
+                    }
+                }
+            }
+            Collected::Duplicate => cx.counters.duplicate_responses += 1,
+            Collected::Dropped => cx.counters.dropped_responses += 1,
+            Collected::Unknown => cx.counters.dropped_late_responses += 1,
+        }
+    }
+
+    /// Ends the queries that are due. Returns true if this node lost its name and must stop.
+    pub(crate) fn end_queries_due(&mut self, now: Instant, members: &Members, cx: &mut Cx) -> bool {
+        while let Some((query, summary, silent)) = self.collectors.expire(now) {
+            if !silent.is_empty() {
+                let answer = Box::new(Answer::Silent { members: silent });
+                cx.push(Output::Answer { query, answer });
+            }
+            if self.end_key_task(query, cx) {
+                continue;
+            }
+            match self.end_vote(query, members, cx) {
+                Some(true) => return true,
+                Some(false) => {}
+                None => cx.push(Output::QueryEnded { query, summary }),
+            }
+        }
+        self.watch_queries(cx);
+        false
+    }
+
+    /// Ends the queries that are under way.
+    pub(crate) fn end_queries(&mut self, members: &Members, cx: &mut Cx) {
+        self.end_queries_due(Instant::FAR_FUTURE, members, cx);
+    }
+
+    /// Answers a query that applications do not see. `None` if there is no more to say than the
+    /// ack.
+    fn answer_internal(
+        &mut self,
+        query: &message::Query<'_>,
+        members: &Members,
+        envelope: &mut Envelope,
+        cx: &mut Cx,
+    ) -> Option<Zeroizing<Vec<u8>>> {
+        match query.name.strip_prefix(INTERNAL_PREFIX)? {
+            "ping" => None,
+            "conflict" => self
+                .answer_conflict_query(query, members, envelope, cx)
+                .map(Zeroizing::new),
+            name if KeyOperation::is_asked_by(query.name) => {
+                self.answer_key_query(name, query, envelope, cx)
+            }
+            _ => {
+                cx.counters.skipped_unknown += 1;
+                None
+            }
+        }
+    }
+}
+
+fn check_filters(params: &QueryParams) -> Result<(), CommandError> {
+    let count = params.filter_tags.len() + usize::from(!params.filter_nodes.is_empty());
+    if count > filter::MAX_FILTERS {
+        return Err(CommandError::TooManyFilters {
+            count,
+            limit: filter::MAX_FILTERS,
+        });
+    }
+    for (key, expression) in &params.filter_tags {
+        if pattern::compile(expression, count).is_none() {
+            return Err(CommandError::BadFilter {
+                key: key.clone(),
+                pattern: expression.clone(),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// Returns the message that broadcasts a query, unless its flags or its size rule that out.
+fn queued_query(
+    query: &message::Query<'_>,
+    packet_capacity: usize,
+    cx: &mut Cx,
+) -> Option<QueuedQuery> {
+    if query.flags.contains(QueryFlags::NO_BROADCAST) {
+        return None;
+    }
+    if !query_fits(query, packet_capacity) {
+        cx.counters.skipped_too_large += 1;
+        return None;
+    }
+    Some(QueuedQuery::new(query))
+}

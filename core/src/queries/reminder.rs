@@ -1,0 +1,91 @@
+//! Asking those again, by themselves, whom gossip has missed with a query.
+//!
+//! Members acknowledge a query at once, if the asker wants that, and answer key operations at once. So who
+//! has said nothing after a moment has not heard it, most likely.
+
+use alloc::collections::VecDeque;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::Queries;
+use super::collector::MAX_OPEN;
+use crate::context::Cx;
+use crate::context::outbox::Output;
+use crate::context::query::QueuedQuery;
+use crate::context::timers::Timer;
+use crate::member::Name;
+use crate::membership::Members;
+use crate::time::Instant;
+
+/// Gossip intervals after which everybody should have heard a query.
+const REMINDER_ROUNDS: u32 = 3;
+
+/// Members that are reminded of one query, at the most.
+const MAX_REMINDED: usize = 64;
+
+/// The queries of which members are to be reminded, and when.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Reminders(VecDeque<(Instant, QueuedQuery)>);
+
+impl Reminders {
+    /// Has those reminded of a query who have not heard it in a moment.
+    pub(super) fn plan(&mut self, query: QueuedQuery, cx: &mut Cx) {
+        if self.0.len() < MAX_OPEN {
+            let at = cx.now + cx.params.gossip_interval * REMINDER_ROUNDS;
+            self.0.push_back((at, query));
+            self.watch(cx);
+        }
+    }
+
+    fn take_due(&mut self, cx: &mut Cx) -> Option<QueuedQuery> {
+        let due = self.0.front().is_some_and(|(at, _)| *at <= cx.now);
+        let query = due.then(|| self.0.pop_front()).flatten();
+        self.watch(cx);
+        query.map(|(_, query)| query)
+    }
+
+    fn watch(&self, cx: &mut Cx) {
+        let first = self.0.front().map(|(at, _)| *at);
+        cx.timers.set_first(Timer::Reminder, first);
+    }
+}
+
+impl Queries {
+    /// Who has not heard a query of this node, as far as it knows.
+    fn unacknowledged(&self, query: &QueuedQuery) -> Vec<Name> {
+        let key = query.key();
+        match query.is_about_keys() {
+            true => self
+                .key_tasks
+                .silent(key)
+                .take(MAX_REMINDED)
+                .cloned()
+                .collect(),
+            false => self
+                .collectors
+                .unacknowledged(key)
+                .take(MAX_REMINDED)
+                .cloned()
+                .collect(),
+        }
+    }
+
+    /// Asks those by themselves who have not heard a query.
+    pub(crate) fn remind(&mut self, members: &Members, cx: &mut Cx) {
+        while let Some(query) = self.reminders.take_due(cx) {
+            let query = Arc::new(query);
+            for name in self.unacknowledged(&query) {
+                let slot = members.table().find((&name).into());
+                let record = slot.and_then(|slot| members.get(slot));
+                if let Some(record) = record.filter(|record| record.state().is_live()) {
+                    let to = cx.dest(&record.profile);
+                    let query = Arc::clone(&query);
+                    cx.counters.reminders += 1;
+                    cx.push(Output::Question { to, query });
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,393 @@
+//! What is around packets and streams: the label of the cluster, and its encryption
+//! (wire-protocol reference, sections 2.3 and 2.4).
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::StreamFailure;
+use crate::context::Cx;
+use crate::event::Event;
+use crate::keyring::Keyring;
+use crate::rng::Rng;
+use crate::secret;
+use crate::time::Instant;
+use crate::wire::Wire;
+use crate::wire::label::{Label, LabelError};
+use crate::wire::memberlist::{self, Framing, Unpacker};
+use crate::wire::native::{self, Frame};
+use crate::wire::seal::{self, FRAME_FIRST_BYTE, NONCE_LEN, PACKET_OVERHEAD, SealError, Sealer};
+
+/// While peers cannot be understood, the application hears so once in this time.
+const REPORT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The most peers of whom it is remembered that they use another key. The others are spoken to in the
+/// primary one.
+const MAX_BEHIND: usize = 1024;
+
+/// What every packet and stream is put into. In memory, what all need comes first.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[repr(C)]
+pub(crate) struct Envelope {
+    label: Label,
+    /// Never saved.
+    #[serde(skip)]
+    ring: Option<Box<Ring>>,
+    /// When something could be opened last.
+    opened: Option<Instant>,
+    /// When the application was told last that something could not.
+    reported_at: Option<Instant>,
+    /// Nothing that came since `reported_at` could be opened.
+    deaf: bool,
+    /// There are keys, but the message in hand came in clear.
+    #[serde(skip)]
+    exposed: bool,
+    /// There are keys, but the packet that is being written goes out in clear.
+    #[serde(skip)]
+    pub(crate) exposes: bool,
+    /// The packet that is being opened; kept for its memory.
+    #[serde(skip)]
+    scratch: Vec<u8>,
+    /// Who still encrypts with another key than the primary: its place in the ring, and its last use.
+    behind: BTreeMap<SocketAddr, (u8, Instant)>,
+    /// The place in the ring of the key that opened the last frame of a stream.
+    #[serde(skip)]
+    pub(crate) key_in_hand: u8,
+    nonces: Rng,
+}
+
+#[derive(Debug, Clone)]
+struct Ring {
+    keys: Keyring,
+    sealer: Sealer,
+}
+
+impl Envelope {
+    pub(crate) const fn new(label: Label, nonces: Rng) -> Self {
+        Self {
+            label,
+            ring: None,
+            nonces,
+            scratch: Vec::new(),
+            opened: None,
+            reported_at: None,
+            deaf: false,
+            exposed: false,
+            exposes: false,
+            behind: BTreeMap::new(),
+            key_in_hand: 0,
+        }
+    }
+
+    pub(crate) fn set_keys(&mut self, keys: Keyring) {
+        let sealer = Sealer::new(&keys);
+        self.ring = Some(Box::new(Ring { keys, sealer }));
+        self.behind.clear();
+    }
+
+    pub(crate) fn label(&self) -> &Label {
+        &self.label
+    }
+
+    pub(crate) fn keys(&self) -> Option<&Keyring> {
+        self.ring.as_ref().map(|ring| &ring.keys)
+    }
+
+    /// False if packets and streams are as they are.
+    pub(crate) fn is_used(&self) -> bool {
+        self.ring.is_some() || self.label.header_len() > 0
+    }
+
+    /// True if anybody can have sent the message in hand, although there are keys.
+    pub(crate) const fn is_exposed(&self) -> bool {
+        self.exposed
+    }
+
+    /// A message follows that came in clear or did not; says so until the next one.
+    pub(crate) fn expose(&mut self, in_clear: bool) {
+        self.exposed = in_clear && self.ring.is_some();
+    }
+
+    /// What the nonce of the next message is made of, besides the message.
+    fn draw(&mut self) -> [u8; NONCE_LEN] {
+        let mut drawn = [0; NONCE_LEN];
+        drawn[..8].copy_from_slice(&self.nonces.next_u64().to_le_bytes());
+        drawn[8..].copy_from_slice(&self.nonces.next_u32().to_le_bytes());
+        drawn
+    }
+
+    /// Begins a packet of at most `budget` bytes; [`seal_packet`](Self::seal_packet) ends it.
+    #[inline]
+    pub(crate) fn open_packet(&self, buf: &mut Vec<u8>, budget: usize) {
+        if self.ring.is_some() {
+            // A buffer that moves leaves in clear what it had. What turns out not to fit is there for
+            // a while, too.
+            buf.reserve(2 * budget);
+        }
+        self.label.append_header(buf);
+    }
+
+    /// Notes which key opened what came from a peer. Some may have missed that another one is in use,
+    /// as they were restarted meanwhile: they are spoken to in one that they have, so that they stay
+    /// members, and the next operation on keys reaches them.
+    #[inline]
+    fn opened_by(&mut self, from: SocketAddr, key: usize, now: Instant) {
+        if key == 0 && self.behind.is_empty() {
+            return;
+        }
+        let key = u8::try_from(key).unwrap_or(0);
+        match key {
+            0 => drop(self.behind.remove(&from)),
+            _ if self.behind.len() < MAX_BEHIND => drop(self.behind.insert(from, (key, now))),
+            _ => {}
+        }
+    }
+
+    /// Returns to the primary key for a peer that has sent nothing since it was pinged. It may have
+    /// removed the other key.
+    pub(crate) fn on_probe_timeout(&mut self, peer: SocketAddr, cx: &Cx) {
+        let stale = |(_, used): &(u8, Instant)| cx.now.since(*used) > cx.params.probe_timeout;
+        if self.behind.get(&peer).is_some_and(stale) {
+            self.behind.remove(&peer);
+        }
+    }
+
+    /// The place in the ring of the key for a peer.
+    pub(crate) fn key_for(&self, to: SocketAddr) -> u8 {
+        match self.behind.is_empty() {
+            true => 0,
+            false => self.behind.get(&to).map_or(0, |(key, _)| *key),
+        }
+    }
+
+    /// Seals the packet for a peer that begins at `start`, unless there are no keys.
+    pub(crate) fn seal_packet(&mut self, buf: &mut Vec<u8>, start: usize, to: SocketAddr) {
+        if self.ring.is_some() {
+            let (drawn, key) = (self.draw(), self.key_for(to));
+            if let Some(Ring { sealer, .. }) = self.ring.as_deref() {
+                let nonce = sealer.nonce(drawn, &self.label, false, &buf[start..]);
+                sealer.seal_packet_with(key.into(), buf, start, nonce, &self.label);
+            }
+        }
+    }
+
+    /// Seals the frame that begins at `start` with the key at this place in the ring, unless there are
+    /// no keys.
+    pub(crate) fn seal_frame(&mut self, buf: &mut Vec<u8>, start: usize, key: u8) {
+        if self.ring.is_some() {
+            let drawn = self.draw();
+            if let Some(Ring { sealer, .. }) = self.ring.as_deref() {
+                let nonce = sealer.nonce(drawn, &self.label, true, &buf[start..]);
+                sealer.seal_frame_with(key.into(), buf, start, nonce, &self.label);
+            }
+        }
+    }
+
+    /// True if whatever came in lately could not be decrypted.
+    pub(crate) const fn is_deaf(&self) -> bool {
+        self.deaf
+    }
+
+    /// How many bytes the messages of a packet of this size may take.
+    pub(crate) fn room(&self, budget: usize) -> usize {
+        // Also where packets go out in clear: those with keys in them do not.
+        let seal = match self.ring {
+            Some(_) => PACKET_OVERHEAD,
+            None => 0,
+        };
+        budget.saturating_sub(seal + self.label.header_len())
+    }
+
+    /// What a datagram has behind the label of the cluster; `None` if it has another one.
+    #[inline(always)]
+    pub(crate) fn unlabel<'b>(&self, bytes: &'b [u8]) -> Option<&'b [u8]> {
+        let labelled = self.label.check(bytes).ok()?;
+        Some(&bytes[labelled..])
+    }
+
+    /// The memory in which packets are opened; to be [given back](Self::put_back).
+    pub(crate) fn take_scratch(&mut self) -> Vec<u8> {
+        core::mem::take(&mut self.scratch)
+    }
+
+    /// Gives the memory back, without what was in it.
+    pub(crate) fn put_back(&mut self, mut scratch: Vec<u8>) {
+        secret::truncate(&mut scratch, 0);
+        self.scratch = scratch;
+    }
+
+    /// Opens a packet in `copy`; `None` if no key does, and it may not come in clear. Says so until
+    /// [`expose`](Self::expose) is called if it did.
+    #[inline(never)]
+    pub(crate) fn unseal<'b>(
+        &mut self,
+        from: SocketAddr,
+        bytes: &'b [u8],
+        copy: &'b mut Vec<u8>,
+        cx: &mut Cx,
+    ) -> Option<&'b [u8]> {
+        copy.clear();
+        copy.extend_from_slice(bytes);
+        let ring = self.ring.as_ref();
+        let opened = ring.map(|ring| ring.sealer.open_packet_by(copy, &self.label));
+        let packet = match opened {
+            Some(Ok((key, packet))) => {
+                self.opened_by(from, key, cx.now);
+                packet
+            }
+            _ if cx.params.verify_incoming || !is_plaintext(from, bytes, cx) => {
+                self.not_decrypted(from, cx);
+                return None;
+            }
+            _ => {
+                self.expose(true);
+                bytes
+            }
+        };
+        self.on_decrypted(cx);
+        Some(packet)
+    }
+
+    /// Something came that this node can read, and may.
+    fn on_decrypted(&mut self, cx: &mut Cx) {
+        self.opened = Some(cx.now);
+        if self.deaf {
+            self.deaf = false;
+            cx.event(Event::Decrypting);
+        }
+    }
+
+    /// Something came that no key opens: for whatever reason, somebody is not understood. This is
+    /// said loudly, and again and again.
+    pub(crate) fn not_decrypted(&mut self, from: SocketAddr, cx: &mut Cx) {
+        cx.counters.dropped_undecryptable += 1;
+        let recently =
+            |at: &Option<Instant>| at.is_some_and(|at| cx.now.since(at) < REPORT_INTERVAL);
+        if recently(&self.reported_at) {
+            return;
+        }
+        // Without keys of its own it understands the others, and somebody else is in the wrong place.
+        let all = self.ring.is_some() && !recently(&self.opened);
+        self.reported_at = Some(cx.now);
+        self.deaf = all;
+        cx.event(Event::Undecryptable { from, all });
+    }
+
+    /// Puts a frame into its envelope. It begins at `start`, and is the first of its side.
+    pub(crate) fn wrap_frame(
+        &mut self,
+        buf: &mut Vec<u8>,
+        start: usize,
+        key: u8,
+        dialled: bool,
+        cx: &Cx,
+    ) {
+        if cx.params.verify_outgoing {
+            self.seal_frame(buf, start, key);
+        }
+        if dialled && self.label.header_len() > 0 {
+            let frame = buf.split_off(start);
+            self.label.append_header(buf);
+            buf.extend_from_slice(&frame);
+        }
+    }
+
+    /// Looks whether a stream's bytes hold a whole frame; its length is that with the envelope.
+    pub(crate) fn frame_in(
+        &self,
+        received: &[u8],
+        framing: &mut Framing,
+        dialled: bool,
+        cx: &Cx,
+    ) -> Result<Frame, StreamFailure> {
+        let cap = cx.params.max_stream_message;
+        let Some(label) = self.label_of(received, dialled)? else {
+            return Ok(Frame::Partial);
+        };
+        let rest = &received[label..];
+        let frame = if is_sealed(rest) {
+            seal::frame(rest, cap).map_err(|error| match error {
+                SealError::TooLarge { .. } => StreamFailure::TooLarge,
+                _ => StreamFailure::Protocol,
+            })?
+        } else {
+            let frame = match cx.wire_of(rest) {
+                Some(Wire::Memberlist) => framing
+                    .advance(rest, cap)
+                    .map_err(|error| matches!(error, memberlist::StreamError::TooLarge { .. })),
+                _ => native::frame(rest, cap)
+                    .map_err(|error| matches!(error, native::StreamError::TooLarge { .. })),
+            };
+            frame.map_err(|too_large| match (&self.ring, too_large) {
+                (Some(_), _) => StreamFailure::Undecryptable,
+                (None, true) => StreamFailure::TooLarge,
+                (None, false) => StreamFailure::Protocol,
+            })?
+        };
+        Ok(match frame {
+            Frame::Complete { len } => Frame::Complete { len: label + len },
+            Frame::Partial => Frame::Partial,
+        })
+    }
+
+    /// The length of the label that a stream begins with; `None` if more bytes are needed.
+    fn label_of(&self, received: &[u8], dialled: bool) -> Result<Option<usize>, StreamFailure> {
+        if dialled {
+            return Ok(Some(0));
+        }
+        match self.label.check(received) {
+            Ok(len) => Ok(Some(len)),
+            Err(LabelError::Partial) => Ok(None),
+            Err(_) => Err(StreamFailure::OtherCluster),
+        }
+    }
+
+    /// Takes the frame of a stream, which is complete, out of its envelope. The second value is
+    /// true if it was in clear although it should not have been: nothing but a refusal may be.
+    pub(crate) fn unwrap_frame<'b>(
+        &mut self,
+        received: &'b mut [u8],
+        dialled: bool,
+        cx: &mut Cx,
+    ) -> Result<(&'b [u8], bool), StreamFailure> {
+        let label = self.label_of(received, dialled)?;
+        let frame = &mut received[label.unwrap_or(0)..];
+        if !is_sealed(frame) {
+            self.expose(true);
+            self.key_in_hand = 0;
+            return Ok((frame, self.exposed && cx.params.verify_incoming));
+        }
+        let sealer = self.ring.as_ref().map(|ring| &ring.sealer);
+        match sealer.map(|sealer| sealer.open_frame_by(frame, &self.label)) {
+            Some(Ok((key, plain))) => {
+                self.key_in_hand = u8::try_from(key).unwrap_or(0);
+                self.on_decrypted(cx);
+                Ok((plain, false))
+            }
+            Some(Err(SealError::NoKey)) | None => Err(StreamFailure::Undecryptable),
+            Some(Err(_)) => Err(StreamFailure::Protocol),
+        }
+    }
+}
+
+/// False if a packet that no key opens is encrypted all the same. Its first byte is that of a ping
+/// in clear, but behind it there is none.
+fn is_plaintext(from: SocketAddr, bytes: &[u8], cx: &Cx) -> bool {
+    let may_be_sealed = bytes
+        .first()
+        .is_some_and(|&version| version <= seal::VERSION);
+    !may_be_sealed || {
+        let mut unpacker = Unpacker::new();
+        let packet = memberlist::read_packet(bytes, cx.origin(from), &mut unpacker);
+        packet.is_ok_and(|mut messages| matches!(messages.next(), Some(Ok(_))))
+    }
+}
+
+/// True of a frame that is encrypted, by whatever key. No other frame begins like this.
+fn is_sealed(frame: &[u8]) -> bool {
+    frame.first() == Some(&FRAME_FIRST_BYTE)
+}

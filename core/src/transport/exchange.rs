@@ -1,0 +1,354 @@
+//! The life of a stream: its request, framing, refusal and end (wire-protocol reference, section 4).
+//!
+//! An exchange is one message each way. The side that was dialled merges what it got *before* it
+//! answers, so its answer already holds what it learnt, such as its own refutation.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use super::Transport;
+use super::streams::Role;
+use crate::action::{StreamFailure, StreamId, StreamInput};
+use crate::context::outbox::Output;
+use crate::context::{Cx, Phase};
+use crate::event::Event;
+use crate::message::StreamMessage;
+use crate::wire::memberlist::{self, Unpacker};
+use crate::wire::native::{self, Frame};
+use crate::wire::{Wire, Wires};
+
+/// Why a stream did not end well.
+type Fault = StreamFailure;
+
+/// A stream that has ended. The part that opened it waits for the result.
+pub(crate) struct Closed {
+    pub(crate) role: Role,
+    pub(crate) peer: SocketAddr,
+    pub(crate) result: Result<(), Fault>,
+}
+
+/// What an input did to a stream.
+#[must_use]
+pub(crate) enum Progress<'a> {
+    /// There is nothing to dispatch.
+    Pending,
+    /// The input holds a whole message without an envelope.
+    Message(&'a [u8]),
+    /// The first `len` bytes are a whole message in its envelope.
+    Frame {
+        bytes: Vec<u8>,
+        len: usize,
+        dialled: bool,
+    },
+    /// The stream has ended.
+    Closed(Closed),
+}
+
+impl From<Option<Closed>> for Progress<'_> {
+    fn from(closed: Option<Closed>) -> Self {
+        closed.map_or(Self::Pending, Self::Closed)
+    }
+}
+
+impl Transport {
+    /// Advances a stream by one input.
+    pub(crate) fn on_stream_input<'a>(
+        &mut self,
+        id: StreamId,
+        input: StreamInput<'a>,
+        cx: &mut Cx,
+    ) -> Progress<'a> {
+        let Some(stream) = self.streams.get(id) else {
+            return Progress::Pending;
+        };
+        let dialled = stream.role != Role::Inbound;
+        match input {
+            StreamInput::Opened if dialled => {
+                let role = stream.role.clone();
+                self.streams.begin_phase(id, cx);
+                self.request(id, role, cx).into()
+            }
+            StreamInput::Opened => Progress::Pending,
+            StreamInput::Data(bytes) => {
+                if dialled && stream.received.is_empty() {
+                    self.streams.begin_phase(id, cx);
+                }
+                cx.counters.stream_bytes_received += bytes.len() as u64;
+                self.handle_stream_bytes(id, bytes, cx)
+            }
+            StreamInput::Finished => self.fail_stream(id, StreamFailure::Reset, cx).into(),
+            StreamInput::Failed(failure) => self.fail_stream(id, failure, cx).into(),
+        }
+    }
+
+    /// Says what this node has dialled for.
+    fn request(&mut self, id: StreamId, role: Role, cx: &mut Cx) -> Option<Closed> {
+        let stream = self.streams.get(id);
+        let key = stream.map_or(0, |it| self.envelope.key_for(it.peer));
+        match role {
+            Role::Inbound => {}
+            Role::State => cx.push(Output::WriteStateVersions { id, key }),
+            // Somebody listens: that was all.
+            Role::IndirectDial { .. } => return self.close_stream(id, Ok(()), cx),
+            Role::Sync { purpose, wire } => cx.push(Output::WriteSync {
+                id,
+                join: purpose.is_join(),
+                dialled: true,
+                wire,
+                key,
+                unknown_names: Box::default(),
+            }),
+            Role::Ping { seq, target, wire } => cx.push(Output::WritePing {
+                id,
+                seq,
+                target,
+                wire,
+                key,
+            }),
+            Role::Direct(message) => cx.push(Output::WriteDirect { id, message, key }),
+        }
+        None
+    }
+
+    fn handle_stream_bytes<'a>(
+        &mut self,
+        id: StreamId,
+        bytes: &'a [u8],
+        cx: &mut Cx,
+    ) -> Progress<'a> {
+        let cap = cx.params.max_stream_message;
+        let Some(stream) = self.streams.get(id) else {
+            return Progress::Pending;
+        };
+        let dialled = stream.role != Role::Inbound;
+        // A message that came in one piece and in clear is read where it lies.
+        if stream.received.is_empty()
+            && !self.envelope.is_used()
+            && let Ok(Frame::Complete { len }) = native::frame(bytes, cap)
+        {
+            cx.counters.dropped_trailing += u64::from(len < bytes.len());
+            return Progress::Message(&bytes[..len]);
+        }
+        let streams = &mut self.streams;
+        let Some((received, mut framing, fits)) = streams.take_received(id, bytes, cx) else {
+            return Progress::Pending;
+        };
+        let envelope = &self.envelope;
+        match envelope.frame_in(&received, &mut framing, dialled, cx) {
+            Ok(Frame::Complete { len }) => {
+                self.streams.release(received.len());
+                cx.counters.dropped_trailing += u64::from(len < received.len());
+                Progress::Frame {
+                    bytes: received,
+                    len,
+                    dialled,
+                }
+            }
+            Ok(Frame::Partial) => {
+                self.streams.hold(id, received, framing);
+                if !fits {
+                    return self.fail_stream(id, StreamFailure::Busy, cx).into();
+                }
+                Progress::Pending
+            }
+            Err(fault) => {
+                self.streams.release(received.len());
+                self.refuse_stream(id, fault, false, cx).into()
+            }
+        }
+    }
+
+    /// Refuses what may be of either wire, in a way that everybody understands.
+    #[must_use]
+    pub(crate) fn refuse_stream(
+        &mut self,
+        id: StreamId,
+        fault: Fault,
+        sealed: bool,
+        cx: &mut Cx,
+    ) -> Option<Closed> {
+        self.refuse_stream_in(cx.params.wires.best(false), id, fault, sealed, cx)
+    }
+
+    /// Ends a stream that brought what it should not. A peer that dialled is told why, if there is
+    /// something that its operator can do about it.
+    #[must_use]
+    pub(crate) fn refuse_stream_in(
+        &mut self,
+        wire: Wire,
+        id: StreamId,
+        fault: Fault,
+        sealed: bool,
+        cx: &mut Cx,
+    ) -> Option<Closed> {
+        let stream = self.streams.get(id)?;
+        let (inbound, peer) = (stream.role == Role::Inbound, stream.peer);
+        if fault == StreamFailure::Undecryptable {
+            self.envelope.not_decrypted(peer, cx);
+        }
+        let reason = match fault {
+            StreamFailure::Undecryptable => Some("cannot decrypt: no key in common"),
+            StreamFailure::Incompatible => Some("incompatible protocol versions"),
+            StreamFailure::NotAdmitted => Some(BANNED),
+            StreamFailure::QueueFull => Some(QUEUE_FULL),
+            StreamFailure::Declined => Some("the sender or receiver of the message is unknown"),
+            _ => None,
+        };
+        match reason.filter(|_| inbound) {
+            Some(reason) => {
+                count_fault(fault, cx);
+                cx.push(Output::WriteRefusal {
+                    id,
+                    reason,
+                    wire,
+                    sealed,
+                });
+                self.close_stream(id, Ok(()), cx)
+            }
+            None => self.fail_stream(id, fault, cx),
+        }
+    }
+
+    #[must_use]
+    pub(crate) fn fail_stream(
+        &mut self,
+        id: StreamId,
+        fault: Fault,
+        cx: &mut Cx,
+    ) -> Option<Closed> {
+        count_fault(fault, cx);
+        self.close_stream(id, Err(fault), cx)
+    }
+
+    /// Ends a stream and returns it, unless its exchange is retried on the other wire.
+    #[must_use]
+    pub(crate) fn close_stream(
+        &mut self,
+        id: StreamId,
+        result: Result<(), Fault>,
+        cx: &mut Cx,
+    ) -> Option<Closed> {
+        let stream = self.streams.remove(id, cx)?;
+        cx.push(Output::CloseStream {
+            id,
+            abort: result.is_err(),
+        });
+        match stream.role {
+            Role::Sync {
+                purpose,
+                wire: Wire::Native,
+            } if may_redial(result, cx) => {
+                cx.counters.redials += 1;
+                self.streams
+                    .exchange(purpose, stream.peer, Wire::Memberlist, cx);
+                None
+            }
+            role => Some(Closed {
+                role,
+                peer: stream.peer,
+                result,
+            }),
+        }
+    }
+
+    /// Closes a stream that the peer refused, and reports its reason.
+    #[must_use]
+    pub(crate) fn on_refusal(
+        &mut self,
+        id: StreamId,
+        peer: SocketAddr,
+        reason: &str,
+        cx: &mut Cx,
+    ) -> Option<Closed> {
+        let reason = shortened(reason);
+        let fault = classify_refusal(reason);
+        let reason = reason.into();
+        cx.event(Event::Declined { peer, reason });
+        self.fail_stream(id, fault, cx)
+    }
+}
+
+/// What a peer means that refuses in these words. Those about keys are in the refusals of every release of
+/// ours and of the reference system.
+fn classify_refusal(reason: &str) -> Fault {
+    let speaks_of = |word| reason.contains(word);
+    if reason.starts_with(NOT_ADMITTED) {
+        StreamFailure::NotAdmitted
+    } else if reason == QUEUE_FULL {
+        StreamFailure::QueueFull
+    } else if ["encrypt", "decrypt", "Encrypt"].into_iter().any(speaks_of) {
+        StreamFailure::Undecryptable
+    } else {
+        StreamFailure::Declined
+    }
+}
+
+/// A peer's words, of which people need no more than this.
+fn shortened(text: &str) -> &str {
+    const MAX: usize = 200;
+    let end = text.char_indices().map(|(at, c)| at + c.len_utf8());
+    let end = end.take_while(|&end| end <= MAX).last();
+    &text[..end.unwrap_or(0)]
+}
+
+/// Decodes a stream message. Also returns the wire on which to answer it.
+pub(crate) fn decode<'a>(
+    bytes: &'a [u8],
+    peer: SocketAddr,
+    unpacker: &'a mut Unpacker,
+    cx: &mut Cx,
+) -> (Wire, Result<StreamMessage<'a>, Fault>) {
+    let wire = cx.wire_of(bytes);
+    let cap = cx.params.max_stream_message;
+
+    let message = match wire {
+        Some(Wire::Native) => native::read_stream_message(bytes).map_err(|_| Fault::Protocol),
+        Some(Wire::Memberlist) => {
+            cx.counters.memberlist_stream_bytes_received += bytes.len() as u64;
+            let origin = cx.origin(peer);
+            memberlist::read_stream_message(bytes, origin, unpacker, cap).map_err(|error| {
+                count_stream_error(error, cx);
+                Fault::Protocol
+            })
+        }
+        None => Err(Fault::Protocol),
+    };
+    let wire = wire.unwrap_or(cx.params.wires.best(false));
+    (wire, message)
+}
+
+fn count_fault(fault: Fault, cx: &mut Cx) {
+    let counter = match fault {
+        StreamFailure::TimedOut => &mut cx.counters.timed_out_streams,
+        StreamFailure::Incompatible => &mut cx.counters.refused_incompatible,
+        StreamFailure::Busy => &mut cx.counters.refused_streams,
+        StreamFailure::TooLarge => &mut cx.counters.oversized_streams,
+        _ => &mut cx.counters.failed_streams,
+    };
+    *counter += 1;
+}
+
+fn count_stream_error(error: memberlist::StreamError, cx: &mut Cx) {
+    match error {
+        memberlist::StreamError::Message(error) => cx.counters.count_refused(error),
+        memberlist::StreamError::Inflate(_) => cx.counters.dropped_compressed += 1,
+        _ => {}
+    }
+}
+
+/// True if a peer was dialled in the native wire and may not understand that. An agent of the
+/// reference system closes such a stream without a word, at its first byte.
+fn may_redial(result: Result<(), Fault>, cx: &Cx) -> bool {
+    let misunderstood = matches!(result, Err(Fault::Reset | Fault::Protocol));
+    misunderstood && cx.params.wires == Wires::Auto && cx.phase != Phase::Stopped
+}
+
+/// How a refusal begins, in front of the application's reason.
+pub(crate) const NOT_ADMITTED: &str = "not admitted: ";
+
+/// The refusal sent to a banned node that connects.
+pub(crate) const BANNED: &str = "not admitted: this node is banned from the cluster";
+
+/// The refusal on a stream that stands for [`StreamFailure::QueueFull`].
+pub(crate) const QUEUE_FULL: &str = "the message queue is full";

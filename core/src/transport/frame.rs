@@ -1,0 +1,101 @@
+//! Writing messages to streams.
+
+use alloc::vec::Vec;
+
+use super::Transport;
+use crate::action::{Action, StreamId};
+use crate::context::Cx;
+use crate::message::StreamMessage;
+use crate::wire::memberlist::{self, Compressor};
+use crate::wire::{Wire, native};
+
+/// The stream to which a message is written, and in which form.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StreamWrite {
+    pub(crate) id: StreamId,
+    pub(crate) wire: Wire,
+    /// The index in the keyring of the key that encrypts the message.
+    pub(crate) key: u8,
+    /// Whether this node opened the stream.
+    pub(crate) dialled: bool,
+}
+
+impl StreamWrite {
+    /// For a stream that this node opened.
+    pub(crate) const fn request(id: StreamId, wire: Wire, key: u8) -> Self {
+        Self {
+            id,
+            wire,
+            key,
+            dialled: true,
+        }
+    }
+
+    /// For a stream that the peer opened.
+    pub(crate) const fn reply(id: StreamId, wire: Wire, key: u8) -> Self {
+        Self {
+            id,
+            wire,
+            key,
+            dialled: false,
+        }
+    }
+}
+
+impl Transport {
+    pub(crate) fn write_message(
+        &mut self,
+        to: StreamWrite,
+        buf: &mut Vec<u8>,
+        message: &StreamMessage<'_>,
+        cx: &mut Cx,
+    ) -> Action {
+        let start = buf.len();
+        match to.wire {
+            Wire::Native => native::write_stream_message(buf, message),
+            Wire::Memberlist => {
+                let mut compressor = Compressor::new();
+                let compressor = cx.params.compress_streams.then_some(&mut compressor);
+                memberlist::write_stream_message(buf, message, compressor)
+            }
+        };
+        self.write_stream(to, buf, start, cx)
+    }
+
+    /// Has the frame written that begins at `start`, in its envelope.
+    pub(crate) fn write_stream(
+        &mut self,
+        to: StreamWrite,
+        buf: &mut Vec<u8>,
+        start: usize,
+        cx: &mut Cx,
+    ) -> Action {
+        self.envelope.wrap_frame(buf, start, to.key, to.dialled, cx);
+        let len = (buf.len() - start) as u64;
+        cx.counters.stream_bytes_sent += len;
+        if to.wire == Wire::Memberlist {
+            cx.counters.memberlist_stream_bytes_sent += len;
+        }
+        Action::WriteStream { id: to.id }
+    }
+
+    /// Writes a refusal, in clear unless `sealed`.
+    pub(crate) fn write_refusal(
+        &mut self,
+        reason: &str,
+        wire: Wire,
+        sealed: bool,
+        buf: &mut Vec<u8>,
+        cx: &mut Cx,
+    ) {
+        let (start, refusal) = (buf.len(), StreamMessage::Refusal(reason));
+        match wire {
+            Wire::Native => native::write_stream_message(buf, &refusal),
+            Wire::Memberlist => memberlist::write_stream_message(buf, &refusal, None),
+        };
+        if sealed {
+            self.envelope.seal_frame(buf, start, 0);
+        }
+        cx.counters.stream_bytes_sent += (buf.len() - start) as u64;
+    }
+}

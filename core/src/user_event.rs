@@ -1,0 +1,83 @@
+//! User events as applications see them (wire-protocol reference, section 8.4).
+
+use alloc::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::clock::LamportTime;
+use crate::message;
+
+/// An application event that is broadcast to all members. Cheap to clone.
+///
+/// Events from one run of one sender are delivered in order and at most once, and losses are
+/// reported as [`Event::EventsMissed`](crate::Event::EventsMissed). There is no order between
+/// senders. Equal events from different senders are delivered separately, so the fields do not
+/// identify an event.
+///
+/// Gossiped events, such as those from HashiCorp's agents, are unordered, and are deduplicated by
+/// time, name and payload. In a mixed cluster, a gossiped copy can overtake an earlier event.
+///
+/// `Ord` compares by time, name and payload. This is not the delivery order.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UserEvent {
+    /// The Lamport time at which the event was sent.
+    pub ltime: LamportTime,
+    /// Its name.
+    pub name: Arc<str>,
+    /// The application's payload.
+    pub payload: Arc<[u8]>,
+    /// Whether a newer event with the same name may supersede this one.
+    pub coalesce: bool,
+}
+
+impl UserEvent {
+    /// Creates an event with Lamport time zero, for testing event handlers.
+    #[must_use]
+    pub fn new(name: &str, payload: &[u8]) -> Self {
+        Self {
+            ltime: LamportTime::ZERO,
+            name: name.into(),
+            payload: payload.into(),
+            coalesce: false,
+        }
+    }
+
+    /// Returns the event as a protocol message.
+    #[must_use]
+    pub fn message(&self) -> message::UserEvent<'_> {
+        message::UserEvent {
+            ltime: self.ltime,
+            name: &self.name,
+            payload: &self.payload,
+            coalesce: self.coalesce,
+        }
+    }
+}
+
+impl From<&message::UserEvent<'_>> for UserEvent {
+    fn from(event: &message::UserEvent<'_>) -> Self {
+        Self {
+            ltime: event.ltime,
+            name: Arc::from(event.name),
+            payload: Arc::from(event.payload),
+            coalesce: event.coalesce,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_event_becomes_a_message_and_back() {
+        let message = message::UserEvent {
+            ltime: LamportTime::new(3),
+            name: "deploy",
+            payload: b"v1.2.3",
+            coalesce: true,
+        };
+        assert_eq!(UserEvent::from(&message).message(), message);
+    }
+}
