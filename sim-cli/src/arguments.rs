@@ -1,20 +1,20 @@
-//! Values of arguments, and what is said about wrong ones.
+//! Parsers for command-line arguments.
 
 use std::ops::Range;
 
-/// A count of one or more.
+/// Parses a positive count.
 pub(crate) fn count(text: &str) -> Result<usize, String> {
     let count = text.parse().ok().filter(|count| *count > 0);
     count.ok_or_else(|| "expected a positive integer".to_owned())
 }
 
-/// A seed.
+/// Parses a seed.
 pub(crate) fn seed(text: &str) -> Result<u64, String> {
     let seed = text.parse().ok();
     seed.ok_or_else(|| format!("expected a whole number from 0 to {}", u64::MAX))
 }
 
-/// A range of seeds.
+/// Parses a range of seeds, such as `0..1000`.
 pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
     let range = text.split_once("..").and_then(|(from, to)| {
         let range = from.trim().parse().ok()?..to.trim().parse().ok()?;
@@ -23,7 +23,7 @@ pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
     range.ok_or_else(|| "expected A..B with A less than B, such as 0..1000".to_owned())
 }
 
-/// One of several parts, such as `0/4`.
+/// Parses a shard, such as `0/4`.
 pub(crate) fn shard(text: &str) -> Result<(u64, u64), String> {
     let shard = text.split_once('/').and_then(|(nth, of)| {
         let (nth, of) = (nth.trim().parse().ok()?, of.trim().parse().ok()?);
@@ -32,13 +32,13 @@ pub(crate) fn shard(text: &str) -> Result<(u64, u64), String> {
     shard.ok_or_else(|| "expected I/N with I less than N, such as 0/4".to_owned())
 }
 
-/// A length of time.
+/// Parses a duration.
 pub(crate) fn time(text: &str) -> Result<std::time::Duration, String> {
     let time = humantime::parse_duration(text);
     time.map_err(|_| "expected a duration, such as 90s or 10m".to_owned())
 }
 
-/// A key and its value.
+/// Parses `KEY=VALUE`.
 pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
     let pair = text.split_once('=');
     let pair = pair.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned()));
@@ -46,7 +46,7 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
         .ok_or_else(|| "expected KEY=VALUE, such as network.loss=0.1".to_owned())
 }
 
-/// A key and several values for it. Commas within brackets or quotes are part of a value.
+/// Parses `KEY=A,B`. Commas inside brackets or quotes do not separate values.
 pub(crate) fn values(text: &str) -> Result<(String, Vec<String>), String> {
     let (key, all) = pair(text)?;
     let (mut values, mut depth, mut quoted) = (vec![String::new()], 0_i32, false);
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_divided_by_commas_that_are_not_within_one() {
+    fn values_are_split_at_top_level_commas() {
         let read = |text| values(text).map(|(_, values)| values);
         let owned = |values: &[&str]| Ok(values.iter().map(|it| (*it).to_owned()).collect());
         assert_eq!(read("a=1, 2"), owned(&["1", "2"]));

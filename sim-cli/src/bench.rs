@@ -1,4 +1,4 @@
-//! `serf-sim bench`: how long clusters of several sizes take for what everybody wants to know.
+//! `serf-sim bench`: convergence, detection and healing times at several cluster sizes.
 
 mod load;
 mod plot;
@@ -18,7 +18,7 @@ use crate::source::{check_writable, write};
 use crate::table::{columns, number};
 use crate::{BadInput, Verdict};
 
-/// What is measured.
+/// The benchmark to run.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum What {
     /// Time until an event reaches the last node
@@ -89,22 +89,22 @@ impl Args {
     }
 }
 
-/// Numbers of one size, in simulated seconds.
+/// The results for one cluster size, in simulated seconds.
 #[derive(Serialize)]
 struct Row {
     nodes: usize,
     what: &'static str,
-    /// What is set besides, to compare with.
+    /// The `--beside` overrides, if this row is the comparison.
     #[serde(skip_serializing_if = "Option::is_none")]
     beside: Option<String>,
-    /// By share of the samples, such as `p50`.
+    /// Keyed by name, such as `p50`.
     percentiles: BTreeMap<String, f64>,
     seconds: Vec<f64>,
     failed: usize,
 }
 
-/// With the names that they have in JSON.
-const SHARES: [(&str, f64); 5] = [
+/// The reported percentiles, with their JSON keys.
+const PERCENTILES: [(&str, f64); 5] = [
     ("p50", 0.5),
     ("p90", 0.9),
     ("p99", 0.99),
@@ -113,7 +113,7 @@ const SHARES: [(&str, f64); 5] = [
 ];
 
 impl What {
-    /// The scenario; none for what has a module of its own.
+    /// Returns the scenario, which is empty for benchmarks that have their own module.
     fn toml(self) -> &'static str {
         match self {
             Self::Lifeguard | Self::Load | Self::Repair => "",
@@ -127,7 +127,7 @@ impl What {
                  [[fault]]\nat = \"1s\"\ncrash.nodes = \"any 1\"\n"
             }
             Self::Partition => {
-                // It ends once all views are equal.
+                // The run ends once all views have converged.
                 "about = \"Halves are cut off\"\nlasts = \"61s\"\ncluster.nodes = 2\n\
                  [[fault]]\nat = \"1s\"\nfor = \"60s\"\npartition.side = \"50%\"\n\
                  [expect]\nconverged_within = \"9m\"\n"
@@ -160,7 +160,7 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         What::Convergence | What::Detection | What::Partition => {}
     }
     let mut rows: Vec<Row> = Vec::new();
-    // All, before any takes its time.
+    // Validate all scenarios before running any.
     let mut scenarios = Vec::new();
     for &nodes in args.nodes_or(&[100, 1_000]) {
         scenarios.push((None, scenario(args, nodes, &[])?));
@@ -205,7 +205,7 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
     }
     for row in &mut rows {
         row.seconds.sort_by(f64::total_cmp);
-        let shares = SHARES.into_iter();
+        let shares = PERCENTILES.into_iter();
         row.percentiles = shares
             .filter_map(|(name, share)| Some((name.to_owned(), quantile(&row.seconds, share)?)))
             .collect();
@@ -234,7 +234,7 @@ fn scenario(args: &Args, count: usize, beside: &[(String, String)]) -> Result<Tr
     let mut overrides: Vec<_> = set
         .map(|(key, value)| (key.as_str(), value.as_str()))
         .collect();
-    // The last, as the table says it.
+    // Applied last, so that the size in the table is the size that ran.
     overrides.push(("cluster.nodes", nodes.as_str()));
     let scenario = Trial::parse_with(args.what.toml(), &overrides);
     scenario.map_err(|error| BadInput(error.to_string()))
@@ -255,7 +255,7 @@ fn print(args: &Args, rows: &[Row]) {
         };
         let mut line = vec![what, row.nodes.to_string(), row.seconds.len().to_string()];
         line.extend(
-            SHARES.map(|(_, share)| match quantile(&row.seconds, share) {
+            PERCENTILES.map(|(_, share)| match quantile(&row.seconds, share) {
                 Some(seconds) => format!("{} s", number(seconds)),
                 None => "-".to_owned(),
             }),
@@ -265,13 +265,13 @@ fn print(args: &Args, rows: &[Row]) {
     say!("{}", columns(&cells));
 }
 
-/// A setting without the table that its key is in: there is little room beside a line.
+/// Strips the table prefix from a `KEY=VALUE` setting, to fit a chart label.
 fn short(setting: &str) -> &str {
     let key = setting.split('=').next().unwrap_or_default();
     &setting[key.rfind('.').map_or(0, |dot| dot + 1)..]
 }
 
-/// A picture for each thing measured, with a line for each size.
+/// Renders one chart per measurement, with one line per cluster size.
 fn plot(rows: &[Row]) -> String {
     let mut charts: Vec<(&str, Samples<'_>)> = Vec::new();
     for row in rows {

@@ -40,7 +40,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
-    // Both, before either takes its time.
+    // Validate both sides before running either.
     let a = given(args, &args.a, "--set-a", &args.set_a)?;
     let b = given(args, &args.b, "--set-b", &args.set_b)?;
     let (a, b) = (a.side(args.jobs), b.side(args.jobs));
@@ -92,8 +92,8 @@ pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
     Ok(Verdict::of(a.failed + b.failed == 0))
 }
 
-/// What is said of one number: just that where it is always the same, otherwise median and tail, and
-/// in how many of so many seeds it happened.
+/// Returns the rows for one statistic: a single row if it is constant, otherwise its percentiles
+/// and the share of seeds in which it occurred.
 fn about(name: &str, one: (&Distribution, u64), other: (&Distribution, u64)) -> Vec<Vec<String>> {
     let varies = |it: &Distribution| it.quantile(0.0) != it.quantile(1.0);
     if !varies(one.0) && !varies(other.0) {
@@ -119,7 +119,7 @@ fn about(name: &str, one: (&Distribution, u64), other: (&Distribution, u64)) -> 
     rows
 }
 
-/// Two numbers and what changed.
+/// Formats two values and their difference.
 fn row(name: String, one: Option<f64>, other: Option<f64>) -> Vec<String> {
     let cell = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), number);
     let change = match (one, other) {
@@ -140,14 +140,14 @@ fn label(name: &str, set: &[(String, String)]) -> String {
     format!("{name}{set}")
 }
 
-/// What is compared.
+/// One input of the comparison.
 enum Given {
     Result(Stored),
     /// Scenarios with their seeds, and the arguments that name them.
     Runs(Vec<(Trial, u64)>, String),
 }
 
-/// Finds what has this name; `set` is what `option` changes about it.
+/// Loads the scenario or result `name`, and applies `set`, the overrides of the flag `option`.
 fn given(
     args: &Args,
     name: &str,
@@ -177,10 +177,10 @@ fn given(
     ))
 }
 
-/// What is known of one of the two.
+/// The statistics of one side of the comparison.
 struct Side {
     numbers: Numbers,
-    /// How often each fault happened in a seed on average, where that is all that is known.
+    /// The mean count of each fault per seed, for results that have no distributions.
     means: Option<BTreeMap<String, f64>>,
     runs: usize,
     failed: usize,
@@ -208,7 +208,7 @@ impl Side {
         }
     }
 
-    /// The means, also of what more is known about.
+    /// Returns the mean fault counts, computed from the distributions if necessary.
     fn means(&self) -> BTreeMap<String, f64> {
         self.means
             .clone()

@@ -1,21 +1,21 @@
-//! How often which numbers occurred, over many seeds.
+//! Distributions of statistics over many seeds.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serf_sim::scenario::{Report, TAIL};
 
-/// How often each number occurred, to a thousandth. Two of them add up to what both saw.
+/// A mergeable histogram with a resolution of 0.001.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Distribution {
-    /// In how many seeds it happened at all.
+    /// The number of seeds in which the statistic occurred.
     pub(crate) seeds: u64,
-    /// How many there were of each, in thousandths.
+    /// The count of each value, keyed by thousandths.
     sizes: BTreeMap<u64, u64>,
 }
 
 impl Distribution {
-    /// Adds what one seed saw.
+    /// Adds the samples of one seed.
     fn add(&mut self, happened: bool, numbers: &[f64]) {
         self.seeds += u64::from(happened);
         for number in numbers {
@@ -31,12 +31,12 @@ impl Distribution {
         }
     }
 
-    /// How many numbers there are.
+    /// Returns the number of samples.
     fn len(&self) -> u64 {
         self.sizes.values().sum()
     }
 
-    /// The smallest number that a share of all do not exceed.
+    /// Returns the smallest value that at least `share` of the samples do not exceed.
     pub(crate) fn quantile(&self, share: f64) -> Option<f64> {
         let place = ((self.len() as f64 * share).ceil() as u64).max(1);
         let mut passed = 0;
@@ -48,7 +48,7 @@ impl Distribution {
         found.map(|(size, _)| *size as f64 / 1_000.0)
     }
 
-    /// Median, tail and most, as [`TAIL`] names them.
+    /// Returns the percentiles listed in [`TAIL`].
     pub(crate) fn tail(&self) -> Vec<Option<f64>> {
         TAIL.iter()
             .map(|(_, share)| self.quantile(*share))
@@ -56,30 +56,30 @@ impl Distribution {
     }
 }
 
-/// The numbers of many runs, by name.
+/// The statistics of many runs, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Numbers {
-    /// How many seeds they are of.
+    /// The number of seeds.
     pub(crate) seeds: u64,
     of: BTreeMap<String, Distribution>,
-    /// How often each fault happened in a seed; those in which it did not are left out.
+    /// The count of each fault per seed, omitting seeds without that fault.
     faults: BTreeMap<String, Distribution>,
 }
 
 impl Numbers {
-    /// Those of many runs.
+    /// Aggregates many reports.
     pub(crate) fn all(reports: &[Report]) -> Self {
         let mut numbers = Self::default();
         reports.iter().for_each(|report| numbers.add(report));
         numbers
     }
 
-    /// Adds those of one run.
+    /// Adds one report.
     pub(crate) fn add(&mut self, report: &Report) {
         self.seeds += 1;
         for (name, number) in report.totals() {
             let of = self.of.entry(name.to_owned()).or_default();
-            // What took no time at all has happened, too.
+            // A duration of zero still counts as an occurrence.
             of.add(number > 0.0 || name.ends_with("[s]"), &[number]);
         }
         for (name, times) in report.times().into_iter().filter(|it| !it.1.is_empty()) {
@@ -102,12 +102,12 @@ impl Numbers {
         }
     }
 
-    /// The names of all faults that happened.
+    /// Returns the names of all faults that occurred.
     pub(crate) fn fault_names(&self) -> impl Iterator<Item = &String> {
         self.faults.keys()
     }
 
-    /// How often each fault happened in a seed, on average.
+    /// Returns the mean count of each fault per seed.
     pub(crate) fn fault_means(&self) -> BTreeMap<String, f64> {
         let mean = |(name, of): (&String, &Distribution)| {
             let sizes = of.sizes.iter();
@@ -120,8 +120,8 @@ impl Numbers {
         self.faults.iter().map(mean).collect()
     }
 
-    /// Each with its name, and faults after all else. These faults are among them: where one is not
-    /// named it has not happened.
+    /// Returns all statistics by name, followed by the given faults. Seeds without a fault count as
+    /// zero.
     pub(crate) fn named<'a>(
         &'a self,
         faults: impl Iterator<Item = &'a String>,
@@ -139,13 +139,13 @@ impl Numbers {
     }
 }
 
-/// In how many of all seeds something happened, as a share.
+/// Formats the share of seeds as a percentage.
 pub(crate) fn share(seeds: u64, of: u64) -> String {
     let percent = seeds as f64 / of.max(1) as f64 * 100.0;
     match seeds {
         0 => "never".to_owned(),
         _ if seeds == of => "100 %".to_owned(),
-        // Neither never nor always, however it is rounded.
+        // Never round to 0 % or 100 %.
         _ => format!("{:.1} %", percent.clamp(0.1, 99.9)),
     }
 }
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_tail_is_that_of_all_seeds_in_whatever_order_they_are_added() {
+    fn percentiles_do_not_depend_on_the_order_of_seeds() {
         let part = |seeds: std::ops::Range<u32>| {
             let mut part = Distribution::default();
             seeds.for_each(|seed| part.add(seed > 900, &[f64::from(seed) / 100.0]));
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_without_a_fault_counts_as_none_of_it() {
+    fn a_seed_without_a_fault_counts_as_zero() {
         let report = |crashes: u64| Report {
             faults: BTreeMap::from([("crashes".to_owned(), crashes)]),
             ..Report::default()
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rare_thing_is_not_said_to_be_never_nor_always_there() {
+    fn shares_are_not_rounded_to_never_or_always() {
         let said = [(0, 10), (1, 100_000), (99_999, 100_000), (10, 10), (1, 8)];
         let said = said.map(|(seeds, of)| share(seeds, of));
         assert_eq!(said, ["never", "0.1 %", "99.9 %", "100 %", "12.5 %"]);

@@ -1,15 +1,15 @@
-//! Ctrl-C: the first one ends the work with what there is, a second one ends the program.
+//! Ctrl-C handling. The first one stops the work and keeps partial results, and the second exits.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The exit code of programs that Ctrl-C ended, as shells tell it.
+/// The conventional exit code after SIGINT.
 pub(crate) const EXIT: u8 = 130;
 
 static STOP: AtomicBool = AtomicBool::new(false);
 
-/// Watches for it from now on.
+/// Installs the signal handler.
 pub(crate) fn watch() {
-    // Without a handler Ctrl-C ends the program at once, which is no reason not to run.
+    // Without a handler, Ctrl-C exits immediately, which is an acceptable fallback.
     let _without = ctrlc::set_handler(|| {
         if STOP.swap(true, Ordering::Relaxed) {
             std::process::exit(EXIT.into());
@@ -18,7 +18,7 @@ pub(crate) fn watch() {
     });
 }
 
-/// True once it came.
+/// Returns `true` once Ctrl-C has been pressed.
 pub(crate) fn came() -> bool {
     STOP.load(Ordering::Relaxed)
 }

@@ -1,8 +1,8 @@
-//! Results in the form that CI systems show.
+//! JUnit XML output for CI systems.
 
 use crate::results::Results;
 
-/// One test case for each seed.
+/// Renders one test case per seed.
 pub(crate) fn xml(results: &Results) -> String {
     let suite = match results.scenario.as_str() {
         "" => "drawn",
@@ -44,7 +44,7 @@ fn escaped(text: &str) -> String {
             '<' => "&lt;".to_owned(),
             '>' => "&gt;".to_owned(),
             '"' => "&quot;".to_owned(),
-            // XML has no way to say other control characters.
+            // XML cannot represent the other control characters.
             c if c.is_control() && c != '\n' => "?".to_owned(),
             c => c.to_string(),
         })
@@ -56,7 +56,7 @@ mod tests {
     use super::escaped;
 
     #[test]
-    fn what_means_something_in_xml_is_escaped() {
+    fn xml_metacharacters_are_escaped() {
         assert_eq!(escaped("a<b & \"c\"\u{7}"), "a&lt;b &amp; &quot;c&quot;?");
     }
 }

@@ -42,15 +42,15 @@ enum What {
     Paused,
 }
 
-/// For how long members are anomalous, once, where it is measured how soon that is noticed.
+/// The duration of the single anomaly that is used to measure detection time.
 const ONCE: Duration = Duration::from_millis(32_768);
 
-/// How many seeds that is done with for each of the others: it is quick, and takes a thousand
-/// samples to have a 99.9th percentile.
+/// The number of single-anomaly runs per seed. They are cheap, and a 99.9th percentile needs a
+/// thousand samples.
 const ONCE_SEEDS: u64 = 7;
 
-/// Table IV of the paper, false failures in all and at healthy members, and Table VI, messages and
-/// bytes: per cent of plain SWIM.
+/// The paper's results in per cent of plain SWIM: FP and FP- from Table IV, then messages and bytes
+/// from Table VI.
 const PAPER: [[f64; 4]; 5] = [
     [100.0, 100.0, 100.0, 100.0],
     [67.72, 32.88, 98.46, 90.03],
@@ -69,11 +69,11 @@ struct Row {
     bytes: u64,
     false_failures_by_concurrent: BTreeMap<usize, u64>,
     at_healthy_by_concurrent: BTreeMap<usize, u64>,
-    /// How many members were anomalous once.
+    /// The number of members that had a single anomaly.
     once: usize,
-    /// When the first healthy member noticed, by those that were noticed in time.
+    /// The time until the first healthy member detected each anomaly, if one did in time.
     first: Vec<f64>,
-    /// When the last one did, by those that all noticed in time.
+    /// The time until all healthy members detected it, if all did in time.
     full: Vec<f64>,
 }
 
@@ -99,7 +99,7 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         errln!("stopped early: the variants have different sample sizes");
     }
     for row in &mut rows {
-        // Worlds end in any order.
+        // Runs finish in arbitrary order.
         row.first.sort_by(f64::total_cmp);
         row.full.sort_by(f64::total_cmp);
     }
@@ -125,7 +125,8 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
     Ok(Verdict::of(all))
 }
 
-/// All experiments with their seeds. Variants come last, so that an early end hits all alike.
+/// Returns all experiments with their seeds. The variant varies fastest, so that an interruption
+/// affects all variants equally.
 fn plan(args: &Args) -> Result<Vec<(Experiment, u64)>, BadInput> {
     if !args.set.is_empty() {
         return Err(BadInput("lifeguard has no scenario to --set".to_owned()));
@@ -200,7 +201,7 @@ impl Row {
         *self.at_healthy_by_concurrent.entry(by).or_default() += outcome.at_healthy;
     }
 
-    /// In the order of [`PAPER`].
+    /// Returns the totals in the order of [`PAPER`].
     fn totals(&self) -> [u64; 4] {
         [
             self.false_failures,

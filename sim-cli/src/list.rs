@@ -1,4 +1,4 @@
-//! `serf-sim list`: what the built-in scenarios are about.
+//! `serf-sim list`: lists or prints the built-in scenarios.
 
 use serf_sim::scenario::builtins;
 

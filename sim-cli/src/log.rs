@@ -1,4 +1,5 @@
-//! The log of an agent as a file: ours or HashiCorp's, as text or in JSON, from a terminal, a file or journalctl.
+//! Parses the log of our agent or HashiCorp's, as text or JSON, from a terminal, a file or
+//! journalctl.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -6,23 +7,24 @@ use serde::Deserialize;
 use serf_core::{Config, Name};
 use serf_sim::postmortem::Witness;
 
-/// A line in JSON.
+/// A JSON log line.
 #[derive(Deserialize)]
 struct Object {
     time: String,
     message: String,
 }
 
-/// What an agent says before its log begins.
+/// Prefixes in the banner that an agent prints at startup.
 const NAME: &str = "Node name: '";
 const PROFILE: &str = "Profile: ";
 
-/// What the log says; `None` if this is none. A log that does not say whose it is is that of `otherwise`.
+/// Parses a log, or returns `None` if `text` is not one. `otherwise` is the node's name if the log
+/// does not reveal it.
 pub(crate) fn read(text: &str, otherwise: &str) -> Option<Witness> {
     let lines: Vec<(Duration, String)> = text.lines().filter_map(line).collect();
     let told = |what| text.lines().find_map(|line| Some(line.split_once(what)?.1));
     let name = told(NAME).and_then(|rest| rest.split('\'').next());
-    // The first whom an agent sees join is itself.
+    // The first join that an agent logs is its own.
     let starts = lines
         .iter()
         .position(|line| line.1 == "Serf agent starting");
@@ -39,14 +41,14 @@ pub(crate) fn read(text: &str, otherwise: &str) -> Option<Witness> {
     Witness::read_log(Name::new(name).ok()?, config, messages)
 }
 
-/// When a line was written, and its message.
+/// Returns a line's timestamp and message.
 fn line(line: &str) -> Option<(Duration, String)> {
     if let Some(object) = line.find('{')
         && let Ok(object) = serde_json::from_str::<Object>(&line[object..])
     {
         return Some((time(&object.time)?, object.message));
     }
-    // Something else may stand before the time.
+    // A prefix, such as syslog's, may precede the timestamp.
     let (at, rest) = line.match_indices(" [").find_map(|(end, _)| {
         let written = line.get(end.checked_sub("2026/12/31 23:59:59".len())?..end)?;
         let written = written.replace('/', "-").replace(' ', "T") + "Z";

@@ -6,7 +6,7 @@
 //! `results` holds mergeable results, and `page` renders reports.
 
 #![forbid(unsafe_code)]
-// Those panic if the reader has gone; `output` has others.
+// The standard macros panic on a closed pipe; use those in `output`.
 #![warn(clippy::print_stdout, clippy::print_stderr)]
 
 #[macro_use]
@@ -68,7 +68,7 @@ enum Command {
     Bench(Box<bench::Args>),
 }
 
-/// How a command ended, if its input was good.
+/// The outcome of a command with valid input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Verdict {
     Held,
@@ -81,12 +81,12 @@ impl Verdict {
     }
 }
 
-/// What is wrong with the input.
+/// An error in the command's input.
 #[derive(Debug)]
 struct BadInput(String);
 
-/// Large worlds wait for memory most of the time. This one asks for huge pages, and takes back on any core
-/// what another one has allocated.
+/// Large worlds are bound by memory latency. mimalloc uses huge pages, and frees across threads
+/// cheaply.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -105,7 +105,7 @@ fn main() -> ExitCode {
         Command::Bench(args) => bench::bench(&args),
     };
     match verdict {
-        // What was not run to its end has not held.
+        // An interrupted run has not passed.
         Ok(Verdict::Held) if interrupt::came() => ExitCode::from(interrupt::EXIT),
         Ok(Verdict::Held) => ExitCode::SUCCESS,
         Ok(Verdict::Failed) => ExitCode::from(1),

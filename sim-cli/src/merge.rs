@@ -1,4 +1,4 @@
-//! `serf-sim merge`: joins what several machines found.
+//! `serf-sim merge`: combines the results of several shards.
 
 use crate::explore::report;
 use crate::results::Results;

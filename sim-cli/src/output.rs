@@ -1,10 +1,10 @@
-//! What goes to standard output and to standard error.
+//! Standard output and standard error that tolerate a closed pipe.
 
 use std::fmt::Arguments;
 use std::io::{ErrorKind, Write, stderr, stdout};
 
-/// Writes to standard output. A reader that has gone, as `head` does, ends nothing: the files are
-/// still written, and the exit code still tells how it went.
+/// Writes to standard output. A closed pipe, as with `head`, is ignored, so that files are still
+/// written and the exit code still reports the result.
 pub(crate) fn write(text: Arguments<'_>) {
     match stdout().lock().write_fmt(text) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
@@ -15,27 +15,26 @@ pub(crate) fn write(text: Arguments<'_>) {
     }
 }
 
-/// Writes to standard error. A reader that has gone ends nothing there, either, and nobody else
-/// could be told.
+/// Writes to standard error. Errors are ignored, because there is nowhere to report them.
 pub(crate) fn write_error(text: Arguments<'_>) {
     let _unheard = stderr().lock().write_fmt(text);
 }
 
-/// Like `print!`, but for a reader that has gone.
+/// Like `print!`, but ignores a closed pipe.
 macro_rules! say {
     ($($text:tt)*) => {
         $crate::output::write(format_args!($($text)*))
     };
 }
 
-/// Like `println!`, but for a reader that has gone.
+/// Like `println!`, but ignores a closed pipe.
 macro_rules! sayln {
     ($($text:tt)*) => {
         $crate::output::write(format_args!("{}\n", format_args!($($text)*)))
     };
 }
 
-/// Like `eprintln!`, but for a reader that has gone.
+/// Like `eprintln!`, but ignores a closed pipe.
 macro_rules! errln {
     ($($text:tt)*) => {
         $crate::output::write_error(format_args!("{}\n", format_args!($($text)*)))

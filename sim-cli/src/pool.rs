@@ -1,4 +1,4 @@
-//! Many worlds at once: one per core or, if there are fewer, each on several.
+//! Runs simulations in parallel, and gives spare cores to the individual worlds.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -12,22 +12,22 @@ use serf_sim::scenario::{Report, Trial, Wrong};
 
 use crate::interrupt;
 
-/// How many worlds run at once, and for how long new ones begin.
+/// Limits on parallelism and wall-clock time.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limits {
     pub(crate) jobs: usize,
     pub(crate) budget: Option<Duration>,
-    /// Cores that each world may use; by default those that are left over.
+    /// Threads per world. Defaults to a share of the spare cores.
     pub(crate) threads: Option<usize>,
 }
 
-/// How many cores there are.
+/// Returns the number of available cores.
 pub(crate) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 impl Limits {
-    /// So many jobs, or as many as there are cores.
+    /// Creates limits. `jobs` defaults to the number of cores.
     pub(crate) fn new(jobs: Option<usize>, budget: Option<Duration>) -> Self {
         Self {
             jobs: jobs.unwrap_or_else(cores).max(1),
@@ -37,7 +37,8 @@ impl Limits {
     }
 }
 
-/// Runs all of these, hands the reports over in their order, and answers whether all were run. `Ctrl-C` and the budget end it early; worlds under way are given up then.
+/// Runs all scenarios and passes the reports to `take` in input order. Returns `false` if Ctrl-C or
+/// the budget stopped it early, which abandons the runs in progress.
 pub(crate) fn run_all(
     work: &[(Trial, u64)],
     limits: Limits,
@@ -53,15 +54,15 @@ pub(crate) fn run_all(
         if let Some(wrong) = &report.failure {
             bar.set_message(format!("seed {}: {}", report.seed, wrong.expected));
         }
-        // What is said about it does not get into the bar.
+        // Keep output from mixing with the progress bar.
         bar.suspend(|| take(nth, report));
     })
 }
 
-/// Whether it is time to end.
+/// Returns `true` when the work should stop.
 pub(crate) type Stop<'a> = dyn Fn() -> bool + Sync + 'a;
 
-/// The same for any work that has a result, or none if it was stopped.
+/// Like [`run_all`], for any job. A job returns `None` if it was stopped.
 pub(crate) fn spread<W: Sync, R: Send>(
     work: &[W],
     limits: Limits,
@@ -77,7 +78,7 @@ pub(crate) fn spread<W: Sync, R: Send>(
     let bar = ProgressBar::new(work.len() as u64);
     bar.set_style(
         ProgressStyle::with_template("{pos} of {len} {wide_bar} {eta} {msg}")
-            .expect("the template is right"),
+            .expect("the template is valid"),
     );
     let mut complete = 0;
     std::thread::scope(|scope| {
@@ -103,7 +104,7 @@ pub(crate) fn spread<W: Sync, R: Send>(
                 take(&bar, nth, result);
             }
         };
-        // What is said of them does not depend on who was first.
+        // Reorder the results, so that the output is deterministic.
         let (mut early, mut next) = (BTreeMap::new(), 0);
         for (nth, result) in reports {
             bar.inc(1);
@@ -122,12 +123,12 @@ pub(crate) fn spread<W: Sync, R: Send>(
 }
 
 thread_local! {
-    /// The seed that this thread runs.
+    /// The seed that this thread is running.
     static SEED: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// Names the seed of a panic where that ends the process, as in a build for release, as having
-/// failed; `repeat` is the command that runs it again.
+/// Installs a hook that reports the failing seed if a panic aborts the process, as in release
+/// builds. `repeat` returns the command that reproduces it.
 pub(crate) fn name_panics(repeat: impl Fn(u64) -> String + Send + Sync + 'static) {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
@@ -141,7 +142,7 @@ pub(crate) fn name_panics(repeat: impl Fn(u64) -> String + Send + Sync + 'static
     }));
 }
 
-/// A panic is a failure of the seed, not the end of the sweep, where it can be caught.
+/// Runs one seed, and turns an unwinding panic into a failure of that seed.
 fn guarded(scenario: &Trial, threads: usize, seed: u64, stop: &Stop<'_>) -> Report {
     SEED.set(Some(seed));
     let run = || {

@@ -69,7 +69,7 @@ pub(crate) struct Reconstruction {
 
 /// Runs the scenario, and writes it to `path` with the result as a comment.
 fn reconstruct(found: &Postmortem, path: &str) -> Result<Reconstruction, BadInput> {
-    // A large cluster takes long to simulate, and the user may not wait for it.
+    // Write it first, in case the user interrupts the simulation of a large cluster.
     let unverified = found.scenario().to_toml();
     write(
         path,

@@ -1,4 +1,4 @@
-//! `serf-sim replay`: the journal of a node that ran anywhere, run again.
+//! `serf-sim replay`: replays and verifies a node's journal.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -37,13 +37,13 @@ pub(crate) struct Args {
     json: bool,
 }
 
-/// What `--json` prints.
+/// The output of `--json`.
 #[derive(serde::Serialize)]
 struct Outcome<'a> {
     node: &'a str,
     addr: String,
     same: bool,
-    /// True if the journal breaks off in the middle of a record.
+    /// Whether the journal is truncated in the middle of a record.
     breaks_off: bool,
     error: Option<String>,
     bytes: usize,
@@ -100,12 +100,12 @@ fn warn_of_other_build(path: &Path, journal: &[u8]) {
 fn run<'a>(replay: &mut Replay<'a>, args: &Args, journal: &'a [u8]) -> Option<Stop> {
     let started = replay.began();
     let mut line = String::new();
-    // One ahead, to stop before an input that is too late.
+    // Read one record ahead, to stop before the first input after `--until`.
     let mut ahead = args
         .until
         .map(|until| (Reader::new(journal), started + until));
     if let Some((reader, _)) = &mut ahead {
-        // That of the start, which was read.
+        // Skip the start record, which the replay has consumed.
         let _ = reader.next();
     }
     let mut now = started;
@@ -196,7 +196,7 @@ pub(crate) fn load_keys(path: &Path) -> Result<Vec<Key>, BadInput> {
         ))
     };
     let text = fs::read(path).map_err(|error| wrong(&error))?;
-    // What stands in a wrong place may be a key: nothing of it is shown.
+    // Never echo the file, because misplaced text may be a key.
     let text = decoded(&text).map_err(|error| wrong(&error))?;
     let keys: Vec<String> = serde_json::from_str(&text)
         .map_err(|_| wrong(&"expected a JSON array of keys in base64"))?;

@@ -1,4 +1,4 @@
-//! What a sweep over seeds found, in a form that sweeps of several machines can be joined in.
+//! The results of exploring many seeds, which can be merged across shards.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,34 +12,36 @@ use crate::run::say_checks;
 use crate::stored::FORMAT;
 use crate::table::{columns, number};
 
-/// What a sweep found.
+/// The results of one or more shards.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Results {
     /// See [`FORMAT`](crate::stored::FORMAT).
     #[serde(default)]
     pub(crate) format: u64,
-    /// The arguments that name the scenario; empty if each seed draws its own.
+    /// The arguments that select the scenario, or empty for random scenarios.
     pub(crate) scenario: String,
-    /// What there was to run; all parts of a sweep are one.
+    /// The shards that these results cover.
     #[serde(default)]
     pub(crate) parts: BTreeSet<Part>,
-    /// Those of them that were stopped by hand, or for which there was no time at all: they have not
-    /// held.
+    /// The shards that were interrupted, or ran out of time before any seed finished. They count as
+    /// failed.
     #[serde(default)]
     pub(crate) unfinished: BTreeSet<Part>,
-    /// How many seeds that were.
+    /// The number of seeds in those shards.
     pub(crate) wanted: u64,
-    /// Those that were.
+    /// The seeds that ran.
     pub(crate) seeds: Vec<u64>,
-    /// Simulated seconds times nodes, rounded for each seed: sums do not depend on their order.
+    /// Simulated seconds times nodes. Rounded per seed, so that the sum does not depend on the
+    /// order.
     pub(crate) node_seconds: u64,
-    /// What did not hold.
+    /// The seeds that failed.
     pub(crate) failures: Vec<Failed>,
-    /// How often each fault happened, over all seeds.
+    /// The total count of each fault.
     pub(crate) faults: BTreeMap<String, u64>,
-    /// What each check counted; of what it calls "most", the most.
+    /// The counters of each check. They are summed, except that those named "most" keep the
+    /// maximum.
     pub(crate) checks: BTreeMap<String, BTreeMap<String, u64>>,
-    /// The numbers of all seeds; the first version of these files had none.
+    /// The distributions over all seeds. Absent in the first file format.
     #[serde(default)]
     pub(crate) numbers: Numbers,
     /// Derived from `faults` and `checks` by [`Results::sort`].
@@ -47,8 +49,7 @@ pub(crate) struct Results {
     pub(crate) coverage: Option<Coverage>,
 }
 
-/// The seeds from the first up to but without the end that leave the rest `nth` when divided by
-/// `of`.
+/// A shard: the seeds in `first..end` for which `seed % of == nth`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Part {
     pub(crate) first: u64,
@@ -62,7 +63,7 @@ impl Part {
         seed % self.of == self.nth
     }
 
-    /// What it is a part of, by its first part.
+    /// Returns the first shard of the same sweep, which identifies the sweep.
     fn sweep(&self) -> Self {
         Self { nth: 0, ..*self }
     }
@@ -92,7 +93,7 @@ pub(crate) struct Failed {
     #[serde(flatten)]
     pub(crate) wrong: Wrong,
     pub(crate) trace: String,
-    /// The command that repeats it.
+    /// The command that reproduces it.
     pub(crate) repeat: String,
 }
 
@@ -143,7 +144,7 @@ impl Results {
         }
     }
 
-    /// Parts of its sweeps that it does not have, of each sweep a few.
+    /// Returns up to eight missing shards of each sweep.
     pub(crate) fn missing(&self) -> Vec<Part> {
         let begun: BTreeSet<Part> = self.parts.iter().map(Part::sweep).collect();
         let missing = begun.into_iter().flat_map(|sweep| {
@@ -153,8 +154,7 @@ impl Results {
         missing.collect()
     }
 
-    /// Puts it in an order that does not depend on which thread or machine was first, nor on how
-    /// many there were.
+    /// Normalises the order, so that the output does not depend on threads or sharding.
     pub(crate) fn sort(&mut self) {
         let missing = self.missing();
         let complete = |sweep: Part| missing.iter().all(|part| part.sweep() != sweep);
@@ -168,7 +168,7 @@ impl Results {
         self.failures.sort_by_key(|failed| failed.seed);
     }
 
-    /// Says what was found; with `checks`, what those had to judge, too.
+    /// Prints the results, and with `checks` also the counters of the checks.
     pub(crate) fn print(&self, checks: bool) {
         let Self { seeds, wanted, .. } = self;
         sayln!(
@@ -202,7 +202,7 @@ impl Results {
         }
     }
 
-    /// How often things happened, and the tail.
+    /// Prints the frequency and percentiles of each statistic.
     fn print_numbers(&self) {
         let numbers = &self.numbers;
         let without = self.seeds.len() as u64 - numbers.seeds.min(self.seeds.len() as u64);

@@ -97,12 +97,12 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     Ok(Verdict::of(report.failure.is_none()))
 }
 
-/// The one command that runs a seed again.
+/// Returns the command that reproduces a seed.
 pub(crate) fn repeat(arguments: &str, seed: u64) -> String {
     format!("serf-sim run{arguments} --seed {seed}")
 }
 
-/// Runs it with a bar that shows how far it is, on a terminal.
+/// Runs the scenario, with a progress bar if the output is a terminal.
 fn watched(
     scenario: &Trial,
     threads: usize,
@@ -112,7 +112,7 @@ fn watched(
     let bar = ProgressBar::new(1);
     bar.set_style(
         ProgressStyle::with_template("{msg} {wide_bar} {percent}% {eta}")
-            .expect("the template is right"),
+            .expect("the template is valid"),
     );
     bar.set_message("simulating");
     let ended = scenario.run_on(threads, seed, checks, &mut |progress| {
@@ -129,7 +129,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
         sayln!("{}", report.about);
     }
     sayln!("{report}\n");
-    // It differs from run to run, so that it is nothing for a file.
+    // The speed is not deterministic, so it is only shown on a terminal.
     if std::io::stderr().is_terminal() {
         let speed = report.simulated * report.nodes as f64 / took.max(1e-9);
         errln!("{speed:.0} node-seconds per second of real time\n");
@@ -164,7 +164,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
     }
 }
 
-/// What checks counted: for those who write checks, or wonder whether one looked at all.
+/// Prints the counters of the checks.
 pub(crate) fn say_checks(checks: &BTreeMap<String, BTreeMap<String, u64>>) {
     sayln!("\ncheck counters:");
     for (check, tally) in checks {

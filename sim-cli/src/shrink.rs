@@ -94,7 +94,7 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
     Ok(Verdict::Failed)
 }
 
-/// What was expected, but for the numbers in it, which differ between scenarios.
+/// Strips the numbers from an expectation, because they change as the scenario shrinks.
 fn kind(expected: &str) -> String {
     expected.chars().filter(|c| c.is_alphabetic()).collect()
 }

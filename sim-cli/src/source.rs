@@ -1,4 +1,4 @@
-//! Where scenarios come from: built in, a file, or drawn from a seed.
+//! Loads scenarios: built-in, from a file, or generated from a seed.
 
 use std::fs::OpenOptions;
 use std::path::Path;
@@ -9,7 +9,7 @@ use serf_sim::scenario::{Cluster, Trial, builtins};
 use crate::BadInput;
 use crate::arguments::pair;
 
-/// From so many nodes on joining takes seconds.
+/// The cluster size from which joining takes seconds of real time.
 const MANY: usize = 300;
 
 /// A scenario and its overrides.
@@ -25,12 +25,12 @@ pub(crate) struct Source {
     pub(crate) set: Vec<(String, String)>,
 }
 
-/// Scenarios, one for each seed.
+/// The scenario for each seed.
 #[derive(Debug, Clone)]
 pub(crate) enum Scenarios {
-    /// The same for all.
+    /// One scenario for all seeds.
     One(Box<Trial>),
-    /// Each draws its own, perhaps for so many nodes; these keys are different.
+    /// A random scenario per seed, with an optional size and overrides.
     Drawn {
         nodes: Option<usize>,
         overrides: Vec<(String, String)>,
@@ -62,13 +62,13 @@ impl Source {
         }
     }
 
-    /// Sets a key, whatever it was set to before.
+    /// Sets an override, replacing any earlier one for the same key.
     pub(crate) fn replace(&mut self, key: &str, value: String) {
         self.set.retain(|(other, _)| other != key);
         self.set.push((key.to_owned(), value));
     }
 
-    /// The arguments that name the same scenario again.
+    /// Returns the command-line arguments that select this scenario.
     pub(crate) fn arguments(&self) -> String {
         let mut out = String::new();
         if let Some(name) = &self.scenario {
@@ -85,7 +85,7 @@ impl Source {
 }
 
 impl Scenarios {
-    /// The scenario of a seed.
+    /// Returns the scenario for a seed.
     pub(crate) fn of(&self, seed: u64) -> Result<Trial, BadInput> {
         match self {
             Self::One(scenario) => Ok((**scenario).clone()),
@@ -100,7 +100,7 @@ impl Scenarios {
     }
 }
 
-/// Says, once, what takes long and need not.
+/// Suggests, once, how to skip the slow joins of a large cluster.
 fn hint(cluster: &Cluster) {
     static SAID: Once = Once::new();
     let joins = !cluster.knows_itself() && !cluster.cold && cluster.joined.is_none();
@@ -135,13 +135,13 @@ fn text(name: &str) -> Result<String, BadInput> {
     read(name)
 }
 
-/// The text of a file, with or without the byte order mark that some editors write.
+/// Reads a text file, ignoring a byte order mark.
 pub(crate) fn read(path: &str) -> Result<String, BadInput> {
     let bytes = std::fs::read(path).map_err(|error| BadInput(format!("{path}: {error}")))?;
     decoded(&bytes).map_err(|wrong| BadInput(format!("{path} {wrong}")))
 }
 
-/// The text in the bytes of a file.
+/// Decodes the contents of a text file.
 pub(crate) fn decoded(bytes: &[u8]) -> Result<String, String> {
     let wide = matches!(
         bytes,
@@ -163,11 +163,10 @@ pub(crate) fn decoded(bytes: &[u8]) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// Makes sure that a file can be written, before the long work whose result it is to take. What is
-/// in it stays there until then.
+/// Checks that a file is writable before a long run starts, without changing its contents.
 pub(crate) fn check_writable(path: &str) -> Result<(), BadInput> {
     let there = std::fs::symlink_metadata(path).is_ok();
-    // A pipe, for one, is there for its first writer alone.
+    // Do not open special files: closing a FIFO would end its reader's input.
     if std::fs::metadata(path).is_ok_and(|it| !it.is_file() && !it.is_dir()) {
         return Ok(());
     }
@@ -184,7 +183,7 @@ pub(crate) fn write(path: &str, text: &str) -> Result<(), BadInput> {
     std::fs::write(path, text).map_err(|error| BadInput(format!("{path}: {error}")))
 }
 
-/// A word as a shell takes it.
+/// Quotes a word for the shell.
 pub(crate) fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:%,+".contains(c);
     if !word.is_empty() && word.chars().all(plain) {

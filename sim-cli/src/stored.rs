@@ -1,4 +1,4 @@
-//! Results as files: what `--json` prints, and reading it again, also that of earlier versions.
+//! The JSON result files, including those of earlier versions.
 
 use std::collections::BTreeMap;
 
@@ -10,15 +10,15 @@ use crate::BadInput;
 use crate::results::Results;
 use crate::source::read;
 
-/// The version of what is printed. The first one did not say it, and counted as false failures only
-/// those between nodes to which nothing had been done for a minute.
+/// The format version. Version 1 had no such field, and counted a false positive only if neither
+/// node had had a fault in the previous minute.
 pub(crate) const FORMAT: u64 = 2;
 
-/// The result of a run, as it is printed.
+/// The JSON result of a run.
 #[derive(Serialize)]
 pub(crate) struct Run<'a> {
     format: u64,
-    /// What was required, and what was found; nothing if it has not held.
+    /// Each requirement with its result. Empty if the run failed.
     required: BTreeMap<String, String>,
     #[serde(flatten)]
     report: &'a Report,
@@ -39,7 +39,7 @@ impl<'a> Run<'a> {
     }
 }
 
-/// Any result.
+/// The result of a run or a sweep.
 pub(crate) enum Stored {
     Run(Box<Report>),
     Sweep(Box<Results>),
@@ -47,7 +47,7 @@ pub(crate) enum Stored {
 
 /// Reads the result of a run or of a sweep.
 pub(crate) fn any(path: &str) -> Result<Stored, BadInput> {
-    /// Only a sweep says that.
+    /// Only a sweep's result has this field.
     #[derive(Deserialize)]
     struct Kind {
         wanted: Option<u64>,
@@ -64,7 +64,7 @@ pub(crate) fn any(path: &str) -> Result<Stored, BadInput> {
     Ok(Stored::Run(Box::new(report)))
 }
 
-/// Reads the result of a sweep, or of a part of one.
+/// Reads the result of a sweep or of one shard.
 pub(crate) fn sweep(path: &str) -> Result<Results, BadInput> {
     let (format, mut results) = open::<Results>(path, "explore --json")?;
     if format < 2 {
@@ -74,7 +74,7 @@ pub(crate) fn sweep(path: &str) -> Result<Results, BadInput> {
     Ok(results)
 }
 
-/// The version of a result, and the result.
+/// Reads a result file, and returns its format version and contents.
 fn open<T: DeserializeOwned>(path: &str, by: &str) -> Result<(u64, T), BadInput> {
     #[derive(Deserialize)]
     struct Version {
@@ -96,7 +96,7 @@ fn open<T: DeserializeOwned>(path: &str, by: &str) -> Result<(u64, T), BadInput>
     Ok((format, serde_json::from_str(&text).map_err(wrong)?))
 }
 
-/// What used to be counted under words that mean more today.
+/// Renames version 1 counters whose names have a wider meaning in version 2.
 fn rename_old_counts(checks: &mut BTreeMap<String, BTreeMap<String, u64>>) {
     for tally in checks.values_mut() {
         if let Some(count) = tally.remove("false failures") {

@@ -1,4 +1,4 @@
-//! `serf-sim sweep`: what becomes of a cluster when a setting, or a fault, has other values.
+//! `serf-sim sweep`: runs a scenario with several values of its settings or faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -41,20 +41,20 @@ pub(crate) struct Args {
     plot: Option<String>,
 }
 
-/// Most combinations of values: more are a mistake, or nothing to look at.
-const MOST: usize = 1_000;
+/// The maximum number of combinations. More are probably a mistake.
+const MAX_COMBINATIONS: usize = 1_000;
 
-/// Each run: a scenario, and the seed.
+/// The scenario and seed of each run.
 type Work = Vec<(Trial, u64)>;
 
-/// What came of one value of each key.
+/// The results for one combination of values.
 struct Point {
     values: Vec<String>,
     numbers: Numbers,
-    /// The same by their names, once all have run.
+    /// The same statistics by name, filled in after all runs.
     named: BTreeMap<String, Distribution>,
     failed: u64,
-    /// The arguments that name it.
+    /// The arguments that select this combination.
     arguments: String,
 }
 
@@ -86,13 +86,13 @@ pub(crate) fn sweep(args: &Args) -> Result<Verdict, BadInput> {
     Ok(Verdict::of(points.iter().all(|point| point.failed == 0)))
 }
 
-/// One point for each combination of values, and all runs, those of a point together.
+/// Returns one point per combination, and all runs grouped by point.
 fn prepare(args: &Args) -> Result<(Vec<Point>, Work), BadInput> {
     let counts = args.vary.iter().map(|(_, values)| values.len());
     let combinations = counts.fold(1, usize::saturating_mul);
-    if combinations > MOST {
+    if combinations > MAX_COMBINATIONS {
         return Err(BadInput(format!(
-            "--vary has {combinations} combinations of values, expected up to {MOST}"
+            "--vary has {combinations} combinations of values, expected up to {MAX_COMBINATIONS}"
         )));
     }
     let mut chosen: Vec<Vec<String>> = vec![Vec::new()];
@@ -124,7 +124,7 @@ fn prepare(args: &Args) -> Result<(Vec<Point>, Work), BadInput> {
     Ok((points, work))
 }
 
-/// Names the numbers of all points. A fault that happened with one value has a number with all.
+/// Fills in `Point::named`. A fault that occurred at any point gets an entry at every point.
 fn name(points: &mut [Point]) {
     let faults = points.iter().flat_map(|it| it.numbers.fault_names());
     let faults: BTreeSet<String> = faults.cloned().collect();
@@ -134,7 +134,7 @@ fn name(points: &mut [Point]) {
     }
 }
 
-/// The numbers that are shown: those that are asked for, or all but the faults, which are known.
+/// Returns the statistics to show: those selected by `--show`, or else all but the fault counts.
 fn names(args: &Args, points: &[Point]) -> Result<Vec<String>, BadInput> {
     let all = points.iter().flat_map(|point| point.named.keys());
     let all: BTreeSet<&String> = all.collect();
@@ -156,26 +156,26 @@ fn names(args: &Args, points: &[Point]) -> Result<Vec<String>, BadInput> {
 }
 
 impl Point {
-    /// Percentiles of a number, where it has any.
+    /// Returns the percentiles of a statistic.
     fn tail(&self, name: &str) -> Vec<Option<f64>> {
         let of = self.named.get(name).cloned().unwrap_or_default();
         of.tail()
     }
 
-    /// In how many seeds there was any of it.
+    /// Returns the number of seeds in which a statistic occurred.
     fn seeds(&self, name: &str) -> u64 {
         self.named.get(name).map_or(0, |of| of.seeds)
     }
 }
 
-/// Parts numbers into those that differ with the values, and those that are the same with all.
+/// Splits the statistics into those that vary between points and those that do not.
 fn differing<'a>(points: &[Point], names: &'a [String]) -> (Vec<&'a String>, Vec<&'a String>) {
     let first = |name: &str| points.first().map(|it| it.tail(name));
     let differs = |name: &&String| points.iter().any(|it| Some(it.tail(name)) != first(name));
     names.iter().partition(differs)
 }
 
-/// A table for each number, with a row for each combination of values.
+/// Prints one table per statistic, with one row per combination.
 fn print(args: &Args, points: &[Point], names: &[String]) {
     let keys = || args.vary.iter().map(|(key, _)| key.clone());
     let mut rows = vec![keys().chain(["held".to_owned()]).collect::<Vec<_>>()];
@@ -215,13 +215,14 @@ fn print(args: &Args, points: &[Point], names: &[String]) {
     }
 }
 
-/// What is printed as JSON of one combination of values.
+/// The JSON output for one combination.
 #[derive(Serialize)]
 struct Stored<'a> {
     values: BTreeMap<&'a str, &'a str>,
     seeds: u64,
     failed: u64,
-    /// By name: in how many seeds it happened, and percentiles such as `99 %`.
+    /// For each statistic, the number of seeds in which it occurred, and percentiles such as
+    /// `99 %`.
     numbers: BTreeMap<&'a str, BTreeMap<&'static str, f64>>,
     /// The command that runs the first seed.
     run: String,
@@ -247,7 +248,7 @@ fn stored<'a>(args: &'a Args, points: &'a [Point], names: &'a [String]) -> Vec<S
     points.iter().map(one).collect()
 }
 
-/// A picture for each number, and each combination of the values of all keys but the last.
+/// Renders one chart per statistic and per combination of all keys but the last.
 fn plot(args: &Args, points: &[Point], names: &[String]) -> String {
     let Some((key, values)) = args.vary.last() else {
         return String::new();

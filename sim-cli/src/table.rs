@@ -1,6 +1,6 @@
-//! Numbers in columns.
+//! Plain-text tables.
 
-/// Rows of cells, the first column flush left and the others flush right.
+/// Formats rows with the first column left-aligned and the others right-aligned.
 pub(crate) fn columns(rows: &[Vec<String>]) -> String {
     let count = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |column: usize| {
@@ -24,7 +24,7 @@ pub(crate) fn columns(rows: &[Vec<String>]) -> String {
     out
 }
 
-/// A number with as many digits as are worth reading.
+/// Formats a number with a precision that suits its magnitude.
 pub(crate) fn number(value: f64) -> String {
     if value == value.trunc() && value.abs() < 1e15 {
         return format!("{value:.0}");

@@ -1,4 +1,4 @@
-//! `run --trace`: a line for each change of state, written as it happens.
+//! `run --trace`: streams one line per state change to a file.
 
 use std::fs::File;
 use std::io::{BufWriter, Error, Write};
@@ -9,7 +9,7 @@ use serf_sim::chronicle::Tracer;
 
 use crate::BadInput;
 
-/// A file that lines go to; the first error is told at the end.
+/// A trace file. The first write error is reported by `finish`.
 pub(crate) struct TraceFile {
     path: String,
     open: Arc<Mutex<Open>>,
@@ -35,7 +35,7 @@ impl TraceFile {
         Ok(this)
     }
 
-    /// The check that writes to it.
+    /// Returns the check that writes to this file.
     pub(crate) fn tracer(&self) -> impl Check + use<> {
         let open = Arc::clone(&self.open);
         Tracer::new(move |line: &str| write(&open, line))

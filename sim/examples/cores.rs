@@ -1,26 +1,25 @@
-//! How much faster a world is on several cores: the same one on one core and on more of them, side by
-//! side, a tenth of a simulated second of each in turn, so that whatever else the machine does
-//! concerns both.
+//! Measures the speed-up of one world on several cores. The variants alternate every tenth of a
+//! simulated second, so that other load on the machine affects them equally.
 //!
 //! ```text
 //! cargo run --release -p serf-sim --example cores -- partition 2000 25 1 2
 //! ```
-//! cuts 2,000 nodes into halves, watches them for 25 seconds, and takes one core and then two. The others are
-//! `crash`, in which a tenth of the nodes crashes, `rest`, and `unbounded`, a partition where latency has
-//! no minimum.
+//! partitions 2,000 nodes and runs for 25 seconds, on one core and on two. The other cases are
+//! `crash` (a tenth of the nodes crash), `rest` (idle), and `unbounded` (a partition, with no
+//! minimum latency).
 //!
-//! Where other programs take cores away, the times say little. Then the processor time says what it would be
-//! without them, as a core that waits is busy looking: that is the number in brackets.
+//! Wall-clock times are unreliable on a busy machine. The numbers in brackets estimate an idle one
+//! from CPU time, which works because waiting threads spin.
 #![expect(
     clippy::disallowed_methods,
-    reason = "a measurement reads the real clock, and how long it had a core"
+    reason = "a measurement reads the real clock and the CPU time"
 )]
 
 use std::time::{Duration, Instant};
 
 use serf_sim::{Cut, Failure, Latency, World};
 
-/// As in `serf-sim`.
+/// The same allocator as `serf-sim`.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -62,15 +61,15 @@ fn main() -> Result<(), Failure> {
     let same = worlds
         .iter()
         .all(|(_, world, ..)| world.trace_hash() == first);
-    assert!(same, "the same happened");
+    assert!(same, "the trace hashes differ");
     Ok(())
 }
 
-/// Seconds that this process has had a core for, all its threads together; nothing where no system tells.
+/// Returns the CPU seconds of all threads of this process, or zero if unavailable.
 fn processor() -> f64 {
-    let told = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // Hundredths of a second, for the program and for the system.
-    let fields = told.rsplit(") ").next().unwrap_or_default().split(' ');
+    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    // User and system time, in hundredths of a second.
+    let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ');
     let ticks = fields
         .skip(11)
         .take(2)

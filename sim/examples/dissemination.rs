@@ -1,14 +1,13 @@
-//! What it takes to tell everybody one user event: time, datagrams and bytes per node, beside the
-//! closed form that Serf's documentation used.
+//! Measures the time, datagrams and bytes per node to broadcast one user event, beside the closed
+//! form from Serf's documentation.
 //!
 //! ```text
 //! cargo run --release -p serf-sim --example dissemination -- 100 1000
 //! cargo run --release -p serf-sim --example dissemination -- --seeds 1 10000
 //! ```
-//! Each line is a few clusters with a seed each, in which all nodes know each other and nobody has
-//! anything to tell before the event. Times are medians over the seeds, the last of them the
-//! longest. Datagrams and bytes per node are those that the same world does not send without the
-//! event. Where packets get lost these are not told: members suspect each other, which takes more.
+//! Each line covers several seeds of an idle, pre-joined cluster. Times are medians over the seeds,
+//! except the last, which is the maximum. Traffic is the difference from the same run without the
+//! event. It is omitted under packet loss, where suspicions dominate it.
 #![expect(
     clippy::disallowed_methods,
     reason = "a program takes the sizes as arguments and reads the real clock"
@@ -24,10 +23,10 @@ use serf_sim::{Failure, Usage, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Who has not heard by then is not waited for.
+/// How long to wait for delivery.
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// The shares of the nodes whose times are told.
+/// The shares of nodes for which delivery times are reported.
 const SHARES: [f64; 4] = [0.5, 0.99, 0.9999, 1.0];
 
 fn main() -> Result<(), Failure> {
@@ -65,9 +64,9 @@ fn main() -> Result<(), Failure> {
     Ok(())
 }
 
-/// What one event took.
+/// The cost of one event.
 struct Spread {
-    /// When each share of the nodes had heard it, if they did.
+    /// The time until each share of the nodes had received it, if they did.
     at: [Option<Duration>; SHARES.len()],
     datagrams: Option<f64>,
     bytes: Option<f64>,
@@ -83,7 +82,7 @@ fn line(nodes: usize, loss: f64, seeds: u64) -> Result<(), Failure> {
         Some(time) => format!("{} ms", time.as_millis()),
         None => "-".to_owned(),
     };
-    // Who never heard is later than everybody else.
+    // A missing time sorts last.
     let sorted = |share: usize| {
         let mut times: Vec<_> = all.iter().map(|it| it.at[share]).collect();
         times.sort_by_key(|time| time.unwrap_or(Duration::MAX));
@@ -138,7 +137,7 @@ fn measure(nodes: usize, loss: f64, seed: u64) -> Result<Spread, Failure> {
     }
     let (mut datagrams, mut bytes) = (None, None);
     if loss == 0.0 {
-        // Until all copies are sent and both worlds have had the same time.
+        // Run until all copies are sent and both worlds have run equally long.
         world.run_for(limit.since(world.now()))?;
         let loud = difference(world.total_usage(), before);
         let mut world = at_rest(nodes, loss, seed)?;
@@ -156,11 +155,11 @@ fn measure(nodes: usize, loss: f64, seed: u64) -> Result<Spread, Failure> {
     })
 }
 
-/// A cluster in which nobody has anything to tell.
+/// Returns an idle cluster.
 fn at_rest(nodes: usize, loss: f64, seed: u64) -> Result<World, Failure> {
     let builder = World::builder(seed).nodes(nodes).joined().unchecked();
     let mut world = builder.build();
-    // Each has probed somebody.
+    // Let every node complete a probe.
     world.run_for(5 * SECOND)?;
     world.set_links(serf_sim::Link {
         loss: loss.into(),
@@ -169,7 +168,7 @@ fn at_rest(nodes: usize, loss: f64, seed: u64) -> Result<World, Failure> {
     Ok(world)
 }
 
-/// Datagrams and their bytes.
+/// Returns the difference in datagrams and bytes.
 fn difference(after: Usage, before: Usage) -> (u64, u64) {
     (
         after.datagrams_sent - before.datagrams_sent,
@@ -177,8 +176,9 @@ fn difference(after: Usage, before: Usage) -> (u64, u64) {
     )
 }
 
-/// Seconds until 99.99 % are infected: `infected / n = 1 / (1 + (n + 1) * e^(-contact * n * round))`
-/// with `contact = fanout / n * (1 - loss) * 0.5`. It knows neither transmit limits nor latency.
+/// Returns the seconds until 99.99 % are infected: `infected / n = 1 / (1 + (n + 1) * e^(-contact *
+/// n * round))` with `contact = fanout / n * (1 - loss) * 0.5`. The model ignores transmit limits
+/// and latency.
 fn closed_form(nodes: usize, loss: f64) -> f64 {
     let config = Config::lan();
     let n = nodes as f64;

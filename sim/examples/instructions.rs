@@ -1,11 +1,11 @@
-//! How many instructions a node-second takes in a cluster at rest. Unlike time, that does not
-//! depend on the machine or on what else it does.
+//! Counts the instructions per node-second in an idle cluster. Unlike time, the count does not
+//! depend on the machine or its load.
 //!
 //! ```text
 //! cargo run --release -p serf-sim --example instructions -- 100 1000
 //! ```
-//! Needs valgrind. Each cluster runs under callgrind twice, for a few and for more seconds, and
-//! the difference is divided: what setting up costs falls out.
+//! Needs valgrind. Each cluster runs under callgrind for two durations, and the difference cancels
+//! the cost of the setup.
 #![expect(
     clippy::disallowed_methods,
     reason = "a measurement of this program starts it anew under valgrind"
@@ -59,7 +59,7 @@ fn run(load: Load, nodes: usize, seconds: u64) {
     ran.expect("nothing goes wrong in a cluster at rest");
 }
 
-/// Instructions of one run.
+/// Returns the instruction count of one run.
 fn count(load: usize, nodes: usize, seconds: u64) -> Option<u64> {
     let out = Command::new("valgrind")
         .args(["--tool=callgrind", "--callgrind-out-file=/dev/null"])

@@ -1,6 +1,5 @@
-//! How a cluster gets over being cut in half for a minute: second by second after the cut, how
-//! many of the others the nodes count as alive, how much they still have to tell, and what it
-//! costs.
+//! Traces the recovery from a one-minute partition into halves. For each second, it prints the
+//! members seen as alive, the queued updates and the cost.
 //!
 //! ```text
 //! cargo run --release -p serf-sim --example partition -- 1000
@@ -17,12 +16,12 @@ use std::time::Duration;
 use cost::{resident_bytes, spent};
 use serf_sim::{Cut, Failure, World};
 
-/// How long the cut lasts.
+/// The duration of the partition.
 const CUT: Duration = Duration::from_secs(60);
-/// How long to watch afterwards at the most.
+/// The maximum number of seconds to trace afterwards.
 const LIMIT: u64 = 300;
 
-/// As in `serf-sim`.
+/// The same allocator as `serf-sim`.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -38,7 +37,7 @@ fn main() -> Result<(), Failure> {
         "second",
         "alive",
         "wrong",
-        "to tell",
+        "queued",
         "refuted",
         "suspicions",
         "in packets",
@@ -65,13 +64,13 @@ fn main() -> Result<(), Failure> {
     Ok(())
 }
 
-/// How many nodes hold another number of members for alive than there are.
+/// Returns the number of nodes with a wrong count of alive members.
 fn wrong(world: &World) -> usize {
     let running = world.running().filter_map(|node| world.node(node));
     running.filter(|it| it.alive_count() != world.len()).count()
 }
 
-/// Averages per node, and how many are wrong.
+/// Prints the means per node, and the number of wrong views.
 fn line(world: &World, second: i64, took: Duration) {
     let nodes = || world.running().filter_map(|node| world.node(node));
     let mean = |sum: u64| sum as f64 / world.len() as f64;

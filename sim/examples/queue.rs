@@ -1,7 +1,7 @@
-//! What one event costs in the queue: the timing wheel against a binary heap, at several sizes.
+//! Compares the cost per event of the timing wheel and a binary heap, at several sizes.
 //!
-//! The load is that of a cluster at rest: of three entries, two are packets due within
-//! milliseconds and one is a timer due within a second.
+//! The load models an idle cluster: two of three entries are packets due within milliseconds, and
+//! the third is a timer due within a second.
 //!
 //! ```text
 //! cargo run --release -p serf-sim --example queue
@@ -17,7 +17,7 @@ use std::time::Instant;
 
 use serf_sim::Queue;
 
-/// As large as the event of a world.
+/// The same size as a world's event.
 type Payload = [u64; 4];
 
 fn main() {

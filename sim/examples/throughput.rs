@@ -1,7 +1,7 @@
-//! How fast clusters at rest run: node-seconds per second of processor time, and memory per pair
-//! of a node and a member that it knows.
+//! Measures the speed of idle clusters in node-seconds per CPU second, and the memory per pair of
+//! node and member.
 //!
-//! A node-second is one simulated second of one node: about one probe with its answer, hence two
+//! A node-second is one simulated second of one node. It has about one probe and its ack, so two
 //! datagrams and a wake-up.
 //!
 //! ```text
@@ -9,10 +9,9 @@
 //! cargo run --release -p serf-sim --example throughput -- --join 1000
 //! cargo run --release -p serf-sim --example throughput -- --join 10000 all
 //! ```
-//! Nodes know each other from the start; with `--join` they join through one of them, so that they
-//! share no memory, and the time of that is told, too; only with loads in which state is exchanged, as
-//! nothing else repairs what gossip has missed. The name of a load picks it. The peak is that
-//! of the program so far.
+//! Nodes start joined. With `--join` they join through one seed and share no memory, and the time
+//! for that is reported too. That needs a load with push/pull, to repair what gossip misses. A
+//! load's name selects only that load. The peak memory is that of the whole process so far.
 #![expect(
     clippy::disallowed_methods,
     reason = "a measurement reads the real clock"
@@ -27,7 +26,7 @@ use cost::{peak_bytes, resident_bytes, spent};
 use load::Load;
 use serf_sim::{Failure, World};
 
-/// How much processor time each measurement takes at least.
+/// The minimum CPU time of each measurement.
 const LONG: Duration = Duration::from_secs(4);
 
 fn main() -> Result<(), Failure> {
@@ -65,7 +64,7 @@ fn measure(nodes: usize, load: Load, join: bool) -> Result<(), Failure> {
         load.world(1).nodes(nodes).joined().build()
     };
     let ready = spent() - start;
-    // Each has probed somebody and met whom it has to.
+    // Warm up, so that every node has completed a probe.
     world.run_for(Duration::from_secs(5))?;
 
     let (mut simulated, events, start) = (0, world.occurrences(), spent());
@@ -88,18 +87,14 @@ fn measure(nodes: usize, load: Load, join: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A cluster in which all have joined, and nobody has anything to tell any more.
+/// Returns a cluster that has joined through the protocol and drained its queues.
 fn joined_one_by_one(nodes: usize, load: Load) -> Result<World, Failure> {
     let mut world = load.world(1).nodes(nodes).build();
     world.join_all_through(0);
     world.run_until_converged(Duration::from_secs(600))?;
-    world.run_until(
-        Duration::from_secs(600),
-        "nobody has anything to tell",
-        |world| {
-            let mut running = world.running().filter_map(|node| world.node(node));
-            running.all(|it| it.queued_broadcasts() == 0 && it.queued_messages() == [0; 3])
-        },
-    )?;
+    world.run_until(Duration::from_secs(600), "all queues are empty", |world| {
+        let mut running = world.running().filter_map(|node| world.node(node));
+        running.all(|it| it.queued_broadcasts() == 0 && it.queued_messages() == [0; 3])
+    })?;
     Ok(world)
 }

@@ -1,4 +1,4 @@
-//! How often each fault really happened: a run in which none did has shown nothing.
+//! Counters of the faults that actually occurred, which show whether a run tested anything.
 
 macro_rules! faults {
     ($($(#[$doc:meta])* $name:ident),* $(,)?) => {
@@ -37,13 +37,13 @@ faults! {
     oversized_datagrams,
     /// Datagrams dropped by a partition.
     cut_datagrams,
-    /// Datagrams lost because the uplink of their sender had no room to queue them.
+    /// Datagrams dropped because the sender's uplink queue was full.
     uplink_overflows,
-    /// Datagrams and segments that waited in the uplink of their sender.
+    /// Datagrams and segments that were queued in the sender's uplink.
     uplink_waits,
-    /// Datagrams lost because the socket buffer of their receiver was full.
+    /// Datagrams dropped because the receiver's socket buffer was full.
     socket_overflows,
-    /// Segments of streams that were lost and sent again later.
+    /// Stream segments that were lost and retransmitted.
     retransmitted_segments,
     /// Stream segments delayed by a partition.
     stalled_segments,
@@ -67,21 +67,21 @@ faults! {
     blocks,
     /// Outgoing messages that were delayed at blocked nodes.
     held_sends,
-    /// Inputs that a node got late, as it was paused or blocked.
+    /// Inputs that were delayed because the node was paused or blocked.
     late_inputs,
     /// Times that a node's processor became slow.
     slow_downs,
     /// Inputs that waited for a slow processor.
     slow_inputs,
-    /// Times that a node's clock began to run at another rate.
+    /// Changes of a node's clock rate.
     clock_drifts,
-    /// Nodes that came back at another address.
+    /// Restarts at a new address.
     moves,
-    /// Nodes that came back under another name.
+    /// Restarts under a new name.
     renames,
-    /// Nodes that took a name which another one has.
+    /// Nodes that started under another node's name.
     shared_names,
-    /// Nodes that came back at the address of another one.
+    /// Restarts at another node's address.
     taken_addresses,
     /// Source ports assigned by NATs.
     translations,
@@ -89,7 +89,7 @@ faults! {
     forged_datagrams,
     /// Hosts that lost power.
     power_losses,
-    /// Processes that stopped in good order without leaving.
+    /// Clean shutdowns without a leave.
     shutdowns,
     /// Datagrams sent over a link that differs from the default one.
     link_fault_datagrams,

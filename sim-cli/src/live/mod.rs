@@ -1,7 +1,7 @@
-//! `serf-sim live`: a cluster to look at while it runs, and to take a hand in.
+//! `serf-sim live`: an interactive view of a running cluster.
 //!
-//! The page asks for what there is to see, and says what is to be done; the world only goes on when it
-//! is asked to. `serve` speaks HTTP, the page is made of `page.html`, `page.css` and `page.js`.
+//! The page polls for frames and sends commands, and the world advances only on request. `serve` is
+//! the HTTP server, and `page.html`, `page.css` and `page.js` are the client.
 
 mod serve;
 
@@ -30,60 +30,60 @@ pub(crate) struct Args {
     port: u16,
 }
 
-/// Most nodes that a page shows.
-const MOST: usize = 2_000;
+/// The maximum cluster size.
+const MAX_NODES: usize = 2_000;
 
-/// The longest that a page may let pass at once: more, and it would wait for too long.
-const LONGEST: Duration = Duration::from_secs(10);
+/// The maximum simulated time per request, which keeps the page responsive.
+const MAX_STEP: Duration = Duration::from_secs(10);
 
 pub(crate) fn live(args: &Args) -> Result<Verdict, BadInput> {
     let mut source = args.source.clone();
-    // Without one, nothing but what is done on the page happens.
+    // Default to an idle cluster, so that all faults come from the page.
     source.scenario.get_or_insert_with(|| "calm".to_owned());
-    let stage = Stage::new(source, args.seed)?;
-    serve::serve(args.port, stage)?;
+    let session = Session::new(source, args.seed)?;
+    serve::serve(args.port, session)?;
     Ok(Verdict::Held)
 }
 
-/// A world on a page.
-struct Stage {
+/// The simulation behind the page.
+struct Session {
     source: Source,
     seed: u64,
     live: Live,
-    /// Faults and work of the scenario itself.
+    /// The number of faults and workloads that the scenario started with.
     own: (usize, usize),
 }
 
-/// What the page may ask for.
+/// A request from the page.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
-enum Wish {
-    /// Let so many milliseconds pass.
+enum Command {
+    /// Advances by this many milliseconds.
     Run(f64),
     Crash(Vec<usize>),
     Start(Vec<usize>),
     Cut(Vec<usize>),
     Heal(()),
     Event(usize),
-    /// Milliseconds that packets take, and the share that gets lost; what is not said stays.
+    /// Sets the latency in milliseconds and the loss rate. `None` keeps the current value.
     Network(Option<f64>, Option<f64>),
-    /// What a node went through.
+    /// Requests a node's history.
     Story(usize),
-    /// Another cluster: how many nodes, the gossip interval in milliseconds, and its fan-out.
+    /// Starts a new cluster with this size, gossip interval in milliseconds, and fan-out.
     Begin(usize, u64, u8),
-    /// The same from the start.
+    /// Restarts the same cluster.
     Again(()),
-    /// Nothing but what the page shows besides nodes.
+    /// Requests only the session's settings.
     About(()),
 }
 
-/// What the page is told.
+/// A response to the page.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Reply {
     Frame(Frame),
     Story(Vec<(f64, String)>),
-    /// What the page shows besides nodes.
+    /// The session's settings.
     About(About),
     Wrong(String),
 }
@@ -93,21 +93,21 @@ struct About {
     scenario: String,
     nodes: usize,
     seed: u64,
-    /// The command that repeats what has been seen so far.
+    /// The command that reproduces the run so far.
     command: String,
-    /// Milliseconds that packets take, where that is the same for all, and the share that gets lost.
+    /// The latency in milliseconds, if it is constant.
     latency: f64,
     loss: f64,
     interval: f64,
     fanout: u8,
 }
 
-impl Stage {
+impl Session {
     fn new(source: Source, seed: Option<u64>) -> Result<Self, BadInput> {
         let trial = source.load()?.of(seed.unwrap_or_default())?;
-        if trial.cluster.nodes > MOST {
+        if trial.cluster.nodes > MAX_NODES {
             return Err(BadInput(format!(
-                "cluster.nodes is {}, but the live page supports at most {MOST}",
+                "cluster.nodes is {}, but the live page supports at most {MAX_NODES}",
                 trial.cluster.nodes
             )));
         }
@@ -122,44 +122,44 @@ impl Stage {
         })
     }
 
-    fn fulfil(&mut self, wish: Wish) -> Reply {
-        match wish {
-            Wish::Run(time) => {
+    fn execute(&mut self, command: Command) -> Reply {
+        match command {
+            Command::Run(time) => {
                 let time = Duration::try_from_secs_f64(time / 1_000.0).unwrap_or_default();
-                return match self.live.run(time.min(LONGEST)) {
+                return match self.live.run(time.min(MAX_STEP)) {
                     Ok(frame) => Reply::Frame(frame),
                     Err(wrong) => Reply::Wrong(wrong.to_string()),
                 };
             }
-            Wish::Story(node) if node < self.live.world().len() => {
+            Command::Story(node) if node < self.live.world().len() => {
                 return Reply::Story(self.live.story(node));
             }
-            Wish::Story(_) => return Reply::Story(Vec::new()),
-            Wish::Crash(nodes) => self.live.crash(&nodes),
-            Wish::Start(nodes) => self.live.start_again(&nodes),
-            Wish::Cut(side) => self.live.cut(&side),
-            Wish::Heal(()) => self.live.heal(),
-            Wish::Event(node) => self.live.event(node),
-            Wish::Network(latency, loss) => {
+            Command::Story(_) => return Reply::Story(Vec::new()),
+            Command::Crash(nodes) => self.live.crash(&nodes),
+            Command::Start(nodes) => self.live.start_again(&nodes),
+            Command::Cut(side) => self.live.cut(&side),
+            Command::Heal(()) => self.live.heal(),
+            Command::Event(node) => self.live.event(node),
+            Command::Network(latency, loss) => {
                 let latency = latency.map(|it| Duration::try_from_secs_f64(it / 1_000.0));
                 self.live.set_network(latency.and_then(Result::ok), loss);
             }
-            Wish::About(()) => {}
-            Wish::Begin(nodes, interval, fanout) => {
+            Command::About(()) => {}
+            Command::Begin(nodes, interval, fanout) => {
                 let mut source = self.source.clone();
                 source.nodes = Some(nodes);
                 source.replace("config.gossip_interval", format!("{interval}ms"));
                 source.replace("config.gossip_nodes", fanout.to_string());
                 return self.begin(source);
             }
-            Wish::Again(()) => return self.begin(self.source.clone()),
+            Command::Again(()) => return self.begin(self.source.clone()),
         }
         Reply::About(self.about())
     }
 
     fn begin(&mut self, source: Source) -> Reply {
         match Self::new(source, Some(self.seed)) {
-            Ok(stage) => *self = stage,
+            Ok(session) => *self = session,
             Err(BadInput(wrong)) => return Reply::Wrong(wrong),
         }
         Reply::About(self.about())

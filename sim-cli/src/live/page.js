@@ -2,15 +2,15 @@
 const $ = id => document.getElementById(id);
 const field = $('field'), pen = field.getContext('2d');
 
-// What has been seen, in order: frames, and what nodes heard.
+// The frames and hops received so far, in order.
 let frames = [], hops = [], waves = [], deaths = new Map(), about = null;
-// The moment that is shown, in seconds, and whether it goes on.
+// The displayed time in seconds, and whether playback is running.
 let shown = 0, playing = true, speed = 1, asking = false, picked = null, epoch = 0;
-// Milliseconds of playing that are fetched at once.
+// Milliseconds of playback to fetch per request.
 let stride = 60;
 let places = [], dot = 4, apart = 0, halves = null, colours = {};
 
-// Seconds for which a hop can be seen, and for which a node shows that it has heard something.
+// How many seconds a hop stays visible, and a node stays highlighted after an update.
 const FADE = 0.9, KNOWN = 2.2;
 const MOST = { frames: 20000, hops: 300000, lines: 150, halos: 300 };
 const steps = {
@@ -56,7 +56,7 @@ function label(slider) {
   slider.previousElementSibling.textContent = said[slider.id];
 }
 
-// Another cluster, or the same one from the start.
+// Starts a new cluster, or restarts this one.
 async function begin(what) {
   epoch += 1;
   frames = []; hops = []; waves = []; deaths.clear(); halves = null; shown = 0; playing = true;
@@ -65,13 +65,13 @@ async function begin(what) {
   if (picked !== null && picked >= about.nodes) pick(null);
 }
 
-// Time that is played is fetched a little ahead.
+// Fetches slightly ahead of playback.
 async function fetchAhead() {
   const last = frames.length ? frames[frames.length - 1].at : 0;
   if (asking || !about || !playing || last - shown > 0.12 * speed) return;
   asking = true;
   try {
-    // Where answers take longer than what they bring lasts, each has to bring more.
+    // If responses are slower than playback, fetch more per request.
     const asked = performance.now();
     const told = await wish({ run: Math.max(stride * speed, 1) });
     stride = Math.min(250, Math.max(60, 1.5 * (performance.now() - asked)));
@@ -87,13 +87,13 @@ function take(frame) {
   }
   frame.hops = null;
   frames.push(frame);
-  // A page that comes late begins where the world is.
+  // A page that is opened late starts at the world's current time.
   if (frames.length === 1) shown = frame.at;
   if (frames.length > MOST.frames) frames.splice(0, frames.length / 4 | 0);
   if (hops.length > MOST.hops) hops.splice(0, hops.length / 4 | 0);
 }
 
-// How many know of an event, or of a death.
+// How many nodes know of an event or a failure.
 function follow(hop, running) {
   if (hop.news === 'event' && hop.from === null) {
     waves.push({ news: 'event', about: hop.node, from: hop.at, all: running, told: [], doubt: [] });
@@ -107,7 +107,7 @@ function follow(hop, running) {
   if (waves.length > 500) waves.shift();
 }
 
-// The first place in a list whose time is after this one.
+// The index of the first entry after the given time.
 function after(list, at) {
   let low = 0, high = list.length;
   while (low < high) {
@@ -158,7 +158,7 @@ function draw(passed) {
   frame.states.split('').forEach((state, node) => {
     const { x, y } = place(node), share = frame.doubters[node] / Math.max(1, frame.running - (state === 'r'));
     const up = state === 'r' || state === 'p';
-    // One doubter among a thousand is to be seen, too, and half of them give the full colour.
+    // One observer in a thousand must be visible, and half of them give the full colour.
     const doubt = share > 0 ? Math.min(1, 0.6 + share) : 0;
     const calm = mix(colours.a, colours.paper, 0.28);
     const fill = state === 'l' ? colours.rule : mix(calm, up ? colours.wrong : colours.faint, doubt);
@@ -168,7 +168,7 @@ function draw(passed) {
       pen.fillStyle = ink(news.colour, 0.3 * left); pen.beginPath();
       pen.arc(x, y, dot * (1.3 + 1.3 * (1 - left)), 0, 7); pen.fill();
     }
-    // In a storm everybody has just heard something: that must not hide what is believed of whom.
+    // During a burst every node is highlighted, which must not hide its status.
     const known = news && !doubt ? Math.sqrt(1 - news.age / KNOWN) : 0;
     pen.fillStyle = ink(news ? mix(fill, news.colour, known) : fill, up ? 1 : 0.75);
     pen.beginPath(); pen.arc(x, y, up ? dot : dot * 0.8, 0, 7); pen.fill();
@@ -187,12 +187,12 @@ function draw(passed) {
   $('bytes').textContent = Math.round(recent.reduce((sum, it) => sum + it.bytes, 0) / Math.max(1, recent.length)).toLocaleString('en');
 }
 
-// Lines from who told to who was told, and the nodes that have just heard something.
+// Draws a line for each recent hop, and highlights its receiver.
 function ripples() {
   const glow = new Map(), until = after(hops, shown);
   const kinds = { event: colours.c, suspected: colours.d, failed: colours.d, joined: colours.a, refuted: colours.a, started: colours.a };
   pen.lineWidth = Math.max(0.7, Math.min(1.6, dot / 4));
-  // In a storm the latest lines are enough, and each node shows the last that it heard.
+  // During a burst, draw only the latest hops and each node's last update.
   for (let nth = until - 1, lines = 0; nth >= 0 && until - nth < 20000 && glow.size < places.length; nth--) {
     const hop = hops[nth], age = (shown - hop.at) / speed, left = 1 - age / FADE;
     if (age >= KNOWN) break;
@@ -259,9 +259,9 @@ const latest = () => frames[frames.length - 1];
 const nodesWhere = is => latest() ? [...latest().states].flatMap((state, node) => is(state) ? [node] : []) : [];
 const any = (list, count) => list.map(node => [Math.random(), node]).sort((a, b) => a[0] - b[0]).slice(0, count).map(it => it[1]);
 
-// What is done is done now, not in the past that is looked at.
+// Commands apply at the world's current time, even after a rewind.
 async function act(what) {
-  // An event is everywhere within milliseconds, a death takes seconds.
+  // An event spreads in milliseconds, and a failure in seconds.
   const power = +$('speed').value;
   pace(what.event !== undefined ? Math.min(power, -6) : Math.max(power, 0));
   while (asking) await new Promise(done => setTimeout(done, 5));
@@ -308,7 +308,7 @@ document.onkeydown = event => {
 window.onresize = arrange;
 matchMedia('(prefers-color-scheme: dark)').onchange = arrange;
 
-// The command grows with the time that it repeats.
+// The command includes the elapsed time, so it changes during playback.
 setInterval(async () => {
   if (!playing || !about) return;
   const reply = await fetch('/wish', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: '{"about":null}' });

@@ -1,4 +1,4 @@
-//! The page over HTTP, on a loopback address alone.
+//! The HTTP server of the live page, which binds only to loopback.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -16,21 +16,21 @@ use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 use tokio::task::{LocalSet, spawn_local};
 
-use super::{Stage, Wish};
+use super::{Command, Session};
 use crate::BadInput;
 
-/// Bytes that a wish may have: the numbers of all nodes that there may be.
+/// The maximum request body, enough to list every node.
 const MAX_BODY: usize = 65_536;
 
 const PAGE: &str = include_str!("page.html");
 const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 
-/// Serves the page until the program is ended.
-pub(super) fn serve(port: u16, stage: Stage) -> Result<(), BadInput> {
+/// Serves the page until the process exits.
+pub(super) fn serve(port: u16, session: Session) -> Result<(), BadInput> {
     let runtime = Builder::new_current_thread().enable_io().build();
     let runtime = runtime.map_err(|error| wrong(port, &error))?;
-    LocalSet::new().block_on(&runtime, listen(port, stage))
+    LocalSet::new().block_on(&runtime, listen(port, session))
 }
 
 fn wrong(port: u16, error: &std::io::Error) -> BadInput {
@@ -39,23 +39,23 @@ fn wrong(port: u16, error: &std::io::Error) -> BadInput {
     ))
 }
 
-async fn listen(port: u16, stage: Stage) -> Result<(), BadInput> {
+async fn listen(port: u16, session: Session) -> Result<(), BadInput> {
     let wrong = |error| wrong(port, &error);
-    let stage = Rc::new(RefCell::new(stage));
+    let session = Rc::new(RefCell::new(session));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
     let listener = listener.map_err(wrong)?;
     let addr = listener.local_addr().map_err(wrong)?;
     sayln!("http://{addr}/ is ready; press Ctrl-C to stop");
     loop {
         let (stream, _) = listener.accept().await.map_err(wrong)?;
-        let stage = Rc::clone(&stage);
+        let session = Rc::clone(&session);
         spawn_local(async move {
             let service = service_fn(move |request| {
-                let stage = Rc::clone(&stage);
-                async move { Ok::<_, Infallible>(answer(request, addr, &stage).await) }
+                let session = Rc::clone(&session);
+                async move { Ok::<_, Infallible>(answer(request, addr, &session).await) }
             });
             let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
-            // How a browser goes is its own affair.
+            // A client's disconnect is not an error.
             let _gone = connection.await;
         });
     }
@@ -64,9 +64,9 @@ async fn listen(port: u16, stage: Stage) -> Result<(), BadInput> {
 async fn answer(
     request: Request<Incoming>,
     addr: SocketAddr,
-    stage: &RefCell<Stage>,
+    session: &RefCell<Session>,
 ) -> Response<Full<Bytes>> {
-    // A page from elsewhere whose name leads here is not ours.
+    // Check the `Host` header to prevent DNS rebinding.
     let host = request
         .headers()
         .get(HOST)
@@ -77,16 +77,16 @@ async fn answer(
         return respond(StatusCode::FORBIDDEN, "text/plain; charset=utf-8", accepted);
     }
     let kind = request.headers().get(CONTENT_TYPE);
-    // Browsers let pages from elsewhere send anything but this without asking.
+    // A cross-origin request with this content type needs a preflight, which prevents CSRF.
     let asked = kind.is_some_and(|kind| kind == "application/json");
     match (request.method(), request.uri().path()) {
         (&Method::GET, "/") => respond(StatusCode::OK, "text/html; charset=utf-8", page()),
         (&Method::POST, "/wish") if asked => {
             let body = Limited::new(request.into_body(), MAX_BODY).collect().await;
             let body = body.map(|body| body.to_bytes()).unwrap_or_default();
-            match serde_json::from_slice::<Wish>(&body) {
-                Ok(wish) => {
-                    let reply = stage.borrow_mut().fulfil(wish);
+            match serde_json::from_slice::<Command>(&body) {
+                Ok(command) => {
+                    let reply = session.borrow_mut().execute(command);
                     let reply = serde_json::to_string(&reply).expect("maps have text as keys");
                     respond(StatusCode::OK, "application/json", reply)
                 }

@@ -1,5 +1,5 @@
-//! How it came to each false failure: which probe failed, who accused, who declared, and what was
-//! wrong at the time.
+//! The timeline of each false positive: the failed probe, the suspicions, the verdict, and the
+//! faults in effect.
 
 use std::fmt::Write;
 
@@ -7,11 +7,11 @@ use serf_sim::chronicle::{Excuse, Incident};
 
 use super::{Page, escaped, grouped};
 
-/// Stories that are told.
-const TOLD: usize = 24;
+/// The maximum number of timelines shown.
+const MAX_TIMELINES: usize = 24;
 
-/// Nodes that are named to which the same happened.
-const NAMED: usize = 12;
+/// The maximum number of similar incidents listed under a timeline.
+const MAX_SIMILAR: usize = 12;
 
 pub(super) fn all(page: &Page<'_>) -> String {
     let incidents = page.chronicle.incidents();
@@ -33,36 +33,43 @@ pub(super) fn all(page: &Page<'_>) -> String {
         kinds.join(", "),
         grouped(healthy)
     );
-    let mut stories: Vec<Vec<&Incident>> = Vec::new();
+    let mut groups: Vec<Vec<&Incident>> = Vec::new();
     for incident in incidents {
-        match stories.iter_mut().find(|it| plot(it[0]) == plot(incident)) {
+        match groups
+            .iter_mut()
+            .find(|it| signature(it[0]) == signature(incident))
+        {
             Some(alike) => alike.push(incident),
-            None => stories.push(vec![incident]),
+            None => groups.push(vec![incident]),
         }
     }
-    // Those without an excuse first.
-    stories.sort_by_key(|it| it[0].excuse);
+    // Unexplained incidents come first.
+    groups.sort_by_key(|it| it[0].excuse);
     out.push_str("<ol class=\"chains\">\n");
-    for alike in stories.iter().take(TOLD) {
+    for alike in groups.iter().take(MAX_TIMELINES) {
         chain(&mut out, page, alike);
     }
     out.push_str("</ol>\n");
-    let told = stories.iter().take(TOLD).map(Vec::len).sum::<usize>() as u64;
-    if total > told {
+    let shown = groups
+        .iter()
+        .take(MAX_TIMELINES)
+        .map(Vec::len)
+        .sum::<usize>() as u64;
+    if total > shown {
         let _ = writeln!(
             out,
             "<p class=\"note\">{} more are omitted; <code>--trace</code> writes all of \
              them.</p>",
-            grouped(total - told)
+            grouped(total - shown)
         );
     }
     out.push_str("</figure>\n");
     out
 }
 
-/// What makes two incidents one story, with other nodes and times: why it was not heard, how it was
-/// accused, and how it ended.
-fn plot(it: &Incident) -> (Excuse, Option<bool>, bool, bool, bool) {
+/// Returns the key that groups similar incidents: the cause, the source of the suspicion, and the
+/// outcome.
+fn signature(it: &Incident) -> (Excuse, Option<bool>, bool, bool, bool) {
     let first = it.accusations.first();
     (
         it.excuse,
@@ -73,7 +80,7 @@ fn plot(it: &Incident) -> (Excuse, Option<bool>, bool, bool, bool) {
     )
 }
 
-/// Tells the first of some that are alike, and when it befell the others.
+/// Renders the first incident of a group in full, and lists the others with their times.
 fn chain(out: &mut String, page: &Page<'_>, alike: &[&Incident]) {
     let [it, others @ ..] = alike else {
         return;
@@ -130,12 +137,12 @@ fn chain(out: &mut String, page: &Page<'_>, alike: &[&Incident]) {
     }
     out.push_str("</table>\n");
     if !others.is_empty() {
-        let some = others.iter().take(NAMED).map(|it| {
+        let some = others.iter().take(MAX_SIMILAR).map(|it| {
             let at = page.time(it.declared_at);
             format!("{} at {at:.2} s", escaped(it.member.as_str()))
         });
         let some = some.collect::<Vec<_>>().join(", ");
-        let more = match others.len().saturating_sub(NAMED) {
+        let more = match others.len().saturating_sub(MAX_SIMILAR) {
             0 => String::new(),
             more => format!(", and {} more times", grouped(more as u64)),
         };

@@ -1,4 +1,4 @@
-//! Lines over an axis.
+//! Line charts in SVG.
 
 use std::fmt::Write;
 
@@ -7,41 +7,41 @@ use serf_sim::scenario::quantile;
 use super::escaped;
 use super::scale::{Scale, label, nice};
 
-/// One line.
+/// A data series.
 #[derive(Debug, Clone)]
 pub(crate) struct Line {
-    /// What stands at its end; nothing for one of many.
+    /// The label at the line's end, or empty for none.
     pub(crate) label: String,
-    /// Its look: `a`, `b` or `c`, or `faint`.
+    /// The CSS class: `a`, `b`, `c` or `faint`.
     pub(crate) class: &'static str,
     pub(crate) points: Vec<(f64, f64)>,
-    /// Whether it goes up in steps, as counts do.
+    /// Whether to draw it as a step function.
     pub(crate) steps: bool,
 }
 
-/// What an axis says.
+/// An axis and its labels.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Axis<'a> {
     pub(crate) label: &'a str,
-    /// What follows a value, such as ` s`.
+    /// The suffix of each value, such as ` s`.
     pub(crate) unit: &'a str,
     pub(crate) low: f64,
-    /// Rounded up for the axis of values.
+    /// The upper bound, which is rounded up on the y axis.
     pub(crate) high: f64,
     pub(crate) steps: &'static [f64],
-    /// What stands at 0, 1, 2 and so on, if those are no numbers.
+    /// The labels at 0, 1, 2 and so on, for a categorical axis.
     pub(crate) names: &'a [String],
 }
 
-/// A picture with lines.
+/// A line chart.
 pub(crate) struct Chart<'a> {
     pub(crate) title: &'a str,
-    /// A sentence below the title.
+    /// The caption below the title.
     pub(crate) note: String,
     pub(crate) x: Axis<'a>,
     pub(crate) y: Axis<'a>,
     pub(crate) lines: Vec<Line>,
-    /// Stretches that are shaded, such as a cut.
+    /// Shaded intervals, such as partitions.
     pub(crate) shades: Vec<(f64, f64)>,
     pub(crate) wide: bool,
 }
@@ -105,7 +105,7 @@ impl Chart<'_> {
         for line in &self.lines {
             let path = path(line, x, y);
             let _ = writeln!(out, "<path class=\"line {}\" d=\"{path}\"/>", line.class);
-            // Few values, each of which was measured.
+            // A categorical axis has few points, so mark each one.
             let measured = if self.x.names.is_empty() {
                 &[][..]
             } else {
@@ -130,20 +130,21 @@ impl Chart<'_> {
         out
     }
 
-    /// The room for the names of the lines, beside their ends.
+    /// Returns the width of the right margin, which holds the line labels.
     fn right(&self) -> f64 {
         const LETTER: f64 = 7.6;
         let letters = self.lines.iter().map(|line| line.label.chars().count());
         RIGHT.max(letters.max().unwrap_or_default() as f64 * LETTER + 8.0)
     }
 
-    /// The greatest value, unless few are much greater than all others: what those hide is shown then.
+    /// Returns the upper bound of the y axis, excluding outliers that would flatten the other
+    /// values.
     fn without_spikes(&self) -> f64 {
         let values = self.lines.iter().flat_map(|line| &line.points);
         shown(&values.map(|point| point.1).collect::<Vec<_>>())
     }
 
-    /// Marks where a line goes on above the picture, and says how far the farthest does.
+    /// Marks where a line exceeds the chart, and labels the highest peak.
     fn spikes(&self, out: &mut String, x: Scale, y: Scale) {
         let points = self.lines.iter().flat_map(|line| &line.points);
         let above: Vec<_> = points.filter(|point| point.1 > y.high).collect();
@@ -188,7 +189,7 @@ impl Chart<'_> {
                     out,
                     "<text class=\"shaded\" x=\"{:.1}\" y=\"{:.1}\">cut</text>",
                     left + 5.0,
-                    // Below what is said of a spike.
+                    // Below the label of a peak.
                     y.to + 26.0
                 );
             }
@@ -246,10 +247,10 @@ impl Chart<'_> {
         );
     }
 
-    /// What lines are stands at their ends, moved apart where ends meet.
+    /// Labels each line at its end, and moves overlapping labels apart.
     fn labels(&self, out: &mut String, x: Scale, y: Scale) {
         const APART: f64 = 14.0;
-        // Where ends are the same the last one, which is the highest percentile, stands on top.
+        // On a tie the last line, which is the highest percentile, goes on top.
         let named = self
             .lines
             .iter()
@@ -278,7 +279,7 @@ impl Chart<'_> {
         }
     }
 
-    /// What the script needs to say what is under the pointer.
+    /// Returns the data for the hover script.
     fn data(&self) -> String {
         let named = self.lines.iter().filter(|line| !line.label.is_empty());
         let lines: Vec<serde_json::Value> = named
@@ -293,8 +294,7 @@ impl Chart<'_> {
     }
 }
 
-/// The greatest of these, unless few are much greater than all others: then three times what 98 of
-/// 100 do not exceed.
+/// Returns the maximum, capped at three times the 98th percentile.
 pub(crate) fn shown(values: &[f64]) -> f64 {
     let most = quantile(values, 1.0).unwrap_or_default();
     match quantile(values, 0.98) {
@@ -307,7 +307,7 @@ fn round(value: f64) -> f64 {
     (value * 1_000.0).round() / 1_000.0
 }
 
-/// No more points than there is room for.
+/// Downsamples to the chart's resolution.
 fn thinned(points: &[(f64, f64)]) -> impl Iterator<Item = (f64, f64)> + '_ {
     let every = points.len().div_ceil(500).max(1);
     let last = points.len().saturating_sub(1);

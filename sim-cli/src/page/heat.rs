@@ -1,4 +1,4 @@
-//! Who takes whom for failed: nodes by time.
+//! Heat maps of failures by node and time.
 
 use std::fmt::Write;
 
@@ -12,11 +12,11 @@ use super::{Page, escaped};
 const TOP: f64 = 8.0;
 const BOTTOM: f64 = 40.0;
 
-/// So wide and so high is what is coloured at least, in units of the picture: one node that errs about
-/// one other for a second is what many a page is about.
+/// The minimum size of a coloured cell in SVG units, so that a single one-second false positive
+/// stays visible.
 const SMALLEST: f64 = 7.0;
 
-/// Shares up to these are drawn alike.
+/// The upper bound of each colour level.
 const LEVELS: [f32; 6] = [0.02, 0.1, 0.25, 0.5, 0.75, 1.0];
 
 pub(super) fn maps(page: &Page<'_>) -> String {
@@ -90,7 +90,7 @@ fn map(
         from: TOP,
         to: height - BOTTOM,
     };
-    // Cells of one level are one path: there may be many thousands.
+    // Draw one path per level, because there can be thousands of cells.
     let mut paths = vec![String::new(); 2 * (LEVELS.len() + 1)];
     let mut cells = String::new();
     for row in 0..rows {
@@ -180,7 +180,7 @@ fn map(
     out
 }
 
-/// At least as far apart as can be seen, around the same middle.
+/// Widens an interval around its centre to the minimum visible size.
 fn widened(from: f64, to: f64) -> (f64, f64) {
     let more = ((SMALLEST - (to - from)) / 2.0).max(0.0);
     (from - more, to + more)

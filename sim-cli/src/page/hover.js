@@ -1,4 +1,4 @@
-// Says what is under the pointer. Without it the page shows the same.
+// Shows the values under the pointer. The report also works without scripts.
 (function () {
   "use strict";
   var tip = document.getElementById("tip");

@@ -1,5 +1,4 @@
-//! `run --report`: one HTML file that shows what happened. It needs nothing but itself: pictures
-//! are SVG within it, and it follows the colour scheme of whoever looks at it.
+//! `run --report`: a self-contained HTML report with inline SVG, in the reader's colour scheme.
 
 mod chains;
 mod chart;
@@ -17,14 +16,14 @@ use crate::table::number;
 pub(crate) use panels::Variation;
 pub(crate) use postmortem::postmortem;
 
-/// What a page is made from.
+/// The inputs of a report.
 pub(crate) struct Page<'a> {
-    /// The scenario's name, or that of its file.
+    /// The name of the scenario or its file.
     pub(crate) name: &'a str,
     pub(crate) scenario: &'a Trial,
     pub(crate) report: &'a Report,
     pub(crate) chronicle: &'a Chronicle,
-    /// The command that repeats the run.
+    /// The command that reproduces the run.
     pub(crate) repeat: &'a str,
 }
 
@@ -50,12 +49,12 @@ impl Page<'_> {
         shell(&format!("{}, seed {}", self.name, self.report.seed), &body)
     }
 
-    /// Seconds on the clock of the scenario.
+    /// Converts a time to seconds on the scenario's clock.
     fn time(&self, at: f64) -> f64 {
         at - self.report.began_at
     }
 
-    /// From when to when there is something to show.
+    /// Returns the time range to show.
     fn span(&self) -> (f64, f64) {
         let end = self.time(self.report.simulated);
         (self.time(0.0), end.max(1.0))
@@ -95,7 +94,7 @@ impl Page<'_> {
         )
     }
 
-    /// What a run that held had to show.
+    /// Renders the requirements of a successful run.
     fn required(&self) -> String {
         if !self.report.held() {
             return String::new();
@@ -109,7 +108,7 @@ impl Page<'_> {
         )
     }
 
-    /// What the terminal shows, too.
+    /// Renders the same statistics as the terminal.
     fn numbers(&self) -> String {
         let totals = self.report.totals().into_iter();
         let tiles: String = totals
@@ -128,7 +127,7 @@ impl Page<'_> {
         format!("<dl class=\"tiles\">\n{tiles}</dl>\n")
     }
 
-    /// How long things took: median and tail.
+    /// Renders the latency percentiles.
     fn times(&self) -> String {
         let times = self.report.times().into_iter();
         let rows: String = times
@@ -168,7 +167,7 @@ impl Page<'_> {
         )
     }
 
-    /// How often checks looked: for those who write them.
+    /// Renders the counters of the checks.
     fn checks(&self) -> String {
         let checks = self.report.checks.iter();
         let rows: String = checks
@@ -189,12 +188,12 @@ impl Page<'_> {
     }
 }
 
-/// A name, and what belongs to it as HTML.
+/// Renders a table row. `value` is HTML.
 fn row(name: &str, value: &str) -> String {
     format!("<tr><td>{}</td><td>{value}</td></tr>\n", escaped(name))
 }
 
-/// A whole page around what it shows.
+/// Wraps `body` in an HTML document.
 fn shell(title: &str, body: &str) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
@@ -210,7 +209,7 @@ fn shell(title: &str, body: &str) -> String {
 /// Samples by name.
 pub(crate) type Samples<'a> = Vec<(String, &'a [f64])>;
 
-/// A page with a distribution of seconds for each of these: a title, and lines by name.
+/// Renders a page of latency distributions, one per title, with one line per name.
 pub(crate) fn distributions(title: &str, charts: &[(&str, Samples<'_>)]) -> String {
     let charts: String = charts
         .iter()
@@ -220,7 +219,7 @@ pub(crate) fn distributions(title: &str, charts: &[(&str, Samples<'_>)]) -> Stri
     shell(title, &body)
 }
 
-/// A page with a picture for each of these.
+/// Renders a page with one chart per variation.
 pub(crate) fn variations(title: &str, all: &[Variation]) -> String {
     let charts: String = all.iter().map(panels::variation).collect();
     let title = escaped(title);
@@ -230,7 +229,7 @@ pub(crate) fn variations(title: &str, all: &[Variation]) -> String {
     shell("sweep", &body)
 }
 
-/// Text as it may stand in HTML.
+/// Escapes text for HTML.
 pub(crate) fn escaped(text: &str) -> String {
     text.replace('&', "&amp;")
         .replace('<', "&lt;")
@@ -238,7 +237,7 @@ pub(crate) fn escaped(text: &str) -> String {
         .replace('"', "&quot;")
 }
 
-/// A whole number with thin gaps between thousands.
+/// Formats an integer with thin spaces between thousands.
 fn grouped(n: u64) -> String {
     let digits = n.to_string();
     let mut out = String::new();

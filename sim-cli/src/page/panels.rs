@@ -1,4 +1,4 @@
-//! The pictures with lines: events, crashes, agreement, traffic.
+//! The report's line charts: events, crashes, convergence and traffic.
 
 use serf_sim::chronicle::{Sample, Spread};
 use serf_sim::scenario::quantile;
@@ -8,7 +8,7 @@ use super::chart::{Axis, Chart, Line, shown};
 use super::scale::TIMES;
 use crate::table::number;
 
-/// A share of all, as an axis.
+/// Returns a percentage axis.
 fn share(label: &str) -> Axis<'_> {
     Axis {
         label,
@@ -20,7 +20,7 @@ fn share(label: &str) -> Axis<'_> {
     }
 }
 
-/// Values from nothing up.
+/// Returns an axis that starts at zero.
 fn values(label: &str) -> Axis<'_> {
     Axis {
         label,
@@ -39,7 +39,7 @@ fn seconds(label: &str, high: f64) -> Axis<'_> {
     }
 }
 
-/// Those that have something to show, two side by side; what is left over has a row of its own.
+/// Renders the charts that have data, two per row.
 pub(super) fn all(page: &Page<'_>) -> String {
     let samples = page.chronicle.samples();
     let bytes = |it: &Sample| (it.bytes, it.most_bytes);
@@ -77,7 +77,7 @@ fn time_axis<'a>(page: &Page<'_>) -> Axis<'a> {
     }
 }
 
-/// Such as `1 crash` and `2 crashes`.
+/// Formats a count with its noun, such as `1 crash` or `2 crashes`.
 fn counted(count: usize, what: &str) -> String {
     let plural = match what.ends_with("sh") {
         true => "es",
@@ -141,7 +141,8 @@ fn infection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
     if spreads.is_empty() {
         return None;
     }
-    // Three times what the event in the middle took: a cut makes some wait for its end.
+    // Cap the axis at three times the median, because a partition delays some events until it
+    // heals.
     let lasts = spreads.iter().filter_map(|it| it.told.last());
     let lasts: Vec<f64> = lasts.map(|after| f64::from(*after)).collect();
     let slowest = quantile(&lasts, 1.0).unwrap_or_default();
@@ -155,7 +156,7 @@ fn infection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
             .collect::<Vec<_>>()
     };
     let curves: Vec<Vec<(f64, f64)>> = spreads.iter().map(curve).collect();
-    // When a share of all nodes had been told, for that share of events; some never get so far.
+    // For each share of nodes, the given quantile of the time to reach it. Some events never do.
     let by_then = |events: f64| {
         let points = (1..=100).filter_map(|percent| {
             let reached = curves.iter().map(|curve| {
@@ -208,7 +209,7 @@ fn infection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
     })
 }
 
-/// A distribution, from nothing to all.
+/// Returns the cumulative distribution of `values`.
 fn distribution(label: &str, class: &'static str, values: &[f64]) -> Line {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -224,7 +225,7 @@ fn distribution(label: &str, class: &'static str, values: &[f64]) -> Line {
     }
 }
 
-/// One line for each name, in the colours that there are, over and over.
+/// Renders one distribution per name, cycling through the colours.
 pub(super) fn distributions(title: &str, lines: &[(String, &[f64])]) -> String {
     let all = lines.iter().flat_map(|(_, values)| values.iter().copied());
     let most = shown(&all.collect::<Vec<_>>());
@@ -321,20 +322,20 @@ fn traffic<'a>(
     })
 }
 
-/// How a number changes with the value of a key.
+/// A statistic as a function of a scenario key.
 pub(crate) struct Variation {
     pub(crate) title: String,
-    /// What is the same for all values.
+    /// The settings that are held constant.
     pub(crate) note: String,
     pub(crate) key: String,
     pub(crate) values: Vec<String>,
-    /// For each percentile, from the lowest on, what it is with each value.
+    /// One line per percentile in ascending order, with one point per value of the key.
     pub(crate) lines: Vec<(&'static str, Vec<Option<f64>>)>,
 }
 
 pub(super) fn variation(of: &Variation) -> String {
     let classes = ["a", "a p90", "a p99", "a p999", "a most"];
-    // With few seeds the highest percentiles are the same line.
+    // With few seeds, the highest percentiles coincide.
     let next = of.lines.iter().skip(1).map(|it| Some(&it.1));
     let lines = of.lines.iter().zip(classes).zip(next.chain([None]));
     let lines = lines

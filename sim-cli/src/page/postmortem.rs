@@ -12,13 +12,13 @@ use crate::postmortem::{Reconstruction, condition, network, title};
 
 const ROW: f64 = 26.0;
 
-/// Where rows begin, after the names of their nodes.
+/// The left margin, which holds the node names.
 const LEFT: f64 = 150.0;
 
 /// The maximum number of rows. Members that were marked as failed come first.
 const ROWS: usize = 60;
 
-/// The whole page.
+/// Renders the report.
 pub(crate) fn postmortem(found: &Postmortem, reconstruction: Option<&Reconstruction>) -> String {
     let names: BTreeSet<&str> = found
         .witnesses()
@@ -177,7 +177,7 @@ fn timeline(found: &Postmortem, rows: &[&str]) -> String {
     out
 }
 
-/// A name that fits beside its row.
+/// Truncates a name to fit the margin.
 fn short(name: &str) -> String {
     match name.char_indices().nth(20) {
         Some((place, _)) => format!("{}…", &name[..place]),

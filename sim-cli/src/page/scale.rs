@@ -1,11 +1,11 @@
-//! Axes: from values to places, and where the marks go.
+//! Axis scales and tick marks.
 
-/// A range of values along a side of a picture.
+/// A linear mapping from values to coordinates.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Scale {
     pub(crate) low: f64,
     pub(crate) high: f64,
-    /// Where these two are.
+    /// The coordinates of the lowest and highest value.
     pub(crate) from: f64,
     pub(crate) to: f64,
 }
@@ -16,7 +16,7 @@ impl Scale {
         self.from + share.clamp(0.0, 1.0) * (self.to - self.from)
     }
 
-    /// Round values within, about as many as wanted.
+    /// Returns about `wanted` round values within the range.
     pub(crate) fn marks(self, wanted: usize, steps: &[f64]) -> Vec<f64> {
         let rough = (self.high - self.low) / wanted.max(1) as f64;
         let step = steps.iter().copied().find(|step| *step >= rough * 0.9);
@@ -27,13 +27,13 @@ impl Scale {
     }
 }
 
-/// Steps of a time in seconds.
+/// Tick intervals for a time axis, in seconds.
 pub(crate) const TIMES: &[f64] = &[
     0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 30.0, 60.0,
     120.0, 300.0, 600.0, 1_800.0, 3_600.0,
 ];
 
-/// The next of 1, 2, 5, 10 and so on that is not smaller.
+/// Rounds up to the next of 1, 2, 5, 10 and so on.
 pub(crate) fn nice(value: f64) -> f64 {
     let power = 10_f64.powf(value.max(1e-9).log10().floor());
     let factors = [1.0, 2.0, 5.0, 10.0];
@@ -41,7 +41,7 @@ pub(crate) fn nice(value: f64) -> f64 {
     fits.unwrap_or(10.0) * power
 }
 
-/// A value at an axis.
+/// Formats a tick label.
 pub(crate) fn label(value: f64) -> String {
     if value.abs() >= 1_000_000.0 {
         return format!("{}M", trimmed(value / 1_000_000.0));

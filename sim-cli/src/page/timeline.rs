@@ -1,4 +1,4 @@
-//! What was done to the cluster, and when.
+//! The timeline of faults and workloads.
 
 use std::fmt::Write;
 
@@ -6,11 +6,11 @@ use super::chart::{LEFT, RIGHT, WIDE};
 use super::scale::{Scale, TIMES, label};
 use super::{Page, escaped};
 
-/// Faults that have a row of their own; a drawn scenario has up to 16.
+/// The maximum number of fault rows.
 const ROWS: usize = 24;
 const ROW: f64 = 22.0;
 
-/// One row for each fault and each kind of work.
+/// Renders one row per fault and workload.
 pub(super) fn faults(page: &Page<'_>) -> String {
     let (low, high) = page.span();
     let mut rows: Vec<(f64, f64, String, &str)> = Vec::new();
@@ -52,7 +52,7 @@ pub(super) fn faults(page: &Page<'_>) -> String {
     for (nth, (from, to, what, class)) in rows.iter().enumerate() {
         let top = nth as f64 * ROW;
         let (left, right) = (x.place(*from), x.place(*to));
-        // Beside the bar, on the side where there is room.
+        // Put the label on the side of the bar that has space.
         let (at, anchor) = match right < (x.from + x.to) * 0.6 {
             true => (right.max(left + 4.0) + 8.0, "start"),
             false => (left - 8.0, "end"),

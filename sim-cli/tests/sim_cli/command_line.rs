@@ -1,4 +1,4 @@
-//! The commands as a shell sees them: output, files and exit codes.
+//! End-to-end tests of the commands: output, files and exit codes.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -19,7 +19,7 @@ fn directory() -> tempfile::TempDir {
     tempfile::tempdir().expect("there is room for temporary files")
 }
 
-/// A scenario that holds, or does not.
+/// Returns a scenario that passes or fails depending on `detected_within`.
 fn scenario(detected_within: &str) -> String {
     format!(
         "lasts = \"60s\"\ncluster.nodes = 6\n[[fault]]\nat = \"1s\"\ncrash.nodes = [2, 3]\n\
@@ -33,7 +33,7 @@ fn write(directory: &Path, name: &str, content: &str) {
 }
 
 #[test]
-fn exit_codes_tell_held_failed_and_bad_input() {
+fn exit_codes_distinguish_success_failure_and_bad_input() {
     let place = directory();
     let at = place.path();
     write(at, "good.toml", &scenario("30s"));
@@ -66,7 +66,7 @@ fn bench_load_compares_with_gossip_counts_crossings_and_plots() {
 }
 
 #[test]
-fn bad_values_are_named_with_what_is_accepted() {
+fn errors_name_the_invalid_value_and_the_expected_one() {
     let place = directory();
     write(place.path(), "good.toml", &scenario("30s"));
     for (args, wanted) in [
@@ -98,7 +98,7 @@ fn bad_values_are_named_with_what_is_accepted() {
 }
 
 #[test]
-fn worlds_are_drawn_for_as_many_nodes_as_are_wished() {
+fn random_scenarios_have_the_requested_size() {
     let place = directory();
     let args = ["run", "--seed", "3", "--nodes", "5", "--json"];
     let output = serf_sim(place.path(), &args);
@@ -107,7 +107,7 @@ fn worlds_are_drawn_for_as_many_nodes_as_are_wished() {
 }
 
 #[test]
-fn a_reader_that_has_gone_changes_nothing_about_the_result() {
+fn a_closed_stdout_does_not_change_the_result() {
     use std::process::Stdio;
 
     let place = directory();
@@ -129,7 +129,7 @@ fn a_reader_that_has_gone_changes_nothing_about_the_result() {
 }
 
 #[test]
-fn readers_of_errors_that_have_gone_change_nothing_either() {
+fn a_closed_stderr_does_not_change_the_result() {
     let place = directory();
     write(place.path(), "bad.toml", &scenario("1ms"));
     for args in [
@@ -252,7 +252,7 @@ fn shards_merge_into_what_one_sweep_finds_whatever_the_number_of_jobs() {
 }
 
 #[test]
-fn what_was_not_run_has_not_held() {
+fn unfinished_shards_do_not_pass() {
     let place = directory();
     let at = place.path();
     write(at, "good.toml", &scenario("30s"));
@@ -267,12 +267,12 @@ fn what_was_not_run_has_not_held() {
         said.contains("part 0/1 of seeds 0..5 was interrupted"),
         "{said}"
     );
-    // A part without seeds is run to its end at once.
+    // An empty shard finishes immediately.
     let args = ["explore", "good.toml", "--seeds", "0..2", "--shard", "2/3"];
     assert_eq!(serf_sim(at, &args).status.code(), Some(0));
 }
 
-/// More worlds than can be drawn: the signal comes before the first of them runs.
+/// The range is so large that the signal arrives while scenarios are still being generated.
 #[cfg(target_os = "linux")]
 #[test]
 fn an_interrupt_while_worlds_are_drawn_ends_with_a_result() {
@@ -315,13 +315,13 @@ fn an_interrupt_while_worlds_are_drawn_ends_with_a_result() {
     );
 }
 
-/// Whether a process has a handler for them.
+/// Returns `true` if the process has installed a SIGINT handler.
 #[cfg(target_os = "linux")]
 fn catches_interrupts(pid: u32) -> bool {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
     let caught = caught.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    // The signal of number 2.
+    // SIGINT is signal 2.
     caught.is_some_and(|mask| mask & 0b10 != 0)
 }
 
@@ -391,7 +391,7 @@ fn a_sweep_shows_what_changes_with_a_value_and_what_does_not() {
 }
 
 #[test]
-fn two_configurations_stand_side_by_side() {
+fn two_configurations_can_be_compared() {
     let place = directory();
     write(place.path(), "a.toml", &scenario("30s"));
     let args = ["compare", "a.toml", "a.toml", "--seeds", "0..2"];
@@ -406,7 +406,7 @@ fn two_configurations_stand_side_by_side() {
 }
 
 #[test]
-fn results_stand_side_by_side_as_they_are() {
+fn stored_results_can_be_compared() {
     let place = directory();
     let at = place.path();
     write(at, "a.toml", &scenario("30s"));
@@ -493,7 +493,7 @@ fn benchmarks_compare_settings() {
 }
 
 #[test]
-fn the_lifeguard_experiment_prints_its_tables_and_refuses_what_makes_no_sense() {
+fn the_lifeguard_experiment_prints_its_tables_and_rejects_invalid_options() {
     let place = directory();
     let bench = |more: &[&str]| {
         let args = ["bench", "lifeguard", "--seeds", "1", "--nodes", "8"];

@@ -1,10 +1,10 @@
-//! `serf-sim live` as a browser sees it.
+//! Tests of `serf-sim live` over HTTP.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 
-/// Ends with the test, however that ends.
+/// A server process that is killed on drop.
 struct Page {
     child: Child,
     addr: String,
@@ -35,7 +35,7 @@ impl Page {
         Self { child, addr }
     }
 
-    /// The whole answer to a request with these headers.
+    /// Sends a request with these headers, and returns the whole response.
     fn ask(&self, request: &str, headers: &str, body: &str) -> String {
         let mut stream = TcpStream::connect(&self.addr).unwrap();
         let length = body.len();
@@ -59,7 +59,7 @@ impl Page {
 }
 
 #[test]
-fn what_is_done_on_the_page_is_done_again_by_the_command_that_it_says() {
+fn the_displayed_command_reproduces_the_session() {
     let page = Page::open(&["--nodes", "10", "--seed", "3"]);
     let html = page.ask("GET /", &format!("Host: {}\r\n", page.addr), "");
     assert!(html.contains("<canvas") && html.contains("requestAnimationFrame"));
@@ -95,7 +95,7 @@ fn what_is_done_on_the_page_is_done_again_by_the_command_that_it_says() {
 }
 
 #[test]
-fn pages_from_elsewhere_are_turned_away() {
+fn cross_origin_requests_are_rejected() {
     let page = Page::open(&["--nodes", "5"]);
     let status = |request, headers: &str, body| {
         let answer = page.ask(request, headers, body);

@@ -1,4 +1,4 @@
-//! `serf-sim postmortem` as a shell sees it.
+//! End-to-end tests of `serf-sim postmortem`.
 
 use std::path::Path;
 use std::process::Command;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serf_sim::World;
 
-/// Exit code, output and errors.
+/// Returns the exit code, standard output and standard error.
 fn run(place: &Path, args: &str) -> (Option<i32>, String, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_serf-sim"))
         .args(args.split(' '))
@@ -116,16 +116,16 @@ fn a_scenario_that_does_not_reproduce_the_incident_says_so_everywhere() {
     assert_eq!(run(place.path(), "run again.toml").0, Some(0));
 }
 
-/// Two agents of ours, one with JSON, and two of HashiCorp's wrote these logs. A fifth one was killed, then one
-/// stopped for a quarter of a minute, then all left.
+/// The logs are from two of our agents, one in JSON, and two of HashiCorp's. A fifth agent was
+/// killed, then one was paused for 15 seconds, then all left.
 #[test]
-fn logs_of_agents_become_one_too() {
+fn agent_logs_are_merged_into_a_timeline() {
     let place = tempfile::tempdir().unwrap();
     let logs = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/logs");
     for log in std::fs::read_dir(logs).unwrap() {
         let log = log.unwrap();
         let text = std::fs::read_to_string(log.path()).unwrap();
-        // One machine has another time zone.
+        // One machine is in a different time zone.
         let text = match log.file_name() == "theirs-1.log" {
             true => text.replace("12/23 04:", "12/23 09:"),
             false => text,

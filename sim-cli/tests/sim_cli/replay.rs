@@ -1,4 +1,4 @@
-//! `serf-sim replay` as a shell sees it.
+//! End-to-end tests of `serf-sim replay`.
 
 use std::fs;
 use std::path::Path;
@@ -23,7 +23,7 @@ fn replay(place: &Path, args: &[&str]) -> (Option<i32>, String, String) {
     )
 }
 
-/// What node 1 of three has journalled in a minute in which node 2 crashed.
+/// Returns one minute of node 1's journal, in a cluster of three in which node 2 crashes.
 fn journal(key: Option<Key>) -> Vec<u8> {
     let mut world = World::builder(1).build();
     for node in 0..3 {

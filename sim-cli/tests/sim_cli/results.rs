@@ -1,4 +1,4 @@
-//! Results: what they say, what is said of them, and that they outlive the version that wrote them.
+//! Tests of printed and stored results, including files from earlier releases.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -15,7 +15,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// What it says; it has to hold.
+/// Runs a command that must succeed, and returns its output.
 fn said(directory: &Path, args: &[&str]) -> String {
     let output = serf_sim(directory, args);
     let errors = text(&output.stderr);
@@ -31,14 +31,14 @@ fn write(directory: &Path, name: &str, content: impl AsRef<[u8]>) {
     std::fs::write(directory.join(name), content).expect("the directory is writable");
 }
 
-/// The words of the line that begins with these.
+/// Returns the words of the line that starts with `start`.
 fn line<'a>(text: &'a str, start: &str) -> Vec<&'a str> {
     let line = text.lines().find_map(|line| line.strip_prefix(start));
     let line = line.unwrap_or_else(|| panic!("no {start:?} in {text}"));
     line.split_whitespace().collect()
 }
 
-/// Results that the released version wrote.
+/// Returns a result file from an earlier release.
 fn released(name: &str) -> String {
     format!("{}/tests/released/{name}.json", env!("CARGO_MANIFEST_DIR"))
 }
@@ -49,7 +49,7 @@ const BUSY: &str = "lasts = \"80s\"\ncluster.nodes = 12\nnetwork.loss = 0.02\n\
                     [expect]\nconverged_within = \"30s\"\n";
 
 #[test]
-fn a_run_that_holds_says_what_was_required_and_how_long_events_took() {
+fn a_successful_run_prints_requirements_and_latencies() {
     let place = directory();
     let at = place.path();
     write(at, "busy.toml", BUSY);
@@ -155,7 +155,7 @@ fn results_of_the_released_version_open_and_compare() {
 
     let same = said(at, &["compare", &run, &run]);
     assert_eq!(line(&same, "cut_datagrams"), ["639", "639", "="], "{same}");
-    // They were counted otherwise.
+    // That release defined false positives differently.
     assert!(!same.contains("false failures"), "{same}");
     write(
         at,

@@ -1,9 +1,9 @@
-//! What a measurement itself costs.
+//! The CPU time and memory of this process.
 
 use std::time::{Duration, Instant};
 
-/// The processor time that this program has taken, which does not depend on what else the machine
-/// does; the real time where the system does not tell.
+/// Returns this process's CPU time, which does not depend on other load. Falls back to wall-clock
+/// time.
 pub(crate) fn spent() -> Duration {
     static START: std::sync::OnceLock<Instant> = std::sync::OnceLock::new();
     let start = START.get_or_init(Instant::now);
@@ -12,7 +12,7 @@ pub(crate) fn spent() -> Duration {
     nanos.map_or_else(|| start.elapsed(), Duration::from_nanos)
 }
 
-/// The memory that this program occupies; zero where the system does not tell.
+/// Returns the resident memory, or zero if unavailable.
 pub(crate) fn resident_bytes() -> u64 {
     let pages = std::fs::read_to_string("/proc/self/statm")
         .ok()
@@ -20,7 +20,7 @@ pub(crate) fn resident_bytes() -> u64 {
     pages.unwrap_or(0) * 4_096
 }
 
-/// The most memory that this program has occupied so far; zero where the system does not tell.
+/// Returns the peak resident memory, or zero if unavailable.
 #[allow(dead_code, reason = "not every measurement tells it")]
 pub(crate) fn peak_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();

@@ -1,18 +1,18 @@
-//! What nodes at rest do, in the measurements.
+//! The configurations of idle nodes that the measurements compare.
 
 use std::time::Duration;
 
 use serf_core::{Config, Params};
 use serf_sim::{Builder, MAX_COORDINATES, World};
 
-/// How much of what a node does at rest is switched on.
+/// The enabled background activity.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Load {
-    /// Probes and gossip; no exchanges of state, no reconnects, no coordinates.
+    /// Probes and gossip, without push/pull, reconnects or coordinates.
     ProbesAndGossip,
-    /// All that a node does.
+    /// The full protocol.
     All,
-    /// The same, with all checks watching.
+    /// The full protocol with all checks.
     Watched,
 }
 
@@ -27,7 +27,7 @@ impl Load {
         }
     }
 
-    /// A world without nodes so far.
+    /// Returns a builder without nodes.
     pub(crate) fn world(self, seed: u64) -> Builder {
         let mut config = Config {
             max_coordinates: MAX_COORDINATES,

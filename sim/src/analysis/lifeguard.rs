@@ -15,10 +15,10 @@ use crate::check::{Check, Observation, Wants, What};
 use crate::engine::rng::{Domain, below, generator};
 use crate::world::World;
 
-/// How long the members are left alone at first.
+/// The idle time before the first anomaly.
 const QUIET: Duration = Duration::from_secs(15);
 
-/// For how long new anomalies begin; the last one ends, too.
+/// The period in which anomalies start. The last one runs to its end.
 const LASTS: Duration = Duration::from_secs(120);
 
 /// Which parts of Lifeguard are on: the rows of the paper's tables.
@@ -58,8 +58,8 @@ impl Variant {
         }
     }
 
-    /// The paper's settings: a suspicion lasts five intervals times the logarithm of the members
-    /// (alpha), or up to six times as long where that part is on (beta).
+    /// Returns the paper's settings. A suspicion lasts five intervals times the logarithm of the
+    /// cluster size (alpha), or up to six times that with LHA-Suspicion (beta).
     fn params(self) -> Params {
         let on = |part| part == self || self == Self::Lifeguard;
         let config = Config {
@@ -131,7 +131,7 @@ impl Experiment {
     pub fn run(&self, seed: u64) -> Result<Outcome, Failure> {
         assert!(
             0 < self.concurrent && self.concurrent < self.nodes,
-            "some are anomalous, and some are not"
+            "the experiment needs both healthy and anomalous members"
         );
         let mut world = World::builder(seed)
             .nodes(self.nodes)
@@ -180,7 +180,7 @@ impl Experiment {
         Ok(outcome)
     }
 
-    /// The anomalous members.
+    /// Chooses the anomalous members.
     fn choose(&self, seed: u64) -> Vec<usize> {
         let mut rng = generator(seed, Domain::Scenario, 0);
         let mut rest: Vec<usize> = (0..self.nodes).collect();
@@ -188,7 +188,7 @@ impl Experiment {
         (0..self.concurrent).map(pick).collect()
     }
 
-    /// Plans the anomalies, and answers when the last one is over.
+    /// Schedules the anomalies, and returns when the last one ends.
     fn plan(&self, world: &mut World, anomalous: &[usize]) -> Duration {
         let mut at = Duration::ZERO;
         loop {
@@ -209,7 +209,7 @@ impl Experiment {
     }
 }
 
-/// Keeps every word of a failure: when, at whom, and whose.
+/// Records the time, observer and subject of every failure event.
 #[derive(Debug, Default)]
 struct Failures {
     all: Vec<(Instant, usize, usize)>,

@@ -21,13 +21,13 @@ pub struct Replay<'a> {
     node: Node,
     now: Instant,
     summary: Summary,
-    /// The last input, in words.
+    /// A description of the last input.
     last: String,
     buffer: Vec<u8>,
     marks: Vec<u64>,
 }
 
-/// A hash of bytes that were sent, by which they are found again where they arrived.
+/// Hashes a payload, so that it can be found in the receiver's journal.
 pub(crate) fn mark(bytes: &[u8]) -> u64 {
     xxhash_rust::xxh3::xxh3_64(bytes)
 }
@@ -150,7 +150,7 @@ impl<'a> Replay<'a> {
         &self.summary
     }
 
-    /// The [`mark`] of what goes with each of the actions that were done last.
+    /// Returns the [`mark`] of the payload of each action in the last step.
     pub(crate) fn marks(&self) -> &[u64] {
         &self.marks
     }
@@ -172,7 +172,8 @@ impl<'a> Replay<'a> {
             None => Ok(None),
             Some(Entry::Start(_) | Entry::Checkpoint(_)) => Err(Stop::SecondStart),
             Some(Entry::Input(after, input)) => {
-                // The other half of what the recording does; right in either direction.
+                // The inverse of the recorder's wrapping subtraction, so time may also go
+                // backwards.
                 let now = self.now.as_nanos().wrapping_add(after.cast_unsigned());
                 self.now = Instant::from_nanos(now);
                 input
@@ -223,7 +224,7 @@ impl<'a> Replay<'a> {
 /// Appends a description of an input. Payloads are shown by length.
 pub fn describe(input: &Input<'_>, out: &mut String) {
     use fmt::Write as _;
-    // Writing into a text does not fail.
+    // Writing to a `String` cannot fail.
     let _ = match input {
         Input::Datagram { from, bytes } => {
             write!(out, "datagram of {} bytes from {from}", bytes.len())
@@ -267,7 +268,7 @@ const fn kind(action: &Action) -> &'static str {
     }
 }
 
-/// The name of a member event; of others the first word of their text.
+/// Returns the kind of a member event, or the first word of any other event's text.
 fn event_kind(event: &Event) -> String {
     match event {
         Event::Member(change) => change.kind.as_str().to_owned(),

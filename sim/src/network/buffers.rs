@@ -1,6 +1,6 @@
 //! Payload buffers, which are reused once a packet has been delivered.
 
-/// Unused buffers, and the one that is written next.
+/// A pool of free buffers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Buffers {
     /// The empty buffer that a node writes its next payload into.
@@ -9,12 +9,12 @@ pub(crate) struct Buffers {
 }
 
 impl Buffers {
-    /// Buffers kept at most; a burst returns the rest to the allocator.
+    /// The maximum pool size. Further buffers are freed.
     const KEPT: usize = 65_536;
-    /// A buffer that grew past this held a state exchange, which is rare; it is not kept.
+    /// Larger buffers come from rare push/pulls, and are not pooled.
     const KEPT_CAPACITY: usize = 4_096;
 
-    /// Takes what has been written, and puts an empty buffer in its place.
+    /// Takes the written buffer and replaces it with an empty one.
     #[inline]
     pub(crate) fn take_written(&mut self) -> Vec<u8> {
         let unused = self.take();

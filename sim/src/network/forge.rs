@@ -14,8 +14,8 @@ use crate::hosts::Host;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Forgery {
-    /// A user event, a query, and intents to join and to leave of the forger itself, all at this
-    /// Lamport time.
+    /// A user event, a query, and the forger's own join and leave intents, all at this Lamport
+    /// time.
     Time(u64),
     /// A dead message about this node, at its current incarnation.
     Dead(usize),

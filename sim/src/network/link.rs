@@ -1,4 +1,4 @@
-//! What a link does to what it carries: delay, loss, duplication, reordering, damage, a size limit.
+//! The model of a link: latency, loss, duplication, reordering, corruption and MTU.
 
 use std::time::Duration;
 
@@ -42,10 +42,10 @@ impl Ratio {
 }
 
 impl From<f64> for Ratio {
-    /// The nearest whole number of 2^-32.
+    /// Rounds to the nearest multiple of 2^-32.
     ///
     /// # Panics
-    /// Outside of 0 to 1.
+    /// Panics if the probability is not in `0.0..=1.0`.
     fn from(probability: f64) -> Self {
         assert!(
             (0.0..=1.0).contains(&probability),
@@ -77,7 +77,7 @@ impl Latency {
     /// The upper limit of any sampled latency.
     pub const MAX: Duration = Duration::from_secs(60);
 
-    /// How long half of the packets are under way at most.
+    /// Returns the median latency.
     pub(crate) fn usual(self) -> Duration {
         match self {
             Self::Constant(time) => time,
@@ -86,7 +86,7 @@ impl Latency {
         }
     }
 
-    /// Nanoseconds that every packet is under way at least.
+    /// Returns the minimum latency in nanoseconds.
     pub(crate) fn least(self) -> u64 {
         match self {
             Self::Constant(time) | Self::Uniform(time, _) => nanos(time).min(nanos_of_max()),
@@ -94,7 +94,7 @@ impl Latency {
         }
     }
 
-    /// Nanoseconds that all packets, or 98 of 100, are under way at most.
+    /// Returns the maximum latency in nanoseconds, or the 98th percentile if it is unbounded.
     pub(super) fn usual_most(self) -> u64 {
         match self {
             Self::Constant(time) | Self::Uniform(_, time) => nanos(time),
@@ -104,7 +104,7 @@ impl Latency {
         }
     }
 
-    /// Nanoseconds for one packet.
+    /// Samples the latency of one packet, in nanoseconds.
     pub(crate) fn sample(self, draws: &mut Draws) -> u64 {
         let nanos = match self {
             Self::Constant(time) => nanos(time),
@@ -113,7 +113,7 @@ impl Latency {
                 from.saturating_add(scale(draws.next(), span))
             }
             Self::LogNormal { median, sigma } => {
-                // libm rather than std: the same bits on every platform.
+                // Unlike std, libm gives the same result on every platform.
                 let factor = libm::exp(sigma * normal(draws));
                 (nanos(median) as f64 * factor) as u64
             }
@@ -122,8 +122,8 @@ impl Latency {
     }
 }
 
-/// Loss that comes in bursts (Gilbert and Elliott's model): a link is in its good state, where
-/// only [`Link::loss`] applies, or in its bad one. Both last for exponentially distributed times.
+/// Burst loss in the Gilbert-Elliott model. A link alternates between a good state, where only
+/// [`Link::loss`] applies, and a bad state. Both have exponentially distributed durations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Burst {
     /// Mean time in the good state.
@@ -134,13 +134,13 @@ pub struct Burst {
     pub loss: Ratio,
 }
 
-/// The first of the nanoseconds from one time to another, and how many there are.
+/// Returns the start and length of a uniform range, in nanoseconds.
 fn uniform(from: Duration, to: Duration) -> (u64, u64) {
     let from = nanos(from);
     (from, nanos(to).saturating_sub(from).saturating_add(1))
 }
 
-/// A link that only takes its time: as long as any of `span` nanoseconds, from `from` on.
+/// A link that only adds latency, uniformly distributed over `span` nanoseconds starting at `from`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Plain {
     from: u64,
@@ -149,7 +149,7 @@ pub(crate) struct Plain {
 }
 
 impl Plain {
-    /// As [`Latency::sample`].
+    /// Like [`Latency::sample`].
     #[inline]
     pub(crate) fn sample(&self, draws: &mut Draws) -> u64 {
         let nanos = self.from.saturating_add(scale(draws.next(), self.span));
@@ -164,7 +164,7 @@ pub struct Link {
     pub latency: Latency,
     /// The probability of packet loss. On a stream, loss causes a retransmission delay.
     pub loss: Ratio,
-    /// Bursts of loss on top of that.
+    /// Additional burst loss.
     pub burst: Option<Burst>,
     /// The probability that a datagram is duplicated. Each copy has its own latency.
     pub duplicate: Ratio,
@@ -203,14 +203,14 @@ impl Link {
         }
     }
 
-    /// The share of packets that are lost or damaged.
+    /// Returns the share of packets that are lost or corrupted.
     pub(crate) fn harm(&self) -> Ratio {
         Ratio(self.loss.0 + self.flip.0 + self.truncate.0)
     }
 
-    /// True if nodes with these settings should get along with it, at `far` nanoseconds from each
-    /// other: it loses or damages at most one packet in ten, breaks at most one stream in ten, and
-    /// nearly always a round trip fits in half the probe timeout.
+    /// Returns `true` if the link is good enough for nodes with these settings that are `far`
+    /// nanoseconds apart. It loses or corrupts at most 10 % of packets, breaks at most 10 % of
+    /// streams, and nearly always completes a round trip in half the probe timeout.
     pub(crate) fn is_fair(&self, far: u64, params: &Params) -> bool {
         const TENTH: Ratio = Ratio((1 << 32) / 10);
         let slow = far
@@ -226,7 +226,7 @@ impl Link {
             && slow.saturating_mul(4) <= nanos(params.probe_timeout)
     }
 
-    /// What the link does to datagrams, if it is no more than to take some time.
+    /// Returns the fast-path model, if the link only adds latency.
     pub(crate) fn plain(&self) -> Option<Plain> {
         let (from, span) = match self.latency {
             Latency::Constant(time) => (nanos(time), 0),
@@ -246,8 +246,8 @@ impl Link {
         none.then_some(Plain { from, span, mtu })
     }
 
-    /// When one datagram of `len` bytes arrives, as nanoseconds from now; the second is that of
-    /// a duplicate.
+    /// Returns the delays in nanoseconds of a datagram of `len` bytes and of its duplicate, if they
+    /// arrive.
     pub(crate) fn datagram(
         &self,
         len: usize,
@@ -275,7 +275,7 @@ impl Link {
         [Some(first), second]
     }
 
-    /// Damages a datagram, if that is its fate.
+    /// Flips bits in a datagram or truncates it, with the link's probabilities.
     pub(crate) fn damage(&self, payload: &mut Vec<u8>, draws: &mut Draws, faults: &mut Faults) {
         if self.flip.hits(draws) && !payload.is_empty() {
             for _ in 0..=scale(draws.next(), 8) {
@@ -290,8 +290,8 @@ impl Link {
         }
     }
 
-    /// When a piece of a stream arrives, as nanoseconds from now. A lost one is sent again after
-    /// a pause that doubles each time, as TCP does.
+    /// Returns the delay of a stream segment in nanoseconds. As in TCP, a lost segment is
+    /// retransmitted with exponential backoff.
     pub(crate) fn segment(&self, draws: &mut Draws, faults: &mut Faults) -> u64 {
         let mut pause = FIRST_RETRANSMIT;
         let mut delay = self.latency.sample(draws);
@@ -312,10 +312,10 @@ impl Default for Link {
 
 /// The first retransmission timeout of a stream, in nanoseconds.
 pub(crate) const FIRST_RETRANSMIT: u64 = 200_000_000;
-/// From here on the timeout grows no more.
+/// The maximum retransmission timeout.
 pub(crate) const LAST_RETRANSMIT: u64 = 10_000_000_000;
 
-/// Nanoseconds of a duration, at most the 584 years that fit.
+/// Converts a duration to nanoseconds, saturating at 584 years.
 pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
@@ -324,9 +324,9 @@ const fn nanos_of_max() -> u64 {
     Latency::MAX.as_secs() * 1_000_000_000
 }
 
-/// A standard normal number (Box and Muller's transform).
+/// Samples a standard normal variate with the Box-Muller transform.
 fn normal(draws: &mut Draws) -> f64 {
-    // 53 random bits in (0, 1]: the logarithm of zero is not wanted.
+    // 53 random bits in (0, 1], which avoids the logarithm of zero.
     let mut unit = || ((draws.next() >> 11) + 1) as f64 / (1u64 << 53) as f64;
     let radius = libm::sqrt(-2.0 * libm::log(unit()));
     radius * libm::cos(core::f64::consts::TAU * unit())
@@ -362,7 +362,7 @@ mod tests {
         let samples = sorted(Latency::LogNormal { median, sigma: 1.0 });
         let ms = |nth: usize| samples[nth] as f64 / 1e6;
         assert!((ms(5_000) - 10.0).abs() < 0.5, "median {}", ms(5_000));
-        // The 99th percentile lies at e^2.326 medians.
+        // The 99th percentile is e^2.326 times the median.
         assert!(
             (ms(9_900) - 102.4).abs() < 12.0,
             "99th percentile {}",
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn what_exceeds_the_mtu_is_lost() {
+    fn datagrams_above_the_mtu_are_dropped() {
         let link = Link {
             mtu: 100,
             ..Link::lan()
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_waits_out_its_losses() {
+    fn loss_delays_a_stream() {
         let link = Link {
             loss: Ratio::ALWAYS,
             ..Link::lan()

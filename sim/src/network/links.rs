@@ -1,11 +1,11 @@
-//! Which link leads from one node to another.
+//! Selects the link between two nodes.
 
 use std::collections::BTreeMap;
 
 use crate::check::NodeSet;
 use crate::network::Link;
 
-/// From some nodes to others, perhaps the way back, too.
+/// The paths from one set of nodes to another, optionally in both directions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Way {
     pub(crate) from: NodeSet,
@@ -61,7 +61,7 @@ pub struct RouteId(u32);
 /// The links of a network.
 #[derive(Debug, Clone)]
 pub(crate) struct Links {
-    /// Those of which nothing else is said.
+    /// The link for pairs without an override or a route.
     pub(crate) default: Link,
     routes: Vec<(RouteId, Route)>,
     next_route: u32,
@@ -78,7 +78,7 @@ impl Links {
         }
     }
 
-    /// Replaces one link; that counts whatever routes say.
+    /// Overrides one link. It takes precedence over routes.
     pub(crate) fn set(&mut self, from: usize, to: usize, link: Link) {
         self.single.insert((from, to), link);
     }
@@ -98,7 +98,7 @@ impl Links {
         self.single.is_empty() && self.routes.is_empty()
     }
 
-    /// The link from one node to another: of several routes the last one counts.
+    /// Returns the link from one node to another. The last matching route wins.
     #[inline]
     pub(crate) fn of(&self, from: usize, to: usize) -> &Link {
         if self.are_alike() {
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_route_counts_until_it_is_removed_and_a_single_link_before_all() {
+    fn an_override_beats_routes_and_the_last_route_wins() {
         let mut links = Links::new(link(1));
         let both = links.add(Route::between(0..4, 4..8, link(2)));
         let there = links.add(Route::one_way([0], [4], link(3)));

@@ -1,5 +1,4 @@
-//! What links of a network share or remember: distances between regions, uplinks with a queue,
-//! bursts of loss, and old datagrams that come back.
+//! Network state beyond single links: regions, uplink queues, loss bursts and replayed datagrams.
 
 use std::collections::BTreeMap;
 
@@ -18,12 +17,12 @@ pub struct Regions {
 }
 
 impl Regions {
-    /// `of` names the region of each node, as an index into `distances`; nodes past its end are in
-    /// region 0. `distances[a][b]` is the time from region `a` to region `b`, one way. Each packet
-    /// takes up to `jitter` times the distance longer.
+    /// Creates regions. `of` gives each node's region as an index into `distances`, and nodes past
+    /// its end are in region 0. `distances[a][b]` is the one-way latency from region `a` to region
+    /// `b`. Each packet is delayed by up to `jitter` times that latency in addition.
     ///
     /// # Panics
-    /// If a region has no row or a row no entry for each region.
+    /// Panics unless `distances` is square and covers every region in `of`.
     #[must_use]
     pub fn new(of: Vec<u16>, distances: &[Vec<std::time::Duration>], jitter: f64) -> Self {
         let count = distances.len();
@@ -52,7 +51,7 @@ impl Regions {
         usize::from(self.of.get(node).copied().unwrap_or(0))
     }
 
-    /// Nanoseconds of the longest way.
+    /// Returns the largest latency between regions, in nanoseconds.
     pub(crate) fn farthest(&self) -> u64 {
         let most = self.distances.iter().flatten().max().copied().unwrap_or(0);
         most + (most as f64 * self.jitter) as u64
@@ -63,7 +62,7 @@ impl Regions {
         self.distances[self.of(from)][self.of(to)]
     }
 
-    /// Nanoseconds on the way from one node to another.
+    /// Samples the latency between two nodes' regions, in nanoseconds.
     pub(crate) fn distance(&self, from: usize, to: usize, draws: &mut Draws) -> u64 {
         let base = self.shortest(from, to);
         let more = (base as f64 * self.jitter) as u64;
@@ -88,7 +87,7 @@ pub struct Uplink {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Uplinks {
     limits: BTreeMap<usize, (Uplink, u64)>,
-    /// When the last of what had to wait has left, also where there is no limit any more.
+    /// When the last queued packet leaves, even if its limit has been removed.
     busy_until: u64,
 }
 
@@ -112,7 +111,7 @@ impl Uplinks {
         self.busy_until
     }
 
-    /// Nanoseconds until a datagram has left, or `None` if there is no room for it.
+    /// Returns the nanoseconds until a datagram has been sent, or `None` if the queue is full.
     pub(crate) fn datagram(&mut self, node: usize, len: usize, now: u64) -> Option<u64> {
         if self.limits.is_empty() {
             return Some(0);
@@ -132,7 +131,7 @@ impl Uplinks {
         Some(end - now)
     }
 
-    /// The same for a piece of a stream, which always waits.
+    /// Like [`datagram`](Self::datagram), for a stream segment, which is never dropped.
     pub(crate) fn segment(&mut self, node: usize, len: usize, now: u64) -> u64 {
         if self.limits.is_empty() {
             return 0;
@@ -148,18 +147,18 @@ impl Uplinks {
     }
 }
 
-/// Nanoseconds that so many bytes take.
+/// Returns the transmission time of `bytes`, in nanoseconds.
 fn sending(uplink: &Uplink, bytes: u64) -> u64 {
     let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(uplink.bytes_per_second.max(1));
     u64::try_from(nanos).unwrap_or(u64::MAX)
 }
 
-/// The states of links with bursts, by (from, to); only looked up, never walked.
+/// The burst state of each (from, to) link. Never iterated, so hash order does not matter.
 #[derive(Debug, Clone)]
-pub(crate) struct Bursts(HashMap<(u32, u32), Weather, FixedState>);
+pub(crate) struct Bursts(HashMap<(u32, u32), BurstState, FixedState>);
 
 #[derive(Debug, Clone, Copy)]
-struct Weather {
+struct BurstState {
     since: u64,
     until: u64,
     bad: bool,
@@ -172,11 +171,11 @@ impl Default for Bursts {
 }
 
 impl Bursts {
-    /// Changes of state that are worked out one by one after a long rest of a link; what lies
-    /// before them has no influence any more.
+    /// The maximum number of state changes to simulate for a link that was idle. Earlier ones have
+    /// no influence on its state.
     const STEPS: usize = 64;
 
-    /// Moves the state of the link to `now`; answers whether it loses this datagram.
+    /// Advances the link's state to `now`, and returns `true` if it drops this datagram.
     pub(crate) fn loses(
         &mut self,
         burst: &Burst,
@@ -186,7 +185,7 @@ impl Bursts {
         draws: &mut Draws,
     ) -> bool {
         let (from, to) = (from as u32, to as u32);
-        let weather = self.0.entry((from, to)).or_insert(Weather {
+        let state = self.0.entry((from, to)).or_insert(BurstState {
             since: 0,
             until: 0,
             bad: true,
@@ -194,33 +193,33 @@ impl Bursts {
         let mean = |bad| nanos(if bad { burst.lasts } else { burst.every });
         let cycle = mean(true).saturating_add(mean(false));
         let reach = cycle.saturating_mul(Self::STEPS as u64 / 4);
-        weather.until = weather.until.max(now.saturating_sub(reach));
+        state.until = state.until.max(now.saturating_sub(reach));
         for _ in 0..Self::STEPS {
-            if weather.until > now {
+            if state.until > now {
                 break;
             }
-            weather.since = weather.until;
-            weather.bad = !weather.bad;
-            let word = Draws::burst(seed, from, to, weather.since).next();
+            state.since = state.until;
+            state.bad = !state.bad;
+            let word = Draws::burst(seed, from, to, state.since).next();
             let unit = ((word >> 11) + 1) as f64 / (1u64 << 53) as f64;
-            let lasts = -libm::log(unit) * mean(weather.bad) as f64;
-            weather.until = weather.since.saturating_add((lasts as u64).max(1));
+            let lasts = -libm::log(unit) * mean(state.bad) as f64;
+            state.until = state.since.saturating_add((lasts as u64).max(1));
         }
-        weather.bad && burst.loss.hits(draws)
+        state.bad && burst.loss.hits(draws)
     }
 }
 
-/// A datagram that was sent before: from, to, content.
+/// A past datagram's source, destination and payload.
 pub(crate) type Old = (u32, u32, Vec<u8>);
 
-/// Datagrams kept to be delivered again, of all ages.
+/// A sample of past datagrams to replay.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Replays(Vec<Old>);
 
 impl Replays {
     const KEPT: usize = 256;
 
-    /// Keeps some of the datagrams that are sent; each displaces one of any age.
+    /// Samples a sent datagram. A stored one replaces a random entry.
     pub(crate) fn note(&mut self, from: usize, to: usize, payload: &[u8], draws: &mut Draws) {
         let old = || (from as u32, to as u32, payload.to_vec());
         if self.0.len() < Self::KEPT {

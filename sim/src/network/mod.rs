@@ -63,19 +63,19 @@ pub(crate) struct Network {
     pub(crate) disturbed: Instant,
     pub(crate) faults: Faults,
     pub(crate) streams: Streams,
-    /// The most bytes that a node gets in one stream read.
+    /// The maximum size of one stream read.
     pub(crate) stream_chunk: usize,
     pub(crate) buffers: Buffers,
 }
 
-/// Whether streams get from one node to another.
+/// What happens to streams from one node to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Passage {
-    /// They do.
+    /// They are delivered.
     Passes,
-    /// What is sent is swallowed.
+    /// Segments are dropped silently.
     Stalls,
-    /// New ones are answered with a refusal; open ones stall.
+    /// New connections are refused, and open ones stall.
     Refused,
 }
 
@@ -129,12 +129,12 @@ impl Network {
         Instant::from_nanos(self.uplinks.busy_until())
     }
 
-    /// True while anything is cut.
+    /// Returns `true` while any partition is in effect.
     pub(crate) fn is_cut(&self) -> bool {
         !self.cuts.is_empty()
     }
 
-    /// True while datagrams are stopped between any two nodes.
+    /// Returns `true` while any partition blocks datagrams.
     pub(crate) fn stops_datagrams(&self) -> bool {
         let mut cuts = self.cuts.iter();
         cuts.any(|(_, cut)| cut.traffic != Traffic::Streams)
@@ -257,7 +257,8 @@ impl Network {
         self.shortest.min(MAX_LOOKAHEAD_NANOS)
     }
 
-    /// True if traffic of this kind gets from one node to the other. `All` asks for both kinds.
+    /// Returns `true` if this kind of traffic passes from one node to the other. `All` requires
+    /// both kinds.
     pub(crate) fn passes(&self, from: usize, to: usize, traffic: Traffic) -> bool {
         !self.cuts.iter().any(|(_, cut)| match traffic {
             Traffic::All => {
@@ -267,7 +268,7 @@ impl Network {
         })
     }
 
-    /// True if datagrams or streams pass both ways.
+    /// Returns `true` if datagrams or streams pass in both directions.
     pub(crate) fn connects(&self, one: usize, other: usize) -> bool {
         let both_ways =
             |traffic| self.passes(one, other, traffic) && self.passes(other, one, traffic);
@@ -289,8 +290,8 @@ impl Network {
         }
     }
 
-    /// Assigns nodes to groups such that two are in one group if and only if no cut tells them
-    /// apart, and answers the group of each.
+    /// Returns each node's group. Two nodes share a group if and only if no partition distinguishes
+    /// them.
     pub(crate) fn groups(&self, nodes: usize) -> Vec<usize> {
         let mut seen = BTreeMap::new();
         (0..nodes)

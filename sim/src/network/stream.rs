@@ -1,8 +1,7 @@
-//! Streams: connections with an end at either side and ordered bytes in both directions.
+//! Simulated connections, which carry ordered bytes in both directions.
 //!
-//! Everything that travels on a connection, the handshake included, is a [`Segment`] in the lane
-//! toward one of its ends. A lane keeps its order: a segment never arrives before the one ahead of
-//! it. Per lane one event at most is in the queue, for the segment at its head.
+//! All traffic, including the handshake, is a [`Segment`] in the lane toward one end. Lanes are
+//! FIFO, and each has at most one event in the queue, for the segment at its head.
 
 use std::collections::VecDeque;
 
@@ -26,26 +25,26 @@ impl Side {
     }
 }
 
-/// Names a connection; an outdated one is recognised by its generation.
+/// Identifies a connection. The generation detects stale ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ConnectionId {
     index: u32,
     generation: u32,
 }
 
-/// What travels in a lane.
+/// A unit of traffic on a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Segment {
-    /// Asks for a connection.
+    /// A connection request, like TCP's SYN.
     Dial,
-    /// The answer: it stands.
+    /// The connection is established.
     Accepted,
-    /// The answer: nobody listens.
+    /// No process is listening.
     Refused,
     Data(Vec<u8>),
     /// Orderly end of this direction.
     Finish,
-    /// The sender has given up on the connection or does not know it.
+    /// The sender has aborted the connection, or does not know it.
     Reset,
 }
 
@@ -54,20 +53,20 @@ struct Connection {
     generation: u32,
     nodes: [usize; 2],
     ids: [Option<StreamId>; 2],
-    /// Whether the node at that end still wants to hear of it.
+    /// Whether each end is still open.
     open: [bool; 2],
-    /// Toward each end.
+    /// The lane toward each end.
     lanes: [Lane; 2],
 }
 
 #[derive(Debug, Clone, Default)]
 struct Lane {
     segments: VecDeque<(u64, Segment)>,
-    /// When the last one arrives; later ones do not arrive before.
+    /// The arrival time of the last segment, which later ones cannot precede.
     last: u64,
-    /// How long to wait before the next attempt while the network is cut.
+    /// The retransmission backoff during a partition.
     pause: u64,
-    /// When the event for the head comes, if one is in the queue.
+    /// The time of the queued event for the head, if there is one.
     due: Option<u64>,
 }
 
@@ -96,7 +95,8 @@ impl Streams {
                 generation: slot.generation,
             };
         }
-        let index = u32::try_from(self.slots.len()).expect("memory ends before the index does");
+        let index =
+            u32::try_from(self.slots.len()).expect("fewer than 2^32 connections fit in memory");
         self.slots.push(fresh(0));
         ConnectionId {
             index,
@@ -104,18 +104,18 @@ impl Streams {
         }
     }
 
-    /// The node at one end.
+    /// Returns the node at one end.
     pub(crate) fn node(&self, id: ConnectionId, side: Side) -> Option<usize> {
         Some(self.get(id)?.nodes[side as usize])
     }
 
-    /// The node's id for its end, while the node wants to hear of it.
+    /// Returns the node's stream id for its end, while that end is open.
     pub(crate) fn end(&self, id: ConnectionId, side: Side) -> Option<StreamId> {
         let connection = self.get(id)?;
         connection.ids[side as usize].filter(|_| connection.open[side as usize])
     }
 
-    /// The target took the connection under this id.
+    /// Records the id under which the target accepted the connection.
     pub(crate) fn accept(&mut self, id: ConnectionId, stream: StreamId) {
         if let Some(connection) = self.get_mut(id) {
             connection.ids[Side::Target as usize] = Some(stream);
@@ -123,8 +123,8 @@ impl Streams {
         }
     }
 
-    /// Puts a segment in the lane toward `to`, to arrive at `at` or when what is ahead of it has
-    /// arrived. Answers when an event is to be queued, if one is.
+    /// Queues a segment toward `to`, to arrive at `at` or after the segments ahead of it. Returns
+    /// the time of the event to schedule, if one is needed.
     pub(crate) fn send(
         &mut self,
         id: ConnectionId,
@@ -140,8 +140,8 @@ impl Streams {
         first.then_some(lane.last)
     }
 
-    /// The next segment, and when it arrives. That may be later than the event of the lane, if
-    /// the one that the event was for has been withdrawn.
+    /// Returns the next segment and its arrival time. That can be later than the lane's event, if
+    /// the event's own segment was aborted.
     pub(crate) fn head(&self, id: ConnectionId, to: Side) -> Option<(u64, &Segment)> {
         let (at, segment) = self.get(id)?.lanes[to as usize].segments.front()?;
         Some((*at, segment))
@@ -154,14 +154,14 @@ impl Streams {
         lane.segments.pop_front().map(|(_, segment)| segment)
     }
 
-    /// When the event for the next segment is to be queued; none if the lane is empty.
+    /// Returns the time of the event to schedule for the next segment, if there is one.
     pub(crate) fn next(&mut self, id: ConnectionId, to: Side) -> Option<u64> {
         let lane = &mut self.get_mut(id)?.lanes[to as usize];
         lane.due = lane.segments.front().map(|(at, _)| *at);
         lane.due
     }
 
-    /// The head did not get through; answers when the next attempt is.
+    /// Backs off after the head was blocked, and returns the time of the next attempt.
     pub(crate) fn stall(&mut self, id: ConnectionId, to: Side, now: u64) -> Option<u64> {
         let lane = &mut self.get_mut(id)?.lanes[to as usize];
         lane.pause = (lane.pause * 2).clamp(FIRST_RETRANSMIT, LAST_RETRANSMIT);
@@ -169,7 +169,7 @@ impl Streams {
         lane.due
     }
 
-    /// The bytes at the head, to read them before they arrive; what is left there is empty.
+    /// Takes the head's payload ahead of its arrival, and leaves an empty one.
     pub(crate) fn read_head(&mut self, id: ConnectionId, to: Side) -> Option<Vec<u8>> {
         let lane = &mut self.get_mut(id)?.lanes[to as usize];
         match lane.segments.front_mut() {
@@ -178,14 +178,14 @@ impl Streams {
         }
     }
 
-    /// The node at this end has no more interest. What is under way from it still arrives.
+    /// Closes one end. Its segments in flight still arrive.
     pub(crate) fn close(&mut self, id: ConnectionId, side: Side) {
         if let Some(connection) = self.get_mut(id) {
             connection.open[side as usize] = false;
         }
     }
 
-    /// The same, but only what comes before `from` still arrives.
+    /// Like [`close`](Self::close), but drops the segments that arrive at or after `from`.
     pub(crate) fn abort(&mut self, id: ConnectionId, side: Side, from: u64) {
         self.close(id, side);
         if let Some(connection) = self.get_mut(id) {
@@ -195,7 +195,7 @@ impl Streams {
         }
     }
 
-    /// Forgets the connection if neither end has any interest and nothing is under way.
+    /// Frees the connection if both ends are closed and nothing is in flight.
     pub(crate) fn release_if_done(&mut self, id: ConnectionId) {
         let Some(connection) = self.get_mut(id) else {
             return;
@@ -207,7 +207,7 @@ impl Streams {
         }
     }
 
-    /// Connections that are not forgotten yet.
+    /// Returns the number of connections that have not been freed.
     pub(crate) fn len(&self) -> usize {
         self.slots.len() - self.free.len()
     }
@@ -231,7 +231,7 @@ mod tests {
 
     use super::*;
 
-    /// Ids come from nodes alone.
+    /// Only a node can create a stream id.
     fn stream_id() -> StreamId {
         let name = Name::new("a").expect("short enough");
         let identity = Identity::new(name, ([10, 0, 0, 1], 1).into());
@@ -269,7 +269,7 @@ mod tests {
         assert_eq!(
             streams.send(it, Side::Target, data(3), 60),
             Some(60),
-            "the lane had rested"
+            "the lane was idle"
         );
     }
 
@@ -312,25 +312,25 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_is_forgotten_once_both_ends_are_closed_and_nothing_is_under_way() {
+    fn a_connection_is_freed_once_it_is_closed_and_drained() {
         let (mut streams, it, id) = opened();
         streams.accept(it, id);
         streams.send(it, Side::Target, Segment::Finish, 10);
         streams.close(it, Side::Dialer);
         streams.close(it, Side::Target);
         streams.release_if_done(it);
-        assert_eq!(streams.len(), 1, "the end of the stream is under way");
+        assert_eq!(streams.len(), 1, "the end of the stream is in flight");
         streams.take(it, Side::Target);
         streams.release_if_done(it);
         assert_eq!(streams.len(), 0);
         let next = streams.open(5, id, 6);
-        assert_eq!(next.index, it.index, "the place is used again");
-        assert_eq!(streams.node(it, Side::Dialer), None, "the old name is void");
+        assert_eq!(next.index, it.index, "the slot is reused");
+        assert_eq!(streams.node(it, Side::Dialer), None, "the old id is stale");
         assert_eq!(streams.node(next, Side::Dialer), Some(5));
     }
 
     #[test]
-    fn attempts_to_get_through_a_cut_become_rarer_up_to_a_limit() {
+    fn retransmissions_across_a_partition_back_off_up_to_a_limit() {
         let (mut streams, it, _) = opened();
         streams.send(it, Side::Target, data(1), 10);
         let pauses: Vec<u64> = (0..8)

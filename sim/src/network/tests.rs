@@ -21,7 +21,7 @@ fn a_partition_stops_both_ways_and_only_across() {
 }
 
 #[test]
-fn old_datagrams_do_not_come_back_through_a_cut() {
+fn replays_do_not_cross_a_partition() {
     let mut network = network();
     network.set_default(Link {
         replay: Ratio::ALWAYS,
@@ -83,7 +83,7 @@ fn overlapping_cuts_heal_one_by_one() {
 }
 
 #[test]
-fn nodes_that_no_cut_tells_apart_share_a_group() {
+fn nodes_on_the_same_side_of_every_partition_share_a_group() {
     let mut network = network();
     network.cut(Cut::between(0..2, 2..5));
     network.cut(Cut::one_way([4], [0]));
@@ -91,7 +91,7 @@ fn nodes_that_no_cut_tells_apart_share_a_group() {
 }
 
 #[test]
-fn datagrams_take_the_same_time_whether_or_not_anything_could_happen_to_them() {
+fn the_fast_path_gives_the_same_latencies() {
     let latencies = [
         Link::lan().latency,
         Latency::Constant(Duration::from_millis(3)),

@@ -1,4 +1,4 @@
-//! What happens to one datagram or segment on its way.
+//! The delay, loss and corruption of one datagram or segment.
 //!
 //! Delays are in nanoseconds. `nth` numbers the packets that the sender sends at one instant.
 

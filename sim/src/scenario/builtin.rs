@@ -1,13 +1,13 @@
-//! The scenarios that come with the simulator.
+//! The built-in scenarios.
 
 use super::Scenario;
 
-/// A scenario that comes with the simulator.
+/// A built-in scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct Builtin {
     /// Its name, such as `s01-split-halves`.
     pub name: &'static str,
-    /// Its text.
+    /// Its TOML source.
     pub toml: &'static str,
 }
 
@@ -15,7 +15,7 @@ impl Builtin {
     /// Parses the scenario.
     #[must_use]
     pub fn scenario(&self) -> Scenario {
-        Scenario::parse(self.toml).expect("a test reads all of them")
+        Scenario::parse(self.toml).expect("a test parses every built-in scenario")
     }
 }
 

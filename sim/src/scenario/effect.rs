@@ -1,12 +1,12 @@
-//! Refuses what a scenario says and what could never have an effect: whoever reads that all held
-//! would believe that it was put to the test.
+//! Rejects scenario entries that could never have an effect, so that a passing run cannot appear to
+//! have tested them.
 
 use std::time::Duration;
 
 use super::fault::Course;
 use super::{Fault, Invalid, Nodes, Scenario, Span, Work};
 
-/// Looks at all faults, all work, and the groups.
+/// Validates all faults, work and groups.
 pub(super) fn validate(scenario: &Scenario) -> Result<(), Invalid> {
     for (nth, group) in scenario.groups.iter().enumerate() {
         if group.says_nothing() {
@@ -28,7 +28,7 @@ pub(super) fn validate(scenario: &Scenario) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// Takes out of a drawn scenario what could never have an effect.
+/// Removes the entries without effect from a random scenario.
 pub(super) fn leave_out_idle(scenario: &mut Scenario) {
     loop {
         let before = scenario.clone();
@@ -42,7 +42,7 @@ pub(super) fn leave_out_idle(scenario: &mut Scenario) {
     }
 }
 
-/// Whether work begins at all.
+/// Rejects work that never starts.
 fn work(lives: &Lives<'_>, key: &str, it: &Work) -> Result<(), Invalid> {
     let scenario = lives.scenario;
     let end = it.end(scenario.lasts.0);
@@ -65,7 +65,7 @@ fn work(lives: &Lives<'_>, key: &str, it: &Work) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// Who may run, and who may be away, at which time.
+/// Predicts which nodes may be running or down at a given time.
 pub(super) struct Lives<'a> {
     pub(super) scenario: &'a Scenario,
 }
@@ -82,8 +82,9 @@ impl Lives<'_> {
         node >= cluster.nodes - cluster.late
     }
 
-    /// True if a fault that has begun by then, or work, is about the node and of such a kind.
-    fn befell(&self, node: usize, by: Duration, of: Kinds) -> bool {
+    /// Returns `true` if a matching fault or work that starts no later than `by` may affect the
+    /// node.
+    fn may_be_affected(&self, node: usize, by: Duration, of: Kinds) -> bool {
         let count = self.scenario.cluster.nodes;
         let mut faults = self.scenario.faults.iter().filter(|it| it.at.0 <= by);
         let mut work = self.scenario.work.iter().filter(|it| it.from.0 <= by);
@@ -95,7 +96,7 @@ impl Lives<'_> {
             || work.any(|it| (of.work)(it) && worked_on(it))
     }
 
-    /// Refuses nodes that nothing has taken away, nor from the others.
+    /// Rejects nodes that cannot be down or separated from the cluster at that time.
     pub(super) fn can_join(&self, key: &str, nodes: &Nodes, by: Duration) -> Result<(), Invalid> {
         let mut faults = self.scenario.faults.iter().filter(|it| it.at.0 <= by);
         let divided = faults.any(Fault::divides);
@@ -103,24 +104,24 @@ impl Lives<'_> {
             fault: |it| it.join.is_none() && it.query.is_none(),
             work: |it| it.leave.is_some() || it.churn.is_some(),
         };
-        let can = |node| divided || self.is_late(node) || self.befell(node, by, apart);
+        let can = |node| divided || self.is_late(node) || self.may_be_affected(node, by, apart);
         self.all(nodes, can)
             .map_or(Ok(()), |node| Err(runs_already(key, node)))
     }
 
-    /// Refuses nodes that nothing has taken away.
+    /// Rejects nodes that cannot be down at that time.
     pub(super) fn can_start(&self, key: &str, nodes: &Nodes, by: Duration) -> Result<(), Invalid> {
         let away = Kinds {
             fault: |it| it.course().is_some_and(Course::begins_away),
             work: |it| it.leave.is_some() || it.churn.is_some(),
         };
-        let can = |node| self.is_late(node) || self.befell(node, by, away);
+        let can = |node| self.is_late(node) || self.may_be_affected(node, by, away);
         self.all(nodes, can)
             .map_or(Ok(()), |node| Err(runs_already(key, node)))
     }
 
-    /// The first of these nodes of which that is not true; of those that are drawn, if it is true of
-    /// none.
+    /// Returns the first node that fails the predicate. A random selection fails only if every node
+    /// does.
     fn all(&self, nodes: &Nodes, mut is: impl FnMut(usize) -> bool) -> Option<usize> {
         let count = self.scenario.cluster.nodes;
         match nodes.fixed(count) {
@@ -129,7 +130,7 @@ impl Lives<'_> {
         }
     }
 
-    /// Refuses nodes none of which ever runs at that time.
+    /// Rejects a selection in which no node can be running during `time`.
     pub(super) fn runs(
         &self,
         key: &str,
@@ -164,11 +165,11 @@ impl Lives<'_> {
                 && it.lasts.is_none()
                 && it.clone().nodes_mut().into_iter().any(|it| held(it))
         });
-        !self.is_late(node) && !gone || self.befell(node, until, starts)
+        !self.is_late(node) && !gone || self.may_be_affected(node, until, starts)
     }
 }
 
-/// Kinds of faults and of work.
+/// Predicates that select faults and work.
 #[derive(Clone, Copy)]
 struct Kinds {
     fault: fn(&Fault) -> bool,

@@ -1,4 +1,4 @@
-//! Nodes of a scenario that differ from the others.
+//! `[[group]]`: overrides for some nodes of a scenario.
 
 use serde::{Deserialize, Serialize};
 use serf_core::wire::Wires;
@@ -37,10 +37,10 @@ pub struct Group {
     /// The supported wire formats; see [`Wires`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wires: Option<Speaks>,
-    /// The Serf protocol that they speak.
+    /// The Serf protocol version that they use.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol: Option<u8>,
-    /// The newest gossip protocol that they understand.
+    /// The newest gossip protocol version that they support.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gossip_protocol: Option<u8>,
     /// The label of their cluster.
@@ -56,7 +56,7 @@ pub struct Group {
 }
 
 impl Group {
-    /// True if nothing makes these nodes differ.
+    /// Returns `true` if the group overrides nothing.
     pub(super) fn says_nothing(&self) -> bool {
         let versions = self.protocol.is_some() || self.gossip_protocol.is_some();
         let told = self.wires.is_some() || self.label.is_some() || self.keys.is_some();
@@ -93,7 +93,8 @@ impl Group {
         }
     }
 
-    /// Makes these nodes, none of which has started, what they are. The settings are those of all.
+    /// Applies the overrides to nodes that have not started. `settings` is the scenario's base
+    /// configuration.
     pub(super) fn apply(&self, world: &mut World, settings: &Config, nodes: Vec<usize>) {
         for &node in &nodes {
             if let Some(wires) = self.wires {
@@ -102,7 +103,8 @@ impl Group {
                     wires,
                     ..settings.clone()
                 };
-                let params = Params::new(config).expect("they were valid but for the wires");
+                let params = Params::new(config)
+                    .expect("changing the wire formats keeps the settings valid");
                 world.set_params(node, params);
             }
             world.set_versions(node, self.versions());

@@ -1,22 +1,22 @@
-//! Keys in a scenario: any words.
+//! Encryption keys, which a scenario names by arbitrary words.
 
 use serf_core::keyring::{Key, Keyring};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::Invalid;
 
-/// The key that a word stands for: the same in every scenario.
+/// Derives the key for a word. It is the same in every scenario.
 pub(super) fn key(word: &str) -> Key {
     let bytes = xxh3_128(word.as_bytes()).to_le_bytes();
     Key::new(&bytes).expect("a key may have 16 bytes")
 }
 
-/// The keys of a node; the first one encrypts. None if there are no words.
+/// Returns the keyring with the first word as its primary key, or `None` if there are no words.
 pub(super) fn ring(words: &[String]) -> Option<Keyring> {
     Keyring::from_keys(words.iter().map(|word| key(word))).ok()
 }
 
-/// Judges words that stand for keys.
+/// Validates the words of a keyring.
 pub(super) fn validate_ring(key: &str, words: &[String]) -> Result<(), Invalid> {
     let accepted = format!("1 to {} words", Keyring::MAX_KEYS);
     match words.len() {

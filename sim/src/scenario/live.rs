@@ -1,4 +1,4 @@
-//! A scenario that somebody watches while it runs, and takes a hand in.
+//! An interactive run of a scenario.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ use crate::chronicle::{Hop, News, Ripples};
 use crate::hosts::State;
 use crate::world::World;
 
-/// What is done happens so much later, or after what was done before: at a time that a scenario can say,
-/// and that nothing else has.
+/// The delay of an intervention after the current time or the previous intervention. It gives each
+/// one a distinct time that a scenario can express.
 const SOON: Duration = Duration::from_millis(1);
 
 /// An interactive, open-ended run. Every intervention is recorded, so [`Live::scenario`] reproduces
@@ -31,9 +31,9 @@ pub struct Live {
     host_faults: usize,
     seed: u64,
     world: World,
-    /// How long it has run since all had joined.
+    /// The elapsed time since all nodes joined.
     ran: Duration,
-    /// When the last thing that was done happens.
+    /// The time of the latest intervention.
     done: Duration,
     hops: u64,
     sent: u64,
@@ -73,7 +73,7 @@ impl Live {
     /// Fails if the nodes do not converge after joining.
     pub fn start_trial(trial: &Trial, seed: u64) -> Result<Self, Failure> {
         let mut trial = trial.clone();
-        // Whoever watches judges for himself.
+        // An interactive run has no pass or fail.
         trial.scenario.expect.unchecked = Standard::ALL.to_vec();
         let mut world = trial.world(seed, vec![Box::new(Ripples::default())])?;
         trial.join(&mut world);
@@ -166,7 +166,7 @@ impl Live {
         });
     }
 
-    /// Cuts these nodes off from all others, until [`Live::heal`].
+    /// Partitions these nodes from all others, until [`Live::heal`].
     pub fn cut(&mut self, side: &[usize]) {
         let side = self.those(side, |_| true);
         if side.len() < self.world.len() {
@@ -284,7 +284,7 @@ impl Live {
     #[must_use]
     pub fn additions(&self, faults: usize, work: usize) -> Vec<(String, String)> {
         let inline = |text: Result<String, _>| {
-            let text: String = text.expect("a scenario has nothing that TOML cannot say");
+            let text: String = text.expect("every scenario is representable in TOML");
             toml::Value::Table(text.parse().expect("it was just written")).to_string()
         };
         let scenario = self.scenario();
@@ -306,8 +306,8 @@ impl Live {
     pub fn story(&self, node: usize) -> Vec<(f64, String)> {
         let began = self.began();
         let mut lines: Vec<(f64, String)> = Vec::new();
-        // What others hear of it one after the other: the news, how many, and the line.
-        let mut told: Option<(News, usize, usize)> = None;
+        // The update about this node that is spreading: its kind, its receipt count and its line.
+        let mut spreading: Option<(News, usize, usize)> = None;
         let hops = self.world.find_check::<Ripples>().into_iter();
         for hop in hops.flat_map(|ripples| ripples.since(0)) {
             let at = hop.at - began;
@@ -318,7 +318,7 @@ impl Live {
             } else if hop.about == node && hop.news != News::Event {
                 let text = others(hop.news);
                 let by = self.world.name(hop.node);
-                match &mut told {
+                match &mut spreading {
                     Some((news, count, line)) if *news == hop.news => {
                         *count += 1;
                         let more = format!("{by} is the last of {count} to {text}");
@@ -331,7 +331,7 @@ impl Live {
                         }
                     }
                     _ => {
-                        told = Some((hop.news, 1, 0));
+                        spreading = Some((hop.news, 1, 0));
                         lines.push((at, format!("{by} is the first to {text}")));
                     }
                 }
@@ -341,7 +341,7 @@ impl Live {
         lines
     }
 
-    /// What a node says of itself.
+    /// Describes a hop from its receiver's point of view.
     fn own(&self, hop: &Hop) -> Option<String> {
         let about = self.world.name(hop.about);
         let from = match hop.from {
@@ -367,13 +367,13 @@ impl Live {
         })
     }
 
-    /// When all had joined, in seconds of the world.
+    /// Returns the world time in seconds at which all nodes had joined.
     fn began(&self) -> f64 {
         let now = Duration::from_nanos(self.world.now().as_nanos());
         now.saturating_sub(self.ran).as_secs_f64()
     }
 
-    /// Those of the nodes that there are and that are in such a state.
+    /// Returns those of `nodes` that exist and whose state matches.
     fn those(&self, nodes: &[usize], is: impl Fn(State) -> bool) -> Vec<usize> {
         let there = nodes
             .iter()
@@ -382,7 +382,7 @@ impl Live {
         there.filter(|node| is(self.world.state(*node))).collect()
     }
 
-    /// Has a fault of some nodes happen soon, and writes it down.
+    /// Schedules and records a fault of these nodes.
     fn fault(&mut self, nodes: Vec<usize>, of: impl FnOnce(Nodes) -> Fault) {
         if nodes.is_empty() {
             return;
@@ -407,13 +407,13 @@ impl Live {
         self.scenario.faults.push(fault);
     }
 
-    /// When the next thing that is done happens.
+    /// Returns the time of the next intervention.
     fn next(&mut self) -> Duration {
         self.done = self.ran.max(self.done) + SOON;
         self.done
     }
 
-    /// Writes down that what lasts is over then. Answers whether there was anything.
+    /// Records the end of the matching open faults. Returns `true` if there were any.
     fn end(&mut self, at: Duration, is: impl Fn(&Fault) -> bool) -> bool {
         let faults = self.scenario.faults.iter_mut();
         let lasting = faults.filter(|it| is(it) && it.lasts.is_none());

@@ -167,8 +167,8 @@ impl Trial {
         }))
     }
 
-    /// Cuts the last node off from its possible parents in the tree, so that only repair can bring
-    /// it the update that node 0 then broadcasts.
+    /// Partitions the last node from its possible parents in the tree, so that only repair can
+    /// bring it the update that node 0 then broadcasts.
     ///
     /// Returns the time from the broadcast until the node has the update, rounded up to a
     /// millisecond, and all bytes that it sent and received meanwhile. Returns `None` if it still

@@ -4,7 +4,7 @@
 //! use serf_sim::scenario::Scenario;
 //!
 //! let scenario = Scenario::parse(r#"
-//!     about = "Half of the nodes are cut off for a minute"
+//!     about = "Half of the nodes are partitioned for a minute"
 //!     lasts = "4m"
 //!     cluster.nodes = 20
 //!
@@ -100,7 +100,7 @@ pub struct Scenario {
     /// The default seed.
     #[serde(default)]
     pub seed: u64,
-    /// How long it lasts, from when all have joined.
+    /// The duration, counted from when all nodes have joined.
     pub lasts: Span,
     /// The nodes.
     pub cluster: Cluster,
@@ -184,7 +184,7 @@ impl Scenario {
     /// Returns TOML that [`Scenario::parse`] accepts.
     #[must_use]
     pub fn to_toml(&self) -> String {
-        toml::to_string(self).expect("a scenario has nothing that TOML cannot say")
+        toml::to_string(self).expect("every scenario is representable in TOML")
     }
 
     fn validate(&self) -> Result<(), Invalid> {
@@ -205,7 +205,7 @@ impl Scenario {
     }
 }
 
-/// What the parser says, without the names that Rust has for numbers.
+/// Converts a parser error, and replaces Rust's numeric type names with plain words.
 fn not_toml(error: toml::de::Error) -> Invalid {
     let kinds = [
         ("expected usize", "expected a whole number from 0 up"),

@@ -63,13 +63,13 @@ impl<'de> Deserialize<'de> for Times {
     }
 }
 
-/// Loss that comes in bursts: see [`Burst`].
+/// Burst loss; see [`Burst`].
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BurstLoss {
-    /// Mean time between two bursts.
+    /// The mean time between bursts.
     pub every: Span,
-    /// Mean length of one.
+    /// The mean duration of a burst.
     pub lasts: Span,
     /// The probability of datagram loss during a burst.
     pub loss: Share,
@@ -79,7 +79,8 @@ pub struct BurstLoss {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Distances {
-    /// How many nodes are in each region, in order: numbers or percentages; the others are in the first.
+    /// The size of each region, as a count or a percentage. Remaining nodes are in the first
+    /// region.
     pub nodes: Vec<Part>,
     /// The matrix of one-way latencies, with one row per region.
     pub distances: Vec<Vec<Span>>,
@@ -125,7 +126,7 @@ pub struct Network {
     /// The largest datagram payload in bytes. Larger datagrams are dropped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mtu: Option<usize>,
-    /// Bytes of a stream that arrive at once.
+    /// The maximum size of one stream read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stream_chunk: Option<usize>,
     /// Regions and the latency between them; see [`Regions`].

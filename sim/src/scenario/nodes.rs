@@ -1,4 +1,4 @@
-//! Nodes in a scenario, one or many: by where they are in a cluster of any size.
+//! Node selections, which adapt to the cluster size.
 
 mod text;
 
@@ -24,7 +24,7 @@ impl Node {
         (index < count).then_some(index)
     }
 
-    /// Refuses one that a cluster of so many does not have.
+    /// Rejects an index outside a cluster of `count` nodes.
     pub(super) fn validate(self, key: &str, count: usize) -> Result<(), Invalid> {
         let found = self.index(count).map(drop);
         found.ok_or_else(|| Invalid::new(key, self.0, &self.accepted(count)))
@@ -61,7 +61,7 @@ impl Part {
     }
 }
 
-/// An end of a range: a node such as `5` or `-3`, or `50%`, which is the first one of the second half.
+/// A bound of a range: an index such as `5` or `-3`, or a position such as `50%`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[allow(missing_docs, reason = "the sentence above says it all")]
 pub enum End {
@@ -107,7 +107,7 @@ impl Nodes {
         Self::Range(End::At(from.into()), Some(End::At(to.into())))
     }
 
-    /// Their indices, in order; those that do not exist are left out.
+    /// Returns the selected indices in order, omitting those out of range.
     pub(crate) fn pick(&self, count: usize, rng: &mut ChaCha8Rng) -> Vec<usize> {
         match self {
             Self::All => (0..count).collect(),
@@ -127,7 +127,7 @@ impl Nodes {
         }
     }
 
-    /// The same where they must not be any of `taken`, which are in order: drawn from the others.
+    /// Like [`pick`](Self::pick), but a random selection excludes `taken`, which must be sorted.
     pub(super) fn pick_beside(
         &self,
         taken: &[usize],
@@ -141,9 +141,9 @@ impl Nodes {
         draw_from(self.len(count), others.collect(), rng)
     }
 
-    /// Their indices, in order, if they are the same for every seed.
+    /// Returns the indices in order, or `None` if the selection is random.
     pub(super) fn fixed(&self, count: usize) -> Option<Vec<usize>> {
-        // Nothing is drawn.
+        // A fixed selection does not use the generator.
         let mut rng = generator(0, Domain::Scenario, 0);
         (!self.is_drawn()).then(|| self.pick(count, &mut rng))
     }
@@ -156,7 +156,7 @@ impl Nodes {
         matches!(self, Self::All)
     }
 
-    /// How many they are.
+    /// Returns the number of selected nodes.
     pub(super) fn len(&self, count: usize) -> usize {
         match self {
             Self::Any(wanted) => (*wanted).min(count),
@@ -165,7 +165,7 @@ impl Nodes {
         }
     }
 
-    /// Whether this one may be among them.
+    /// Returns `true` if the selection may include `node`.
     pub(super) fn may_include(&self, node: usize, count: usize) -> bool {
         match self {
             Self::These(nodes) => nodes.iter().any(|it| it.index(count) == Some(node)),
@@ -177,7 +177,7 @@ impl Nodes {
         }
     }
 
-    /// Refuses nodes that a cluster of so many does not have.
+    /// Rejects a selection that does not fit a cluster of `count` nodes.
     pub(super) fn validate(&self, key: &str, count: usize) -> Result<(), Invalid> {
         let wrong = |value: String, accepted: &str| Err(Invalid::new(key, value, accepted));
         let beyond = |node: Node| {
@@ -218,7 +218,7 @@ impl Nodes {
         }
     }
 
-    /// Leaves out those that a cluster of so many does not have; false if no one is left.
+    /// Restricts the selection to a cluster of `count` nodes. Returns `false` if it becomes empty.
     pub(super) fn keep(&mut self, count: usize) -> bool {
         match self {
             Self::These(nodes) => {
@@ -244,7 +244,7 @@ impl Nodes {
     }
 }
 
-/// Draws nodes without repetition; node 0 only if all are wanted.
+/// Samples nodes without replacement. Node 0 is included only if all nodes are.
 fn draw(wanted: usize, count: usize, rng: &mut ChaCha8Rng) -> Vec<usize> {
     draw_from(wanted, (0..count).collect(), rng)
 }
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn what_says_no_nodes_is_refused() {
+    fn invalid_selections_are_rejected() {
         for text in [
             "", "..", "..3", "5..x", "101%", "-1%..", "any", "any -1", "1...2",
         ] {
@@ -310,7 +310,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn valid_nodes_are_there_and_some_are_left_of_those_that_are_kept(
+        fn valid_and_restricted_selections_pick_existing_nodes(
             (from, to) in (ends(), proptest::option::of(ends())),
             (count, fewer) in (1usize..40, 1usize..40),
         ) {

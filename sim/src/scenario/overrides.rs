@@ -1,4 +1,4 @@
-//! From the text of a scenario to a scenario, in which some keys may have other values.
+//! Parses a scenario's TOML and applies `--set` overrides.
 
 use std::borrow::Cow;
 
@@ -12,12 +12,12 @@ use super::settings::MoreSettings;
 use super::workload::Options;
 use super::{Invalid, Scenario, Span, Trial, Workload, not_toml};
 
-/// The requirement that [`Expect`](super::Expect) has no field for, in the table `expect`.
+/// A key of the `expect` table that [`Expect`](super::Expect) has no field for.
 const TAKEN_FOR_FAILED: &str = "taken_for_failed";
 
 /// Parses a scenario without validating it. All work is in `workloads` and all faults are in
-/// `host_faults`, in the order of the file.
-/// Numbers stay the digits that they are until they are read: none is too large.
+/// `host_faults`, in file order. Integers stay text until they are deserialised, so that any `u64`
+/// fits.
 pub(super) fn parse(text: &str, overrides: &[(&str, &str)]) -> Result<Trial, Invalid> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     if text.trim().is_empty() {
@@ -30,7 +30,7 @@ pub(super) fn parse(text: &str, overrides: &[(&str, &str)]) -> Result<Trial, Inv
         set(root.get_mut(), key, value)?;
     }
     read(root).map_err(|mut error| {
-        // What is wrong without the overrides, too, can be shown where it stands.
+        // Show the source location only for errors that also occur without the overrides.
         match overrides.is_empty() {
             true => error.set_input(Some(text)),
             false => {
@@ -126,7 +126,7 @@ fn extract<'a, T: Deserialize<'a>>(
     )))
 }
 
-/// Names what editors and web pages put into text that was TOML.
+/// Explains a syntax error, and recognises artefacts of editors and web pages.
 fn no_toml(text: &str, error: Error) -> Invalid {
     let lines = || (1..).zip(text.lines());
     let fence = lines().find(|(_, line)| line.trim_start().starts_with("```"));
@@ -153,13 +153,13 @@ fn no_toml(text: &str, error: Error) -> Invalid {
     }
 }
 
-/// Sets one value, given as TOML or as a bare word. A list grows by the element after its last.
+/// Sets one value, given as TOML or as a bare word. The index after the last one appends to a list.
 fn set<'a>(root: &mut DeValue<'a>, key: &'a str, value: &'a str) -> Result<(), Invalid> {
     let number = |part: &str| part.parse::<usize>().ok();
     let mut place = root;
     let mut parts = key.split('.').peekable();
     while let Some(part) = parts.next() {
-        // What is not there yet is a list if its elements have numbers.
+        // Create a missing parent as an array if the next part of the key is a number.
         let empty = match parts.peek().and_then(|next| number(next)) {
             Some(_) => DeValue::Array(DeArray::new()),
             None => DeValue::Table(DeTable::new()),

@@ -1,15 +1,14 @@
-//! Whether nodes take what a scenario has them send.
+//! Checks a scenario's payloads against the nodes' size limits.
 
 use serf_core::{CommandError, Params, QueryParams};
 
 use super::{Invalid, Scenario, keys};
 use crate::world::World;
 
-/// Nothing that is as large travels in a datagram.
+/// A size that no datagram can carry.
 const BEYOND: usize = 1 << 16;
 
-/// Refuses user events and queries that are too large for the nodes that are to send them, as
-/// nobody would ever hear of them.
+/// Rejects user events and queries that their senders would refuse as too large.
 pub(super) fn validate(scenario: &Scenario, params: &Params) -> Result<(), Invalid> {
     let (mut events, mut queries) = (Vec::new(), Vec::new());
     for (nth, work) in scenario.work.iter().enumerate() {
@@ -26,8 +25,7 @@ pub(super) fn validate(scenario: &Scenario, params: &Params) -> Result<(), Inval
         return Ok(());
     }
     let mut world = one_of_each_kind(scenario, params);
-    // The names are as long as they get, with what the Lamport time, and the name of another asker,
-    // may take more.
+    // Use the longest names, with slack for a larger Lamport time and a longer requester name.
     check(&events, &mut |payload| {
         (0..world.len()).all(|node| {
             let sent = world.user_event(node, "event-99999", &vec![b'x'; payload]);
@@ -43,7 +41,7 @@ pub(super) fn validate(scenario: &Scenario, params: &Params) -> Result<(), Inval
     })
 }
 
-/// A node as most are, and one as those of each group, none of which knows another.
+/// Returns a world with one default node and one node per group, none of them joined.
 fn one_of_each_kind(scenario: &Scenario, params: &Params) -> World {
     let builder = World::builder(0).params(params.clone()).unchecked();
     let mut world = builder.build();

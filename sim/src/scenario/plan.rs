@@ -1,4 +1,4 @@
-//! How what goes wrong in a scenario is put into a world.
+//! Schedules a scenario's faults in a world.
 
 use std::time::Duration;
 
@@ -9,20 +9,20 @@ use crate::Op;
 use crate::engine::lasting::LastingId;
 use crate::world::World;
 
-/// A fault on its way into a world. All times are counted from now.
+/// The context for scheduling one fault. Times are relative to the world's current time.
 pub(super) struct Plan<'a> {
     pub(super) world: &'a mut World,
-    /// The network while nothing is wrong.
+    /// The network without faults.
     pub(super) base: &'a Network,
     pub(super) rng: &'a mut ChaCha8Rng,
-    /// When it begins.
+    /// The fault's start.
     pub(super) at: Duration,
-    /// When it is over, if that is said.
+    /// Its end, if it has one.
     pub(super) end: Option<Duration>,
 }
 
 impl<'a> Plan<'a> {
-    /// Where a fault begins and ends; all that it draws comes from `rng`.
+    /// Creates the context for a fault. All its random choices come from `rng`.
     pub(super) fn of(
         fault: &Fault,
         world: &'a mut World,
@@ -38,12 +38,12 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// How long it lasts, if that is said.
+    /// Returns the fault's duration, if it has one.
     pub(super) fn lasts(&self) -> Option<Duration> {
         self.end.map(|end| end - self.at)
     }
 
-    /// Draws nodes, or finds those that are named.
+    /// Resolves a node selection.
     pub(super) fn pick(&mut self, nodes: &Nodes) -> Vec<usize> {
         nodes.pick(self.world.len(), self.rng)
     }
@@ -52,31 +52,32 @@ impl<'a> Plan<'a> {
         node.index(self.world.len())
     }
 
-    /// Has something done when it begins.
+    /// Schedules an operation at the fault's start.
     pub(super) fn once(&mut self, op: Op) {
         self.world.schedule(self.at, op);
     }
 
-    /// Has something begin that lasts until [`Plan::finish`] says otherwise. Of several of a kind, on
-    /// one node, the one that began last counts.
+    /// Starts an effect that lasts until [`Plan::finish`]. Among overlapping effects of one kind on
+    /// one node, the latest applies.
     pub(super) fn begin(&mut self, op: Op) -> LastingId {
         self.world.schedule_begin(self.at, op)
     }
 
-    /// Has it end when the fault does, if that does.
+    /// Ends the effect when the fault ends, if it does.
     pub(super) fn finish(&mut self, begun: LastingId, op: Op) {
         if let Some(end) = self.end {
             self.world.schedule_end(end, begun, op);
         }
     }
 
-    /// Both: something that lasts as long as the fault.
+    /// Schedules an effect for the duration of the fault.
     pub(super) fn during(&mut self, begin: Op, finish: Op) {
         let begun = self.begin(begin);
         self.finish(begun, finish);
     }
 
-    /// Has a node crash and, when the fault is over or at once, come back after this change to it.
+    /// Crashes a node, applies `change`, and restarts it when the fault ends, or immediately if it
+    /// has no end.
     pub(super) fn replace(&mut self, node: usize, change: Op) {
         let end = self.end.unwrap_or(self.at);
         let away = self.begin(Op::Crash(node));
@@ -84,20 +85,19 @@ impl<'a> Plan<'a> {
         self.world.schedule_end(end, away, Op::Restore(node));
     }
 
-    /// Starts a node and lets it join through another one, or through the first that is there.
+    /// Starts a node at the fault's start; see [`start_and_join`].
     pub(super) fn start_and_join(&mut self, node: usize, through: Option<usize>, replay: bool) {
         start_and_join(self.world, self.at, node, through, replay);
     }
 }
 
-/// Has a node that is away come back, remembering nothing, unless another fault keeps it away for
-/// longer.
+/// Restarts a node without state, unless another fault keeps it down.
 pub(super) fn return_empty(world: &mut World, at: Duration, away: LastingId, node: usize) {
     let replay = false;
     world.schedule_end(at, away, Op::ComeBack { node, replay });
 }
 
-/// Starts a node and lets it join through another one, or through the first that is there.
+/// Starts a node and joins it through `through`, or by default as any returning node does.
 pub(super) fn start_and_join(
     world: &mut World,
     at: Duration,

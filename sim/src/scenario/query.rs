@@ -32,7 +32,7 @@ pub struct Query {
 }
 
 impl Query {
-    /// Has a node ask it.
+    /// Schedules this query from `node`.
     pub(super) fn ask(&self, world: &mut World, at: Duration, node: usize, name: String) {
         world.schedule(at, self.op(node, name, QueryParams::default()));
     }

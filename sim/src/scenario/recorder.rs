@@ -1,4 +1,4 @@
-//! Takes down when crashes were noticed.
+//! Records crash detection times.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::hosts::State;
 /// Records crash detection times. It never fails.
 #[derive(Debug, Clone, Default)]
 pub struct Recorder {
-    /// By node and time of its crash.
+    /// Keyed by node and crash time.
     crashes: BTreeMap<(usize, Instant), Noticed>,
 }
 

@@ -19,7 +19,7 @@ pub enum Profile {
     Local,
 }
 
-/// Defines [`Settings`], each of which bears the name of a field of [`Config`].
+/// Defines [`Settings`], whose fields are named after those of [`Config`].
 macro_rules! settings {
     (times: $($time:ident),*; numbers: $($number:ident: $type:ty),*;) => {
         /// Node settings: a profile with [`MAX_COORDINATES`], and overrides named after the fields

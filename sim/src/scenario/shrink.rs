@@ -1,4 +1,4 @@
-//! The smallest scenario that still fails.
+//! Minimises a failing scenario.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::{Nodes, Scenario, Span};
 pub struct Shrunk {
     /// The smallest scenario found.
     pub scenario: Scenario,
-    /// How many were tried.
+    /// The number of candidates that were tried.
     pub tried: usize,
 }
 
@@ -54,7 +54,7 @@ pub fn shrink(
     }
 }
 
-/// Scenarios that are a little smaller, those that save most first.
+/// Returns smaller candidates, with the largest reductions first.
 fn candidates(from: &Scenario) -> Vec<Scenario> {
     let mut out = Vec::new();
     let mut offer = |change: &dyn Fn(&mut Scenario)| {
@@ -103,10 +103,10 @@ fn candidates(from: &Scenario) -> Vec<Scenario> {
     out
 }
 
-/// How long a node that leaves is away at the least: it has said so to everybody before.
+/// The minimum downtime of a leaving node, which lets its leave spread.
 const LEAVING: Duration = Duration::from_secs(10);
 
-/// False if what makes a scenario smaller takes from it what its expectations rely on.
+/// Returns `false` if the reduction removes something that the expectations depend on.
 fn can_hold(smaller: &Scenario, from: &Scenario) -> bool {
     let leaves = |it: &Scenario| {
         let leaving = it.faults.iter().filter(|fault| fault.leave.is_some());
@@ -119,10 +119,10 @@ fn can_hold(smaller: &Scenario, from: &Scenario) -> bool {
     !soon && (named || !moves)
 }
 
-/// Takes a change that makes a scenario smaller.
+/// A callback that receives each reduction.
 type Offer<'a> = dyn FnMut(&dyn Fn(&mut Scenario)) + 'a;
 
-/// One setting, and one property of the network, as it is by default.
+/// Offers to reset each setting and each network property to its default.
 fn plainer(from: &Scenario, offer: &mut Offer<'_>) {
     for config in without_each(&from.config) {
         offer(&|it| it.config.clone_from(&config));
@@ -132,9 +132,9 @@ fn plainer(from: &Scenario, offer: &mut Offer<'_>) {
     }
 }
 
-/// The same without one of its keys, for each that it has.
+/// Returns one copy of `part` per key, with that key removed.
 fn without_each<T: Serialize + DeserializeOwned>(part: &T) -> Vec<T> {
-    let text = toml::to_string(part).expect("a part has nothing that TOML cannot say");
+    let text = toml::to_string(part).expect("every part is representable in TOML");
     let table = DeTable::parse(&text).expect("it was just written");
     let (span, table) = (table.span(), table.into_inner());
     // Each kind of deserialiser compiles its own copy of `T`'s code, so this is the parser's kind.
@@ -147,7 +147,7 @@ fn without_each<T: Serialize + DeserializeOwned>(part: &T) -> Vec<T> {
     table.keys().filter_map(without).collect()
 }
 
-/// One node less in one set of a fault.
+/// Offers to remove one node from one selection of a fault.
 fn fewer(from: &Scenario, offer: &mut Offer<'_>, fault: usize, set: usize) {
     let mut faults = from.faults.clone();
     let Some(Nodes::These(nodes)) = faults[fault].nodes_mut().into_iter().nth(set).cloned() else {
@@ -167,7 +167,7 @@ fn fewer(from: &Scenario, offer: &mut Offer<'_>, fault: usize, set: usize) {
     }
 }
 
-/// A cluster of so many nodes; what was said of others is forgotten.
+/// Resizes the cluster, and drops references to the removed nodes.
 fn with_nodes(scenario: &mut Scenario, nodes: usize) {
     scenario.cluster.nodes = nodes;
     scenario.cluster.late = scenario.cluster.late.min(nodes - 1);
@@ -183,12 +183,12 @@ fn with_nodes(scenario: &mut Scenario, nodes: usize) {
     scenario.work.retain_mut(|it| it.nodes_mut().all(keep));
 }
 
-/// Half a minute less.
+/// Shortens a duration by 30 seconds.
 fn less(span: Span) -> Span {
     Span(span.0.saturating_sub(Duration::from_secs(30)))
 }
 
-/// Half of a time, in whole milliseconds.
+/// Halves a duration, rounded to milliseconds.
 fn half(span: Span) -> Span {
     Span(Duration::from_millis(span.0.as_millis() as u64 / 2))
 }

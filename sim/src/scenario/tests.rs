@@ -20,7 +20,7 @@ fn refused(text: &str) -> String {
 }
 
 #[test]
-fn what_is_written_is_read_again() {
+fn scenarios_round_trip_through_toml() {
     for builtin in builtins() {
         let scenario = Scenario::parse(builtin.toml);
         let scenario = scenario.unwrap_or_else(|error| panic!("{}: {error}", builtin.name));
@@ -37,7 +37,7 @@ fn what_is_written_is_read_again() {
 }
 
 #[test]
-fn what_is_built_in_is_about_as_many_nodes_as_one_likes() {
+fn built_in_scenarios_scale_with_the_cluster_size() {
     for builtin in builtins() {
         for nodes in ["500", "10000", "100000"] {
             let scenario = Scenario::parse_with(builtin.toml, &[("cluster.nodes", nodes)]);
@@ -149,7 +149,7 @@ fn faults_and_work_are_added_by_the_number_after_the_last() {
 }
 
 #[test]
-fn a_scenario_that_fails_is_made_smaller() {
+fn a_failing_scenario_shrinks() {
     let text = r#"
 lasts = "3m"
 cluster.nodes = 12
@@ -184,7 +184,7 @@ detected_within = "1s"
 }
 
 #[test]
-fn a_scenario_that_is_made_smaller_can_still_hold() {
+fn shrinking_avoids_trivial_failures() {
     let text = r#"
 lasts = "9m"
 cluster.nodes = 6
@@ -213,7 +213,7 @@ converged_within = "2m"
 }
 
 #[test]
-fn what_was_expected_and_does_not_hold_is_reported() {
+fn a_failed_expectation_is_reported() {
     let run = |expect: &str| {
         let text = format!("{BASE}[[fault]]\nat = \"5s\"\ncrash.nodes = 3\n[expect]\n{expect}");
         Scenario::parse(&text).expect("it is valid").run(1)
@@ -233,7 +233,7 @@ fn what_was_expected_and_does_not_hold_is_reported() {
 }
 
 #[test]
-fn leaving_out_one_fault_does_not_change_whom_another_is_about() {
+fn removing_a_fault_does_not_change_the_nodes_of_another() {
     let fault = "[[fault]]\nat = \"5s\"\ncrash.nodes = \"any 2\"\n";
     let other = "[[fault]]\nat = \"90s\"\nfor = \"1s\"\npause.nodes = \"any 3\"\n";
     let noticed = |faults: &str| {
@@ -322,7 +322,7 @@ fn mistakes_about_groups_keys_queries_and_forgeries_are_named_too() {
 }
 
 #[test]
-fn an_expectation_that_nothing_put_to_the_test_does_not_hold() {
+fn an_untested_expectation_fails() {
     for expect in [
         "delivered_to_all_within = \"5s\"",
         "answered_by_all_within = \"5s\"",
@@ -423,7 +423,7 @@ fn nodes_join_and_leave_at_a_rate() {
 }
 
 #[test]
-fn work_with_keys_is_told_with_the_words_for_them() {
+fn key_operations_are_labelled_with_their_key_names() {
     let text = format!(
         "{BASE}cluster.keys = [\"old\"]\n[[fault]]\nrotate = {{ by = 0, use = \"new\" }}\n[[fault]]\nkeys = {{ nodes = 3, ring = \
          [\"new\", \"old\"] }}\n[[fault]]\nforce_leave = {{ by = 0, nodes = 3 }}"
@@ -454,7 +454,7 @@ fn whole_numbers_have_all_the_digits_of_a_seed() {
 }
 
 #[test]
-fn settings_become_plainer_whatever_else_a_scenario_says() {
+fn shrinking_resets_settings_to_their_defaults() {
     let text = r#"
 lasts = "1m"
 cluster.nodes = 4
@@ -475,7 +475,7 @@ poison = { by = 1, nodes = 2, time = 9223372036854775808 }
 }
 
 #[test]
-fn what_no_node_would_send_is_refused() {
+fn oversized_payloads_are_rejected() {
     let event = "[[work]]\nevery = \"1s\"\nevent.payload = ";
     let refused_with = |settings: &str, text: &str| refused(&format!("{settings}\n{text}"));
     assert_eq!(

@@ -1,4 +1,4 @@
-//! Values in a scenario that TOML has no type for: times and shares.
+//! Scenario values that TOML has no type for: durations and fractions.
 
 use std::fmt;
 use std::time::Duration;
@@ -41,7 +41,7 @@ impl Visitor<'_> for SpanText {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Span, E> {
-        // A month is longer than any simulation, and short enough to calculate with.
+        // A month is longer than any simulation, and short enough not to overflow.
         let month = Duration::from_secs(31 * 24 * 3600);
         let time = humantime::parse_duration(text).ok();
         time.filter(|time| *time <= month)
@@ -99,7 +99,7 @@ impl Visitor<'_> for ShareNumber {
     }
 }
 
-/// Refuses anything but exactly one of the kinds that something may be of; answers which one it is.
+/// Checks that exactly one of `kinds` is set, and returns its name.
 pub(super) fn only_one(key: &str, kinds: &[(&'static str, bool)]) -> Result<&'static str, Invalid> {
     let given = kinds.iter().filter(|(_, given)| *given);
     let given: Vec<&str> = given.map(|(name, _)| *name).collect();

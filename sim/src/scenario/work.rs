@@ -1,4 +1,4 @@
-//! What the cluster of a scenario is used for.
+//! The workload of a scenario.
 
 use std::time::Duration;
 
@@ -64,7 +64,7 @@ pub struct Churn {
     pub nodes: Nodes,
     /// The downtime. It is extended if the node is chosen again meanwhile.
     pub away: Span,
-    /// Whether it just crashes rather than leaves.
+    /// Whether it crashes instead of leaving.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub crash: bool,
 }
@@ -85,7 +85,7 @@ impl Work {
         kinds.find(|(_, given)| *given).map_or("", |(name, _)| name)
     }
 
-    /// The names of all kinds of work, and whether this is one.
+    /// Returns the name of every kind of work, and whether it is set.
     fn kinds(&self) -> [(&'static str, bool); 6] {
         [
             ("event", self.event.is_some()),
@@ -104,7 +104,7 @@ impl Work {
         until.unwrap_or(lasts.saturating_sub(Duration::from_secs(30)))
     }
 
-    /// The last moment at which it disturbs anybody, if it does.
+    /// Returns the last time at which it changes the membership, if it does.
     pub(super) fn disturbs_until(&self, lasts: Duration) -> Option<Duration> {
         let end = self.end(lasts);
         let turns = self.join.is_some() || self.leave.is_some();
@@ -112,7 +112,7 @@ impl Work {
         churn.or(turns.then_some(end))
     }
 
-    /// The sets of nodes in it.
+    /// Returns its node selections.
     pub(super) fn nodes_mut(&mut self) -> impl Iterator<Item = &mut Nodes> {
         let events = self.event.iter_mut().map(|it| &mut it.nodes);
         let tags = self.tags.iter_mut().map(|it| &mut it.nodes);
@@ -136,7 +136,7 @@ impl Work {
             .try_for_each(|nodes| nodes.validate(&key, count))
     }
 
-    /// Plans it in the world, counted from now.
+    /// Schedules the work, relative to the world's current time.
     pub(super) fn plan(&self, world: &mut World, lasts: Duration, rng: &mut ChaCha8Rng) {
         for (nth, (at, node)) in self.turns(world.len(), lasts, rng).into_iter().enumerate() {
             self.plan_one(world, at, node, nth);

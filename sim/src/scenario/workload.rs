@@ -165,7 +165,7 @@ impl Workload {
                 return refuse("`state` needs a [[work]] entry of its own");
             }
             writes.nodes.validate(&format!("{key}.state"), nodes)?;
-            // Room for the key, and for what a node adds to each entry.
+            // Allow for the key and the per-entry overhead.
             let needed = writes.size.saturating_add(48).saturating_mul(writes.keys);
             if needed > params.state_size_limit {
                 let limit = params.state_size_limit;

@@ -1,20 +1,20 @@
-//! Who takes whom for failed.
+//! Tracks which nodes list which members as failed.
 
 use std::collections::BTreeMap;
 
 use serf_core::Name;
 
-/// The pairs of an observer and a member that it takes for failed.
+/// The set of (observer, member) pairs in which the observer lists the member as failed.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Beliefs {
-    /// By observer: a bit for each member, 64 in a word. Words without any are left out, so that
-    /// one crash costs little in a large cluster.
+    /// A sparse bitset of members per observer. Zero words are omitted, so that one crash is cheap
+    /// in a large cluster.
     rows: Vec<BTreeMap<u32, u64>>,
-    /// By member: how many take it for failed.
+    /// For each member, the number of observers that list it as failed.
     about: Vec<u32>,
-    /// By observer: how many it takes for failed.
+    /// For each observer, the number of members that it lists as failed.
     of: Vec<u32>,
-    /// The most of each since the last sample.
+    /// The peaks of both counts since the last sample.
     most_about: Vec<u32>,
     most_of: Vec<u32>,
     names: Vec<Option<Name>>,
@@ -23,8 +23,8 @@ pub(super) struct Beliefs {
 impl Beliefs {
     pub(super) fn set(&mut self, observer: usize, member: usize, failed: bool) {
         let known = self.rows.get(observer);
-        let (place, bit) = ((member / 64) as u32, 1 << (member % 64));
-        let before = known.and_then(|row| row.get(&place)).copied();
+        let (index, bit) = ((member / 64) as u32, 1 << (member % 64));
+        let before = known.and_then(|row| row.get(&index)).copied();
         let before = before.unwrap_or_default();
         if (before & bit != 0) == failed {
             return;
@@ -35,8 +35,8 @@ impl Beliefs {
         grow(&mut self.of, observer);
         grow(&mut self.most_of, observer);
         match before ^ bit {
-            0 => self.rows[observer].remove(&place),
-            word => self.rows[observer].insert(place, word),
+            0 => self.rows[observer].remove(&index),
+            word => self.rows[observer].insert(index, word),
         };
         match failed {
             true => {
@@ -53,21 +53,20 @@ impl Beliefs {
         }
     }
 
-    /// The node has ended, and with it what it believed.
+    /// Clears the view of a node that has stopped.
     pub(super) fn forget(&mut self, observer: usize) {
         if self.of(observer) == 0 {
             return;
         }
-        for (place, bits) in std::mem::take(&mut self.rows[observer]) {
+        for (index, bits) in std::mem::take(&mut self.rows[observer]) {
             for bit in (0..64).filter(|bit| bits >> bit & 1 == 1) {
-                self.about[place as usize * 64 + bit] -= 1;
+                self.about[index as usize * 64 + bit] -= 1;
             }
         }
         self.of[observer] = 0;
     }
 
-    /// The node was started: it believes nothing and, if it has another name, nobody believes
-    /// anything of it.
+    /// Clears the view of a node that has started and, if its name changed, all views of it.
     pub(super) fn start(&mut self, node: usize, name: &Name) {
         self.forget(node);
         grow(&mut self.names, node);
@@ -79,8 +78,8 @@ impl Beliefs {
         }
     }
 
-    /// The most that took the member for failed at once, and the most that it took for failed
-    /// itself, since this was asked last: what is over within a second is not to be missed.
+    /// Returns and resets the node's peak counts as a member and as an observer. Peaks catch
+    /// failures that end between two samples.
     pub(super) fn take_most(&mut self, node: usize) -> (u32, u32) {
         let take = |most: &mut Vec<u32>, now: u32| {
             let most = most.get_mut(node);
@@ -102,9 +101,9 @@ impl Beliefs {
     }
 }
 
-fn grow<T: Default + Clone>(list: &mut Vec<T>, place: usize) {
-    if list.len() <= place {
-        list.resize(place + 1, T::default());
+fn grow<T: Default + Clone>(list: &mut Vec<T>, index: usize) {
+    if list.len() <= index {
+        list.resize(index + 1, T::default());
     }
 }
 
@@ -129,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_by_the_next_sample_is_in_it() {
+    fn a_sample_includes_failures_that_have_ended() {
         let mut beliefs = Beliefs::default();
         beliefs.set(1, 3, true);
         beliefs.set(2, 3, true);
@@ -141,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_believes_anything_of_a_new_name() {
+    fn a_new_name_starts_without_failures() {
         let name = |text| Name::new(text).expect("short enough");
         let mut beliefs = Beliefs::default();
         beliefs.start(3, &name("a"));

@@ -1,4 +1,4 @@
-//! Running nodes that were taken for failed, and how it came to that.
+//! Records running nodes that were marked as failed, and the likely cause.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -88,29 +88,29 @@ impl Excuse {
     }
 }
 
-/// Incidents of one kind that are kept.
+/// The maximum number of stored incidents per cause.
 const KEPT: u64 = 200;
 
-/// Accusations of one incident that are kept.
+/// The maximum number of stored suspicions per incident.
 const ACCUSATIONS: usize = 8;
 
-/// Incarnations of a member of which the accusations are kept.
+/// The number of incarnations per member for which suspicions are stored.
 const ROUNDS: usize = 16;
 
-/// What was done to a node so many seconds ago may still be felt.
-const FELT: f64 = 20.0;
+/// How many seconds a fault can still affect a node after it ends.
+const AFTERMATH_SECS: f64 = 20.0;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Incidents {
-    /// The latest accusations, by node and then by its incarnation.
+    /// Recent suspicions, by node and incarnation.
     suspected: BTreeMap<usize, BTreeMap<u32, Suspicion>>,
-    /// Accusations by a node that has not waited since, of these members and incarnations.
+    /// The suspicions that the current node has raised in this drain, with member and incarnation.
     fresh: Vec<(usize, u32, Excuse, Accusation)>,
-    /// Declared failed and not refuted yet, by node: the place in `all`, if it has one.
+    /// Unrefuted failures by node, with their index in `all` if they were stored.
     open: HashMap<usize, Option<usize>, FixedState>,
     all: Vec<Incident>,
     counts: BTreeMap<Excuse, u64>,
-    /// What was last done to each node that may still be felt.
+    /// The last operation on each node that can have an after-effect.
     deeds: Vec<Option<(f64, Deed)>>,
     /// When a message was last forged.
     forged: Option<f64>,
@@ -140,7 +140,7 @@ impl Incidents {
 
     pub(super) fn done(&mut self, seen: &Observation<'_>, deed: Deed) {
         let (at, node) = (seen.at, seen.node);
-        // Who is there from the beginning and knows others has joined long ago.
+        // A node that starts joined at time zero is not a recent starter.
         let known = seen.world.node(node).map_or(0, Node::alive_count);
         let always_there = deed == Deed::Start && at == Instant::ZERO && known > 1;
         if aftermath(deed).is_some() && !always_there {
@@ -159,7 +159,7 @@ impl Incidents {
         self.forged = Some(super::seconds(at));
     }
 
-    /// A node tells that it suspects another, on its own word.
+    /// Records a suspicion that a node raised itself.
     pub(super) fn suspected(&mut self, seen: &Observation<'_>, member: usize, incarnation: u32) {
         let world = seen.world;
         if !is_up(&world.hosts[member]) {
@@ -176,8 +176,8 @@ impl Incidents {
         self.fresh.push((member, incarnation, excuse, accusation));
     }
 
-    /// The node has done all that an input or its timers made it do. Its own probes fail by its
-    /// timers; what it accuses by an input stood in the state of another.
+    /// Called when a node has drained its actions. A suspicion after a tick comes from a failed
+    /// probe, and one after an input from a peer's push/pull state.
     pub(super) fn waits(&mut self, ticked: bool) {
         for (member, incarnation, excuse, mut accusation) in mem::take(&mut self.fresh) {
             if !ticked {
@@ -199,7 +199,8 @@ impl Incidents {
         }
     }
 
-    /// A node takes another for failed, as so many do now. Answers why, if that is a new incident.
+    /// Records that a node marked a member as failed, which `believers` nodes now do. Returns the
+    /// cause if this starts a new incident.
     pub(super) fn failed(
         &mut self,
         seen: &Observation<'_>,
@@ -222,14 +223,14 @@ impl Incidents {
             }
             return None;
         }
-        // Accusations at older incarnations were answered, those at newer ones are yet to come. All are kept:
-        // somebody else who missed a refutation may still act on them.
+        // Suspicions at older incarnations were refuted, and newer ones are pending. Keep all,
+        // because a node that missed a refutation may still act on them.
         let incarnation = change.member.incarnation();
         let rounds = self.suspected.get(&member);
         let suspicion = rounds.and_then(|rounds| rounds.get(&incarnation)).cloned();
         let excuse = match &suspicion {
             Some(suspicion) => suspicion.excuse,
-            // Old news about somebody who has come back.
+            // A stale update about a member that has returned.
             None => self.fault(world, seen.at, seen.node, member).0,
         };
         let count = self.counts.entry(excuse).or_default();
@@ -264,16 +265,16 @@ impl Incidents {
         Some(excuse)
     }
 
-    /// A node was told that it is suspected or failed, and said otherwise.
+    /// Records that a node refuted a suspicion or failure.
     pub(super) fn refuted(&mut self, at: Instant, node: usize) {
-        // Its word may not reach those who suspect it, so the accusations stand.
+        // Keep the suspicions, because the refutation may not reach their sources.
         let incident = self.open_one(node).filter(|it| it.refuted_at.is_none());
         if let Some(incident) = incident {
             incident.refuted_at = Some(super::seconds(at));
         }
     }
 
-    /// Nobody takes a node for failed any more.
+    /// Records that no node lists this one as failed any more.
     pub(super) fn over(&mut self, at: Instant, node: usize) {
         if let Some(incident) = self.open_one(node) {
             incident.over_at = Some(super::seconds(at));
@@ -281,7 +282,7 @@ impl Incidents {
         self.close(node);
     }
 
-    /// Whoever takes the node for failed from now on does so anew.
+    /// Closes the node's incident, so that the next failure starts a new one.
     pub(super) fn close(&mut self, node: usize) {
         self.open.remove(&node);
     }
@@ -291,7 +292,7 @@ impl Incidents {
         place.and_then(|place| self.all.get_mut(place))
     }
 
-    /// What was wrong with two nodes and the way between them.
+    /// Describes the faults that affect two nodes and the path between them.
     fn fault(
         &self,
         world: &World,
@@ -311,7 +312,7 @@ impl Incidents {
         if let Some(what) = self.unwell(world, now, accuser) {
             return (Excuse::Accuser, format!("{} {what}", world.name(accuser)));
         }
-        let forged = |at| super::seconds(now) - at <= FELT;
+        let forged = |at| super::seconds(now) - at <= AFTERMATH_SECS;
         if self.forged.is_some_and(forged) {
             return (Excuse::Forged, "messages were forged".to_owned());
         }
@@ -345,12 +346,12 @@ impl Incidents {
         }
         let (at, deed) = self.deeds.get(node).copied().flatten()?;
         let ago = super::seconds(now) - at;
-        let what = aftermath(deed).filter(|_| ago <= FELT)?;
+        let what = aftermath(deed).filter(|_| ago <= AFTERMATH_SECS)?;
         Some(format!("{what} {ago:.1} s before"))
     }
 }
 
-/// What is said of a node to which this was done a short time ago, if it may still be felt.
+/// Describes the after-effect of a recent operation, if it has one.
 fn aftermath(deed: Deed) -> Option<&'static str> {
     match deed {
         Deed::Resume => Some("resumed after a pause"),

@@ -35,14 +35,14 @@ pub struct Chronicle {
     verdicts: Verdicts,
     spreads: Spreads,
     cuts: Vec<(f64, Option<f64>)>,
-    /// Pairs of a crash and a node, by tenths of a second until the node noticed.
+    /// A histogram of detection times per crash and node, in tenths of a second.
     noticed: Vec<u64>,
 }
 
-/// Stretches of time in which something was cut; a storm has more than can be drawn.
+/// The maximum number of stored partitions. Charts cannot show more.
 const CUTS: usize = 256;
 
-/// Tenths of a second that are told apart: ten minutes.
+/// The number of histogram buckets, which covers ten minutes.
 const TENTHS: usize = 6_000;
 
 impl Chronicle {
@@ -91,7 +91,7 @@ impl Chronicle {
             .collect()
     }
 
-    /// A node takes another for failed, which may be down.
+    /// Records a detection time if the failed member is really down.
     fn noticed(&mut self, seen: &Observation<'_>, change: &MemberEvent) {
         let world = seen.world;
         let member = world.index_of(change.member.name());

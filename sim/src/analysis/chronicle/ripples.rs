@@ -1,4 +1,4 @@
-//! How news goes from node to node, for those who watch a world while it runs.
+//! Records how updates propagate between nodes, for the live view.
 
 use std::collections::VecDeque;
 
@@ -45,7 +45,7 @@ pub enum News {
     Started,
 }
 
-/// Hops that are kept.
+/// The maximum number of stored hops.
 const KEPT: usize = 200_000;
 
 /// Records how updates travel from node to node. It never fails.

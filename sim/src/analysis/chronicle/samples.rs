@@ -1,4 +1,4 @@
-//! The state of the whole cluster, again and again.
+//! Periodic samples of the whole cluster's state.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub struct Sample {
     pub most_bytes: f64,
     /// Datagrams per second that a node sent, on average over all nodes.
     pub datagrams: f64,
-    /// Bytes per second sent by the busiest node.
+    /// Datagrams per second sent by the busiest node.
     pub most_datagrams: f64,
     /// How widely each member is marked as failed. Above 128 nodes, neighbours share a cell.
     pub members: Vec<Cell>,
@@ -41,11 +41,11 @@ pub struct Cell {
     pub wrongly: f32,
 }
 
-/// Rows of nodes that can be told apart.
+/// The maximum number of cells per sample.
 const CELLS: usize = 128;
 
-/// Samples that are kept; beyond these, two become one.
-const MOST: usize = 480;
+/// The maximum number of samples. Beyond it, adjacent pairs are merged.
+const MAX_SAMPLES: usize = 480;
 
 #[derive(Debug)]
 pub(super) struct Samples {
@@ -91,7 +91,7 @@ impl Samples {
         self.traffic(world, passed, &mut sample);
         cells(world, beliefs, running, &mut sample);
         self.all.push(sample);
-        if self.all.len() > MOST {
+        if self.all.len() > MAX_SAMPLES {
             self.step *= 2;
             self.all = self.all.chunks(2).map(merged).collect();
         }
@@ -145,7 +145,7 @@ fn cells(world: &World, beliefs: &mut Beliefs, running: usize, sample: &mut Samp
     }
 }
 
-/// Two samples as one that hides nothing: the end of both, and the worse of each.
+/// Merges two samples: the later time, the mean traffic, and the worse of all other values.
 fn merged(pair: &[Sample]) -> Sample {
     let [one, other] = pair else {
         return pair[0].clone();

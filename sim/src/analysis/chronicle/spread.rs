@@ -19,11 +19,11 @@ pub struct Spread {
     pub told: Vec<f32>,
     ltime: LamportTime,
     sent: Instant,
-    /// A bit for each node that was told.
+    /// A bitset of the nodes that delivered it.
     nodes: Vec<u64>,
 }
 
-/// Events that are followed.
+/// The maximum number of tracked events.
 const EVENTS: usize = 64;
 
 #[derive(Debug, Default)]
@@ -56,7 +56,7 @@ impl Spreads {
         let Some(spread) = known.find(|it| it.ltime == ltime && it.name == name) else {
             return;
         };
-        // A node that was restarted is told again, which is no news of the event's spread.
+        // Ignore a repeated delivery at a restarted node.
         let Some(word) = spread.nodes.get_mut(node / 64) else {
             return;
         };

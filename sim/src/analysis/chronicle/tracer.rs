@@ -1,4 +1,4 @@
-//! One line for each change of state, to be read by eye.
+//! A human-readable trace with one line per state change.
 
 use std::fmt;
 
@@ -38,7 +38,7 @@ impl<W: FnMut(&str) + Send + 'static> Check for Tracer<W> {
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let world = seen.world;
         let (what, whom, why) = match seen.what {
-            What::Event(event) => told(event),
+            What::Event(event) => columns(event),
             What::Sent { ltime, name, .. } => {
                 ("sends".to_owned(), name.to_owned(), time(ltime.get()))
             }
@@ -69,8 +69,8 @@ fn time(ltime: u64) -> String {
     format!("at its time {ltime}")
 }
 
-/// What an event says, about whom, and why.
-fn told(event: &Event) -> (String, String, String) {
+/// Returns an event's change, subject and cause.
+fn columns(event: &Event) -> (String, String, String) {
     let line =
         |what: &str, whom: &dyn fmt::Display, why: String| (what.to_owned(), whom.to_string(), why);
     match event {
@@ -137,7 +137,7 @@ fn told(event: &Event) -> (String, String, String) {
     }
 }
 
-/// Why something is believed of a member, in words.
+/// Describes the cause of a member's state.
 pub(crate) fn cause(cause: &Cause) -> String {
     match cause {
         Cause::SuspicionExpired { accusers } => {

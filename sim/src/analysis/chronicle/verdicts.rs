@@ -1,4 +1,4 @@
-//! Running nodes that are taken for failed: who believes it, and how it came to that.
+//! Tracks running nodes that are marked as failed, by which nodes and why.
 
 use serf_core::{Event, MemberEvent, MemberEventKind};
 
@@ -6,7 +6,7 @@ use super::beliefs::Beliefs;
 use super::incidents::{Excuse, Incidents};
 use crate::check::{Deed, NetworkDeed, Observation, What};
 
-/// Follows who takes whom for failed. Whoever shows it the same observations counts the same.
+/// Tracks failure verdicts. The counts depend only on the observations.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Verdicts {
     pub(super) beliefs: Beliefs,
@@ -14,14 +14,14 @@ pub(crate) struct Verdicts {
 }
 
 impl Verdicts {
-    /// Takes note of one thing. Answers why a running node was not heard, if this is the first
-    /// that takes it for failed, or the first again.
+    /// Processes one observation. Returns the likely cause if it starts a new incident for a
+    /// running node.
     pub(crate) fn observe(&mut self, seen: &Observation<'_>) -> Option<Excuse> {
         let (at, node, world) = (seen.at, seen.node, seen.world);
         match seen.what {
             What::Started { .. } => self.beliefs.start(node, world.name(node)),
             What::Event(Event::Member(change)) => return self.member_event(seen, change),
-            // What others say is told by themselves, too.
+            // Other nodes' suspicions are observed at those nodes.
             What::Event(Event::Suspected { member, by }) if by == world.name(node) => {
                 if let Some(index) = world.index_of(member.name()) {
                     let incarnation = member.incarnation();
@@ -32,7 +32,7 @@ impl Verdicts {
             What::Waits { until, ticked } => {
                 self.incidents.waits(ticked);
                 if until.is_none() {
-                    // It has left, and believes nothing any more.
+                    // A node that has left has no view.
                     self.beliefs.forget(node);
                 }
             }
@@ -50,7 +50,7 @@ impl Verdicts {
 
     fn member_event(&mut self, seen: &Observation<'_>, change: &MemberEvent) -> Option<Excuse> {
         let failed = change.kind == MemberEventKind::Failed;
-        // Most news is that somebody has joined, and nobody is taken for failed.
+        // Fast path: most events are joins while no member is marked as failed.
         if !failed && self.beliefs.of(seen.node) == 0 && self.incidents.none_is_open() {
             return None;
         }
@@ -64,14 +64,14 @@ impl Verdicts {
             return None;
         }
         if believers == 1 {
-            // The last one that had believed it may have ended without a word.
+            // The last node that listed it as failed may have stopped without an event.
             self.incidents.close(member);
         }
         self.incidents.failed(seen, member, change, believers)
     }
 
-    /// How many running nodes were taken for failed, and how many of them for no known reason.
-    /// One that was believed again, and then taken for failed once more, counts again.
+    /// Returns the number of incidents, and how many are unexplained. A node that recovers and
+    /// fails again counts twice.
     pub(crate) fn counts(&self) -> (u64, u64) {
         let counts = self.incidents.counts();
         let unexplained = counts.get(&Excuse::None).copied();

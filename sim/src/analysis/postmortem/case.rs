@@ -1,4 +1,4 @@
-//! The story of each time that a member was taken for failed.
+//! Builds a timeline for each period in which a member was marked as failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +8,13 @@ use super::clocks::Clocks;
 use super::log::Log;
 use super::witness::{Nanos, Witness};
 
-/// An accusation that nobody followed for so long came to nothing.
+/// A suspicion expires after this long without a follow-up.
 const FORGOTTEN: Nanos = 60_000_000_000;
 
-/// HashiCorp's agents take whoever leaves for failed first, for no longer than this.
+/// HashiCorp's agents mark a leaving member as failed first, for at most this long.
 const LEAVING: Nanos = 2_000_000_000;
 
-/// What was wrong with a member so long before it was accused may be the reason.
+/// How far before a suspicion to look for its cause.
 const BEFORE: Nanos = 30_000_000_000;
 
 /// A period during which a witness listed a member as failed.
@@ -42,7 +42,7 @@ pub struct Case {
 /// A member's condition while it was unresponsive. Times are in seconds.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Condition {
-    /// It kept no journal, and no log.
+    /// It has no journal or log.
     Unknown,
     /// Its log is silent from the first time until the second, or until it restarts.
     Silent(f64, Option<f64>),
@@ -58,9 +58,9 @@ pub enum Condition {
     Well,
 }
 
-/// Goes through all journals at once.
+/// Finds the cases in the merged events of all witnesses.
 pub(super) fn all(witnesses: &[Witness], clocks: &Clocks) -> Vec<Case> {
-    let mut about = BTreeMap::<&Name, Vec<Said<'_>>>::new();
+    let mut about = BTreeMap::<&Name, Vec<Entry<'_>>>::new();
     for (witness, it) in witnesses.iter().enumerate() {
         for (at, ticked, event) in &it.events {
             let member = match event {
@@ -69,7 +69,7 @@ pub(super) fn all(witnesses: &[Witness], clocks: &Clocks) -> Vec<Case> {
                 Event::Refuted { .. } => &it.name,
                 _ => continue,
             };
-            about.entry(member).or_default().push(Said {
+            about.entry(member).or_default().push(Entry {
                 at: clocks.common(witness, *at),
                 witness,
                 ticked: *ticked,
@@ -78,8 +78,8 @@ pub(super) fn all(witnesses: &[Witness], clocks: &Clocks) -> Vec<Case> {
         }
     }
     let mut cases = Vec::new();
-    for (member, mut said) in about {
-        said.sort_by_key(|it| (it.at, it.witness));
+    for (member, mut entries) in about {
+        entries.sort_by_key(|it| (it.at, it.witness));
         let mut inquiry = Inquiry {
             witnesses,
             clocks,
@@ -87,22 +87,22 @@ pub(super) fn all(witnesses: &[Witness], clocks: &Clocks) -> Vec<Case> {
             open: None,
             cases: &mut cases,
         };
-        said.iter().for_each(|it| inquiry.hear(it));
+        entries.iter().for_each(|it| inquiry.add(it));
         inquiry.close(None);
     }
     cases.sort_by(|one, other| one.accused_at.total_cmp(&other.accused_at));
     cases
 }
 
-/// Something that a witness said about a member.
-struct Said<'a> {
+/// One witness's event about a member.
+struct Entry<'a> {
     at: Nanos,
     witness: usize,
     ticked: bool,
     event: &'a Event,
 }
 
-/// All that is said about one member, in order.
+/// Builds one member's cases from its events, in order.
 struct Inquiry<'a> {
     witnesses: &'a [Witness],
     clocks: &'a Clocks,
@@ -111,7 +111,7 @@ struct Inquiry<'a> {
     cases: &'a mut Vec<Case>,
 }
 
-/// An accusation that may become a case.
+/// A suspicion that may become a case.
 #[derive(Default)]
 struct Open {
     accused_at: Nanos,
@@ -123,32 +123,32 @@ struct Open {
     most: usize,
     most_at: Nanos,
     returned: bool,
-    /// It has left, as somebody says.
+    /// Whether any witness saw the member leave.
     left: bool,
     steps: Vec<(Nanos, String)>,
 }
 
 impl Inquiry<'_> {
-    fn hear(&mut self, said: &Said<'_>) {
-        let idle = |open: &Open| open.failed_at.is_none() && said.at - open.last > FORGOTTEN;
+    fn add(&mut self, entry: &Entry<'_>) {
+        let idle = |open: &Open| open.failed_at.is_none() && entry.at - open.last > FORGOTTEN;
         self.open.take_if(|open| idle(open));
-        let by = self.witnesses[said.witness].name.clone();
-        match said.event {
-            Event::Suspected { by: accuser, .. } => self.accused(said, by, accuser),
+        let by = self.witnesses[entry.witness].name.clone();
+        match entry.event {
+            Event::Suspected { by: accuser, .. } => self.accused(entry, by, accuser),
             Event::Refuted { .. } => {
                 if let Some(open) = &mut self.open {
                     let text = format!("{by} refutes the suspicion");
-                    open.steps.push((said.at, text));
+                    open.steps.push((entry.at, text));
                 }
             }
             Event::Member(change) if change.kind == MemberEventKind::Failed => {
-                self.failed(said, by, change);
+                self.failed(entry, by, change);
             }
             Event::Member(change) if change.kind != MemberEventKind::Update => {
                 if let Some(open) = &mut self.open {
                     open.left |= change.kind == MemberEventKind::Leave;
                 }
-                self.believed(said, &by);
+                self.believed(entry, &by);
             }
             _ => {}
         }
@@ -163,32 +163,34 @@ impl Inquiry<'_> {
         open
     }
 
-    fn accused(&mut self, said: &Said<'_>, by: Name, accuser: &Name) {
+    fn accused(&mut self, entry: &Entry<'_>, by: Name, accuser: &Name) {
         let own = by == *accuser;
         let kept = self.witnesses.iter().any(|it| it.name == *accuser);
-        let open = self.open(said.at);
-        // Whoever kept a journal says it there.
+        let open = self.open(entry.at);
+        // A witness's own suspicions come from its own record.
         if (own || !kept) && open.accusers.insert(accuser.clone()) {
-            let text = match (own, said.ticked) {
+            let text = match (own, entry.ticked) {
                 (true, true) => {
                     format!("{by} suspects it after direct and indirect probes timed out")
                 }
                 (true, false) => format!("{by} suspects it after a push/pull"),
                 (false, _) => format!("{by} learns that {accuser} suspects it"),
             };
-            open.steps.push((said.at, text));
+            open.steps.push((entry.at, text));
         }
     }
 
-    fn failed(&mut self, said: &Said<'_>, by: Name, change: &MemberEvent) {
-        let open = self.open(said.at);
+    fn failed(&mut self, entry: &Entry<'_>, by: Name, change: &MemberEvent) {
+        let open = self.open(entry.at);
         let text = match &change.cause {
             Cause::SuspicionExpired { accusers } => {
                 let accusers: Vec<&str> = accusers.iter().map(Name::as_str).collect();
                 match accusers.join(", ").as_str() {
                     "" => format!("{by} declares it failed after the suspicion timed out"),
-                    said => {
-                        format!("{by} declares it failed after the suspicion by {said} timed out")
+                    accusers => {
+                        format!(
+                            "{by} declares it failed after the suspicion by {accusers} timed out"
+                        )
                     }
                 }
             }
@@ -199,17 +201,17 @@ impl Inquiry<'_> {
         };
         let declared = matches!(change.cause, Cause::SuspicionExpired { .. });
         if open.failed_at.is_none() || declared {
-            open.steps.push((said.at, text));
+            open.steps.push((entry.at, text));
         }
-        open.failed_at.get_or_insert(said.at);
+        open.failed_at.get_or_insert(entry.at);
         open.by.insert(by.clone());
         open.believers.insert(by);
         if open.believers.len() > open.most {
-            (open.most, open.most_at) = (open.believers.len(), said.at);
+            (open.most, open.most_at) = (open.believers.len(), entry.at);
         }
     }
 
-    fn believed(&mut self, said: &Said<'_>, by: &Name) {
+    fn believed(&mut self, entry: &Entry<'_>, by: &Name) {
         let Some(open) = &mut self.open else {
             return;
         };
@@ -219,10 +221,10 @@ impl Inquiry<'_> {
         if !open.returned {
             open.returned = true;
             let text = format!("{by} is the first to stop listing it as failed");
-            open.steps.push((said.at, text));
+            open.steps.push((entry.at, text));
         }
         if open.believers.is_empty() {
-            self.close(Some(said.at));
+            self.close(Some(entry.at));
         }
     }
 

@@ -10,25 +10,25 @@ use super::witness::{Nanos, Witness};
 /// The offsets from each witness's clock to a common clock.
 #[derive(Debug, Default)]
 pub(super) struct Clocks {
-    /// What to add to the times of each witness; `None` if nothing compares it with the others.
+    /// The offset to add to each witness's times, or `None` if it cannot be aligned.
     shifts: Vec<Option<Nanos>>,
-    /// When the first journal begins.
+    /// The start of the earliest journal.
     zero: Nanos,
     pub(super) latency: Option<Duration>,
 }
 
 impl Clocks {
     pub(super) fn of(witnesses: &[Witness]) -> Self {
-        let ways = ways(witnesses);
+        let delays = delays(witnesses);
         let mut clocks = Self {
-            shifts: all_shifts(witnesses, &ways),
+            shifts: all_shifts(witnesses, &delays),
             ..Self::default()
         };
         let begins = |nth: usize| witnesses[nth].began + clocks.shift(nth);
         let first = (0..witnesses.len()).filter(|nth| clocks.is_aligned(*nth));
         clocks.zero = first.map(begins).min().unwrap_or_default();
         let mut took: Vec<Nanos> = Vec::new();
-        for ((from, to), way) in &ways {
+        for ((from, to), way) in &delays {
             let apart = clocks.shift(*to) - clocks.shift(*from);
             took.extend(way.iter().map(|it| (it + apart).max(0)));
         }
@@ -62,32 +62,33 @@ impl Clocks {
     }
 }
 
-/// From one witness to another, for each datagram how much more the clock of the other one said.
-type Ways = BTreeMap<(usize, usize), Vec<Nanos>>;
+/// For each (sender, receiver) pair, the receive time minus the send time of each datagram.
+type Delays = BTreeMap<(usize, usize), Vec<Nanos>>;
 
-fn ways(witnesses: &[Witness]) -> Ways {
-    let mut ways = Ways::new();
+fn delays(witnesses: &[Witness]) -> Delays {
+    let mut delays = Delays::new();
     for (from, sender) in witnesses.iter().enumerate() {
         for (mark, addr, at) in sender.sent_once() {
             let others = witnesses.iter().enumerate();
             for (to, witness) in others.filter(|(to, it)| *to != from && it.addr == addr) {
                 let mut got = witness.got(mark, sender.addr);
                 if let (Some(got), None) = (got.next(), got.next()) {
-                    ways.entry((from, to)).or_default().push(got - at);
+                    delays.entry((from, to)).or_default().push(got - at);
                 }
             }
         }
     }
-    ways
+    delays
 }
 
-/// From the first witness on to all that can be compared with it, or with others that are known already.
-fn all_shifts(witnesses: &[Witness], ways: &Ways) -> Vec<Option<Nanos>> {
+/// Computes the offsets of all witnesses that can be aligned with the first, directly or
+/// transitively.
+fn all_shifts(witnesses: &[Witness], delays: &Delays) -> Vec<Option<Nanos>> {
     let mut shifts = vec![None; witnesses.len()];
     let mut next = (!witnesses.is_empty()).then_some((0, 0));
     while let Some((nth, shift)) = next {
         shifts[nth] = Some(shift);
-        by_datagrams(&mut shifts, nth, ways);
+        by_datagrams(&mut shifts, nth, delays);
         let known = (0..witnesses.len()).filter_map(|from| Some((from, shifts[from]?)));
         let unknown = |to: &usize| shifts[*to].is_none();
         let mut pairs = known.flat_map(|from| {
@@ -102,15 +103,15 @@ fn all_shifts(witnesses: &[Witness], ways: &Ways) -> Vec<Option<Nanos>> {
     shifts
 }
 
-/// From one witness on to all that it, or others that it leads to, talked with.
-fn by_datagrams(shifts: &mut [Option<Nanos>], first: usize, ways: &Ways) {
-    let shortest = |from, to| ways.get(&(from, to)).and_then(|way| way.iter().min());
+/// Propagates offsets from `first` along the pairs that exchanged datagrams.
+fn by_datagrams(shifts: &mut [Option<Nanos>], first: usize, delays: &Delays) {
+    let shortest = |from, to| delays.get(&(from, to)).and_then(|way| way.iter().min());
     let mut known = vec![first];
     while let Some(from) = known.pop() {
         let shift = shifts[from].unwrap_or_default();
         let unknown = shifts.iter_mut().enumerate();
         for (to, unknown) in unknown.filter(|(_, it)| it.is_none()) {
-            // The shortest way there and that back take the same time, as far as anybody can say.
+            // Assume that the minimum latency is the same in both directions.
             let ahead = match (shortest(from, to), shortest(to, from)) {
                 (Some(there), Some(back)) => (there - back) / 2,
                 (Some(there), None) => *there,

@@ -1,4 +1,4 @@
-//! Logs have no datagrams that say how clocks differ. But whoever tells of the same failures saw them at about the
+//! Aligns logs, which record no datagrams, by the failures that both witnesses saw at about the
 //! same time.
 
 use std::collections::BTreeSet;
@@ -9,18 +9,18 @@ use super::witness::{Nanos, Witness};
 
 const SECOND: Nanos = 1_000_000_000;
 
-/// Within so long all know that a member has failed.
+/// All nodes learn of a failure within this time.
 const TOGETHER: Nanos = 5 * SECOND;
 
 /// Time zones differ by multiples of a quarter of an hour, up to 26 hours.
 const ZONE: Nanos = 900 * SECOND;
 const ZONES: Nanos = 26 * 4;
 
-/// So many failures say it.
+/// The number of failures that suffices for an estimate.
 const ENOUGH: usize = 100;
 
-/// How much more the clock of the other one says. Those of two logs agree but for time zones. `None` if one of them
-/// is no log, and nobody failed in both; or if none is.
+/// Returns how far the clock of `other` is ahead. Two logs are assumed to differ only by time zone.
+/// Returns `None` if both are journals, or if one is and they have no failure in common.
 pub(super) fn apart(one: &Witness, other: &Witness) -> Option<Nanos> {
     let (here, there) = (failures(one), failures(other));
     let candidates: Vec<Nanos> = match (&one.log, &other.log) {
@@ -44,7 +44,7 @@ pub(super) fn apart(one: &Witness, other: &Witness) -> Option<Nanos> {
         };
         here.iter().filter(seen).count()
     };
-    // Of those that are equally good, the first.
+    // On a tie, prefer the first candidate.
     candidates.into_iter().rev().max_by_key(|it| agree(*it))
 }
 

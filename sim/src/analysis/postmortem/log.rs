@@ -1,4 +1,5 @@
-//! What the plain log of an agent says, ours or HashiCorp's. It has the words of memberlist and Serf, and no datagrams.
+//! Extracts events from the log of our agent or HashiCorp's. A log has the messages of memberlist
+//! and Serf, but no datagrams.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -8,19 +9,19 @@ use serf_core::{Cause, Config, Event, Member, MemberEvent, MemberEventKind, Name
 
 use super::witness::{Nanos, Witness};
 
-/// What an agent says when it begins.
+/// The message that an agent logs at startup.
 const STARTING: &str = "Serf agent starting";
 
-/// What its log tells of the node itself.
+/// A log's evidence that the node was running.
 #[derive(Debug, Default)]
 pub(super) struct Log {
-    /// When it said anything, and whether that was that it starts.
+    /// The time of each line, and whether it is the startup message.
     lines: Vec<(Nanos, bool)>,
 }
 
 impl Log {
-    /// When it said something for the first time since then. `None` if that was that it starts, or if it said
-    /// nothing any more.
+    /// Returns the time of the first line after `from`, or `None` if there is none or it is a
+    /// restart.
     pub(super) fn goes_on(&self, from: Nanos) -> Option<Nanos> {
         let next = self.lines.iter().find(|line| line.0 >= from);
         next.filter(|(_, starts)| !starts).map(|line| line.0)
@@ -74,14 +75,14 @@ impl Witness {
 
 struct Reader {
     name: Name,
-    /// Of whom it was just said that the time to refute is over.
+    /// The member whose suspicion timeout was just logged.
     declared: Option<Name>,
     ip: IpAddr,
     members: BTreeSet<Name>,
 }
 
 impl Reader {
-    /// What a message says, and whether this node found it out itself.
+    /// Parses a message into an event, and whether this node detected it itself.
     fn read(&mut self, message: &str) -> Option<(bool, Event)> {
         if let Some((kind, whom)) = message.split_once(": ")
             && let Some(kind) = kind.strip_prefix("EventMember")

@@ -258,7 +258,7 @@ fn unreachable(
         .collect();
     // A single late ack can also be one that crossed a partition as it healed.
     let paused = 2 * hosts.iter().filter(|it| it.kind == Kind::Pause).count() > hosts.len();
-    // Members that ran during the outage suspected the near side, and say so when they return.
+    // Members that ran during the outage suspected the near side, and gossip that when they return.
     let accused = partition.until.is_some_and(|end| {
         let returned = hosts
             .iter()

@@ -1,4 +1,4 @@
-//! `block`: the messages of nodes wait, in both directions, while the nodes go on.
+//! `block`: delays the messages of nodes in both directions, while their timers keep running.
 
 use super::{Case, Course, Kind, Whom};
 use crate::Op;

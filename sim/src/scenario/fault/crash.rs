@@ -1,4 +1,4 @@
-//! `crash`: nodes end without a word, and come back after the time that the fault lasts.
+//! `crash`: kills nodes, and restarts them when the fault ends.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! `drift`: the clocks of nodes run at another rate.
+//! `drift`: changes the clock rate of nodes.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! `force_leave`: a node is told to treat others as gone.
+//! `force_leave`: a node forces other members to leave.
 
 use serde::{Deserialize, Serialize};
 

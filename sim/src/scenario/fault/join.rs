@@ -1,4 +1,4 @@
-//! `join`: nodes that were late start and join.
+//! `join`: starts nodes and joins them to the cluster.
 
 use serde::{Deserialize, Serialize};
 
@@ -34,7 +34,7 @@ impl Kind for Join {
     }
 
     fn accept(&self, case: &Case<'_>) -> Result<(), Invalid> {
-        // To join through a node of another cluster is to try whether the two become one.
+        // Joining through another cluster's node is a valid test of whether the two merge.
         if self.through.is_some() && !case.lives.scenario.groups.is_empty() {
             return Ok(());
         }

@@ -1,4 +1,4 @@
-//! `keys`: nodes are given keys by hand.
+//! `keys`: replaces keyrings locally, as an operator would.
 
 use serde::{Deserialize, Serialize};
 

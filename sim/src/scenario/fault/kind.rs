@@ -1,4 +1,4 @@
-//! What each kind of fault says of itself.
+//! The interface that each kind of fault implements.
 
 use std::time::Duration;
 
@@ -7,77 +7,77 @@ use crate::scenario::effect::Lives;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Node, Nodes, Span};
 
-/// A kind of fault: what it accepts, what it does, and how it is counted. A type that several kinds
-/// have in common, as [`Whom`](super::Whom), implements it for each `Of` them.
+/// A kind of fault: its validation, effect and counters. A type that several kinds share, such as
+/// [`Whom`](super::Whom), implements this once per marker type `Of`.
 pub(in crate::scenario) trait Kind<Of = Self> {
-    /// How it goes on once it has begun.
+    /// How the fault evolves over time.
     const COURSE: Course;
-    /// The [counts](crate::Faults) that show that it happened; none if nothing counts it.
+    /// The [counters](crate::Faults) that show that it occurred, if any.
     const COUNTED: &'static [&'static str];
-    /// Whether nodes may lose sight of each other although they run.
+    /// Whether it can separate running nodes from each other.
     const DIVIDES: bool = false;
 
-    /// The sets of nodes in it.
+    /// Returns its node selections.
     fn nodes_mut(&mut self) -> Vec<&mut Nodes>;
 
-    /// The single nodes in it, by the names of their keys.
+    /// Returns its single nodes, with their scenario keys.
     fn singles_mut(&mut self) -> Vec<(&'static str, &mut Node)> {
         Vec::new()
     }
 
-    /// How long it takes in a cluster of so many, if that follows from what is said of it.
+    /// Returns its duration in a cluster of this size, if its own fields determine that.
     fn takes(&self, _count: usize) -> Option<Duration> {
         None
     }
 
-    /// Refuses what is out of bounds, and what could never have an effect. That the nodes exist is
-    /// known.
+    /// Rejects values that are out of range or could have no effect. Node indices are already
+    /// validated.
     fn accept(&self, _case: &Case<'_>) -> Result<(), Invalid> {
         Ok(())
     }
 
-    /// Does it.
+    /// Schedules the fault.
     fn plan(&self, plan: &mut Plan<'_>);
 
-    /// The nodes that have to keep a snapshot for it.
+    /// Returns the nodes that need a snapshot for this fault.
     fn keepers(&self) -> Option<&Nodes> {
         None
     }
 
-    /// What a reader wants to know besides the kind.
+    /// Returns details for the fault's label.
     fn details(&self) -> Option<String> {
         None
     }
 }
 
-/// How a fault goes on once it has begun.
+/// How a fault evolves after it starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::scenario) enum Course {
-    /// Something is done, and that is all.
+    /// An instantaneous operation.
     Once,
-    /// Nodes start, and that is all.
+    /// Nodes start.
     Start,
-    /// It lasts for the time that is said, or to the end.
+    /// It lasts for its duration, or until the run ends.
     Lasting,
-    /// Nodes are away for the time that is said, or for good.
+    /// Nodes are down for its duration, or permanently.
     Away,
-    /// The same, but that they come back at once if nothing is said.
+    /// Like `Away`, but without a duration the nodes restart immediately.
     Replaced,
 }
 
 impl Course {
-    /// True if it happens at one moment, so that no time can be said for which it lasts.
+    /// Returns `true` if the fault is instantaneous, and so cannot have a duration.
     pub(super) fn is_momentary(self) -> bool {
         matches!(self, Self::Once | Self::Start)
     }
 
-    /// True if nodes go away when it begins.
+    /// Returns `true` if the fault starts by stopping nodes.
     pub(in crate::scenario) fn begins_away(self) -> bool {
         matches!(self, Self::Away | Self::Replaced)
     }
 }
 
-/// What is the same for all faults of a kind.
+/// The constants of a [`Kind`].
 #[derive(Debug, Clone, Copy)]
 pub(in crate::scenario) struct About {
     pub(in crate::scenario) course: Course,
@@ -95,28 +95,28 @@ impl About {
     }
 }
 
-/// A fault in the scenario that it is to be a part of.
+/// The context for validating one fault.
 pub(in crate::scenario) struct Case<'a> {
-    /// Such as `fault.0.drift`.
+    /// The fault's key, such as `fault.0.drift`.
     pub(super) key: String,
     pub(super) fault: &'a Fault,
     pub(super) lives: &'a Lives<'a>,
-    /// From when to when it lasts.
+    /// Its start and end.
     pub(super) time: (Duration, Duration),
 }
 
 impl Case<'_> {
-    /// How many nodes there are.
+    /// Returns the cluster size.
     pub(super) fn count(&self) -> usize {
         self.lives.scenario.cluster.nodes
     }
 
-    /// How long it lasts, if that is said.
+    /// Returns its duration, if it has one.
     pub(super) fn lasts(&self) -> Option<Span> {
         self.fault.lasts
     }
 
-    /// Refuses the value of a field, such as `.ppm`, or of the whole.
+    /// Returns an error for a field, such as `.ppm`, or for the whole fault.
     pub(super) fn refuse(
         &self,
         field: &str,
@@ -127,7 +127,8 @@ impl Case<'_> {
         Err(Invalid::new(&key, value.to_string(), accepted))
     }
 
-    /// Refuses nodes that go away for good if none of them runs. Who comes back may be away before.
+    /// Rejects a permanent stop of nodes if none is running. Nodes that will restart may already be
+    /// down.
     pub(super) fn may_go(&self, nodes: &Nodes) -> Result<(), Invalid> {
         match self.lasts() {
             Some(_) => Ok(()),
@@ -135,7 +136,7 @@ impl Case<'_> {
         }
     }
 
-    /// Refuses nodes none of which ever runs while it lasts.
+    /// Rejects a selection in which no node runs during the fault.
     pub(super) fn runs(&self, nodes: &Nodes) -> Result<(), Invalid> {
         self.lives.runs(&self.key, nodes, self.time)
     }

@@ -1,4 +1,4 @@
-//! `leave`: nodes leave, and join again after the time that the fault lasts.
+//! `leave`: nodes leave gracefully, and rejoin when the fault ends.
 
 use super::{Case, Course, Kind, Whom};
 use crate::Op;

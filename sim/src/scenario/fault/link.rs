@@ -1,4 +1,4 @@
-//! `link`: the links between two sets of nodes, such as regions, are worse than the others.
+//! `link`: degrades the links between two sets of nodes, such as regions.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,7 @@ use crate::network::Route;
 use crate::scenario::plan::Plan;
 use crate::scenario::{BurstLoss, Invalid, Network, Nodes, Share, Span, Times};
 
-/// Cycles of one flapping link. All of them are scheduled in advance.
+/// The maximum number of cycles of a flapping link, because all are scheduled in advance.
 const MAX_FLAPS: u32 = 10_000;
 
 /// Changes the links between two sets of nodes. Unset properties come from the scenario's
@@ -23,7 +23,7 @@ pub struct Links {
     /// The other side; by default all remaining nodes. Repeat `side` for the links within it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub other: Option<Nodes>,
-    /// Only the links from `side` to the other differ.
+    /// Whether only the links from `side` to the other side change.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub one_way: bool,
     /// The one-way latency, in addition to that between regions.
@@ -65,7 +65,7 @@ impl Links {
         }
     }
 
-    /// The network in which all links are as these.
+    /// Returns `base` with these link properties applied.
     fn within(&self, base: &Network) -> Network {
         Network {
             latency: self.latency.or(base.latency),

@@ -1,5 +1,5 @@
-//! What goes wrong in a scenario. Each kind of fault is a type, in a file of its own: what a scenario
-//! may say of it, what of that is refused, what it does to the world, and how it is counted.
+//! The faults of a scenario. Each kind is a type in its own file, which defines its keys,
+//! validation, effect and counters.
 //!
 //! CONTRIBUTING.md has the recipe for a new one.
 
@@ -96,7 +96,7 @@ macro_rules! faults {
         }
 
         impl Fault {
-            /// The names of all kinds of faults, and what this one is.
+            /// Returns the name of every kind, with its constants if it is set in this fault.
             fn kinds(&self) -> Vec<(&'static str, Option<About>)> {
                 vec![$((
                     $name,
@@ -104,28 +104,28 @@ macro_rules! faults {
                 )),*]
             }
 
-            /// The sets of nodes in it.
+            /// Returns its node selections.
             pub(super) fn nodes_mut(&mut self) -> Vec<&mut Nodes> {
                 let mut all = Vec::new();
                 $(all.extend(self.$field.iter_mut().flat_map(<$said as Kind<$kind>>::nodes_mut));)*
                 all
             }
 
-            /// The single nodes in it, by the names of their keys.
+            /// Returns its single nodes, with their scenario keys.
             pub(super) fn singles_mut(&mut self) -> Vec<(&'static str, &mut Node)> {
                 let mut all = Vec::new();
                 $(all.extend(self.$field.iter_mut().flat_map(<$said as Kind<$kind>>::singles_mut));)*
                 all
             }
 
-            /// The nodes that have to keep a snapshot for it.
+            /// Returns the nodes that need a snapshot for this fault.
             pub(super) fn keepers(&self) -> Option<&Nodes> {
                 let found = None;
                 $(let found = found.or(self.$field.as_ref().and_then(<$said as Kind<$kind>>::keepers));)*
                 found
             }
 
-            /// How long it takes in a cluster of so many, if it is of a kind that says so.
+            /// Returns its duration in a cluster of this size, if its kind determines that.
             fn takes(&self, count: usize) -> Option<Duration> {
                 $(if let Some(it) = &self.$field {
                     return <$said as Kind<$kind>>::takes(it, count);
@@ -147,7 +147,7 @@ macro_rules! faults {
                 Ok(())
             }
 
-            /// Puts it into the world.
+            /// Schedules the fault.
             pub(super) fn plan(&self, plan: &mut Plan<'_>) {
                 $(if let Some(it) = &self.$field {
                     <$said as Kind<$kind>>::plan(it, plan);
@@ -180,11 +180,11 @@ faults! {
     "partition" partition: Partition as Partition,
     /// Replaces the properties of the whole network.
     "network" network: Network as Network,
-    /// Nodes crash, and come back under their names at other addresses.
+    /// Restarts nodes under the same names at new addresses.
     "move" relocate: Whom as Move,
-    /// Nodes crash, and come back at their addresses under other names.
+    /// Restarts nodes at the same addresses under new names.
     "rename" rename: Whom as Rename,
-    /// Nodes leave, and join again after the time that the fault lasts.
+    /// Makes nodes leave. They rejoin when the fault ends.
     "leave" leave: Whom as Leave,
     /// Starts nodes and joins them to the cluster.
     "join" join: Join as Join,
@@ -198,15 +198,15 @@ faults! {
     "rotate" rotate: RotateKey as RotateKey,
     /// Starts stopped nodes under another node's name, and joins them.
     "namesake" namesake: Namesake as Namesake,
-    /// A node comes back at the address of another one.
+    /// Restarts a node at another node's address.
     "reuse_address" reuse_address: ReuseAddress as ReuseAddress,
     /// Forges an event, a query and intents with Lamport times far in the future.
     "poison" poison: Poison as Poison,
     /// Repeatedly forges dead messages about members, at their current incarnations.
     "slander" slander: Slander as Slander,
-    /// Nodes are restarted a few at a time, perhaps with other tags.
+    /// Restarts nodes in batches, optionally with new tags.
     "restart" restart: Restart as Restart,
-    /// The links between two sets of nodes differ from the others.
+    /// Changes the links between two sets of nodes.
     "link" link: Links as Links,
 }
 
@@ -248,7 +248,7 @@ impl Fault {
         self.about().map(|it| it.course)
     }
 
-    /// True if nodes may lose sight of each other through it although they run.
+    /// Returns `true` if it can separate running nodes from each other.
     pub(super) fn divides(&self) -> bool {
         self.about().is_some_and(|it| it.divides)
     }
@@ -264,7 +264,7 @@ impl Fault {
         }
     }
 
-    /// Whether it may be about this node of so many.
+    /// Returns `true` if it may affect `node` in a cluster of `count` nodes.
     pub(super) fn may_befall(&self, node: usize, count: usize) -> bool {
         let mut it = self.clone();
         let mut sets = it.nodes_mut().into_iter();
@@ -273,7 +273,7 @@ impl Fault {
             || reused.into_iter().any(|it| it.index(count) == Some(node))
     }
 
-    /// Refuses what is not exactly one kind, is about nodes that there are not, or is out of bounds.
+    /// Checks that exactly one kind is set, and that its nodes and values are in range.
     pub(super) fn validate(&self, key: &str, lives: &Lives<'_>) -> Result<(), Invalid> {
         let (scenario, count) = (lives.scenario, lives.scenario.cluster.nodes);
         let kinds = self.kinds().into_iter();
@@ -300,7 +300,7 @@ impl Fault {
         })
     }
 
-    /// Refuses one that begins after the end, or whose length says nothing.
+    /// Rejects a start after the end of the run, and a duration that could have no effect.
     fn validate_time(
         &self,
         key: &str,

@@ -1,4 +1,4 @@
-//! `namesake`: nodes start under the name of another one, which may run.
+//! `namesake`: starts nodes under the name of another node, which may be running.
 
 use serde::{Deserialize, Serialize};
 

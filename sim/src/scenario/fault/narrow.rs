@@ -1,4 +1,4 @@
-//! `narrow`: nodes can send little.
+//! `narrow`: limits the outgoing bandwidth of nodes.
 
 use serde::{Deserialize, Serialize};
 

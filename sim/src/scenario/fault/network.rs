@@ -1,4 +1,4 @@
-//! `network`: the whole network is another one.
+//! `network`: replaces the properties of the whole network.
 
 use super::{Case, Course, Kind};
 use crate::Op;
@@ -29,7 +29,7 @@ impl Kind for Network {
     fn plan(&self, plan: &mut Plan<'_>) {
         let (base, count) = (plan.base, plan.world.len());
         plan.during(Op::SetLinks(self.link()), Op::SetLinks(base.link()));
-        // Where nodes are stays as it is unless it is said; so do the pieces of streams.
+        // Regions and the stream chunk size change only if they are given.
         if self.regions.is_some() {
             let regions = |of: &Self| Op::SetRegions(of.regions(count));
             plan.during(regions(self), regions(base));

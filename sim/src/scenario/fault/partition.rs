@@ -1,4 +1,4 @@
-//! `partition`: nothing passes between two sets of nodes.
+//! `partition`: blocks traffic between two sets of nodes.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! `pause`: nodes stop in mid-air and go on later; what arrives waits for them.
+//! `pause`: suspends nodes while their inputs queue up.
 
 use super::{Case, Course, Kind, Whom};
 use crate::Op;

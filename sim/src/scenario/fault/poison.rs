@@ -1,4 +1,4 @@
-//! `poison`: a node tells others Lamport times that are far ahead.
+//! `poison`: forges messages with Lamport times far in the future.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,5 @@
-//! `power_off`: machines end, so that nobody refuses a connection to the nodes on them; all come back
-//! after the time that the fault lasts.
+//! `power_off`: stops hosts, so that connections time out instead of being refused. They restart
+//! when the fault ends.
 
 use super::{Case, Course, Kind, Whom};
 use crate::Op;

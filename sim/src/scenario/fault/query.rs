@@ -1,4 +1,4 @@
-//! `query`: nodes ask all others, once.
+//! `query`: each selected node sends one query.
 
 use super::{Case, Course, Kind};
 use crate::scenario::plan::Plan;

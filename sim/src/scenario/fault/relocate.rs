@@ -1,4 +1,4 @@
-//! `move`: nodes crash, and come back under their names at other addresses.
+//! `move`: nodes crash, and restart under the same names at new addresses.
 
 use super::{Course, Kind, Whom};
 use crate::Op;

@@ -1,4 +1,4 @@
-//! `rename`: nodes crash, and come back at their addresses under other names.
+//! `rename`: nodes crash, and restart at the same addresses under new names.
 
 use super::{Course, Kind, Whom};
 use crate::Op;

@@ -1,4 +1,4 @@
-//! `restart`: nodes are restarted a few at a time, as for an update.
+//! `restart`: a rolling restart, as in a deploy.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ pub struct Restart {
     /// once it has left.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub leave: bool,
-    /// Whether nodes [shut down](crate::World::shut_down) in good order instead of crashing.
+    /// Whether nodes [shut down](crate::World::shut_down) cleanly instead of crashing.
     #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
     pub shutdown: bool,
     /// How they come back, unless they leave.

@@ -1,4 +1,4 @@
-//! `reuse_address`: a node comes back at the address of another one.
+//! `reuse_address`: a node restarts at another node's address.
 
 use serde::{Deserialize, Serialize};
 

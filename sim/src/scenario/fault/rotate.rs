@@ -1,4 +1,4 @@
-//! `rotate`: a node sees to it that all do something with a key.
+//! `rotate`: a node runs a cluster-wide key operation.
 
 use serde::{Deserialize, Serialize};
 use serf_core::KeyOperation;
@@ -18,7 +18,7 @@ pub struct RotateKey {
     /// The key to be installed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub install: Option<String>,
-    /// The key to encrypt with from now on.
+    /// The key to make primary.
     #[serde(rename = "use", skip_serializing_if = "Option::is_none")]
     pub use_key: Option<String>,
     /// The key to remove.
@@ -68,7 +68,7 @@ impl Kind for RotateKey {
         }
     }
 
-    /// Such as "install k2", as the key of a scenario says it.
+    /// Returns the operation in the scenario's terms, such as "install k2".
     fn details(&self) -> Option<String> {
         let done = [
             ("install", &self.install),

@@ -1,17 +1,17 @@
-//! Two sets of nodes, between which something happens to the network.
+//! The two sides of a network fault.
 
 use super::Case;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 
-/// The nodes of one side and those of the other, which are all others if nothing is said.
+/// Two sets of nodes. The second defaults to all remaining nodes.
 pub(super) struct Sides<'a> {
     pub(super) side: &'a Nodes,
     pub(super) other: Option<&'a Nodes>,
 }
 
 impl Sides<'_> {
-    /// Refuses sides that are none, or that have a node in common.
+    /// Rejects empty or overlapping sides.
     pub(super) fn accept(&self, case: &Case<'_>) -> Result<(), Invalid> {
         let (side, count) = (self.side, case.count());
         let Some(other) = self.other else {
@@ -37,7 +37,7 @@ impl Sides<'_> {
         }
     }
 
-    /// The nodes of both sides; those that are drawn are not on the other one.
+    /// Selects the nodes of both sides. A random selection excludes the other side.
     pub(super) fn pick(&self, plan: &mut Plan<'_>) -> (Vec<usize>, Vec<usize>) {
         let (side, count) = (self.side, plan.world.len());
         let Some(other) = self.other else {

@@ -1,4 +1,4 @@
-//! `slander`: a node tells others that members are dead.
+//! `slander`: forges dead or suspect messages.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ impl Kind for Slander {
     }
 
     fn plan(&self, plan: &mut Plan<'_>) {
-        let (told, about) = (plan.pick(&self.nodes), plan.pick(&self.about));
+        let (recipients, about) = (plan.pick(&self.nodes), plan.pick(&self.about));
         let forgery = match self.suspect {
             true => Forgery::Suspect,
             false => Forgery::Dead,
@@ -58,11 +58,11 @@ impl Kind for Slander {
         };
         let (mut at, until) = (plan.at, plan.end.unwrap_or(plan.at));
         let mut nth = 0;
-        while at < until && !told.is_empty() && !about.is_empty() {
-            // Each pair has its turn.
+        while at < until && !recipients.is_empty() && !about.is_empty() {
+            // Cycle through all pairs of recipient and subject.
             let (to, subject) = (
-                told[nth % told.len()],
-                about[(nth / told.len()) % about.len()],
+                recipients[nth % recipients.len()],
+                about[(nth / recipients.len()) % about.len()],
             );
             let forgery = forgery(subject);
             plan.world.schedule(at, Op::Forge { by, to, forgery });

@@ -1,4 +1,4 @@
-//! `slow`: nodes take their time for each input.
+//! `slow`: adds processing time to every input.
 
 use serde::{Deserialize, Serialize};
 

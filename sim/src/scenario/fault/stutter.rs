@@ -1,4 +1,4 @@
-//! `stutter`: nodes stop and go on in turns.
+//! `stutter`: pauses and resumes nodes repeatedly.
 
 use serde::{Deserialize, Serialize};
 

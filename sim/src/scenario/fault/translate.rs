@@ -1,4 +1,4 @@
-//! `translate`: datagrams of nodes come from other ports than those that they advertise.
+//! `translate`: a NAT changes the source port of a node's datagrams.
 
 use super::{Course, Kind, Whom};
 use crate::Op;

@@ -1,4 +1,4 @@
-//! Nodes as a scenario writes them.
+//! The text form of node selections.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! What could never have an effect is refused, so that nobody believes that it was put to the test.
+//! Entries that could never have an effect are rejected.
 
 use super::*;
 
@@ -175,7 +175,7 @@ fn drawn_sides_of_a_partition_have_no_node_in_common() {
 }
 
 #[test]
-fn text_that_is_no_toml_is_refused_with_the_cause() {
+fn invalid_toml_is_rejected_with_the_cause() {
     let said = |text: &str| Scenario::parse(text).map_err(|error| error.to_string());
     let marked = said("\u{feff}lasts = \"1m\"\ncluster.nodes = 3");
     assert_eq!(marked.map(|it| it.cluster.nodes), Ok(3));

@@ -1,10 +1,10 @@
-//! Faults do what a scenario says of them, and for as long.
+//! Faults have the specified effect and duration.
 
 use super::*;
 use crate::hosts::State;
 use crate::world::World;
 
-/// The world of a scenario with these faults, so many seconds after all have joined.
+/// Runs a scenario with these faults for `seconds` after the join, and returns its world.
 fn after(seconds: u64, faults: &str) -> World {
     let text = format!("{BASE}{faults}");
     let scenario = Scenario::parse(&text).expect("it is valid");
@@ -15,7 +15,7 @@ fn after(seconds: u64, faults: &str) -> World {
 }
 
 #[test]
-fn of_faults_of_one_kind_the_last_to_begin_counts_until_all_are_over() {
+fn the_latest_overlapping_fault_applies_until_all_have_ended() {
     let lasting = |what: &str, other: &str| {
         format!(
             "[[fault]]\nat = \"10s\"\nfor = \"20s\"\n{what}\n\
@@ -48,7 +48,7 @@ fn of_faults_of_one_kind_the_last_to_begin_counts_until_all_are_over() {
 }
 
 #[test]
-fn another_network_may_have_other_regions_and_pieces_of_streams() {
+fn a_network_fault_can_change_regions_and_the_stream_chunk() {
     let faults = "[[fault]]\nat = \"10s\"\nfor = \"10s\"\n[fault.network]\nstream_chunk = 7\n\
                   regions = { nodes = [4, 4], distances = [[\"0s\", \"2s\"], [\"2s\", \"0s\"]] }";
     let state = |seconds| {
@@ -63,7 +63,7 @@ fn another_network_may_have_other_regions_and_pieces_of_streams() {
 }
 
 #[test]
-fn a_crash_is_noticed_so_long_after_it_whatever_is_done_to_the_dead() {
+fn later_faults_on_a_crashed_node_do_not_change_its_detection_time() {
     let noticed = |more: &str| {
         let crash = "[[fault]]\nat = \"20s\"\ncrash.nodes = 7\n";
         held(&format!("{BASE}{crash}{more}")).noticed_last
@@ -75,7 +75,7 @@ fn a_crash_is_noticed_so_long_after_it_whatever_is_done_to_the_dead() {
 }
 
 #[test]
-fn a_healthy_member_that_only_streams_reach_is_not_to_be_taken_for_failed() {
+fn a_member_reachable_only_by_streams_must_not_be_marked_as_failed() {
     let faults = "[[fault]]\nat = \"30s\"\nfor = \"110s\"\n\
                   partition = { side = 3, traffic = \"datagrams\" }\n[expect]\nno_false_failure = true\n";
     held(&format!("{BASE}{faults}"));
@@ -86,7 +86,7 @@ fn a_healthy_member_that_only_streams_reach_is_not_to_be_taken_for_failed() {
 }
 
 #[test]
-fn who_comes_back_with_another_key_in_use_is_heard_as_long_as_one_is_shared() {
+fn a_node_with_another_primary_key_rejoins_if_it_shares_a_key() {
     let text = "lasts = \"6m\"\ncluster = { nodes = 10, keys = [\"old\"] }\n\
                 [[fault]]\nat = \"5s\"\nfor = \"30s\"\npartition.side = 7\n\
                 [[fault]]\nat = \"35s\"\nkeys = { nodes = 7, ring = [\"new\", \"old\"] }\n\
@@ -96,7 +96,7 @@ fn who_comes_back_with_another_key_in_use_is_heard_as_long_as_one_is_shared() {
 }
 
 #[test]
-fn a_node_may_be_woken_late_that_is_slow_at_its_first_input_already() {
+fn a_node_that_is_slow_from_its_first_input_may_wake_late() {
     let slow = "[[fault]]\nat = \"1s\"\nfor = \"2s\"\nslow = { nodes = 1, per_input = \"3s\" }";
     let report = held(&format!("{BASE}{slow}"));
     assert_eq!(report.tally("stalls"), Some(1));
@@ -104,8 +104,8 @@ fn a_node_may_be_woken_late_that_is_slow_at_its_first_input_already() {
 }
 
 #[test]
-fn a_healthy_member_that_stays_taken_for_failed_is_wrong() {
-    // It runs, and everybody could reach it, but nobody has its key.
+fn a_healthy_member_must_not_stay_marked_as_failed() {
+    // The node is running and reachable, but no other node has its key.
     let text = "lasts = \"6m\"\ncluster = { nodes = 10, keys = [\"old\"] }\n\
                 [[fault]]\nat = \"5s\"\nkeys = { nodes = 7, ring = [\"new\"] }\n\
                 [expect]\nunchecked = [\"agreement\"]";
@@ -157,7 +157,7 @@ fn links_between_two_sets_of_nodes_or_within_one_may_be_worse_than_the_others() 
 }
 
 #[test]
-fn a_dead_process_refuses_connections_and_a_machine_without_power_says_nothing() {
+fn a_dead_process_refuses_connections_and_a_host_without_power_is_silent() {
     let refused = |what: &str| {
         let world = after(30, &format!("[[fault]]\nat = \"10s\"\n{what}.nodes = 3\n"));
         assert_eq!(world.state(3), State::Down, "{what}");

@@ -1,15 +1,15 @@
-//! What a run counts and says, so that nobody takes comfort in a number that means something else.
+//! Reported statistics mean what their names say.
 
 use super::*;
 
-/// Half of all packets gets lost for a while.
+/// A scenario with a period of 50 % packet loss.
 const LOSSY: &str = "lasts = \"4m\"\ncluster = { nodes = 60, joined = true }\n\
                      config = { probe_interval = \"500ms\", probe_timeout = \"250ms\", \
                      suspicion_mult = 3, lifeguard_suspicion = false }\n\
                      [[fault]]\nat = \"10s\"\nfor = \"50s\"\nnetwork.loss = 0.5\n";
 
 #[test]
-fn healthy_nodes_that_were_taken_for_failed_are_counted_and_can_be_bounded() {
+fn false_positives_are_counted_and_can_be_bounded() {
     let run = |expect: &str| {
         let trial = Trial::parse(&format!("{LOSSY}{expect}")).expect("it is valid");
         (trial.run(0), trial)
@@ -40,7 +40,7 @@ fn healthy_nodes_that_were_taken_for_failed_are_counted_and_can_be_bounded() {
 }
 
 #[test]
-fn a_node_that_stood_still_is_taken_for_failed_and_no_false_failure() {
+fn a_paused_node_is_marked_as_failed_but_is_not_a_false_positive() {
     let text = "lasts = \"2m\"\ncluster = { nodes = 20, joined = true }\n\
                 [[fault]]\nat = \"30s\"\nfor = \"40s\"\npause.nodes = [3, 4]\n\
                 [expect]\nno_false_failure = true";
@@ -50,7 +50,7 @@ fn a_node_that_stood_still_is_taken_for_failed_and_no_false_failure() {
 }
 
 #[test]
-fn a_bound_on_those_taken_for_failed_is_written_read_and_never_dropped() {
+fn the_taken_for_failed_bound_round_trips_and_is_never_dropped() {
     for text in [
         LOSSY.to_owned(),
         format!("{LOSSY}[expect]\nno_false_failure = true"),
@@ -74,7 +74,7 @@ fn a_bound_on_those_taken_for_failed_is_written_read_and_never_dropped() {
 }
 
 #[test]
-fn a_cluster_does_not_agree_at_the_moment_of_a_crash_nor_is_it_said_to_stay_that_way() {
+fn convergence_is_not_reported_at_a_crash_and_later_divergence_is() {
     let calm = "lasts = \"2m\"\ncluster = { nodes = 20, joined = true }\n\
                 [expect]\nconverged_within = \"1m\"\n";
     let run = |fault: &str| {

@@ -1,4 +1,4 @@
-//! Nodes that were away find back to the others, or the run does not hold.
+//! Returning nodes must rejoin the cluster, or the run fails.
 
 use super::*;
 use crate::hosts::State;
@@ -8,7 +8,7 @@ fn run(text: &str) -> Report {
 }
 
 #[test]
-fn nodes_that_were_away_together_come_back_through_somebody_who_stayed() {
+fn nodes_that_were_down_together_rejoin_through_one_that_stayed_up() {
     let away = |what: &str| {
         format!(
             "lasts = \"4m\"\ncluster = {{ nodes = 40, joined = true }}\n\
@@ -43,8 +43,8 @@ fn a_leave_that_is_cut_short_ends_with_a_return() {
 }
 
 #[test]
-fn who_comes_back_where_nobody_stayed_makes_a_second_cluster_and_the_run_fails() {
-    // They come back while only they themselves can be reached.
+fn returning_nodes_that_form_a_second_cluster_fail_the_run() {
+    // They return while they can only reach each other.
     let text = "lasts = \"4m\"\ncluster = { nodes = 12, joined = true }\n\
                 [[fault]]\nat = \"10s\"\nfor = \"40s\"\nleave.nodes = \"0..4\"\n\
                 [[fault]]\nat = \"30s\"\nfor = \"40s\"\npartition.side = \"0..4\"\n";
