@@ -1,8 +1,9 @@
-//! The rule by which a node says who may be a member.
+//! The application's admission rule.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use serf_core::{Member, Node};
@@ -19,8 +20,15 @@ impl Admission {
         Self(Arc::new(rule))
     }
 
-    pub(crate) fn judge(&self, newcomer: &Member) -> Result<(), String> {
-        (self.0)(newcomer)
+    /// A panic refuses the newcomer, because the rule's input is remote. Its text stays in the local log.
+    pub(crate) fn check(&self, newcomer: &Member) -> Result<(), String> {
+        catch_unwind(AssertUnwindSafe(|| (self.0)(newcomer))).unwrap_or_else(|panic| {
+            let text = panic.downcast_ref::<String>().map(String::as_str);
+            let panic = text.or_else(|| panic.downcast_ref().copied());
+            let newcomer = newcomer.name().as_str();
+            tracing::error!(newcomer, panic, "the admission rule panicked");
+            Err("the admission rule panicked".to_owned())
+        })
     }
 }
 
@@ -30,7 +38,7 @@ impl fmt::Debug for Admission {
     }
 }
 
-/// A rule is equal to its clones alone.
+/// A rule equals only its clones.
 impl PartialEq for Admission {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)

@@ -2,7 +2,7 @@
 //!
 //! - `log`: what it writes to the log
 
-mod log;
+pub(crate) mod log;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -18,18 +18,18 @@ use tracing::{Level, enabled};
 
 use crate::admission::{Admission, Rejections};
 use crate::alarms::Alarms;
+use crate::backpressure::{Backpressure, Held};
 use crate::clock::{Clock, WallClock};
 use crate::command::{self, Call, Command, Kind, Reply};
 use crate::end::{self, End, EndError, Ending};
 use crate::error::CallError;
-use crate::events::Publisher;
+use crate::events::{Publisher, message_len};
 use crate::keeper::Keeper;
-use crate::outlet::{Held, Outlet};
-use crate::query::Askers;
+use crate::query::Queries;
 use crate::recorder::Recorder;
 use crate::sends::Sends;
 use crate::sockets::canonical;
-use crate::state::StateBoard;
+use crate::state::StateViews;
 use crate::stats::{SocketCounters, Stats};
 use crate::view::Views;
 
@@ -107,20 +107,22 @@ pub struct Driver {
     /// True while the node refuses direct messages.
     messages_paused: bool,
     wall: WallClock,
-    askers: Askers,
-    outlet: Outlet,
+    queries: Queries,
+    backpressure: Backpressure,
     pub(crate) admission: Option<Admission>,
     rejections: Rejections,
     alarms: Alarms,
     publisher: Publisher,
     views: Views,
-    states: StateBoard,
+    states: StateViews,
     keeper: Keeper,
     recorder: Recorder,
     stopping: bool,
     /// The node looks for whom it knew before its restart.
     rejoining: bool,
     logged: Counters,
+    #[cfg(feature = "metrics")]
+    metrics: crate::metrics::Reporter,
     /// The last field, so that it is the last to go.
     ending: Ending,
 }
@@ -138,6 +140,8 @@ impl Driver {
         let driver = Self {
             counters: SocketCounters::default(),
             logged: *node.counters(),
+            #[cfg(feature = "metrics")]
+            metrics: crate::metrics::Reporter::default(),
             node,
             clock,
             now: clock.now(),
@@ -147,14 +151,14 @@ impl Driver {
             sends: Sends::default(),
             messages_paused: false,
             wall: WallClock::new(),
-            askers: Askers::default(),
-            outlet: Outlet::default(),
+            queries: Queries::default(),
+            backpressure: Backpressure::default(),
             admission: None,
             rejections: Rejections::default(),
             alarms: Alarms::default(),
             publisher,
             views: Views::default(),
-            states: StateBoard::default(),
+            states: StateViews::default(),
             keeper,
             recorder,
             stopping: false,
@@ -220,6 +224,16 @@ impl Driver {
         if enabled!(Level::DEBUG) {
             self.log_drops();
         }
+        #[cfg(feature = "metrics")]
+        if self.metrics.due <= self.now {
+            self.report_metrics();
+        }
+    }
+
+    #[cfg(feature = "metrics")]
+    fn report_metrics(&mut self) {
+        let (local, stats) = (self.node.local(), self.stats());
+        self.metrics.report(local.name(), &stats, self.now);
     }
 
     /// Handles a command from a handle.
@@ -227,8 +241,8 @@ impl Driver {
         match command.0 {
             Kind::Call(call, reply) => self.call(call, reply),
             Kind::UserEvent(event, reply) => {
-                self.outlet.push(Held::Event(event), reply);
-                self.outlet.flow(&mut self.node, self.now);
+                self.backpressure.push(Held::Event(event), reply);
+                self.backpressure.release(&mut self.node, self.now);
             }
             Kind::Query(question, reply) => {
                 let command::Question {
@@ -237,7 +251,7 @@ impl Driver {
                     params,
                 } = question;
                 let asked = self.node.query(&name, &payload, &params, self.now);
-                let answers = asked.map(|query| self.askers.open(query));
+                let answers = asked.map(|query| self.queries.open(query));
                 reply.send(answers.map_err(CallError::Refused));
             }
             Kind::Respond(query, payload, reply) => {
@@ -258,7 +272,7 @@ impl Driver {
             Kind::WriteState(scope, batch, reply) => {
                 match self.node.write_state(scope, &batch, self.now) {
                     // The reply follows the node's events, so the caller's views already show its write.
-                    Ok(version) => self.outlet.push(Held::Written(version), reply),
+                    Ok(version) => self.backpressure.push(Held::Written(version), reply),
                     Err(refusal) => reply.send(Err(refusal.into())),
                 }
             }
@@ -309,7 +323,7 @@ impl Driver {
                 Action::CloseStream { id, abort } => Io::Close { id, abort },
                 Action::Event(Event::Newcomer(member)) => {
                     let rule = self.admission.as_ref();
-                    let verdict = rule.map_or(Ok(()), |rule| rule.judge(&member));
+                    let verdict = rule.map_or(Ok(()), |rule| rule.check(&member));
                     let verdict = verdict.as_ref().copied().map_err(String::as_str);
                     self.rejections.record(member.addr(), verdict);
                     self.node.admit(member.name(), verdict, self.now);
@@ -318,7 +332,7 @@ impl Driver {
                 Action::Event(event) => {
                     log::event(&event);
                     self.note(&event);
-                    let is_message = matches!(event, Event::Message { .. });
+                    let is_message = message_len(&event).is_some();
                     self.publisher.publish(event);
                     if is_message {
                         self.limit_messages();
@@ -326,13 +340,13 @@ impl Driver {
                     continue;
                 }
                 Action::Answer { query, answer } => {
-                    if !self.askers.answer(query, answer) {
+                    if !self.queries.answer(query, answer) {
                         self.node.end_query(query, self.now);
                     }
                     continue;
                 }
                 Action::QueryEnded { query, summary } => {
-                    self.askers.end(query, summary);
+                    self.queries.end(query, summary);
                     continue;
                 }
                 Action::Done { id, outcome } => {
@@ -347,9 +361,11 @@ impl Driver {
                     self.ending.say(Ok(()));
                     Io::Stop
                 }
-                Action::Wait(Some(_)) if self.outlet.flow(&mut self.node, self.now) => continue,
+                Action::Wait(Some(_)) if self.backpressure.release(&mut self.node, self.now) => {
+                    continue;
+                }
                 Action::Wait(Some(deadline)) => {
-                    self.publisher.pause();
+                    self.publisher.end_batch();
                     self.keeper.settled(&self.node, self.now);
                     self.recorder.settled(&mut self.node, self.now);
                     self.deadline = deadline;
@@ -391,6 +407,8 @@ impl Driver {
 
     /// Waits up to two seconds for pending file writes. Call this after closing the sockets.
     pub async fn finish_files(&mut self) {
+        #[cfg(feature = "metrics")]
+        self.report_metrics();
         let (working, done) = mpsc::channel::<()>();
         let files = async {
             self.keeper.close(&self.node).await;

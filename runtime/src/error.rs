@@ -1,4 +1,4 @@
-//! What can go wrong, in words that name the culprit.
+//! The errors of the application API.
 
 use std::fmt;
 use std::io;

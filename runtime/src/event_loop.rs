@@ -9,7 +9,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use futures_lite::future::or;
-use tracing::debug;
+use tracing::{Instrument as _, debug};
 
 use crate::adapter::{Datagrams, Runtime, Timer};
 use crate::command::{Command, Commands};
@@ -95,7 +95,8 @@ impl<R: Runtime> EventLoop<R> {
     /// node immediately, and its tasks end when next polled.
     pub async fn run(self) {
         let seeds = self.seeds.clone();
-        or(self.serve(), seeds.run()).await;
+        let span = self.driver.span();
+        or(self.serve(), seeds.run()).instrument(span).await;
     }
 
     async fn serve(mut self) {

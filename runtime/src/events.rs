@@ -1,5 +1,6 @@
 //! Event subscriptions. A slow subscriber loses old events, but never a direct message.
 
+mod filter;
 mod queue;
 
 use std::collections::BTreeMap;
@@ -11,17 +12,22 @@ use std::{fmt, mem};
 
 use serf_core::Event;
 
+pub use self::filter::EventFilter;
 use self::queue::Queue;
+pub(crate) use self::queue::message_len;
 
-/// An event subscription, returned by [`Handle::events`](crate::Handle::events).
+/// An event subscription, returned by [`Handle::events`](crate::Handle::events) and
+/// [`Handle::subscribe`](crate::Handle::subscribe).
 ///
 /// A subscriber receives every event since it subscribed, in order. If it falls behind by more than
 /// the event capacity, it receives [`Lagged`] and resumes at the oldest retained event. A batch of
 /// simultaneous events, such as the joins of a large cluster, counts as one against the capacity.
 ///
+/// State notices do not count against the capacity, and are omitted while an equal one is unread.
+///
 /// Direct messages are never dropped. While any subscriber has 1,024 unread messages (or the event
 /// capacity, if larger) or 64 MiB of them, the node accepts no more, so drop a subscription that you
-/// do not read. Without subscribers, messages wait for the next one.
+/// do not read. While no subscription selects messages, they wait for the next one that does.
 ///
 /// This type also implements [`Stream`](futures_core::Stream).
 #[derive(Debug)]
@@ -56,9 +62,9 @@ impl Drop for Events {
     fn drop(&mut self) {
         let mut queues = lock(&self.shared);
         if let Some(queue) = queues.by_subscriber.remove(&self.id)
-            && queues.by_subscriber.is_empty()
+            && !queues.any_selects(&EventFilter::Messages)
         {
-            queues.unclaimed = queue.into_messages();
+            queue.pass_messages(&mut queues.unclaimed);
         }
     }
 }
@@ -95,21 +101,37 @@ struct Queues {
     closed: bool,
 }
 
+impl Queues {
+    fn any_selects(&self, filter: &EventFilter) -> bool {
+        let mut queues = self.by_subscriber.values();
+        queues.any(|queue| queue.filters.contains(filter))
+    }
+}
+
 type Shared = Arc<Mutex<Queues>>;
 
 fn lock(shared: &Shared) -> MutexGuard<'_, Queues> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The handle's end.
+/// The handle's half.
 #[derive(Debug)]
 pub(crate) struct Subscriptions(Shared);
 
 impl Subscriptions {
     pub(crate) fn subscribe(&self) -> Events {
+        self.select(EventFilter::DEFAULT.into())
+    }
+
+    pub(crate) fn select(&self, filters: Vec<EventFilter>) -> Events {
         let mut queues = lock(&self.0);
+        let mut queue = Queue::default();
+        if filters.contains(&EventFilter::Messages) {
+            queue = mem::take(&mut queues.unclaimed);
+        }
+        queue.filters = filters;
         queues.next_id += 1;
-        let (id, queue) = (queues.next_id, mem::take(&mut queues.unclaimed));
+        let id = queues.next_id;
         queues.by_subscriber.insert(id, queue);
         Events {
             shared: Arc::clone(&self.0),
@@ -118,34 +140,36 @@ impl Subscriptions {
     }
 }
 
-/// The driver's end. When it is dropped, subscribers receive what is left and then `None`.
+/// The driver's half. When it is dropped, subscribers receive what is left and then `None`.
 #[derive(Debug)]
 pub(crate) struct Publisher {
     shared: Shared,
     capacity: usize,
-    /// The capacity, plus the events since the last pause.
-    room: usize,
+    /// The capacity, plus the events of the current batch.
+    limit: usize,
     /// Woken without the lock, since waking can drop a task that owns a subscription.
     wakers: Vec<Waker>,
 }
 
 impl Publisher {
-    /// Queues an event for every subscriber.
+    /// Queues an event for every subscriber that selects it.
     ///
-    /// Further events until the next [`pause`](Self::pause) extend the capacity, since a subscriber may
+    /// Further events until the next [`end_batch`](Self::end_batch) extend the capacity, since a subscriber may
     /// have no chance to read between them.
     pub(crate) fn publish(&mut self, event: Event) {
         let mut queues = lock(&self.shared);
         for queue in queues.by_subscriber.values_mut() {
-            queue.push(event.clone(), self.room);
-            self.wakers.extend(queue.waker.take());
+            if queue.wants(&event) {
+                queue.push(event.clone(), self.limit);
+                self.wakers.extend(queue.waker.take());
+            }
         }
-        if queues.by_subscriber.is_empty() && matches!(event, Event::Message { .. }) {
-            queues.unclaimed.push(event, self.room);
+        if EventFilter::Messages.matches(&event) && !queues.any_selects(&EventFilter::Messages) {
+            queues.unclaimed.push(event, self.limit);
         }
         drop(queues);
         self.wakers.drain(..).for_each(Waker::wake);
-        self.room += 1;
+        self.limit += 1;
     }
 
     /// Returns true if the node should accept no more direct messages.
@@ -156,8 +180,8 @@ impl Publisher {
     }
 
     /// Ends a batch of simultaneous events.
-    pub(crate) fn pause(&mut self) {
-        self.room = self.capacity;
+    pub(crate) fn end_batch(&mut self) {
+        self.limit = self.capacity;
     }
 
     pub(crate) fn subscribers(&self) -> usize {
@@ -182,7 +206,7 @@ pub(crate) fn channel(capacity: usize) -> (Publisher, Subscriptions) {
     let publisher = Publisher {
         shared: Arc::clone(&shared),
         capacity,
-        room: capacity,
+        limit: capacity,
         wakers: Vec::new(),
     };
     (publisher, Subscriptions(shared))
@@ -191,7 +215,7 @@ pub(crate) fn channel(capacity: usize) -> (Publisher, Subscriptions) {
 #[cfg(test)]
 mod tests {
     use futures_lite::future::block_on;
-    use serf_core::Name;
+    use serf_core::{LamportTime, Name, Query, UserEvent};
 
     use super::*;
 
@@ -200,13 +224,13 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_at_once_is_kept_whole_for_who_was_not_behind() {
+    fn a_batch_that_exceeds_the_capacity_is_kept_whole() {
         let (mut publisher, subscriptions) = channel(3);
         let mut events = subscriptions.subscribe();
-        // Two wait already.
+        // Two are unread already.
         for score in 0..2 {
             publisher.publish(event(score));
-            publisher.pause();
+            publisher.end_batch();
         }
         for score in 2..100 {
             publisher.publish(event(score));
@@ -223,7 +247,7 @@ mod tests {
         block_on(async {
             for score in 0..5 {
                 publisher.publish(event(score));
-                publisher.pause();
+                publisher.end_batch();
                 assert_eq!(fast.next().await, Some(Ok(event(score))));
             }
             assert_eq!(slow.next().await, Some(Err(Lagged { missed: 2 })));
@@ -242,7 +266,7 @@ mod tests {
         drop(subscriptions.subscribe());
         let mut events = subscriptions.subscribe();
         for next in [event(1), event(2), message(0)] {
-            publisher.pause();
+            publisher.end_batch();
             publisher.publish(next);
         }
         assert!(publisher.is_full());
@@ -255,6 +279,62 @@ mod tests {
             assert!(block_on(events.next()) == Some(expected));
         }
         assert!(!publisher.is_full());
+    }
+
+    fn user(name: &str) -> Event {
+        Event::User(UserEvent::new(name, b""))
+    }
+
+    fn drain(mut events: Events) -> Vec<Event> {
+        std::iter::from_fn(|| block_on(events.next()).map(Result::unwrap)).collect()
+    }
+
+    #[test]
+    fn state_notices_are_merged_and_displace_no_event() {
+        let (mut publisher, subscriptions) = channel(1);
+        let mut events = subscriptions.subscribe();
+        let notices = (0..2_000).map(|n| Event::StateChanged {
+            member: Name::new(&n.to_string()).unwrap(),
+        });
+        let mut expected = vec![user("deploy"), Event::ClusterStateChanged];
+        expected.extend(notices);
+        for event in expected.iter().chain(&expected[1..]) {
+            publisher.publish(event.clone());
+            publisher.end_batch();
+        }
+        for event in expected {
+            assert_eq!(block_on(events.next()), Some(Ok(event)));
+        }
+        publisher.publish(Event::ClusterStateChanged);
+        drop(publisher);
+        assert_eq!(drain(events), [Event::ClusterStateChanged]);
+    }
+
+    #[test]
+    fn a_subscription_buffers_only_what_it_selects() {
+        let (mut publisher, subscriptions) = channel(3);
+        let by_name = vec![EventFilter::user_event("a"), EventFilter::query("b")];
+        let by_name = subscriptions.select(by_name);
+        let by_kind = subscriptions.select(vec![EventFilter::Queries, EventFilter::Diagnostics]);
+        let query = |name| Event::Query(Query::new(name, b""));
+        let missed = Event::EventsMissed {
+            from: LamportTime::new(1),
+            until: LamportTime::new(2),
+        };
+        let message = Event::Message {
+            from: Name::new("a").unwrap(),
+            payload: [].into(),
+        };
+        let all = [user("a"), query("b"), missed, query("a"), event(1), message];
+        for event in all.iter().cloned().chain((0..10).map(|_| user("b"))) {
+            publisher.publish(event);
+            publisher.end_batch();
+        }
+        drop(publisher);
+        assert_eq!(drain(by_name), all[..3]);
+        assert_eq!(drain(by_kind), [query("b"), query("a"), event(1)]);
+        let late = subscriptions.select(vec![EventFilter::Messages]);
+        assert_eq!(drain(late), all[5..]);
     }
 
     #[test]
@@ -271,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn after_the_end_what_is_left_is_handed_out_and_then_none() {
+    fn a_closed_subscription_yields_its_buffer_and_ends() {
         let (mut publisher, subscriptions) = channel(3);
         let mut events = subscriptions.subscribe();
         publisher.publish(event(7));

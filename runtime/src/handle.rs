@@ -1,4 +1,4 @@
-//! What an application holds of its node.
+//! The application's handle to its node.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::adapter::Resolver;
 use crate::command::{Asker, Call, Kind, Question, UserEvent};
 use crate::end::{End, EndError};
 use crate::error::{AnswerError, CallError, SendError, Stopped};
-use crate::events::{Events, Subscriptions};
+use crate::events::{EventFilter, Events, Subscriptions};
 use crate::query::Answers;
 use crate::seeds::SeedNames;
 use crate::start::Machine;
@@ -37,7 +37,7 @@ pub(crate) struct Shared {
     pub(crate) machine: Machine,
     pub(crate) bind_addr: SocketAddr,
     pub(crate) advertise_addr: SocketAddr,
-    /// Nobody has asked for that address by name.
+    /// True if the advertised address was selected automatically.
     pub(crate) advertise_chosen: bool,
     pub(crate) asker: Asker,
     pub(crate) subscriptions: Subscriptions,
@@ -416,6 +416,23 @@ impl Handle {
     #[must_use]
     pub fn events(&self) -> Events {
         self.shared.subscriptions.subscribe()
+    }
+
+    /// Subscribes to the future events that match any of `filters`. Other events take no space in its
+    /// buffer.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) {
+    /// use serf_runtime::EventFilter;
+    /// let mut events = node.subscribe([EventFilter::Members, EventFilter::user_event("deploy")]);
+    /// while let Some(event) = events.next().await {
+    ///     println!("{event:?}");
+    /// }
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn subscribe(&self, filters: impl IntoIterator<Item = EventFilter>) -> Events {
+        self.shared.subscriptions.select(Vec::from_iter(filters))
     }
 
     /// Stops the node without leaving, so peers see it fail. Its sockets are closed when this

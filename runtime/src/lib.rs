@@ -13,8 +13,9 @@
 //! - `driver`: one loop iteration, with pending calls, subscribers, the clock and logging
 //! - `handle`, `join`, `command`, `query`, `events`, `view`, `state`, `end`, `options`, `error`,
 //!   `stats`: the application API
-//! - `outlet`, `sends`, `alarms`: backpressure, messages in flight and timers for callers
-//! - `board`: the watch channel behind live views
+//! - `backpressure`, `sends`, `alarms`: callers that wait for capacity, an acknowledgement or a timer
+//! - `watch`: the channel behind live views
+//! - `metrics`: reports to the `metrics` facade, with the feature of that name
 //! - `keeper`, `recorder`, [`files`]: persistence of the snapshot, keys and journal
 //! - `sockets`, `address`, `advertise`, `clock`: socket setup, address parsing and selection, and
 //!   time
@@ -26,7 +27,7 @@ mod address;
 mod admission;
 mod advertise;
 mod alarms;
-mod board;
+mod backpressure;
 mod clock;
 mod command;
 mod driver;
@@ -38,8 +39,9 @@ pub mod files;
 mod handle;
 mod join;
 mod keeper;
+#[cfg(feature = "metrics")]
+mod metrics;
 mod options;
-mod outlet;
 mod query;
 mod recorder;
 mod reload;
@@ -52,6 +54,7 @@ mod stats;
 mod streams;
 mod tasks;
 mod view;
+mod watch;
 
 pub use address::AddressError;
 pub use admission::Admission;
@@ -60,13 +63,14 @@ pub use error::{
     AnswerError, BindError, CallError, JoinError, SeedFailure, SeedFailureReason, SendError,
     Stopped,
 };
-pub use events::{Events, Lagged};
+pub use events::{EventFilter, Events, Lagged};
 pub use files::JournalLimits;
 pub use handle::{Handle, Left, Spread};
 pub use join::Joined;
 pub use options::{DEFAULT_PORT, Options};
 pub use query::Answers;
 pub use reload::ReloadError;
+pub use serf_core;
 pub use serf_core::keyring::{Key, Keyring, KeyringError};
 pub use serf_core::wire::label::{Label, LabelTooLong};
 pub use serf_core::{
@@ -77,7 +81,8 @@ pub use serf_core::{
     Versions,
 };
 pub use serf_core::{ClusterState, ClusterValue, NodeState, StateBatch, StateScope, StateValue};
-pub use serf_core::{Exclusion, tags};
+pub use serf_core::{Exclusion, QueryFilters, UnknownWires, Wire, Wires, tags};
 pub use state::{StateChange, StateChanges, StateSnapshot, States};
 pub use stats::{SocketCounters, Stats};
 pub use view::View;
+pub use watch::Snapshots;

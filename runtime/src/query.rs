@@ -1,11 +1,14 @@
-//! Queries of this node, and the answers on their way to whoever asked.
+//! This node's queries in flight, and their streams of answers.
 
 use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
-use async_channel::{Receiver, Sender, TrySendError, unbounded};
+use async_channel::{Receiver, Sender, unbounded};
+use futures_lite::{Stream, StreamExt};
 use serf_core::{Answer, QueryKey, QuerySummary};
 
-/// Answers that wait for an asker to take them; further ones are lost to it, and counted.
+/// Unread answers per query. Further ones are dropped and counted.
 const MAX_WAITING: usize = 65_536;
 
 #[derive(Debug)]
@@ -17,10 +20,12 @@ enum Item {
 /// The responses to a query, returned by [`Handle::query`](crate::Handle::query).
 ///
 /// A slow reader does not block the node. Dropping this ends the query.
+///
+/// This type also implements [`Stream`].
 #[derive(Debug)]
 pub struct Answers {
     query: QueryKey,
-    items: Receiver<Item>,
+    items: Pin<Box<Receiver<Item>>>,
     summary: Option<(QuerySummary, u64)>,
 }
 
@@ -30,17 +35,7 @@ impl Answers {
     ///
     /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<Answer> {
-        if self.summary.is_some() {
-            return None;
-        }
-        match self.items.recv().await {
-            Ok(Item::Answer(answer)) => Some(answer),
-            Ok(Item::End(summary, lost)) => {
-                self.summary = Some((summary, lost));
-                None
-            }
-            Err(_) => None,
-        }
+        StreamExt::next(self).await
     }
 
     /// Returns the query's identifier.
@@ -64,51 +59,60 @@ impl Answers {
     }
 }
 
-/// The driver's side.
+impl Stream for Answers {
+    type Item = Answer;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Answer>> {
+        match ready!(self.items.poll_next(cx)) {
+            Some(Item::Answer(answer)) => return Poll::Ready(Some(answer)),
+            Some(Item::End(summary, lost)) => self.summary = Some((summary, lost)),
+            None => {}
+        }
+        Poll::Ready(None)
+    }
+}
+
+/// The driver's half.
 #[derive(Debug, Default)]
-pub(crate) struct Askers(BTreeMap<QueryKey, Asking>);
+pub(crate) struct Queries(BTreeMap<QueryKey, InFlight>);
 
 #[derive(Debug)]
-struct Asking {
+struct InFlight {
     items: Sender<Item>,
     lost: u64,
 }
 
-impl Askers {
+impl Queries {
     pub(crate) fn open(&mut self, query: QueryKey) -> Answers {
         let (sender, items) = unbounded();
-        let asking = Asking {
+        let in_flight = InFlight {
             items: sender,
             lost: 0,
         };
-        self.0.insert(query, asking);
+        self.0.insert(query, in_flight);
         Answers {
             query,
-            items,
+            items: Box::pin(items),
             summary: None,
         }
     }
 
-    /// Hands an answer on. False if nobody asks any more.
+    /// Forwards an answer. Returns false if the stream has been dropped.
     pub(crate) fn answer(&mut self, query: QueryKey, answer: Answer) -> bool {
-        let Some(asking) = self.0.get_mut(&query) else {
+        let Some(in_flight) = self.0.get_mut(&query) else {
             return false;
         };
-        if asking.items.len() >= MAX_WAITING {
-            asking.lost += 1;
+        if in_flight.items.len() >= MAX_WAITING {
+            in_flight.lost += 1;
             return true;
         }
-        match asking.items.try_send(Item::Answer(answer)) {
-            Ok(()) => true,
-            Err(TrySendError::Full(_)) => unreachable!("the channel has no bound of its own"),
-            Err(TrySendError::Closed(_)) => false,
-        }
+        in_flight.items.try_send(Item::Answer(answer)).is_ok()
     }
 
     pub(crate) fn end(&mut self, query: QueryKey, summary: QuerySummary) {
-        if let Some(asking) = self.0.remove(&query) {
-            // Nobody listens any more if the answers were dropped.
-            let _ = asking.items.try_send(Item::End(summary, asking.lost));
+        if let Some(in_flight) = self.0.remove(&query) {
+            // Fails only if the stream has been dropped.
+            let _ = in_flight.items.try_send(Item::End(summary, in_flight.lost));
         }
     }
 }

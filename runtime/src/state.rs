@@ -12,8 +12,8 @@ use serf_core::{
 };
 
 pub use self::changes::{StateChange, StateChanges};
-use crate::board::{Board, Reader};
 use crate::error::Stopped;
+use crate::watch::{self, Snapshots};
 
 /// States by the names of their members.
 type All = BTreeMap<Name, Arc<NodeState>>;
@@ -21,7 +21,7 @@ type All = BTreeMap<Name, Arc<NodeState>>;
 /// A live view of the members' and the cluster's keys, returned by
 /// [`Handle::states`](crate::Handle::states). Each clone tracks changes independently.
 #[derive(Debug, Clone)]
-pub struct States(Reader<StateSnapshot>);
+pub struct States(watch::Receiver<StateSnapshot>);
 
 impl States {
     /// Returns a cheap, immutable snapshot of the states by member name. After the node stops,
@@ -73,6 +73,12 @@ impl States {
     /// Fails if the node has stopped.
     pub async fn changed(&mut self) -> Result<(), Stopped> {
         self.0.changed().await
+    }
+
+    /// Returns a stream of the current snapshot and of one after each change.
+    #[must_use]
+    pub fn snapshots(&self) -> Snapshots<StateSnapshot> {
+        self.0.snapshots()
     }
 }
 
@@ -157,20 +163,20 @@ impl StateSnapshot {
 
 /// The driver's side, which keeps nothing while there are no views.
 #[derive(Debug, Default)]
-pub(crate) struct StateBoard(Option<Board<StateSnapshot>>);
+pub(crate) struct StateViews(Option<watch::Sender<StateSnapshot>>);
 
-impl StateBoard {
+impl StateViews {
     pub(crate) fn open(&mut self, node: &Node) -> States {
-        let board = self.0.get_or_insert_with(|| {
+        let sender = self.0.get_or_insert_with(|| {
             let mut snapshot = StateSnapshot {
                 cluster: node.cluster_state().unwrap_or_default(),
                 ..StateSnapshot::default()
             };
             node.states()
                 .for_each(|(member, _)| snapshot.refresh(&member, node));
-            Board::new(snapshot)
+            watch::Sender::new(snapshot)
         });
-        States(board.reader())
+        States(sender.subscribe())
     }
 
     pub(crate) fn note(&mut self, event: &Event, node: &Node) {
@@ -185,9 +191,9 @@ impl StateBoard {
             Event::ClusterStateChanged => None,
             _ => return,
         };
-        let _ = self.0.take_if(|board| !board.is_read());
-        if let Some(board) = &self.0 {
-            board.change(|snapshot| match member {
+        let _ = self.0.take_if(|sender| !sender.has_receivers());
+        if let Some(sender) = &self.0 {
+            sender.modify(|snapshot| match member {
                 Some(member) => snapshot.refresh(member, node),
                 None => snapshot.cluster = node.cluster_state().unwrap_or_default(),
             });

@@ -1,4 +1,4 @@
-//! Numbers about a running node.
+//! Statistics of a running node.
 
 use crate::files::SnapshotStatus;
 use serf_core::{Counters, LamportTime, QueueReport};

@@ -1,12 +1,15 @@
-//! A live view of the members, which costs its readers no round trip to the node.
+//! A live view of the members, and the ownership of keys.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::iter;
 use std::sync::Arc;
 
 use serf_core::{Member, MemberEvent, MemberEventKind, Name, Node, Status};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::board::{Board, Reader};
 use crate::error::Stopped;
+use crate::watch::{self, Snapshots};
 
 /// Members by name.
 type Members = BTreeMap<Name, Member>;
@@ -18,7 +21,7 @@ type Members = BTreeMap<Name, Member>;
 /// [suspected](Member::suspected) or starting to leave is not such an event; use
 /// [`Handle::members`](crate::Handle::members) to see those.
 #[derive(Debug, Clone)]
-pub struct View(Reader<Members>);
+pub struct View(watch::Receiver<Members>);
 
 impl View {
     /// Returns a cheap, immutable snapshot of all members by name. After the node stops, returns
@@ -45,28 +48,137 @@ impl View {
     pub async fn changed(&mut self) -> Result<(), Stopped> {
         self.0.changed().await
     }
+
+    /// Returns a stream of the current members and of those after each change.
+    #[must_use]
+    pub fn snapshots(&self) -> Snapshots<BTreeMap<Name, Member>> {
+        self.0.snapshots()
+    }
+
+    /// Returns the first `n` live members for a key, or all if there are fewer.
+    ///
+    /// **This is a hint, not a lock.** While views differ, as in a partition, nodes compute different
+    /// owners.
+    ///
+    /// Members are ranked by rendezvous hashing: by `XXH3_64(name, seed = XXH3_64(key))`, highest first,
+    /// and then by name. This function will not change. A member that joins or departs moves only the keys
+    /// that it gains or held. A call takes time linear in the number of members.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// for replica in node.view().await?.owners("user:42", 2) {
+    ///     node.send(replica.name(), b"invalidate user:42").await?;
+    /// }
+    /// # Ok(()) }
+    /// ```
+    #[must_use]
+    pub fn owners(&self, key: impl AsRef<[u8]>, n: usize) -> Vec<Member> {
+        self.owners_where(key, n, |_| true)
+    }
+
+    /// Returns the [owners](Self::owners) among the members whose `tag` has this `value`.
+    #[must_use]
+    pub fn owners_with_tag(
+        &self,
+        key: impl AsRef<[u8]>,
+        n: usize,
+        tag: &str,
+        value: &str,
+    ) -> Vec<Member> {
+        self.owners_where(key, n, |it| it.tag(tag).is_some_and(|it| it == value))
+    }
+
+    /// Returns the [owners](Self::owners) among the members for which `eligible` returns `true`.
+    #[must_use]
+    pub fn owners_where(
+        &self,
+        key: impl AsRef<[u8]>,
+        n: usize,
+        mut eligible: impl FnMut(&Member) -> bool,
+    ) -> Vec<Member> {
+        let (members, seed) = (self.members(), xxh3_64(key.as_ref()));
+        let mut ranks: BinaryHeap<_> = members
+            .iter()
+            .filter(|(_, member)| member.status() == Status::Alive)
+            .map(|(name, _)| (xxh3_64_with_seed(name.as_bytes(), seed), Reverse(name)))
+            .collect();
+        let ranked = iter::from_fn(|| ranks.pop()).map(|(_, Reverse(name))| &members[name]);
+        ranked.filter(|it| eligible(it)).take(n).cloned().collect()
+    }
 }
 
-/// The driver's side, which keeps nothing as long as nobody looks.
+/// The driver's half. It holds no copy of the members while there is no view.
 #[derive(Debug, Default)]
-pub(crate) struct Views(Option<Board<Members>>);
+pub(crate) struct Views(Option<watch::Sender<Members>>);
 
 impl Views {
     pub(crate) fn open(&mut self, node: &Node) -> View {
-        let board = self.0.get_or_insert_with(|| {
+        let sender = self.0.get_or_insert_with(|| {
             let members = node.members().map(|it| (it.name().clone(), it));
-            Board::new(members.collect())
+            watch::Sender::new(members.collect())
         });
-        View(board.reader())
+        View(sender.subscribe())
     }
 
     pub(crate) fn note(&mut self, MemberEvent { kind, member, .. }: &MemberEvent) {
-        let _ = self.0.take_if(|board| !board.is_read());
-        if let Some(board) = &self.0 {
-            board.change(|members| match kind {
+        let _ = self.0.take_if(|sender| !sender.has_receivers());
+        if let Some(sender) = &self.0 {
+            sender.modify(|members| match kind {
                 MemberEventKind::Reap => drop(members.remove(member.name())),
                 _ => drop(members.insert(member.name().clone(), member.clone())),
             });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serf_core::tags;
+
+    use super::*;
+
+    fn member(n: u8) -> Member {
+        let name = Name::new(&format!("web-{n}")).unwrap();
+        let tags = tags::of([("zone", ["a", "b"][usize::from(n % 2)])]);
+        let member = Member::new(name, ([10, 0, 0, n], 7946).into());
+        member.with_tags(&tags).unwrap()
+    }
+
+    fn view(members: impl IntoIterator<Item = Member>) -> View {
+        let members = members.into_iter().map(|it| (it.name().clone(), it));
+        View(watch::Sender::new(members.collect()).subscribe())
+    }
+
+    #[test]
+    fn the_ranking_is_the_documented_one() {
+        // Computed with the reference implementation of XXH3.
+        let expected = [4, 0, 1, 5, 3, 2].map(member);
+        let view = view((0..6).map(member));
+        assert_eq!(view.owners("user:42", usize::MAX), expected);
+        assert_eq!(view.owners("user:42", 2), expected[..2]);
+        assert_eq!(view.owners("user:42", 0), []);
+
+        let mut zone = expected.to_vec();
+        zone.retain(|it| it.tag("zone").unwrap() == "b");
+        assert_eq!(view.owners_with_tag("user:42", 2, "zone", "b"), zone[..2]);
+        assert_eq!(view.owners_with_tag("user:42", 2, "rack", ""), []);
+    }
+
+    #[test]
+    fn keys_are_spread_evenly_and_a_failure_moves_only_those_of_its_member() {
+        let failed = member(0).with_status(Status::Failed);
+        let before = view((0..10).map(member));
+        let after = view((1..10).map(member).chain([failed]));
+        let mut shares = BTreeMap::<Name, u32>::new();
+        for key in (0..5_000).map(|n| format!("key-{n}")) {
+            let mut owners = before.owners(&key, 2);
+            *shares.entry(owners[0].name().clone()).or_default() += 1;
+            owners.retain(|it| *it != member(0));
+            assert_eq!(after.owners(&key, owners.len()), owners);
+        }
+        assert!(
+            shares.values().all(|it| (420..580).contains(it)),
+            "{shares:?}"
+        );
     }
 }

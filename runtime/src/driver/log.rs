@@ -1,16 +1,25 @@
-//! What a driver writes to the log.
+//! The driver's log lines.
 
 use std::net::SocketAddr;
 
 use serf_core::{Event, Name, Outcome, Status};
-use tracing::{debug, error, info, warn};
+use tracing::{Span, debug, error, error_span, info, warn};
 
 use super::Driver;
 
-/// What subscribers filter by, wherever this file is.
+/// The documented target, independent of this module's path.
 const TARGET: &str = "serf_runtime::driver";
 
+/// Returns the span that names the local node. Its level keeps it enabled whenever a line is.
+pub(crate) fn span(node: &Name) -> Span {
+    error_span!(target: TARGET, "serf", node = node.as_str())
+}
+
 impl Driver {
+    pub(crate) fn span(&self) -> Span {
+        span(self.node.local().name())
+    }
+
     /// The name of the member at this address, if there is one of this status.
     fn name_at(&self, addr: SocketAddr, status: Status) -> Option<Name> {
         let mut members = self.node.members();
@@ -49,7 +58,7 @@ impl Driver {
         }
     }
 
-    /// Logs what the node dropped or refused since the last time.
+    /// Logs what the node has dropped or refused since the previous call.
     pub(super) fn log_drops(&mut self) {
         let current = *self.node.counters();
         if current == self.logged {
@@ -65,7 +74,6 @@ impl Driver {
     }
 }
 
-/// Something happened to the node.
 pub(super) fn event(event: &Event) {
     match event {
         Event::Member(change) => info!(

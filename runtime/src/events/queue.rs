@@ -1,46 +1,68 @@
 //! The unread events of one subscriber.
+//!
+//! Messages, state notices and other events have a lane each, so that none can displace another.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 use std::task::Waker;
 
-use serf_core::Event;
+use serf_core::{Event, Name};
 
-use super::Lagged;
+use super::{EventFilter, Lagged};
 
 /// Unread messages, and bytes of them, at which the node stops accepting more.
 const MESSAGE_CAPACITY: usize = 1024;
 const MESSAGE_BYTES: usize = 64 << 20;
 
+/// Unread state notices. There is at most one per member.
+const NOTICE_CAPACITY: usize = 65_536;
+
+/// Events with their order of arrival.
+type Lane = VecDeque<(u64, Event)>;
+
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    /// Events and messages in order of arrival.
-    recent: VecDeque<Event>,
-    /// Messages that are older than a dropped event.
-    spared: VecDeque<Event>,
-    /// How many events other than messages are kept. That is the capacity plus the largest batch.
-    limit: usize,
-    messages: usize,
-    message_bytes: usize,
-    missed: u64,
+    pub(super) filters: Vec<EventFilter>,
     pub(super) waker: Option<Waker>,
+    arrivals: u64,
+    messages: Lane,
+    message_bytes: usize,
+    notices: Lane,
+    /// The subjects of `notices`.
+    noticed: BTreeSet<Option<Name>>,
+    others: Lane,
+    /// The bound on `others`: the capacity plus the largest batch.
+    limit: usize,
+    missed: u64,
 }
 
 impl Queue {
-    /// Appends an event. If there are more than `room`, drops the oldest that is not a message.
-    pub(super) fn push(&mut self, event: Event, room: usize) {
-        self.limit = self.limit.max(room);
-        let events = self.recent.len() + self.spared.len() - self.messages;
-        if let Event::Message { payload, .. } = &event {
-            self.messages += 1;
-            self.message_bytes += payload.len();
-        } else if events >= self.limit {
-            while let Some(message @ Event::Message { .. }) = self.recent.pop_front() {
-                self.spared.push_back(message);
+    pub(super) fn wants(&self, event: &Event) -> bool {
+        self.filters.iter().any(|filter| filter.matches(event))
+    }
+
+    /// Appends an event. A full lane drops its oldest, except that of messages.
+    pub(super) fn push(&mut self, event: Event, limit: usize) {
+        self.limit = self.limit.max(limit);
+        let (lane, limit) = if let Some(len) = message_len(&event) {
+            self.message_bytes += len;
+            (&mut self.messages, usize::MAX)
+        } else if let Some(subject) = notice_subject(&event) {
+            if !self.noticed.insert(subject) {
+                return;
             }
+            (&mut self.notices, NOTICE_CAPACITY)
+        } else {
+            (&mut self.others, self.limit)
+        };
+        self.arrivals += 1;
+        lane.push_back((self.arrivals, event));
+        if lane.len() > limit
+            && let Some((_, dropped)) = lane.pop_front()
+        {
+            self.release(&dropped);
             self.missed += 1;
         }
-        self.recent.push_back(event);
     }
 
     pub(super) fn pop(&mut self) -> Option<Result<Event, Lagged>> {
@@ -48,28 +70,47 @@ impl Queue {
             let missed = mem::take(&mut self.missed);
             return Some(Err(Lagged { missed }));
         }
-        let event = self
-            .spared
-            .pop_front()
-            .or_else(|| self.recent.pop_front())?;
-        if let Event::Message { payload, .. } = &event {
-            self.messages -= 1;
-            self.message_bytes -= payload.len();
-        }
+        let (_, event) = [&mut self.messages, &mut self.notices, &mut self.others]
+            .into_iter()
+            .min_by_key(|lane| lane.front().map_or(u64::MAX, |(arrival, _)| *arrival))?
+            .pop_front()?;
+        self.release(&event);
         Some(Ok(event))
     }
 
-    pub(super) fn is_full(&self, capacity: usize) -> bool {
-        self.messages >= capacity.max(MESSAGE_CAPACITY) || self.message_bytes >= MESSAGE_BYTES
+    fn release(&mut self, event: &Event) {
+        self.message_bytes -= message_len(event).unwrap_or(0);
+        if let Some(subject) = notice_subject(event) {
+            self.noticed.remove(&subject);
+        }
     }
 
-    /// Drops everything but the messages.
-    pub(super) fn into_messages(mut self) -> Self {
-        self.recent.retain(|it| matches!(it, Event::Message { .. }));
-        Self {
-            missed: 0,
-            waker: None,
-            ..self
+    pub(super) fn is_full(&self, capacity: usize) -> bool {
+        self.messages.len() >= capacity.max(MESSAGE_CAPACITY) || self.message_bytes >= MESSAGE_BYTES
+    }
+
+    /// Moves the unread direct messages to another queue.
+    pub(super) fn pass_messages(self, to: &mut Self) {
+        let events = self.messages.into_iter().map(|(_, event)| event);
+        for message in events.filter(|it| EventFilter::Messages.matches(it)) {
+            to.push(message, 0);
         }
+    }
+}
+
+/// Returns the payload size of an event that must not be dropped.
+pub(crate) fn message_len(event: &Event) -> Option<usize> {
+    match event {
+        Event::Message { payload, .. } => Some(payload.len()),
+        _ => None,
+    }
+}
+
+/// Returns whose state a notice concerns: a member's, or the cluster's.
+fn notice_subject(event: &Event) -> Option<Option<Name>> {
+    match event {
+        Event::StateChanged { member } => Some(Some(member.clone())),
+        Event::ClusterStateChanged => Some(None),
+        _ => None,
     }
 }

@@ -1,8 +1,11 @@
 //! Turns successive snapshots into changes of single keys.
 
 use std::collections::VecDeque;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
+use futures_lite::{Stream, StreamExt};
 use serf_core::{ClusterState, Name, NodeState, StateScope, StateValue};
 
 use super::{All, StateSnapshot, States};
@@ -21,6 +24,8 @@ pub struct StateChange {
 }
 
 /// Changes under a key prefix, returned by [`Handle::watch_state`](crate::Handle::watch_state).
+///
+/// This type also implements [`Stream`], which ends when the node stops.
 #[derive(Debug)]
 pub struct StateChanges {
     states: States,
@@ -52,13 +57,7 @@ impl StateChanges {
     /// # Errors
     /// Fails once the node has stopped and all changes have been read.
     pub async fn next(&mut self) -> Result<StateChange, Stopped> {
-        loop {
-            if let Some(change) = self.waiting.pop_front() {
-                return Ok(change);
-            }
-            self.states.changed().await?;
-            self.look();
-        }
+        StreamExt::next(self).await.ok_or(Stopped)
     }
 
     /// Compares what there is with what has been told.
@@ -115,5 +114,16 @@ impl StateChanges {
         let changes = set.map(|(key, value)| change(key, Some(value.text())));
         let changes = changes.chain(gone.map(|(key, _)| change(key, None)));
         self.waiting.extend(changes);
+    }
+}
+
+impl Stream for StateChanges {
+    type Item = StateChange;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<StateChange>> {
+        while self.waiting.is_empty() && ready!(self.states.0.poll_changed(cx)).is_ok() {
+            self.look();
+        }
+        Poll::Ready(self.waiting.pop_front())
     }
 }

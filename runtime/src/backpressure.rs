@@ -17,21 +17,21 @@ pub(crate) enum Held {
     Written(LamportTime),
 }
 
-/// The waiting callers, in order.
+/// The waiting callers, in order of arrival.
 #[derive(Debug, Default)]
-pub(crate) struct Outlet(VecDeque<(Held, Caller)>);
+pub(crate) struct Backpressure(VecDeque<(Held, Caller)>);
 
-impl Outlet {
+impl Backpressure {
     pub(crate) fn push(&mut self, held: Held, caller: Caller) {
-        // Callers who give up must not make it grow.
+        // Cancelled calls must not grow the queue.
         if self.0.len() == self.0.capacity() {
             self.0.retain(|(_, caller)| !caller.is_abandoned());
         }
         self.0.push_back((held, caller));
     }
 
-    /// Gives the node what there is room for. True if that was any.
-    pub(crate) fn flow(&mut self, node: &mut Node, now: Instant) -> bool {
+    /// Releases callers until the node is congested. Returns true if any was released.
+    pub(crate) fn release(&mut self, node: &mut Node, now: Instant) -> bool {
         let mut any = false;
         while !self.0.is_empty() && !node.is_congested() {
             let Some((held, caller)) = self.0.pop_front() else {

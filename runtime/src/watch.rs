@@ -1,0 +1,104 @@
+//! A watch channel: a shared value that is read without a round trip to the node.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, ready};
+
+use async_broadcast::InactiveReceiver;
+use futures_lite::{Stream, StreamExt as _};
+
+use crate::error::Stopped;
+
+/// The driver's half.
+#[derive(Debug)]
+pub(crate) struct Sender<T> {
+    value: Arc<Mutex<Arc<T>>>,
+    changes: async_broadcast::Sender<()>,
+    subscriptions: InactiveReceiver<()>,
+}
+
+/// The application's half. Each clone tracks changes independently.
+#[derive(Debug, Clone)]
+pub(crate) struct Receiver<T> {
+    value: Arc<Mutex<Arc<T>>>,
+    changes: async_broadcast::Receiver<()>,
+}
+
+impl<T: Clone> Sender<T> {
+    pub(crate) fn new(value: T) -> Self {
+        let (mut changes, subscription) = async_broadcast::broadcast(1);
+        changes.set_overflow(true);
+        Self {
+            value: Arc::new(Mutex::new(Arc::new(value))),
+            changes,
+            subscriptions: subscription.deactivate(),
+        }
+    }
+
+    pub(crate) fn subscribe(&self) -> Receiver<T> {
+        Receiver {
+            value: Arc::clone(&self.value),
+            changes: self.subscriptions.activate_cloned(),
+        }
+    }
+
+    pub(crate) fn has_receivers(&self) -> bool {
+        self.changes.receiver_count() > 0
+    }
+
+    /// Changes the value, which is cloned first if a snapshot of it is still held.
+    pub(crate) fn modify(&self, change: impl FnOnce(&mut T)) {
+        change(Arc::make_mut(&mut lock(&self.value)));
+        // Fails only if there is no receiver.
+        let _ = self.changes.try_broadcast(());
+    }
+}
+
+impl<T> Receiver<T> {
+    /// Returns a snapshot of the value.
+    pub(crate) fn get(&self) -> Arc<T> {
+        Arc::clone(&lock(&self.value))
+    }
+
+    /// Waits for a change since the previous call. Cancel safe.
+    pub(crate) async fn changed(&mut self) -> Result<(), Stopped> {
+        poll_fn(|cx| self.poll_changed(cx)).await
+    }
+
+    pub(crate) fn poll_changed(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Stopped>> {
+        self.changes.poll_next(cx).map(|it| it.ok_or(Stopped))
+    }
+
+    pub(crate) fn snapshots(&self) -> Snapshots<T> {
+        let receiver = Self {
+            value: Arc::clone(&self.value),
+            changes: self.changes.new_receiver(),
+        };
+        let started = false;
+        Snapshots { receiver, started }
+    }
+}
+
+/// A [`Stream`] of the snapshots of a live view: the current one, then one after each change.
+///
+/// A slow reader skips intermediate snapshots. The stream ends when the node stops.
+#[derive(Debug)]
+pub struct Snapshots<T> {
+    receiver: Receiver<T>,
+    started: bool,
+}
+
+impl<T> Stream for Snapshots<T> {
+    type Item = Arc<T>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Arc<T>>> {
+        let ended = self.started && ready!(self.receiver.poll_changed(cx)).is_err();
+        self.started = true;
+        Poll::Ready((!ended).then(|| self.receiver.get()))
+    }
+}
+
+fn lock<T>(value: &Mutex<Arc<T>>) -> MutexGuard<'_, Arc<T>> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
+}
