@@ -1,4 +1,4 @@
-//! Messages that list and register services.
+//! Messages that list, register and drain services, and render templates.
 
 use std::collections::BTreeMap;
 
@@ -67,6 +67,28 @@ records! {
         "ID" => id: String,
         /// Why it is unhealthy; nil if it is healthy.
         "Failure" => failure: Option<String>,
+    }
+
+    /// Body of `service`.
+    pub struct ServiceRequest {
+        /// Name of the service.
+        "Name" => name: String,
+        /// Whether to drain the service; `false` restores it.
+        "Out" => out: bool,
+    }
+
+    /// Body of `render`.
+    pub struct RenderRequest {
+        /// The name that error messages use, such as the template's file name.
+        "Name" => name: String,
+        /// The template.
+        "Template" => template: String,
+    }
+
+    /// Response to `render`.
+    pub struct RenderResponse {
+        /// The rendered text.
+        "Text" => text: String,
     }
 }
 
