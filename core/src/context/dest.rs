@@ -1,10 +1,10 @@
-//! Which wire is spoken to whom, and what is different between the two.
+//! Chooses the wire format for each peer.
 //!
-//! A node that is not told otherwise understands both wires, and says so in its metadata (see
-//! [`Wires`](crate::Wires)). To a member it speaks the best that both understand; what is asked on
-//! one wire is answered on it. Where nothing is known of a peer, datagrams go out in memberlist's, as
-//! everybody understands that, and a connection is tried in the native one first: a peer that does
-//! not understand it closes it at once, and is dialled again in the other.
+//! By default a node supports both formats and advertises that in its metadata (see
+//! [`Wires`](crate::Wires)). It uses the best format that a member supports, and replies in the
+//! format of the request. Datagrams to an unknown peer use memberlist's format, which all peers
+//! support. Streams try the native format first, and are dialled again in memberlist's if the peer
+//! closes them.
 
 use core::net::SocketAddr;
 
@@ -15,28 +15,27 @@ use crate::member::Profile;
 use crate::wire::Wire;
 use crate::wire::memberlist::Origin;
 
-/// Members understand checksums on the memberlist wire only from this gossip protocol version on.
+/// The first gossip protocol version that supports checksums in memberlist's format.
 const CHECKSUM_SINCE: u8 = 5;
 
-/// Where a datagram goes, and in which form.
+/// The destination of a datagram, and its capabilities.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Dest {
     pub(crate) addr: SocketAddr,
     pub(crate) wire: Wire,
-    /// Whether there may be a checksum on the memberlist wire; the native one always has one.
+    /// Whether to add a checksum in memberlist's format. The native format always has one.
     pub(crate) checksum: bool,
-    /// Whether news may go with what is sent. Not on the memberlist wire to somebody of whom
-    /// nothing is known, who may not understand a checksum: a bit that flips on the way would
-    /// change an event or a member for the whole cluster.
+    /// Whether gossip may be piggybacked. It is not for unknown peers in memberlist's format, which
+    /// get no checksum: a flipped bit could corrupt an update for the whole cluster.
     pub(crate) piggyback: bool,
-    /// Whether it understands what was added to the native wire since the first release.
+    /// Whether the peer supports the native messages added after the first release.
     pub(crate) extended: bool,
     /// True if both ends support the broadcast tree.
     pub(crate) tree: bool,
 }
 
 impl Dest {
-    /// For somebody of whom nothing is known but the wire on which it asked.
+    /// Returns the destination of a peer that is not a known member.
     pub(crate) const fn unknown(addr: SocketAddr, wire: Wire) -> Self {
         Self {
             addr,
@@ -50,12 +49,12 @@ impl Dest {
 }
 
 impl Cx {
-    /// The wire to a known member.
+    /// Returns the wire format for a member.
     pub(crate) fn wire_to(&self, profile: &Profile) -> Wire {
         self.params.wires.best(profile.native)
     }
 
-    /// How to reach a known member.
+    /// Returns the destination of a member.
     pub(crate) fn dest(&self, profile: &Profile) -> Dest {
         let wire = self.wire_to(profile);
         Dest {
@@ -68,25 +67,25 @@ impl Cx {
         }
     }
 
-    /// The wire in which to dial somebody of whom nothing is known, at first.
+    /// Returns the wire format to try first on a stream to an unknown peer.
     pub(crate) fn unknown_peer_wire(&self) -> Wire {
         self.params.wires.best(true)
     }
 
-    /// The wire of a packet or of a message on a stream, if it is one that this node understands.
+    /// Returns the wire format of a packet or stream message, if this node supports it.
     pub(crate) fn wire_of(&self, bytes: &[u8]) -> Option<Wire> {
         let wire = Wire::of(*bytes.first()?)?;
         self.params.wires.include(wire).then_some(wire)
     }
 
-    /// What stands in for what messages of the memberlist wire leave out.
+    /// Returns the defaults for fields that memberlist's messages omit.
     pub(crate) fn origin(&self, from: SocketAddr) -> Origin {
         let own_port = self.addr.port();
         Origin { from, own_port }
     }
 }
 
-/// Who asks says where to answer, if it knows.
+/// Returns the reply address of a request, or its source if it names none.
 pub(crate) fn given_or(given: SocketAddr, from: SocketAddr) -> SocketAddr {
     match given.port() != 0 && !given.ip().is_unspecified() {
         true => given,

@@ -1,5 +1,8 @@
-//! What every part of a node may use: the time, the settings, who this node is, its timers, and
-//! the outbox.
+//! The context that every part of a node uses: time, settings, identity, timers and the outbox.
+//!
+//! - `timers`: all deadlines
+//! - `outbox`: pending actions
+//! - `dest`, `peer`, `query`: the values that actions carry
 
 pub(crate) mod dest;
 pub(crate) mod outbox;
@@ -23,7 +26,7 @@ use crate::member::{Name, Slot};
 use crate::stats::Counters;
 use crate::time::Instant;
 
-/// The life of a node.
+/// The phase of a node's life cycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Phase {
     Running,
@@ -31,17 +34,17 @@ pub(crate) enum Phase {
     Stopped,
 }
 
-/// The context in which a part works. In memory, what every input touches comes first.
+/// The context of a part. The fields that every input touches come first in memory.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C)]
 pub(crate) struct Cx {
-    /// The time of the input in hand. It never goes back.
+    /// The time of the current input. It never decreases.
     pub(crate) now: Instant,
     pub(crate) params: Params,
     pub(crate) name: Name,
-    /// As in the own record, which would have to be looked up for each packet.
+    /// Copied from the own record, to save a lookup per packet.
     pub(crate) addr: SocketAddr,
-    /// This node's own place in the member table.
+    /// This node's slot in the member table.
     pub(crate) me: Slot,
     next_seq: u32,
     pub(crate) phase: Phase,
@@ -58,7 +61,7 @@ pub(crate) struct Cx {
 }
 
 impl Cx {
-    /// `first_seq` is the number of the first ping.
+    /// `first_seq` is the sequence number of the first ping.
     pub(crate) fn new(
         params: Params,
         name: Name,
@@ -85,7 +88,7 @@ impl Cx {
         }
     }
 
-    /// Moves the clock, which never goes back.
+    /// Advances the clock. A backward step is counted and ignored.
     #[inline]
     pub(crate) fn advance(&mut self, now: Instant) {
         if now < self.now {
@@ -100,7 +103,7 @@ impl Cx {
         u64::try_from(wall.saturating_add(self.now.since(at)).as_micros()).ok()
     }
 
-    /// Has something done, or counts that it is not: see [`Outbox::push`].
+    /// Queues an action, or counts it as dropped; see [`Outbox::push`].
     #[inline]
     pub(crate) fn push(&mut self, output: Output) {
         if !self.outbox.push(output) {
@@ -108,12 +111,12 @@ impl Cx {
         }
     }
 
-    /// Tells the application.
+    /// Emits an event to the application.
     pub(crate) fn event(&mut self, event: Event) {
         self.push(Output::Event(Box::new(event)));
     }
 
-    /// Ends a command.
+    /// Completes a command.
     pub(crate) fn done(&mut self, id: CommandId, outcome: Outcome) {
         self.push(Output::Done {
             id,
@@ -121,13 +124,13 @@ impl Cx {
         });
     }
 
-    /// The id of the next command.
+    /// Allocates a command id.
     pub(crate) fn take_command(&mut self) -> CommandId {
         self.next_command += 1;
         CommandId(self.next_command)
     }
 
-    /// The number of the next ping, in order; after four billion they begin again.
+    /// Allocates a ping sequence number. They wrap around.
     pub(crate) fn take_seq(&mut self) -> u32 {
         let seq = self.next_seq;
         self.next_seq = seq.wrapping_add(1);
@@ -138,7 +141,7 @@ impl Cx {
         self.phase == Phase::Running
     }
 
-    /// Commands are for nodes that have not begun to leave.
+    /// Fails if the node is leaving or has stopped.
     pub(crate) fn check_running(&self) -> Result<(), CommandError> {
         match self.is_running() {
             true => Ok(()),
@@ -149,7 +152,7 @@ impl Cx {
 
 #[cfg(test)]
 impl Cx {
-    /// For tests of a part alone: of the node `me` at 10.0.0.1, whose slot is the first.
+    /// Returns a test context for the node `me` at 10.0.0.1, in slot 0.
     pub(crate) fn alone(config: crate::Config) -> Self {
         let params = Params::new(config).expect("a valid configuration");
         let name = Name::new("me").expect("a valid name");

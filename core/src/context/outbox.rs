@@ -1,7 +1,7 @@
-//! What a node has decided to do and has not been asked for yet.
+//! The actions that wait to be polled.
 //!
-//! Kept as values: bytes are written when the action is polled, straight into the caller's
-//! buffer, with the newest gossip on top.
+//! They are stored as values and encoded when polled, directly into the caller's buffer and with
+//! the newest gossip.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -21,7 +21,7 @@ use crate::query::{Answer, QueryKey, QuerySummary};
 use crate::secret::Secret;
 use crate::wire::Wire;
 
-/// One pending action. What is large and not frequent is boxed: each of them is moved twice.
+/// A pending action. Large, rare variants are boxed, because every output is moved twice.
 #[derive(Debug, Clone)]
 pub(crate) enum Output {
     /// Probe a member; `suspected` is the incarnation to accuse it at in the same packet.
@@ -41,11 +41,11 @@ pub(crate) enum Output {
         nack: bool,
         dial: bool,
     },
-    /// Answer a ping, or pass on an answer.
+    /// Answer a ping, or forward an ack.
     Ack {
         seq: u32,
         to: Dest,
-        /// A member that is thought dead, or to be leaving, and should hear so.
+        /// The receiver, if it must be notified that it is dead or leaving here.
         notify: Option<Name>,
         forwarded: bool,
     },
@@ -55,24 +55,24 @@ pub(crate) enum Output {
     Refused { seq: u32, to: Dest },
     /// Send a member's announcement: this node's to an accuser, or a disputed one to its owner.
     Announcement { member: Slot, to: Dest },
-    /// Send what there is to tell, if it counts as told then; first of all what is believed of
-    /// `accused`, the receiver.
+    /// Send queued gossip, beginning with the accusation of the receiver if it is `accused`.
+    /// `counts` is false if this does not count as a transmission.
     Gossip {
         to: Dest,
-        /// Whether to say that there is more to be fetched.
+        /// Whether to offer a batch of further updates.
         offer: bool,
         accused: Option<Slot>,
         counts: bool,
     },
     /// Send a message to one member.
     Direct { to: Dest, id: u64 },
-    /// Say that one has arrived.
+    /// Acknowledge a direct message.
     DirectAck { to: Dest, id: u64 },
     /// Send the next packet of a link.
     Transmit(PeerId),
     /// Acknowledge a hop.
     HopAck { to: SocketAddr, ack: HopAck },
-    /// Dial.
+    /// Open a stream.
     OpenStream { id: StreamId, to: SocketAddr },
     /// Write a probe.
     WritePing {
@@ -91,18 +91,18 @@ pub(crate) enum Output {
     },
     /// Write a message to one member.
     WriteDirect { id: StreamId, message: u64, key: u8 },
-    /// Write everything known.
+    /// Write the full state for a push/pull.
     WriteSync {
         id: StreamId,
         join: bool,
         dialled: bool,
         wire: Wire,
-        /// The place in the ring of the key for the peer.
+        /// The index of the peer's key in the keyring.
         key: u8,
-        /// Members without whom there is no answer, see `Admission::unknown_names`.
+        /// The reply is a refusal if all of these are refused; see `Admission::unknown_names`.
         unknown_names: Box<[Name]>,
     },
-    /// Write what is known of states, to be sent the rest.
+    /// Write the versions of the key-value state, to request newer entries.
     WriteStateVersions { id: StreamId, key: u8 },
     /// Write the encoded state changes that the peer lacks.
     WriteStates {
@@ -110,48 +110,48 @@ pub(crate) enum Output {
         list: Box<[u8]>,
         key: u8,
     },
-    /// Say why a stream is refused.
+    /// Write the reason for refusing a stream.
     WriteRefusal {
         id: StreamId,
         reason: &'static str,
         wire: Wire,
         sealed: bool,
     },
-    /// Ask a member by itself.
+    /// Send a query directly to one member.
     Question { to: Dest, query: Arc<QueuedQuery> },
-    /// Send an answer to the asker: over a link if `link` names one.
+    /// Send a response to the requester, over a link if `link` is set.
     Response {
         to: Dest,
         link: Option<Box<Peer>>,
         response: Box<Response>,
     },
-    /// Have an answer passed on to the asker.
+    /// Ask a member to relay a response to the requester.
     Relay {
         via: Dest,
         relayed: Box<(ReplyTo, Response)>,
     },
-    /// Pass on an encoded message, which came on this wire.
+    /// Forward an encoded message in the format in which it arrived.
     Forward {
         to: Dest,
         wire: Wire,
         message: Secret,
         sealed: bool,
     },
-    /// Tell the asker.
+    /// Deliver an answer to the application.
     Answer {
         query: QueryKey,
         answer: Box<Answer>,
     },
-    /// Tell the asker that this is all.
+    /// Report the end of a query to the application.
     QueryEnded {
         query: QueryKey,
         summary: QuerySummary,
     },
-    /// Close.
+    /// Close a stream.
     CloseStream { id: StreamId, abort: bool },
-    /// Tell the application.
+    /// Deliver an event to the application.
     Event(Box<Event>),
-    /// End a command.
+    /// Complete a command.
     Done {
         id: CommandId,
         outcome: Box<Outcome>,
@@ -164,8 +164,8 @@ const _: () = assert!(
 );
 
 impl Output {
-    /// True for what the protocol does without: datagrams may get lost anyway, and events are
-    /// counted when they are. Streams and commands are bounded by their own tables.
+    /// Returns `true` for datagrams, which the protocol can lose, and for events, whose loss is
+    /// counted. Streams and commands are bounded by their own tables.
     const fn may_be_dropped(&self) -> bool {
         !matches!(
             self,
@@ -185,7 +185,8 @@ impl Output {
     }
 }
 
-/// A bounded queue of pending actions. It is saved without them: a drained node has none.
+/// A bounded queue of pending actions. They are not serialised, because only drained nodes are
+/// saved.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Outbox {
     #[serde(skip)]
@@ -193,7 +194,7 @@ pub(crate) struct Outbox {
     limit: usize,
 }
 
-/// Capacity kept when the queue has run empty after a storm.
+/// The capacity that is kept after a burst.
 const KEEP: usize = 32;
 
 impl Outbox {
@@ -204,7 +205,7 @@ impl Outbox {
         }
     }
 
-    /// Adds an action. False if it was dropped because the caller has not drained for long.
+    /// Queues an action. Returns `false` if it was dropped because the queue is full.
     #[inline(always)]
     pub(crate) fn push(&mut self, output: Output) -> bool {
         if self.queue.len() >= self.limit && output.may_be_dropped() {
@@ -223,10 +224,10 @@ impl Outbox {
         self.queue.pop_front()
     }
 
-    /// Gets ready for the next input, when everything has been taken.
+    /// Resets the empty queue.
     #[inline]
     pub(crate) fn rest(&mut self) {
-        // The next one goes where the first one was: that is in the processor's cache.
+        // Rewinding reuses the slot that is in the CPU cache.
         self.queue.clear();
         if self.queue.capacity() > KEEP {
             self.queue = VecDeque::new();

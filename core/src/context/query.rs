@@ -13,7 +13,7 @@ use crate::message::{self, Filters, QueryResponse, RawName, SerfMessage};
 use crate::query::{NoAnswer, QueryFlags, QueryKey};
 use crate::secret::Secret;
 
-/// A query on its way to everybody.
+/// An owned query, as it is gossiped.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct QueuedQuery {
     key: QueryKey,
@@ -27,7 +27,7 @@ pub(crate) struct QueuedQuery {
     payload: Secret,
 }
 
-/// Filters in the form in which they came.
+/// Filters in the wire format in which they arrived.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 enum KeptFilters {
     Native(Arc<[u8]>),
@@ -86,32 +86,32 @@ impl QueuedQuery {
         })
     }
 
-    /// Whether it operates on keys.
+    /// Returns `true` for a key operation.
     pub(crate) fn is_about_keys(&self) -> bool {
         KeyOperation::is_asked_by(&self.name)
     }
 }
 
-/// Where the answer to a query goes.
+/// The destination of a query's response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReplyTo {
     pub(crate) addr: SocketAddr,
     pub(crate) name: Option<Name>,
-    /// Whether it understands the native wire, as far as it has said so.
+    /// Whether the requester has advertised the native wire format.
     pub(crate) native: bool,
-    /// Through how many other members it also travels.
+    /// The number of members that also relay the response.
     pub(crate) relay_factor: u8,
-    /// Whether the asker wants to hear, too, that there is no answer.
+    /// Whether the requester wants to be notified if there is no response.
     pub(crate) counts_silence: bool,
 }
 
-/// An ack or a response on its way to the asker.
+/// An owned ack or response.
 #[derive(Debug, Clone)]
 pub(crate) struct Response {
     pub(crate) key: QueryKey,
     pub(crate) flags: QueryFlags,
     pub(crate) payload: Secret,
-    /// Goes out encrypted, also where others do not: it may have keys in it.
+    /// Always encrypted, because it may contain keys.
     pub(crate) sealed: bool,
 }
 
@@ -125,7 +125,7 @@ impl Response {
         }
     }
 
-    /// The answer to an operation on keys.
+    /// Creates the response to a key operation.
     pub(crate) fn about_keys(key: QueryKey, payload: &[u8]) -> Self {
         Self {
             sealed: true,

@@ -1,57 +1,57 @@
-//! All deadlines of a node: one table, an entry for each kind.
+//! The deadlines of a node, one for each kind of timer.
 //!
-//! A new one is an entry of [`Timer`] above `Stop`, the same in `ALL`, and an arm in [`tick`](super::tick).
-//! Who has many deadlines of a kind, one for each suspect for example, enters the first.
+//! To add a timer, add a [`Timer`] above `Stop`, list it in `ALL`, and handle it in `node/tick.rs`.
+//! A part with many deadlines of one kind sets the timer to the earliest.
 
 use serde::{Deserialize, Serialize};
 
 use crate::time::Instant;
 
-/// What is due. Of several at once, the first here comes first.
+/// The kinds of timer. Timers that are due together fire in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Timer {
     /// Ping a suspect, or mark it as failed.
     Suspicion,
-    /// The probed member has not answered directly: ask helpers.
+    /// The direct ping has timed out; start indirect probes.
     ProbeTimeout,
     /// The probe is over.
     ProbeEnd,
     /// Begin the next probe.
     Probe,
-    /// Tell somebody that the member it asked about does not answer.
+    /// Send a nack for an indirect probe.
     Nack,
-    /// Give up a probe for somebody else.
+    /// Expire an indirect probe for a peer.
     HelperProbe,
-    /// A stream takes too long.
+    /// A stream has timed out.
     Stream,
-    /// Send a round of gossip. Off while there is nothing to tell.
+    /// Send a round of gossip. Stopped while the queues are empty.
     Gossip,
     /// Exchange full state with a random member.
     PushPull,
     /// Try to reach a failed member again.
     Reconnect,
-    /// Forget members that are long gone.
+    /// Reap departed members.
     Reap,
-    /// Not everybody could be told in time.
+    /// A command's broadcast has timed out.
     Broadcast,
-    /// Forget a member that was to leave.
+    /// Remove a pruned member.
     Prune,
-    /// The time for the answers to a query is over.
+    /// A query has reached its deadline.
     Query,
-    /// Ask those by themselves who have not heard a query.
+    /// Resend a query to members that have not acknowledged it.
     Reminder,
-    /// Send a message to one member again.
+    /// Retransmit a direct message.
     Direct,
-    /// A value in the state of a member expires.
+    /// A key-value entry expires.
     State,
     /// A link has a packet to send or to retransmit.
     Link,
     /// Ask for missing events or state changes.
     Gap,
-    /// Tell members of a large event that cannot fetch it.
+    /// Push a large event to legacy members.
     LargeEvent,
-    /// Stop after a leave. Stays the last: [`COUNT`] relies on it.
+    /// Stop after a leave. Must stay last, because [`COUNT`] relies on it.
     Stop,
 }
 
@@ -85,14 +85,14 @@ impl Timer {
     ];
 }
 
-/// When each timer is due.
+/// The deadline of each timer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(from = "[Instant; COUNT]", into = "[Instant; COUNT]")]
 pub(crate) struct Timers {
     due: [Instant; COUNT],
-    /// A bit for each that runs: most do not, and need not be looked at.
+    /// One bit for each running timer, so that the others are skipped.
     running: u32,
-    /// The earliest of them, or, if that is `stale`, no later.
+    /// The earliest deadline, or a lower bound on it if `stale` is set.
     first: Instant,
     stale: bool,
 }
@@ -140,7 +140,7 @@ impl Timers {
         self.set(timer, Instant::FAR_FUTURE);
     }
 
-    /// When the timer is due; the far future if it does not run.
+    /// Returns the timer's deadline, or the far future if it is stopped.
     pub(crate) const fn at(&self, timer: Timer) -> Instant {
         self.due[timer as usize]
     }
@@ -149,8 +149,8 @@ impl Timers {
         self.at(timer) != Instant::FAR_FUTURE
     }
 
-    /// Stops the first timer that is due, of those from `from` on, and answers which one it is, and
-    /// where to go on. So each fires once in a tick, however long what it does takes.
+    /// Stops and returns the first due timer at index `from` or later, with the index to continue
+    /// from. Each timer thus fires at most once per tick.
     #[inline]
     pub(crate) fn take_due(&mut self, from: usize, now: Instant) -> Option<(Timer, usize)> {
         let late = self.running(from).find(|it| self.due[*it] <= now)?;
@@ -159,7 +159,7 @@ impl Timers {
         Some((timer, late + 1))
     }
 
-    /// When the first timer is due; the far future if none runs.
+    /// Returns the earliest deadline, or the far future if no timer runs.
     #[inline]
     pub(crate) fn first(&mut self) -> Instant {
         if self.stale {
@@ -170,7 +170,7 @@ impl Timers {
         self.first
     }
 
-    /// The places of those that run, of those from `from` on.
+    /// Returns the indices of the running timers, starting at `from`.
     #[inline(always)]
     fn running(&self, from: usize) -> impl Iterator<Item = usize> + use<> {
         let mut left = self.running & (u32::MAX << from);

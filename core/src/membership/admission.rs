@@ -1,10 +1,8 @@
-//! Who may be a member here, where the application wants to be asked.
+//! Admission control by the application.
 //!
-//! Whoever is unknown and announces himself waits outside the member table until the application
-//! has answered [`Event::Newcomer`] by [`Node::admit`](super::Node::admit). Those who were refused
-//! are remembered with what others believe of them: so this node says in its digests that it holds
-//! the same as the others, and nobody exchanges state with it again and again for what it does not
-//! want.
+//! A newcomer waits outside the member table until the application has answered [`Event::Newcomer`]
+//! with [`Node::admit`](crate::Node::admit). Refused members are tracked with the state that peers
+//! report. They count towards the checksums, so that a refusal does not cause endless repair.
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
@@ -28,13 +26,13 @@ use crate::time::Instant;
 use crate::transport::exchange::NOT_ADMITTED;
 use crate::wire::{Wire, memberlist, native};
 
-/// After this time the application is asked again of somebody whom it has refused.
+/// The time for which a refusal is cached.
 const REFUSED_FOR: Duration = Duration::from_secs(60);
 
-/// The most who are remembered as refused. Of more, the application is asked more often.
+/// The maximum number of cached refusals.
 const MAX_REFUSED: usize = 1024;
 
-/// Who waits for an answer, and who had one that was no.
+/// The waiting and the refused newcomers.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Admission {
     waiting: BTreeMap<Name, Record>,
@@ -43,7 +41,7 @@ pub(crate) struct Admission {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Refused {
-    /// As it would stand in the member table.
+    /// The record that the member table would hold.
     record: Record,
     at: Instant,
     reason: String,
@@ -52,7 +50,7 @@ struct Refused {
 }
 
 impl Admission {
-    /// Asks the application of somebody unknown, unless it has just been.
+    /// Asks the application about a newcomer, unless it is waiting or refused.
     pub(crate) fn ask(&mut self, name: &Name, alive: &Alive<'_>, cx: &mut Cx) {
         if let Some(refused) = self.refused.get_mut(name) {
             refused.listed = true;
@@ -78,7 +76,7 @@ impl Admission {
         let profile = Arc::new(pool::profile(name.clone(), alive));
         let record = Record::new(profile, alive.incarnation, State::Alive, cx.now);
         let newcomer = Event::Newcomer(record.to_member(cx.params.wires));
-        // If there is no room for the question, it is asked with the next announcement.
+        // If the outbox is full, the next announcement asks again.
         if cx.outbox.push(Output::Event(Box::new(newcomer))) {
             self.waiting.insert(name.clone(), record);
         }
@@ -102,7 +100,7 @@ impl Admission {
         self.refused.insert(name, refused);
     }
 
-    /// Somebody is said to be dead, or to have left, who may be one of those that were refused.
+    /// Applies a dead message to a refused member.
     pub(crate) fn on_dead(&mut self, dead: &Accusation<'_>, now: Instant) {
         let name = core::str::from_utf8(dead.name.as_bytes());
         if let Some(refused) = name.ok().and_then(|name| self.refused.get_mut(name))
@@ -112,7 +110,7 @@ impl Admission {
         }
     }
 
-    /// What those who were refused add to the digest of those who have them for members.
+    /// Returns the refused members' share of the live digest.
     pub(crate) fn live_digest(&self) -> u64 {
         let shares = self.refused_records().map(Record::live_share);
         shares.fold(0, u64::wrapping_add)
@@ -147,7 +145,7 @@ impl Admission {
         Some(record)
     }
 
-    /// The members that a join brings, if none of them is known here; otherwise nobody.
+    /// Returns the names in a join if all are unknown here, and otherwise none.
     pub(crate) fn unknown_names(
         &self,
         sync: &Sync<'_>,
@@ -184,7 +182,7 @@ impl Admission {
         }
     }
 
-    /// Why a join is declined that brings these members: all of them are refused.
+    /// Returns the reason for declining a join, if all of its members are refused.
     pub(crate) fn refusal(&self, unknown_names: &[Name]) -> Option<String> {
         let refused = &self.refused;
         let first = refused.get(unknown_names.first()?)?;

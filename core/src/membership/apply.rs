@@ -1,5 +1,4 @@
-//! Judging what others say of members: announcements, suspicion, death (wire-protocol reference,
-//! sections 6.2 to 6.6).
+//! Applies alive, suspect and dead messages (wire-protocol reference, sections 6.2 to 6.6).
 
 use core::net::SocketAddr;
 
@@ -12,27 +11,26 @@ use crate::member::{Name, Slot, Status, Versions};
 use crate::message::{Accusation, Alive};
 use crate::tags::META_LIMIT;
 
-/// An announcement that is this far ahead of what is known is not believed. Incarnations grow by one
-/// per refutation or change of tags; one that leaps is damaged or forged, and believing it would leave
-/// its subject no number to refute with.
+/// The largest plausible step of an incarnation. Incarnations grow by one, so a larger step is
+/// corrupt or forged, and could leave the member no number to refute with.
 const MAX_LEAP: u32 = 1 << 24;
 
-/// The furthest that an accusation may be ahead: far less, so that the refutation, which is ahead of
-/// it, is believed by those who have not heard what it refutes.
+/// The same limit for accusations. It is lower, so that the refutation is plausible to nodes that
+/// missed the accusation.
 const MAX_ACCUSED_LEAP: u32 = MAX_LEAP / 2;
 
-/// Whom an announcement is about, and whether it says anything.
+/// What an announcement adds to the local view.
 pub(crate) enum Novelty {
-    /// What is known already: by far the most frequent case.
+    /// Nothing. This is by far the most frequent case.
     Stale,
-    /// A member that is known.
+    /// An update of a known member.
     Member(Slot),
-    /// Nobody of that name is known.
+    /// An unknown member.
     Newcomer,
 }
 
 impl Members {
-    // Always inlined, like the decoding: most announcements are read and forgotten in registers.
+    // Inlined with the decoder, so that stale announcements stay in registers.
     #[inline(always)]
     pub(crate) fn classify(&self, alive: &Alive<'_>, cx: &Cx) -> Novelty {
         let Some(slot) = self.table.find(alive.name) else {
@@ -49,7 +47,7 @@ impl Members {
         }
     }
 
-    /// A member, or somebody in its name, announces something else than what is known.
+    /// Applies an announcement that differs from a known member's record.
     pub(crate) fn on_alive(&mut self, slot: Slot, alive: &Alive<'_>, cx: &mut Cx) -> Change {
         let Some(record) = self.table.get(slot) else {
             return Change::None;
@@ -66,7 +64,7 @@ impl Members {
             return Change::None;
         }
         if moved && !self.may_move(slot, cx) {
-            // It has refuted elsewhere what is suspected here. So would the old self, if it were there.
+            // A refutation from another address suggests a move: the old process would refute too.
             if alive.incarnation > known {
                 self.hasten_suspicion(slot, cx);
             }
@@ -74,8 +72,8 @@ impl Members {
             let claimant = alive.addr;
             return Change::Claimed { slot, claimant };
         }
-        // Whoever comes back elsewhere, too, is heard once it knows what it has to refute: else what is
-        // still about of its old self would declare the new one dead.
+        // A moved member must announce a higher incarnation, or pending accusations of its old
+        // process would mark it as dead.
         if alive.incarnation <= known {
             return Change::None;
         }
@@ -102,7 +100,7 @@ impl Members {
         }
     }
 
-    /// The name of a newcomer, if it can be a member here; if not, that is counted.
+    /// Validates a newcomer and returns its name. A rejection is counted.
     pub(crate) fn admissible(&mut self, alive: &Alive<'_>, cx: &mut Cx) -> Option<Name> {
         match Name::try_from(alive.name) {
             Ok(name) => self.is_plausible(alive, 0, cx).then_some(name),
@@ -113,12 +111,12 @@ impl Members {
         }
     }
 
-    /// Takes in a newcomer that is admissible; there has to be room.
+    /// Adds a valid newcomer. The table must not be full.
     pub(crate) fn add(&mut self, name: &Name, alive: &Alive<'_>, cx: &mut Cx) -> Change {
         let profile = self.intern(name, alive);
         let record = Record::new(profile, alive.incarnation, State::Alive, cx.now);
         let slot = self.table.insert(record);
-        // It may have been heard before the member itself that it leaves.
+        // Its intent may have arrived first.
         if let Some(intent) = self.intents.take(name) {
             self.transition(slot, Transition::Intent(intent), cx);
         }
@@ -129,13 +127,13 @@ impl Members {
         }
     }
 
-    /// Somebody repeats what this node said, or something else under its name.
+    /// Handles an announcement with this node's name.
     fn on_alive_about_self(&mut self, alive: &Alive<'_>, moved: bool, cx: &mut Cx) -> Change {
         let Some(record) = self.table.get(cx.me).filter(|_| cx.is_running()) else {
             return Change::None;
         };
         if moved {
-            // Whatever its incarnation: the rival may have changed less often.
+            // A conflict does not depend on the incarnation, which may be lower at the claimant.
             let (slot, claimant) = (cx.me, alive.addr);
             return Change::Claimed { slot, claimant };
         }
@@ -149,11 +147,11 @@ impl Members {
         if own || !self.is_plausible(alive, known, cx) {
             return Change::None;
         }
-        // From an earlier run of this node, most likely.
+        // It is most likely from an earlier run of this node.
         self.refute(alive.incarnation, None, cx)
     }
 
-    /// Announces this node anew, above the incarnation at which it was spoken of.
+    /// Announces this node with an incarnation above `said`.
     fn refute(&mut self, said: u32, accuser: Option<Name>, cx: &mut Cx) -> Change {
         let known = self.table.get(cx.me).map_or(0, |own| own.incarnation);
         let incarnation = known.max(said).saturating_add(1);
@@ -161,7 +159,7 @@ impl Members {
         Change::RefutedHere { accuser }
     }
 
-    /// Whether an announcement can be true; if not, counts it.
+    /// Returns `true` if an announcement is plausible, and counts it otherwise.
     pub(super) fn is_plausible(&mut self, alive: &Alive<'_>, known: u32, cx: &mut Cx) -> bool {
         let versions_ok = |min: u8, max: u8| min != 0 && min <= max;
         let Versions {
@@ -183,8 +181,8 @@ impl Members {
         valid && !leaps(alive.incarnation, known, MAX_LEAP - 1, cx)
     }
 
-    /// A name may move to another address if its holder is gone, and has been for long enough if it
-    /// did not say so.
+    /// Returns `true` if a name may move to another address: its holder has left, or has been dead
+    /// for long enough.
     fn may_move(&self, slot: Slot, cx: &Cx) -> bool {
         let Some(record) = self.table.get(slot) else {
             return false;
@@ -196,7 +194,7 @@ impl Members {
         }
     }
 
-    /// Somebody suspects a member.
+    /// Applies a suspect message.
     pub(crate) fn on_suspect(&mut self, suspect: &Accusation<'_>, cx: &mut Cx) -> Change {
         let Some((slot, state, known)) = self.accused(suspect, cx) else {
             return Change::None;
@@ -209,12 +207,12 @@ impl Members {
         }
         let same = state == State::Suspect && suspect.incarnation == known;
         let record = self.table.get(slot);
-        // By far the most frequent end: another copy of what everybody knows by now.
+        // The most frequent case: a copy of a fully confirmed suspicion.
         if same && record.is_some_and(Record::is_confirmed) {
             return Change::None;
         }
-        // The refutation that raised the incarnation came from another address: so it is not the member
-        // that is suspected here who is accused anew, and that one has no more time for it.
+        // The higher incarnation came from another address. The suspect at this address has not
+        // refuted, so its timer keeps running.
         let claimed = record.is_some_and(Record::is_claimed);
         if claimed && state == State::Suspect && !same {
             return Change::None;
@@ -229,8 +227,8 @@ impl Members {
         }
     }
 
-    /// The member that is accused, its state and its incarnation; `None` for one that is not
-    /// known, and for what was refuted already or cannot be.
+    /// Returns the accused member with its state and incarnation. Returns `None` if it is unknown,
+    /// or the accusation is stale or implausible.
     fn accused(&self, accusation: &Accusation<'_>, cx: &mut Cx) -> Option<(Slot, State, u32)> {
         let Some(slot) = self.table.find(accusation.name) else {
             cx.counters.dropped_unknown_member += 1;
@@ -243,7 +241,7 @@ impl Members {
         current.then_some((slot, state, known))
     }
 
-    /// This node's own probe of a member has failed.
+    /// Handles a failed local probe.
     pub(crate) fn on_failed_probe(&mut self, silent: Silent, cx: &mut Cx) -> Change {
         let Silent { slot, refused } = silent;
         let Some(record) = self.table.get(slot) else {
@@ -264,13 +262,13 @@ impl Members {
         change
     }
 
-    /// Begins to suspect a live member.
+    /// Starts a suspicion of a live member.
     fn suspect(&mut self, slot: Slot, incarnation: u32, by: Accuser, cx: &mut Cx) -> Change {
         self.transition(slot, Transition::Suspect { incarnation, by }, cx);
         Change::Suspected { slot, by }
     }
 
-    /// Another member suspects it, too: the more, the sooner it is believed.
+    /// Adds a confirmation, which shortens the suspicion.
     fn confirm(&mut self, slot: Slot, by: Accuser, cx: &mut Cx) -> Change {
         let changed = self.suspicions.confirm(slot, by, &cx.params, cx.now);
         let Some(last) = changed else {
@@ -283,8 +281,8 @@ impl Members {
         Change::Confirmed { slot, by }
     }
 
-    /// A peer holds a member for dead: it has had its time to refute there, so that what it gets here in
-    /// all is the shortest, enough to hear of it and answer.
+    /// Handles a peer's report that a member is dead. It has had time to refute there, so it gets
+    /// the minimum timeout here.
     pub(crate) fn on_reported_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> Change {
         let change = self.on_suspect(dead, cx);
         let slot = self.table.find(dead.name);
@@ -298,7 +296,7 @@ impl Members {
         change
     }
 
-    /// Leaves a member the shortest time to refute since it is suspected, if it is.
+    /// Shortens a running suspicion to the minimum timeout.
     fn hasten_suspicion(&mut self, slot: Slot, cx: &mut Cx) {
         let record = self.table.get(slot);
         if record.is_some_and(|record| record.state() == State::Suspect && !record.is_confirmed()) {
@@ -368,7 +366,7 @@ impl Members {
         }
     }
 
-    /// Somebody says that this node has failed, or left.
+    /// Handles an accusation of this node.
     fn on_accused(&mut self, accusation: &Accusation<'_>, cx: &mut Cx) -> Change {
         if !cx.is_running() {
             return Change::None;
@@ -377,7 +375,7 @@ impl Members {
         self.refute(accusation.incarnation, accuser, cx)
     }
 
-    /// Tells the application that a member is suspected.
+    /// Emits a suspicion event.
     pub(crate) fn report_suspect(&self, slot: Slot, by: Accuser, cx: &mut Cx) {
         if let (Some(by), Some(record)) = (self.name_of(by), self.table.get(slot)) {
             let (by, member) = (by.clone(), record.to_member(cx.params.wires));
@@ -386,22 +384,22 @@ impl Members {
     }
 }
 
-/// True, and counted, if `incarnation` is ahead of what is known by more than can be.
+/// Returns `true`, and counts it, if `incarnation` is more than `most` ahead of `known`.
 fn leaps(incarnation: u32, known: u32, most: u32, cx: &mut Cx) -> bool {
     let leaps = incarnation > known.saturating_add(most);
     cx.counters.dropped_implausible += u64::from(leaps);
     leaps
 }
 
-/// The same endpoint, in whichever form the address was written.
+/// Compares two addresses, treating IPv4-mapped addresses as IPv4.
 pub(crate) fn same_endpoint(a: SocketAddr, b: SocketAddr) -> bool {
     a == b || (a.port() == b.port() && a.ip().to_canonical() == b.ip().to_canonical())
 }
 
-/// A member of whom nothing was heard while it was probed.
+/// A member that did not answer a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Silent {
     pub(crate) slot: Slot,
-    /// Its machine says that there is no such process.
+    /// Whether its host refused connections, which shows that the process is gone.
     pub(crate) refused: bool,
 }

@@ -1,5 +1,5 @@
-//! Who is left out of the membership although others may hold it for a member: it cannot be
-//! understood, or has a name that is none. One such must not keep the others apart.
+//! Members that cannot be added, because of an incompatible version or an invalid name. They are
+//! skipped, so that they do not keep the other members apart.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -15,18 +15,18 @@ use crate::event::{Event, Exclusion};
 use crate::message::Alive;
 use crate::time::Instant;
 
-/// The application hears of each of them once in this time: they are announced again and again.
+/// The minimum interval between reports about one member.
 const REPORT_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// The most that are remembered. Of more, the application may hear more often.
+/// The maximum number of members whose last report is tracked.
 const MAX_REPORTED: usize = 64;
 
-/// Of whom the application has been told, and when.
+/// The time of the last report about each excluded member.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Excluded(BTreeMap<Box<[u8]>, Instant>);
 
 impl Excluded {
-    /// Whether it is time to tell of this one.
+    /// Returns `true` if a report about this member is due.
     fn should_report(&mut self, name: &[u8], now: Instant) -> bool {
         let reported_at = self.0.get(name);
         if reported_at.is_some_and(|&reported_at| now.since(reported_at) < REPORT_INTERVAL) {
@@ -48,7 +48,7 @@ impl Members {
         records.any(|record| record.state().is_live() && same_endpoint(record.profile.addr, addr))
     }
 
-    /// Whether this node and the member understand each other.
+    /// Returns `true` if the member's protocol versions are compatible with this node's.
     pub(crate) fn understands(&self, alive: &Alive<'_>, cx: &Cx) -> bool {
         self.table.get(cx.me).is_some_and(|own| {
             let own = own.profile.versions;
@@ -56,14 +56,14 @@ impl Members {
         })
     }
 
-    /// Leaves out whoever announced itself like this, and says so.
+    /// Counts and reports an excluded announcement.
     #[cold]
     pub(super) fn exclude(&mut self, alive: &Alive<'_>, why: Exclusion, cx: &mut Cx) {
         cx.counters.dropped_invalid_member += 1;
         self.report_excluded(alive, why, cx);
     }
 
-    /// Tells the application that somebody is left out.
+    /// Emits an exclusion event, at a limited rate.
     pub(crate) fn report_excluded(&mut self, alive: &Alive<'_>, why: Exclusion, cx: &mut Cx) {
         let name = alive.name.as_bytes();
         if self.excluded.should_report(name, cx.now) {

@@ -1,7 +1,6 @@
-//! Who stays and who goes: what a silence means (wire-protocol reference, sections 8.2 and 8.9).
+//! Join and leave intents (wire-protocol reference, sections 8.2 and 8.9).
 //!
-//! One that was announced by a leave is a departure, any other a failure. The word on it, an intent,
-//! waits here where it comes before its member.
+//! A member that goes silent after a leave intent has left; otherwise it has failed.
 
 use super::{Change, Members, Transition};
 use crate::context::Cx;
@@ -10,21 +9,21 @@ use crate::intent::Intent;
 use crate::member::{Name, Slot};
 use crate::message::{LeaveIntent, Message, RawName, SerfMessage};
 
-/// What the word that a member stays or leaves was good for.
+/// The result of applying an intent.
 #[derive(Debug)]
 pub(crate) enum IntentOutcome {
-    /// Nothing: it is known, or a later one is.
+    /// The intent is stale.
     Old,
-    /// It is believed from now on.
+    /// The intent was applied.
     Changed(Change),
-    /// Somebody says that this node leaves, and has not heard its later word.
+    /// A stale leave intent about this node. The sender has missed this later intent.
     Unheard(Intent),
-    /// Somebody says that this node leaves, which it does not.
+    /// A leave intent about this node, which must be refuted.
     Wrong,
 }
 
 impl Members {
-    /// Somebody says that a known member stays, or leaves.
+    /// Applies an intent about a known member.
     pub(crate) fn on_intent(
         &mut self,
         slot: Slot,
@@ -57,7 +56,7 @@ impl Members {
         })
     }
 
-    /// The same of one that is not known. Answers its name if the word is to be passed on.
+    /// Buffers an intent about an unknown member. Returns the name if it must be rebroadcast.
     pub(crate) fn keep_intent(
         &mut self,
         name: RawName<'_>,
@@ -67,14 +66,13 @@ impl Members {
         self.intents.insert(name, intent, cx.now)
     }
 
-    /// This node says so of itself.
+    /// Sets this node's own intent.
     pub(crate) fn set_own_intent(&mut self, intent: Intent, cx: &mut Cx) {
         self.transition(cx.me, Transition::Intent(intent), cx);
     }
 
-    /// What a live member should hear first of all when it is spoken to: that it is said to leave.
-    /// If that is not so, it says so. Else whoever missed its word when that went round would have
-    /// to wait for a state exchange.
+    /// Returns the leave intent of a live member, to be piggybacked on packets to it. If the intent
+    /// is stale, the member corrects it without waiting for a push/pull.
     pub(crate) fn leave_notice<'a>(&self, name: RawName<'a>) -> Option<Message<'a>> {
         if self.table.leaving() == 0 {
             return None;

@@ -11,7 +11,7 @@ use crate::message::RawName;
 use crate::wire::Wire;
 
 impl Cx {
-    /// Tells the application what became of a member.
+    /// Emits a member event.
     pub(crate) fn member_event(&mut self, record: &Record, kind: MemberEventKind, cause: Cause) {
         let member = record.to_member(self.params.wires);
         self.event(Event::Member(MemberEvent {
@@ -21,7 +21,7 @@ impl Cx {
         }));
     }
 
-    /// How to answer somebody who asked on this wire and says that this is its name.
+    /// Returns the destination for a reply, in the wire format of the request.
     pub(crate) fn answer_to(
         &self,
         members: &Members,
@@ -43,8 +43,8 @@ impl Cx {
         }
     }
 
-    /// How to reach somebody who may be a known member. Whoever is not is spoken to as everybody
-    /// understands it, unless it has said that it understands the native wire.
+    /// Returns the destination of a peer that may be a member. An unknown peer gets memberlist's
+    /// format unless `native` is set.
     pub(crate) fn dest_named(
         &self,
         members: &Members,
@@ -58,8 +58,8 @@ impl Cx {
         }
     }
 
-    /// The wire in which to dial a member. One of which nothing but the address is left from an
-    /// earlier run of this node is dialled like a stranger.
+    /// Returns the wire format for dialling a member. One that is known only from the snapshot is
+    /// treated as an unknown peer.
     pub(crate) fn dial_wire(&self, record: &Record) -> Wire {
         match record.incarnation {
             0 => self.unknown_peer_wire(),

@@ -22,8 +22,7 @@ struct Waiting {
     received: Instant,
 }
 
-/// The latest intent of each unknown member: at most as many as the capacity, the one received
-/// first making room.
+/// The latest intent of each unknown member. At capacity, the oldest is evicted.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Intents {
     by_name: BTreeMap<Name, Waiting>,
@@ -32,7 +31,6 @@ pub(crate) struct Intents {
 }
 
 impl Intents {
-    /// None yet; at most `capacity` later.
     pub(crate) const fn new(capacity: usize) -> Self {
         Self {
             by_name: BTreeMap::new(),
@@ -41,8 +39,8 @@ impl Intents {
         }
     }
 
-    /// Keeps an intent if it counts more than the one that is known; `None` if not, or if no
-    /// member can have that name. One that is kept is to be passed on.
+    /// Stores an intent that supersedes the known one, and returns the name for a rebroadcast.
+    /// Returns `None` if it is stale or the name is invalid.
     #[must_use = "one that is kept is to be passed on"]
     pub(crate) fn insert(
         &mut self,
@@ -67,15 +65,14 @@ impl Intents {
         Some(name)
     }
 
-    /// Hands out what is known of a member that has shown up, and forgets it: from now on the
-    /// member's own record knows better.
+    /// Removes and returns the intent of a member that has appeared.
     pub(crate) fn take(&mut self, name: &Name) -> Option<Intent> {
         let (name, waiting) = self.by_name.remove_entry(name)?;
         self.by_age.remove(&(waiting.received, name));
         Some(waiting.intent)
     }
 
-    /// Forgets those that have waited for longer than [`TIMEOUT`].
+    /// Removes intents that are older than [`TIMEOUT`].
     pub(crate) fn expire(&mut self, now: Instant) {
         while let Some((received, _)) = self.by_age.first() {
             if now.since(*received) <= TIMEOUT {
@@ -152,7 +149,7 @@ mod tests {
         assert!(insert(&mut intents, "c", JOIN, 1, 2));
         assert_eq!(intents.len(), 2);
         assert_eq!(take(&mut intents, "b"), None);
-        // A newer one of a known name displaces nobody.
+        // Updating a known name evicts nothing.
         assert!(insert(&mut intents, "c", LEAVE, 2, 3));
         assert_eq!(intents.len(), 2);
         assert!(!insert(&mut Intents::new(0), "a", JOIN, 1, 0));

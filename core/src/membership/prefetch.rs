@@ -1,5 +1,5 @@
-//! Having the processor fetch the members that many messages are about, all at once: one after the other,
-//! waiting for memory takes longer than the work.
+//! Prefetches the members of a batch of messages, because cache misses cost more than applying
+//! them.
 
 use alloc::vec::Vec;
 
@@ -7,7 +7,6 @@ use super::Members;
 use crate::message::{Message, SerfMessage};
 
 impl Members {
-    /// Changes nothing.
     pub(crate) fn prefetch(&self, messages: &[Message<'_>]) {
         let mut names = Vec::with_capacity(2 * messages.len());
         names.extend(messages.iter().filter_map(|message| match message {

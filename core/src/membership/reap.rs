@@ -1,5 +1,4 @@
-//! Who is forgotten: members that have been gone for long, that others need the room of, or that
-//! an operator wants to be.
+//! Removes departed members: after a timeout, to free capacity, or on an operator's command.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -12,14 +11,14 @@ use crate::context::Cx;
 use crate::context::timers::Timer;
 use crate::member::{Name, Slot, Status};
 
-/// Where there is no more room for members, the longest gone make some: one of so many places.
+/// A full table evicts one in this many members, the longest departed first.
 const FORGOTTEN_AT_ONCE: usize = 64;
 
 /// Members that may wait to be pruned once they have left.
 const MAX_PRUNES: usize = 1024;
 
 impl Members {
-    /// Members that have been gone for so long that no stale news of them is about.
+    /// Returns the departed members whose reap timeout has passed.
     pub(crate) fn expired(&mut self, cx: &Cx) -> Vec<Slot> {
         self.intents.expire(cx.now);
         if self.table.len() == self.table.live() {
@@ -35,9 +34,8 @@ impl Members {
         members.map(|(slot, _)| slot).collect()
     }
 
-    /// Whom to forget so that one more member can be taken in: nobody where there is room, else the
-    /// longest gone. `None` if all are there. Looking for them takes a look at everybody, so that some
-    /// more go at once where there are many: else each name that somebody makes up would cost as much.
+    /// Returns the members to evict before an insertion: none if there is capacity, and `None` if
+    /// all are live. The search scans the table, so a batch is evicted to amortise it.
     pub(crate) fn room(&self, cx: &Cx) -> Option<Vec<Slot>> {
         let most = cx.params.max_members as usize;
         if self.table.len() < most {
@@ -56,8 +54,8 @@ impl Members {
         (!gone.is_empty()).then(|| gone.into_iter().map(|(_, slot)| slot).collect())
     }
 
-    /// Erases members. Whom they have accused stays accused by their names, here and among the other
-    /// `accusers`; by this node's own if there are too many of the kind.
+    /// Removes members. Their accusations, here and in `accusers`, are kept under their names, or
+    /// under this node's if there are too many unknown accusers.
     pub(crate) fn forget<'a>(
         &mut self,
         slots: &[Slot],
@@ -84,8 +82,7 @@ impl Members {
         self.watch_suspicions(cx);
     }
 
-    /// A member is to be forgotten: answers it if it is gone. One that is about to go waits until it
-    /// should be.
+    /// Prunes a member. Returns its slot if it has departed, and otherwise schedules the removal.
     pub(crate) fn prune(&mut self, name: &Name, cx: &mut Cx) -> Option<Slot> {
         let slot = self.table.find(name.into())?;
         match self.table.get(slot)?.status() {
@@ -100,8 +97,8 @@ impl Members {
         None
     }
 
-    /// The next one whose time to go has passed. One that nobody has found dead yet gets as long
-    /// again; one that stays has said so by now.
+    /// Returns the next pruned member that is due. One that is still leaving gets another period,
+    /// and one that has refuted is kept.
     pub(crate) fn due_prune(&mut self, cx: &mut Cx) -> Option<Name> {
         let due = self.prunes.iter().position(|(at, _)| *at <= cx.now);
         let name = due.map(|index| self.prunes.swap_remove(index).1);
@@ -115,7 +112,7 @@ impl Members {
     }
 }
 
-/// How long a member may take to be gone after it said that it leaves.
+/// Returns how long a member may take to depart after its leave intent.
 fn departure_time(cx: &Cx) -> Duration {
     cx.params
         .broadcast_timeout

@@ -1,4 +1,4 @@
-//! What a change of beliefs sets off: all that follows from it is decided here.
+//! The consequences of a membership change.
 
 use alloc::vec::Vec;
 
@@ -21,7 +21,7 @@ use crate::transport::exchange::Closed;
 use crate::transport::streams::{Purpose, Role};
 
 impl Node {
-    /// Has the others told of a change, the application, and whoever has to even it out.
+    /// Gossips a change, reports it to the application and schedules any repair.
     pub(super) fn changed(&mut self, change: Change) {
         if matches!(change, Change::None) {
             return;
@@ -46,7 +46,7 @@ impl Node {
                 cause,
             } => {
                 self.cx.counters.burials += 1;
-                // A suspicion runs out everywhere at about the same time, and first at the accusers.
+                // A suspicion expires on all nodes at about the same time, first on the accusers.
                 let accused = matches!(&cause, Cause::SuspicionExpired { accusers } if accusers.contains(&self.cx.name));
                 self.rebroadcast(slot, by, accused);
                 self.report_gone(slot, before, cause);
@@ -98,18 +98,18 @@ impl Node {
         }
     }
 
-    /// A member is suspected: all that follows from it, but that others are told.
+    /// Handles a new suspicion, except for gossiping it.
     pub(super) fn on_suspected(&mut self, slot: Slot, by: Accuser) {
         self.cx.counters.suspicions += 1;
         self.members.report_suspect(slot, by, &mut self.cx);
     }
 
-    /// A member has announced itself.
+    /// Handles an accepted announcement.
     fn on_announced(&mut self, slot: Slot, before: Option<State>, updated: bool) {
         let came = before.is_none_or(|before| !before.is_live());
         let live = self.members.table().live();
         self.cx.counters.announcements += 1;
-        // A refutation has a deadline, also at those who are too sick to fetch anything.
+        // A refutation is urgent: overloaded peers may not pull it in time.
         self.rebroadcast(slot, Accuser::member(slot), before == Some(State::Suspect));
         if before == Some(State::Dead) {
             self.push_pull.count_return(live, &self.cx);
@@ -131,7 +131,7 @@ impl Node {
         }
         match after {
             Status::Failed => self.report(slot, MemberEventKind::Failed, cause),
-            // Its silence is what it, or somebody for it, had announced.
+            // It failed after a leave intent, so this is a departure.
             _ if state == State::Dead => {
                 self.report(slot, MemberEventKind::Leave, Cause::Departed);
             }
@@ -139,7 +139,7 @@ impl Node {
         }
     }
 
-    /// Somebody else claims the name of a member.
+    /// Handles a claim to a member's name from another address.
     fn on_claimed(&mut self, slot: Slot, claimant: core::net::SocketAddr) {
         self.cx.counters.name_conflicts += 1;
         let Some(record) = self.members.get(slot) else {
@@ -158,14 +158,14 @@ impl Node {
         }
     }
 
-    /// Tells the application what became of a member.
+    /// Emits a member event.
     pub(super) fn report(&mut self, slot: Slot, kind: MemberEventKind, cause: Cause) {
         if let Some(record) = self.members.get(slot) {
             self.cx.member_event(record, kind, cause);
         }
     }
 
-    /// Makes sure that one more member can be taken in.
+    /// Evicts departed members if the table is full. Returns `false` if it is still full.
     pub(super) fn make_room(&mut self) -> bool {
         let Some(longest_gone) = self.members.room(&self.cx) else {
             self.cx.counters.dropped_table_full += 1;
@@ -175,7 +175,7 @@ impl Node {
         true
     }
 
-    /// Erases members.
+    /// Removes members from all parts.
     pub(super) fn forget(&mut self, slots: &[Slot], cause: &Cause) {
         if slots.is_empty() {
             return;
@@ -193,13 +193,13 @@ impl Node {
         self.members.forget(slots, accusers, &mut self.cx);
     }
 
-    /// Ends the probe under way, with the stream that goes with it.
+    /// Cancels the probe in flight and its stream.
     pub(super) fn abandon_probe(&mut self) {
         self.close_probe_stream();
         self.detector.abandon_probe(&mut self.cx);
     }
 
-    /// The probed member is not pinged over a stream any more.
+    /// Closes the stream of the probe in flight.
     pub(super) fn close_probe_stream(&mut self) {
         if let Some(stream) = self.detector.take_stream() {
             self.transport.streams.abandon(stream, &mut self.cx);
@@ -230,7 +230,7 @@ impl Node {
         }
     }
 
-    /// Somebody unknown has announced himself, properly. False if that waits for an answer.
+    /// Returns `true` if a newcomer may be added, and `false` if it awaits admission.
     fn is_admitted(&mut self, name: &Name, alive: &Alive<'_>) -> bool {
         match &mut self.admission {
             None => true,
@@ -300,7 +300,7 @@ impl Node {
         self.forward_to_legacy(&Message::Alive(*alive));
     }
 
-    /// Gossips the query that `serf` returned.
+    /// Queues a query for gossip.
     pub(super) fn spread_query(&mut self, to_gossip: Option<QueuedQuery>) {
         if let Some(to_gossip) = to_gossip {
             self.gossip.queue_query(to_gossip, &mut self.cx);

@@ -5,14 +5,14 @@ use crate::clock::{LamportClock, LamportTime};
 use crate::message::Clocks;
 use crate::snapshot::State as Snapshot;
 
-/// Whether a push/pull is this node's first contact with a cluster.
+/// Describes whether a push/pull is this node's first contact with a cluster.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Arrival {
     /// The node was not in the peer's cluster before.
     pub(super) enters: bool,
     /// It enters by a join without replay.
     pub(super) skips_past: bool,
-    /// It chose the peer and knew no other member, so it has no clocks to judge the peer's by.
+    /// It dialled the peer and knew no other member, so it trusts the peer's clocks.
     pub(super) newcomer: bool,
 }
 
@@ -26,7 +26,7 @@ impl Node {
         }
     }
 
-    /// Follows the clocks of a peer.
+    /// Advances the clocks to those of a peer.
     pub(super) fn merge_clocks(&mut self, peer: &Clocks, arrival: Arrival) {
         // Earlier queries have been answered, and could only be replayed.
         if arrival.enters {
@@ -65,7 +65,7 @@ impl Node {
     }
 }
 
-/// Moves a clock to where a peer's stands. False if that is implausible.
+/// Advances a clock to a peer's time. Returns `false` if that is implausible.
 fn follow(own: &mut LamportClock, peer: LamportTime, newcomer: bool) -> bool {
     if peer == LamportTime::ZERO {
         return true;
@@ -76,7 +76,7 @@ fn follow(own: &mut LamportClock, peer: LamportTime, newcomer: bool) -> bool {
     }
 }
 
-/// Moves a clock past the last time that the snapshot knows. False if that cannot be.
+/// Advances a clock past the snapshot's last time. Returns `false` if that is implausible.
 fn restore_clock(clock: &mut LamportClock, last: u64) -> bool {
     last == 0 || clock.adopt(LamportTime::new(last))
 }

@@ -1,5 +1,5 @@
-//! Merging a full state exchange (push/pull; wire-protocol reference,
-//! section 6.5) or a batch of member updates (see `dissemination/storm`).
+//! Merging a push/pull (wire-protocol reference, section 6.5) or a batch of membership updates (see
+//! `gossip/burst`).
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -19,32 +19,33 @@ use crate::message::{Accusation, Message, SerfMessage, StateEntry, Sync, SyncEnt
 use crate::wire::native::{self, MessageError};
 use crate::wire::{Wire, memberlist};
 
-/// No entry of an exchange takes fewer bytes, in either wire.
+/// The minimum size of a push/pull entry in either wire format, in bytes.
 const SHORTEST_ENTRY: usize = 16;
 
-/// So many messages are read, and their members fetched from memory, before the first is dealt with.
+/// The number of messages whose members are prefetched together.
 const PREFETCH_BATCH: usize = 64;
 
-/// Somebody whom a peer suspects, or holds for dead.
+/// A member that the peer lists as suspect or dead.
 #[derive(Debug)]
 struct Accused<'a> {
-    /// In this node's own name, as it takes it over.
+    /// The accusation, with this node as the accuser.
     accusation: Accusation<'a>,
     dead: bool,
 }
 
-/// How a peer's beliefs differ from those of this node.
+/// The differences between a peer's view and the local view.
 #[derive(Debug, Default)]
 struct Differences<'a> {
-    /// Whom the peer suspects, or holds for dead, and this node for alive.
+    /// Members that are suspect or dead at the peer and alive here.
     accused: Vec<Accused<'a>>,
-    /// How many the peer holds for alive and this node for dead.
+    /// The number of members that are alive at the peer and dead here.
     returned: usize,
 }
 
 impl Node {
-    /// Takes over what a peer knows. Its word that a member is dead only makes this node suspect
-    /// that member, for the shortest time: it can still refute. `dialled` is true if this node chose the peer.
+    /// Merges a peer's view. A member that the peer lists as dead becomes a suspect with the
+    /// shortest timeout, so that it can still refute. `dialled` is true if this node opened the
+    /// stream.
     pub(super) fn merge(
         &mut self,
         sync: &Sync<'_>,
@@ -72,7 +73,7 @@ impl Node {
             newcomer,
         };
         if newcomer {
-            // The peer's word, as far as it can be true.
+            // Bounds the peer's member count by the size of its message.
             let most =
                 (sync.entries.len() / SHORTEST_ENTRY).min(self.cx.params.max_members as usize);
             self.members.reserve((sync.count as usize).min(most));
@@ -138,9 +139,9 @@ impl Node {
         Ok(())
     }
 
-    /// Takes in what can be read, and lets the rest be counted. `skip` steps over an entry that says
-    /// nothing but what the record does, if it can tell so at a glance. False if the peer knows nobody
-    /// whom this node could understand, itself included.
+    /// Merges the valid entries and counts the others. `skip` passes over an entry that equals the
+    /// local record, if that is cheap to tell. Returns `false` if none of the peer's members has a
+    /// compatible version.
     pub(super) fn merge_entries<'a, E, I: Iterator<Item = Result<SyncEntry<'a>, E>>>(
         &mut self,
         mut entries: I,
@@ -149,8 +150,7 @@ impl Node {
     ) -> bool {
         let own_name = self.cx.name.clone();
         let mut differences = Differences::default();
-        // What is new here is passed on: where many join at once, those who learnt of a member this way
-        // are most of those who could tell.
+        // New members are rebroadcast: when many join at once, most nodes learn of them this way.
         let mut near = 0;
         let (mut strange, mut on_decrypted) = (false, false);
         loop {
@@ -199,12 +199,12 @@ impl Node {
             };
             match entry.state {
                 SyncState::Alive => self.on_alive(&alive),
-                // The peer may have heard it from the same accuser: that confirms nothing.
+                // The peer's suspicion may have the same accuser, so it is no confirmation.
                 SyncState::Suspect
                     if state == Some(State::Suspect) && incarnation == Some(alive.incarnation) => {}
                 SyncState::Suspect | SyncState::Dead => {
-                    // Whoever is suspected is a member still. Nobody confirms what is said of one that
-                    // he does not know, nor believes what others find out of it.
+                    // A suspect is still a member. It must be added, or later updates about it
+                    // would be ignored.
                     let unheard_of = matches!(incarnation, None | Some(0));
                     if unheard_of && entry.state == SyncState::Suspect {
                         self.on_alive(&alive);
@@ -234,8 +234,8 @@ impl Node {
         on_decrypted || !strange
     }
 
-    /// True of nearly every entry: the member is known, by an announcement that is not older. What is
-    /// said of it as an announcement then changes nothing (see [`on_alive`](Self::on_alive)).
+    /// Returns `true` if the local announcement is at least as new as the entry's, so that
+    /// [`on_alive`](Self::on_alive) would change nothing. This holds for nearly every entry.
     fn is_stale(&self, slot: Slot, entry: &SyncEntry<'_>) -> bool {
         entry.state == SyncState::Alive
             && slot != self.cx.me
@@ -246,7 +246,7 @@ impl Node {
             })
     }
 
-    /// The end of an exchange: suspects whom the peer accuses, unless all that shows is a cut.
+    /// Suspects the members that the peer accuses, unless the differences indicate a partition.
     fn settle_differences(&mut self, differences: &Differences<'_>) {
         let Differences { accused, returned } = differences;
         let live = self.members.table().live();
@@ -259,12 +259,12 @@ impl Node {
         }
     }
 
-    /// Takes over whom a peer accuses. Its word that a member is dead only makes this node suspect it.
+    /// Applies one of the peer's accusations. A dead member only becomes a suspect.
     fn on_accused_by_peer(&mut self, accused: &Accused<'_>) {
         let Accused { accusation, dead } = accused;
         if !dead {
             return match self.members.on_suspect(accusation, &mut self.cx) {
-                // In this node's name it would be one more piece of news for all, from each of thousands.
+                // Gossiping it in this node's name would add one update for each node that merges.
                 Change::Suspected { slot, by }
                     if batches_suffice(&self.members, &self.cx)
                         && self.gossip.has_much(&self.members, &self.cx) =>
@@ -284,9 +284,9 @@ impl Node {
         self.changed(change);
     }
 
-    /// Takes over what a peer adds to a state exchange: delivers the events that were missed.
-    /// They are not passed on; whoever missed them, too, gets them the same way. But a large one of a
-    /// peer that cannot offer it to others is as new to them as it is here.
+    /// Merges the clocks and events of a push/pull. Missed events are delivered and not
+    /// rebroadcast, because other nodes recover them the same way. The exception is a large event
+    /// from a peer that cannot spread it.
     fn merge_state(&mut self, sync: &Sync<'_>, wire: Wire, arrival: Arrival, tree_peer: bool) {
         let (join, state) = (sync.join, sync.user_state);
         match wire {
@@ -294,7 +294,7 @@ impl Node {
                 let entries = native::StateEntries::new(state);
                 self.merge_state_entries(entries, join, arrival, tree_peer);
             }
-            // Not of a member of Serf: there is nothing to take over but the members.
+            // A plain memberlist peer has no Serf state.
             Wire::Memberlist if state.is_empty() => {}
             Wire::Memberlist => match memberlist::StateEntries::new(state) {
                 Ok(entries) => self.merge_state_entries(entries, join, arrival, tree_peer),
@@ -330,7 +330,7 @@ impl Node {
         }
     }
 
-    /// Takes in the news that was fetched, as from packets of gossip.
+    /// Applies a pulled batch of updates like gossip.
     pub(super) fn on_batch(&mut self, packet: &[u8]) {
         // An empty batch has no header.
         let Ok(messages) = native::read_packet(packet) else {
@@ -366,7 +366,7 @@ impl Node {
             }
             _ => self.cx.counters.skipped_unknown += 1,
         }
-        // The announcement of that member may still come.
+        // The member's announcement may come later in the batch.
         let early = |dead: &Accusation<'_>| self.members.table().find(dead.name).is_none();
         if self.gossip.passed_on() == before && !matches!(message, Message::Dead(it) if early(it)) {
             self.gossip.pass_over(message, &self.cx);

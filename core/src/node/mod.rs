@@ -1,40 +1,20 @@
-//! One participant of the cluster: the place that knows all the others.
+//! [`Node`], which connects the parts of the protocol.
 //!
-//! A node is made of a few parts. Each owns its state and its logic:
+//! Each part lives in a folder of its own and owns its state. Its methods take an input and `Cx`,
+//! and return what changed. Only this module connects parts: a message passes from `transport` to
+//! [`Node::on_message`] and from there to one part, and [`Node::changed`] applies the consequences
+//! of a membership change.
 //!
-//! | part | owns | answers |
-//! |---|---|---|
-//! | `cx` | the time, settings, timers, outbox | what every part may use |
-//! | `members` | the members, suspicions | what is believed of whom, and what has changed in that |
-//! | `detector` | the probe under way, local health | whom to probe, and who did not answer |
-//! | `dissemination` | what is still to be told | what goes into a packet, and when the next one goes out |
-//! | `broadcast` | the ring, links to peers | who relays a payload, and when it is retransmitted |
-//! | `repair` | backoff and rate limits | when to ask a peer for missing data |
-//! | `legacy` | legacy followers | how members without the tree are served |
-//! | `anti_entropy` | joins, seeds, signs of a cut | with whom to exchange state, and when |
-//! | `serf` | clocks, events, queries, keys | Serf's layer |
-//! | `state` | the key-value state of all members | what has changed in it, and what a peer lacks |
-//! | `direct` | messages to one member | whether they have arrived |
-//! | `admission` | who waits to be admitted, or was refused | whether somebody may be a member |
-//! | `bans` | banned names and their addresses | whether a message comes from a banned node |
-//! | `transport` | the envelope, streams | bytes in, bytes out |
-//!
-//! A method of a part takes an input and `Cx`, and returns what changed. Its signature names what else
-//! it borrows: `Members` to read, the `Envelope` for keys and packet sizes, `Streams` to dial.
-//!
-//! Only the files below connect parts. A message passes from `transport` to [`Node::on_message`], and
-//! from there to one part; [`Node::changed`] decides what a change of membership sets off.
-//! `docs/protocol.md` follows a probe, an announcement, an event and a leave through them.
-//!
-//! - `mod` (this file): constructing, copying, recording and saving a node
-//! - `receive`: which part gets a message, from a datagram or a stream
-//! - `tick`, `timers`: all deadlines of a node, in one table
-//! - `commands`, `view`: what the application does, and what it reads
+//! - this file: creating, copying, recording and saving a node
+//! - `receive`, `tick`: dispatching messages and timers
+//! - `commands`, `view`: the application's commands and accessors
 //! - `lifecycle`: joining, rejoining and leaving
-//! - `changed`: what a change sets off
-//! - `replication`: which part gets a broadcast payload; the steps of a repair
-//! - `merge`: merging a push/pull or a batch of updates
-//! - `output`, `packet`: turning decisions into actions and bytes; filling datagrams
+//! - `changed`: the consequences of a change
+//! - `replication`: dispatching broadcast payloads, and the steps of a repair
+//! - `merge`, `clocks`: merging a push/pull or a batch of updates
+//! - `output`, `packet`: encoding actions and datagrams
+//! - `replay`: applying journals
+//! - `aliases`: released names of renamed methods
 
 mod aliases;
 mod changed;
@@ -108,7 +88,7 @@ pub struct Node {
     #[serde(skip)]
     tape: Tape,
     states: States,
-    /// None if everybody may be a member.
+    /// `None` if there is no admission rule.
     admission: Option<Box<Admission>>,
     bans: Bans,
     cx: Cx,
@@ -163,7 +143,7 @@ impl Node {
         Ok(node)
     }
 
-    /// The same, but that it has nothing to tell, neither others nor its application.
+    /// Like [`new`](Self::new), without the initial announcement and event.
     fn unannounced(
         identity: Identity,
         params: Params,
@@ -198,9 +178,9 @@ impl Node {
         let push_pull = periodic(params.push_pull_interval);
         let reconnect = periodic(params.reconnect_interval);
         let gossip = phase_in(params.gossip_interval);
-        // An answer to an earlier run of this node is not mistaken for one to this run.
+        // A random start keeps acks to an earlier run from matching this run's pings.
         let first_seq = setup.next_u32() >> 1;
-        // Nor are messages of two runs mixed up, even if they have the same seed.
+        // The time keeps the message ids of two runs apart, even with the same seed.
         let first_message = setup.next_u64().wrapping_add(now.as_nanos() << 20);
 
         let mut cx = Cx::new(params, name, addr, me, first_seq, now);
@@ -353,22 +333,20 @@ impl Node {
         self.tape.waiting()
     }
 
-    /// How many bytes [`save`](Self::save) appends. A buffer that is moved as it grows would leave in
-    /// clear what is sealed afterwards.
+    /// Returns the number of bytes that [`save`](Self::save) appends. Reserving them avoids a
+    /// reallocation, which would leave plaintext in freed memory.
     pub(crate) fn saved_len(&self) -> usize {
         postcard::serialize_with_flavor(self, postcard::ser_flavors::Size::default())
             .expect("a node has nothing that cannot be written")
     }
 
-    /// Appends all that decides what a drained node does next: everything but its keys, and the
-    /// pool that it shares profiles through.
+    /// Serialises a drained node, except for its keys and its profile pool.
     pub(crate) fn save(&self, out: &mut Vec<u8>) {
         let serializer = postcard::to_extend(self, core::mem::take(out));
         *out = serializer.expect("a node has nothing that cannot be written");
     }
 
-    /// The node that was saved, with its keys. `None` if the bytes are no saved node of this
-    /// version.
+    /// Deserialises a node. Returns `None` unless this build [saved](Self::save) the bytes.
     pub(crate) fn resume(saved: &[u8], keys: Option<Keyring>) -> Option<Self> {
         let mut node: Self = postcard::from_bytes(saved).ok()?;
         node.members.reindex();
@@ -392,7 +370,7 @@ impl Node {
             transport,
             ..
         } = self;
-        // A word of each cache line.
+        // Reads one word of each cache line.
         let lines = cx.now.as_nanos()
             ^ u64::from(cx.me)
             ^ u64::from(cx.outbox.is_empty())

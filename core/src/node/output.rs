@@ -1,4 +1,4 @@
-//! Turning decisions into actions and bytes.
+//! Encodes pending outputs as actions.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -51,7 +51,7 @@ impl Node {
     /// };
     /// # Ok(()) }
     /// ```
-    // A simulator asks this several times for each input, mostly to hear that it has to wait.
+    // Inlined because simulators call it several times per input, mostly for `Wait`.
     #[inline(always)]
     pub fn poll_action(&mut self, buf: &mut Vec<u8>) -> Action {
         if !self.tape.is_recording() {
@@ -69,8 +69,7 @@ impl Node {
     #[inline(never)]
     fn next_action(&mut self, buf: &mut Vec<u8>) -> Action {
         loop {
-            // Pings and acks are most of it, and go by themselves: other actions are as large as the
-            // largest of them.
+            // Pings and acks dominate, so they avoid moving a whole `Output`.
             let sent = match self.cx.outbox.pop() {
                 Some(Output::Ping {
                     seq,
@@ -116,7 +115,7 @@ impl Node {
         if self.cx.phase == Phase::Stopped {
             return Action::Wait(None);
         }
-        // What an input made overdue waits for the tick, as inputs fire no timers.
+        // Inputs fire no timers, so an overdue timer waits for the next tick.
         let deadline = self
             .cx
             .timers
@@ -125,7 +124,7 @@ impl Node {
         Action::Wait((deadline != Instant::FAR_FUTURE).then_some(deadline))
     }
 
-    /// `None` if there turned out to be nothing to say.
+    /// Returns `None` if there is nothing to send.
     fn render(&mut self, output: Output, buf: &mut Vec<u8>) -> Option<Action> {
         let name = self.cx.name.clone();
         let (source, source_name) = (self.cx.addr, RawName::from(&name));
@@ -368,7 +367,7 @@ impl Node {
                 )
             }
             Output::CloseStream { id, abort } => Some(Action::CloseStream { id, abort }),
-            // Written before.
+            // Handled by the caller.
             Output::Ping { .. } | Output::Ack { .. } => None,
             Output::Event(event) => Some(Action::Event(*event)),
             Output::Done { id, outcome } => Some(Action::Done {
@@ -409,7 +408,7 @@ fn direct<'a>(id: u64, target: &'a Name, from: &'a Name, payload: &'a [u8]) -> D
     }
 }
 
-/// The action for a packet, if there is one.
+/// Returns the action that sends a packet to `to`, if there is one.
 fn sent(to: Option<SocketAddr>) -> Option<Action> {
     to.map(|to| Action::SendDatagram { to })
 }

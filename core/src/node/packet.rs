@@ -1,4 +1,4 @@
-//! Datagrams: what one is sent for, filled up with what there is to tell.
+//! Encodes datagrams and piggybacks gossip on them.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -31,8 +31,8 @@ pub(super) struct Packer<'a> {
 }
 
 impl Packer<'_> {
-    /// A ping, with an accusation of whom it goes to if it is suspected. Like the others it answers
-    /// where to send it.
+    /// Writes a ping, with the suspicion if its target is a suspect. Like the other `write_`
+    /// methods, it returns the destination.
     pub(super) fn write_ping(
         &mut self,
         seq: u32,
@@ -59,7 +59,7 @@ impl Packer<'_> {
         });
         let leaving = self.members.leave_notice(target);
 
-        // A namesake is no member here: what it hears would not be told to anybody else.
+        // A node with the same name is not a member here, so gossip to it would be wasted.
         let fill = match target == source_name {
             true => Fill::Not,
             false => Fill::Sent,
@@ -67,7 +67,8 @@ impl Packer<'_> {
         self.filled_packet(to, buf, checksums, Some(ping), &[accusation, leaving], fill)
     }
 
-    /// An ack, with this node's coordinate if it is its own; `notify` hears what is believed of it.
+    /// Writes an ack, with the local coordinate unless it is forwarded, and with the local view of
+    /// `notify`.
     pub(super) fn write_ack(
         &mut self,
         seq: u32,
@@ -105,7 +106,7 @@ impl Packer<'_> {
                 from: by.into(),
             }))
         });
-        // Nor would what a rival for the name hears, and one that may be gets no other news meanwhile.
+        // During a name conflict the receiver may be the claimant, so gossip could be wasted.
         let fill = match self.queries.is_voting() {
             true => Fill::Not,
             false => Fill::Ack,
@@ -196,7 +197,7 @@ impl Packer<'_> {
         }
     }
 
-    /// A packet of a message, filled up with news.
+    /// Writes a packet with one message and piggybacked gossip.
     pub(super) fn packet(
         &mut self,
         to: Dest,
@@ -206,10 +207,10 @@ impl Packer<'_> {
         self.filled_packet(to, buf, None, Some(message), &[], Fill::Sent)
     }
 
-    /// A packet of one message and nothing else: an answer, which goes to the one who knows the
-    /// query already. Filled up, it would use up the times that others are to be told of that.
+    /// Writes a packet with a query response only. The requester has the query already, so
+    /// piggybacking would waste its retransmissions.
     ///
-    /// `sealed` is true if it must be encrypted, whatever the settings say.
+    /// `sealed` forces encryption, regardless of the settings.
     pub(super) fn lone_packet(
         &mut self,
         to: Dest,
@@ -221,8 +222,8 @@ impl Packer<'_> {
         self.filled_packet(to, buf, None, Some(message), &[], fill)
     }
 
-    /// Whether a packet is encrypted although others go out in clear: one with keys in it. Key
-    /// operations are told in packets of gossip, and in no others.
+    /// Returns `true` if a packet may carry keys, and must be encrypted even when outgoing
+    /// encryption is off. Key operations travel only in gossip packets.
     #[cold]
     fn must_encrypt(&self, gossip: bool, fill: Fill) -> bool {
         match fill {
@@ -232,9 +233,9 @@ impl Packer<'_> {
         }
     }
 
-    /// A packet of messages and what it is filled up with. Without any message it is a packet of
-    /// gossip, and not sent if there is nothing to tell.
-    // Always inlined, with the messages known: a ping takes half as long then.
+    /// Writes messages and piggybacked gossip. Without a message it is a gossip packet, which is
+    /// not sent if it is empty.
+    // Inlining with the messages known halves the cost of a ping.
     #[inline(always)]
     pub(super) fn filled_packet(
         &mut self,
@@ -284,7 +285,7 @@ impl Packer<'_> {
         Some(to.addr)
     }
 
-    /// Writes a packet of memberlist's wire; answers its length.
+    /// Writes a packet in memberlist's format and returns its length.
     #[inline(never)]
     fn write_memberlist(
         &mut self,
@@ -310,8 +311,7 @@ impl Packer<'_> {
         more: &[Option<Message<'_>>],
         fill: Fill,
     ) {
-        // One does not fit only when the budget is at its smallest and two names at their longest;
-        // then the receiver has to do without it.
+        // A message is omitted only with the smallest budget and two names of maximum length.
         if let Some(message) = first {
             let _ = writer.push(message);
         }
@@ -338,7 +338,7 @@ impl Packer<'_> {
             .fill(writer, self.members, counts, exposed, self.cx);
     }
 
-    /// Says what this node holds of the states of all, if there is anything.
+    /// Adds the digest of the key-value state, unless that is empty.
     #[cold]
     fn push_state_digest(&mut self, writer: &mut impl Writer) {
         let digest = self.states.state_digest(self.members);
@@ -349,23 +349,22 @@ impl Packer<'_> {
     }
 }
 
-/// Adds a message of any kind.
 #[inline(never)]
 fn push(writer: &mut impl Writer, message: &Message<'_>) -> bool {
     writer.push(message)
 }
 
-/// What a packet is filled up with.
+/// What is piggybacked on a packet.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Fill {
-    /// What there is to tell, which counts as told then.
+    /// Gossip, which counts as transmitted.
     Sent,
-    /// The same, unless it is so with too many of late.
+    /// Like `Sent`, unless too many recent acks have carried gossip.
     Ack,
-    /// What there is to tell, to be told as often afterwards.
+    /// Gossip, which does not count as transmitted.
     Untold,
-    /// Nothing: it is an answer, which may be larger than other packets.
+    /// Nothing. The packet is a response, which may exceed the packet budget.
     Not,
-    /// Nothing, either, and it is encrypted also where others are not.
+    /// Like `Not`, and the packet is always encrypted.
     Sealed,
 }

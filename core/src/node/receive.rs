@@ -50,11 +50,11 @@ impl Node {
             return;
         }
         self.receive(from, bytes);
-        // It belongs to a message of the same packet, or to none.
+        // These apply only to later messages of the same packet.
         (self.repair.received, self.legacy.digest) = (None, None);
     }
 
-    /// Takes a datagram out of its envelope, and the messages out of that.
+    /// Removes the envelope of a datagram and dispatches its messages.
     #[inline(always)]
     fn receive(&mut self, from: SocketAddr, bytes: &[u8]) {
         let Some(bytes) = self.transport.accept_datagram(bytes, &mut self.cx) else {
@@ -95,7 +95,7 @@ impl Node {
             }
         };
         while let Some(encoded) = messages.next_encoded() {
-            // Looked at where it is read: moving a message takes longer than reading it.
+            // Matching by reference avoids a move, which costs more than decoding.
             match &encoded.and_then(read_message) {
                 Ok(message) => self.on_message(from, Wire::Native, message),
                 Err(MessageError::Unknown { .. }) => self.cx.counters.skipped_unknown += 1,
@@ -104,7 +104,6 @@ impl Node {
         }
     }
 
-    /// A packet that is not of the native wire.
     #[inline(never)]
     fn read_memberlist_packet(&mut self, from: SocketAddr, bytes: &[u8]) {
         if !self.cx.accept_memberlist(bytes) {
@@ -127,7 +126,7 @@ impl Node {
         self.transport.unpacker = unpacker;
     }
 
-    // Always inlined into the loop of either wire: handing a message over costs as much as reading it.
+    // Inlined into both decoding loops, because passing a message costs as much as decoding it.
     #[inline(always)]
     fn on_message(&mut self, from: SocketAddr, wire: Wire, message: &Message<'_>) {
         match message {
@@ -214,7 +213,6 @@ impl Node {
         }
     }
 
-    /// Somebody asks whether this node is there.
     #[inline]
     fn on_ping(&mut self, from: SocketAddr, wire: Wire, ping: &Ping<'_>) {
         let addressed = ping.target == self.cx.name || ping.target.as_bytes().is_empty();
@@ -274,8 +272,8 @@ impl Node {
         });
     }
 
-    /// A member that pings although it is thought to be gone, or to be leaving, should hear that first
-    /// of all: the buddy system, taken one step further.
+    /// Returns the name of a pinging member that is dead or leaving here, so that the ack can
+    /// notify it. This extends Lifeguard's buddy system.
     #[inline]
     fn name_if_departed(&self, name: RawName<'_>) -> Option<Name> {
         let table = self.members.table();
@@ -288,7 +286,6 @@ impl Node {
         notify.then(|| record.profile.name.clone())
     }
 
-    /// Somebody asks this node to ping another one.
     fn on_indirect_ping(&mut self, from: SocketAddr, wire: Wire, ping: &IndirectPing<'_>) {
         let Self { cx, members, .. } = self;
         let requester = given_or(ping.source, from);
@@ -387,19 +384,19 @@ impl Node {
                 self.transport.envelope.expose(false);
                 closed
             }
-            // Under this node's own key: that the peer cannot read it either tells it what is wrong.
+            // The refusal is encrypted: failing to decrypt it shows the peer that the keys differ.
             Err(fault) => self.transport.refuse_stream(id, fault, true, &mut self.cx),
         }
     }
 
-    /// `exposed` is true if the message came in clear although everything should be encrypted.
+    /// `exposed` is true if the message arrived in plaintext although this node has keys.
     fn on_stream_message(&mut self, id: StreamId, bytes: &[u8], exposed: bool) -> Option<Closed> {
         let stream = self.transport.streams.get(id)?;
         let (role, peer) = (stream.role.clone(), stream.peer);
         let mut unpacker = Unpacker::new();
         let (wire, message) = exchange::decode(bytes, peer, &mut unpacker, &mut self.cx);
         if exposed && !matches!(message, Ok(StreamMessage::Refusal(_))) {
-            // An agent of the reference system names the cause by itself, if it cannot read the answer.
+            // HashiCorp Serf reports the cause itself if it cannot decrypt the reply.
             let sealed = wire == Wire::Memberlist;
             let (fault, cx) = (StreamFailure::Undecryptable, &mut self.cx);
             return self.transport.refuse_stream(id, fault, sealed, cx);

@@ -35,7 +35,7 @@ impl Start {
 }
 
 impl Checkpoint<'_> {
-    /// The node as it was. It records nothing.
+    /// Recreates the node, with recording disabled.
     ///
     /// # Errors
     /// See [`CheckpointError`].
@@ -64,7 +64,7 @@ impl Input<'_> {
     pub fn apply(&self, node: &mut Node, now: Instant, keys: &[Key]) -> Result<(), MissingKey> {
         let ring = |marks: &[KeyMark]| -> Result<Option<Keyring>, MissingKey> {
             let found: Result<Vec<Key>, _> = marks.iter().map(|mark| mark.find(keys)).collect();
-            // No ring has none, or too many: such a journal was made by no node.
+            // A node never records an empty or oversized keyring.
             Ok(Keyring::from_keys(found?).ok())
         };
         match self {

@@ -1,4 +1,4 @@
-//! What is done at each deadline.
+//! Dispatches timers.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -81,8 +81,8 @@ impl Node {
         }
     }
 
-    /// Lengthens running suspicions by the time for which the whole process stood still: while it
-    /// could not hear, silence was no evidence. Standing still is also a sign of poor health.
+    /// Extends suspicions by the duration of a stall, during which refutations could not be
+    /// received. A stall also lowers local health.
     fn compensate_stall(&mut self, late: Duration) {
         if late < self.cx.params.probe_interval || !self.cx.params.lifeguard.suspicion {
             return;
@@ -92,14 +92,14 @@ impl Node {
         self.members.postpone_suspicions(late, &mut self.cx);
     }
 
-    /// Declares those dead that did not refute in time.
+    /// Marks suspects as dead if they have not refuted in time.
     fn expire_suspicions(&mut self) {
         while let Some(change) = self.members.expire_suspicion(&mut self.cx) {
             self.changed(change);
         }
     }
 
-    /// The probed member has not answered: others are asked to try, and a stream is tried.
+    /// Starts indirect probes and a stream ping after a probe timeout.
     fn ask_helpers(&mut self) {
         let Self { cx, members, .. } = self;
         if let Some(target) = self.detector.target().and_then(|slot| members.get(slot)) {
@@ -113,7 +113,7 @@ impl Node {
         }
     }
 
-    /// Suspects the probed member if nobody has heard of it.
+    /// Suspects the probed member if no ack has arrived.
     fn end_probe(&mut self) {
         self.close_probe_stream();
         if let Some(silent) = self.detector.end_probe(&self.members, &mut self.cx) {
@@ -129,7 +129,7 @@ impl Node {
         }
     }
 
-    /// Exchanges state with one random live member.
+    /// Starts a push/pull with a random live member.
     fn push_pull(&mut self) {
         let Self { cx, members, .. } = self;
         let busy = self.transport.streams.any(Purpose::Periodic);
@@ -141,7 +141,7 @@ impl Node {
         }
     }
 
-    /// Dials somebody whom it has lost, and now and then a seed.
+    /// Dials a failed member, and occasionally a seed.
     fn reconnect(&mut self) {
         let at = self.cx.now + self.cx.params.reconnect_interval;
         self.cx.timers.set(Timer::Reconnect, at);
@@ -156,13 +156,13 @@ impl Node {
         }
     }
 
-    /// Dials somebody to exchange state.
+    /// Starts a push/pull.
     pub(super) fn exchange(&mut self, purpose: Purpose, (to, wire): (SocketAddr, Wire)) {
         let streams = &mut self.transport.streams;
         streams.exchange(purpose, to, wire, &mut self.cx);
     }
 
-    /// Forgets members that are long gone.
+    /// Removes members whose reap timeout has passed.
     fn reap(&mut self) {
         let at = self.cx.now + self.cx.params.reap_interval;
         self.cx.timers.set(Timer::Reap, at);
@@ -173,14 +173,14 @@ impl Node {
         self.forget(&expired, &Cause::Expired);
     }
 
-    /// Ends those that have waited for too long.
+    /// Completes the commands whose broadcast has timed out.
     fn expire_awaited(&mut self) {
         while let Some(sent) = self.gossip.next_timed_out(&self.members, &mut self.cx) {
             self.on_sent(sent);
         }
     }
 
-    /// Forgets those whose time to go has passed.
+    /// Removes pruned members whose departure is due.
     fn expire_prunes(&mut self) {
         while let Some(name) = self.members.due_prune(&mut self.cx) {
             self.prune(&name);

@@ -47,7 +47,7 @@ mod tests {
 
     use super::*;
 
-    /// The numbers are those of the reference system: start at 0, limit 8.
+    /// Starts at 0 with a limit of 8, as in HashiCorp Serf.
     #[test]
     fn score_follows_the_reference() {
         let mut awareness = Awareness::new(8);

@@ -1,4 +1,4 @@
-//! Probes that are made for others: somebody could not reach a member, and asks this node to try.
+//! Indirect probes and dials on behalf of peers.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -17,17 +17,17 @@ use crate::time::Instant;
 use crate::transport::Transport;
 use crate::wire::Wire;
 
-/// A probe made for somebody else.
+/// An indirect probe in flight for a peer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct HelperProbe {
     requester: Dest,
-    /// The requester's number.
+    /// The requester's sequence number.
     seq: u32,
     deadline: Instant,
 }
 
 impl Detector {
-    /// Pings a member, which is to be found at `target`, for somebody else.
+    /// Pings the member at `target` on behalf of a peer.
     pub(crate) fn on_indirect_ping(
         &mut self,
         ping: &IndirectPing<'_>,
@@ -63,7 +63,7 @@ impl Detector {
         });
     }
 
-    /// Passes an ack on to whoever asked for the probe. False if it is for nobody.
+    /// Forwards an ack to the requester. Returns `false` if no indirect probe matches.
     pub(super) fn forward_ack(&mut self, seq: u32, cx: &mut Cx) -> bool {
         let Some(helper) = self.helping.remove(&seq) else {
             return false;
@@ -79,8 +79,7 @@ impl Detector {
         true
     }
 
-    /// Tells requesters of the probes made for them that nobody has answered so far. If somebody
-    /// still does, they are told that, too.
+    /// Sends the nacks that are due. A later ack is still forwarded.
     pub(crate) fn send_nacks(&mut self, cx: &mut Cx) {
         while let Some(&(at, seq)) = self.nacks.front()
             && at <= cx.now
@@ -95,7 +94,7 @@ impl Detector {
         self.watch_helping(cx);
     }
 
-    /// Forgets nacks that are not needed any more, so that nobody wakes up for them.
+    /// Drops obsolete nacks, so that they cause no wake-up.
     fn skip_nacks(&mut self) {
         while let Some((_, seq)) = self.nacks.front()
             && !self.helping.contains_key(seq)
@@ -104,11 +103,10 @@ impl Detector {
         }
     }
 
-    /// Gives up the probes made for others that nobody answered.
+    /// Expires unanswered indirect probes.
     ///
-    /// Numbers are given out in order, and all wait equally long, so the first one in the map is the
-    /// first to expire. When the numbers wrap, after four billion probes, some are given up late;
-    /// nothing else.
+    /// Sequence numbers increase and timeouts are equal, so the first entry expires first. When the
+    /// numbers wrap, some probes merely expire late.
     pub(crate) fn expire_helping(&mut self, cx: &mut Cx) {
         while let Some(entry) = self.helping.first_entry()
             && entry.get().deadline <= cx.now
@@ -127,19 +125,18 @@ impl Detector {
     }
 }
 
-/// How long a helper waits for an ack before it nacks. The requester waits for what is left of
-/// its interval after its timeout, and the nack has to be there by then: a nack that is late
-/// counts as missing, and the requester would blame itself for each member that crashes.
+/// Returns how long a helper waits before it nacks. The nack must arrive before the requester's
+/// probe ends, or the requester would lower its own health for every crashed member.
 fn nack_after(cx: &Cx) -> Duration {
     let (interval, timeout) = (cx.params.probe_interval, cx.params.probe_timeout);
     interval.saturating_sub(timeout).min(timeout) * 4 / 5
 }
 
-/// Members that are dialled for others at once: each takes a file descriptor, and anybody may ask.
+/// The maximum number of dials in flight for peers. Each takes a file descriptor.
 const MAX_INDIRECT_DIALS: usize = 32;
 
 impl Transport {
-    /// Somebody is refused connections by a member, and asks whether this node is, too.
+    /// Checks whether a member also refuses this node's connections, on behalf of a peer.
     #[cold]
     pub(crate) fn on_indirect_dial(
         &mut self,
@@ -149,7 +146,7 @@ impl Transport {
         members: &Members,
         cx: &mut Cx,
     ) {
-        // Only members are dialled, and only where this node knows them to be.
+        // Only known addresses of members are dialled, so the request cannot be abused for scans.
         let slot = members.table().find(dial.target);
         let target = slot.and_then(|slot| members.get(slot));
         let Some(target) = target.filter(|it| it.profile.addr == dial.target_addr) else {

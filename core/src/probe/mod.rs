@@ -1,14 +1,15 @@
-//! Who has failed? Probing one member after another (SWIM, section 3.1; Lifeguard, section IV.A;
-//! wire-protocol reference, section 6.7).
+//! Failure detection by probing (SWIM, section 3.1; Lifeguard, section IV.A; wire-protocol
+//! reference, section 6.7).
 //!
-//! In each `probe_interval` one member is pinged, all of them in turn. If it does not answer within
-//! `probe_timeout`, others are asked to ping it, too, and a stream is tried. If nobody has heard of
-//! it by the end of the interval, it is suspected: what follows is the business of
-//! [`members`](super::members).
+//! One member is pinged in each `probe_interval`, in turn. Without an ack within `probe_timeout`,
+//! helpers ping it too, and a stream is tried. Without any ack by the end of the interval,
+//! [`membership`](crate::membership) suspects it.
 //!
+//! - `awareness`: local health
 //! - `contested`: members that may have moved, and are probed out of turn
-//! - `helper`: probes that are made for others
+//! - `helper`: indirect probes for peers
 //! - `refute`: direct replies to peers that accuse this node
+//! - `lossy`: identifying members that lose packets
 
 mod awareness;
 mod contested;
@@ -43,10 +44,10 @@ use crate::membership::table::record::State;
 use crate::rng::{Purpose, Rng};
 use crate::time::Instant;
 
-/// Helpers nack only from this gossip protocol version on.
+/// The first gossip protocol version that supports nacks.
 const NACK_SINCE: u8 = 4;
 
-/// Members answer pings over streams only from this gossip protocol version on.
+/// The first gossip protocol version that supports pings over streams.
 const STREAM_PING_SINCE: u8 = 3;
 
 /// Refused connections count only if at least this many helpers were asked, and all were refused.
@@ -56,15 +57,15 @@ const WITNESSES: usize = 2;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(crate) struct Detector {
-    /// The probe under way; there is at most one.
+    /// The probe in flight.
     probe: Option<Probe>,
-    /// Who comes next in this round.
+    /// The order of the current round.
     order: Order,
     awareness: Awareness,
     contested: Contested,
-    /// Probes made for others, by our own sequence number.
+    /// Indirect probes for peers, by local sequence number.
     helping: BTreeMap<u32, HelperProbe>,
-    /// When to nack which of them, in order of time; also those that are over already.
+    /// The deadlines of nacks, in order. Some may be obsolete.
     nacks: VecDeque<(Instant, u32)>,
     rng: Rng,
     replies: Replies,
@@ -75,31 +76,31 @@ struct Probe {
     seq: u32,
     slot: Slot,
     sent: Instant,
-    /// When it fails, if nothing is heard.
+    /// The deadline for an ack.
     end: Instant,
     /// The direct ping was not answered in time, and helpers have been asked.
     indirect: bool,
     nacks_expected: i32,
     nacks: i32,
-    /// The ping over a stream that goes with the indirect ones.
+    /// The stream ping that accompanies the indirect probes.
     stream: Option<StreamId>,
     stream_acked: bool,
     /// How many helpers were asked to dial the member.
     witnesses: u8,
-    /// Who else is refused connections by the member.
+    /// The helpers whose connections the member has refused.
     refused: Vec<SocketAddr>,
 }
 
-/// What an ack was for.
+/// The probe that an ack belongs to.
 #[derive(Debug)]
 pub(crate) enum Acked {
     /// The member that is being probed answered directly.
     Direct { slot: Slot, sent: Instant },
-    /// The same through others. The ping over a stream is not needed any more.
+    /// It answered through a helper. The stream ping can be closed.
     Indirect { stream: Option<StreamId> },
-    /// A member that was probed for somebody else.
+    /// An indirect probe for a peer.
     Helped,
-    /// None of this.
+    /// No probe in flight.
     Unknown,
 }
 
@@ -159,8 +160,8 @@ impl Detector {
         });
     }
 
-    /// A member whose name somebody else claims, or the next live one of the round; a new round begins
-    /// when all have had their turn.
+    /// Returns a contested member, or else the next live member of the round. Starts a new round
+    /// when the current one is complete.
     #[inline(always)]
     fn next_to_probe(&mut self, members: &Members, cx: &Cx) -> Option<Slot> {
         let me = cx.me;
@@ -189,7 +190,7 @@ impl Detector {
         self.contested.insert(slot);
     }
 
-    /// No direct answer: asks others to try. Answers whom to ping over a stream, and under which number.
+    /// Starts indirect probes. Returns the member to ping over a stream, and the sequence number.
     pub(crate) fn ask_helpers(
         &mut self,
         members: &Members,
@@ -197,8 +198,8 @@ impl Detector {
     ) -> Option<(u32, Arc<Profile>)> {
         let probe = self.probe.as_mut()?;
         probe.indirect = true;
-        // The indirect stage gets its full time even if this wake-up came late, and the next probe
-        // waits for that: there is one at a time, and one pair of timers.
+        // The indirect stage gets its full time even after a late wake-up. The next probe is
+        // delayed, because only one may be in flight.
         let stage = cx
             .params
             .probe_interval
@@ -225,15 +226,15 @@ impl Detector {
         streams.then_some((seq, profile))
     }
 
-    /// The ping over a stream that goes with the probe is on its way.
+    /// Records the stream of the probe in flight.
     pub(crate) fn set_stream(&mut self, stream: StreamId) {
         if let Some(probe) = &mut self.probe {
             probe.stream = Some(stream);
         }
     }
 
-    /// The probed member has refused this node a connection. That may be a firewall between the two, so
-    /// others are asked to dial it, too.
+    /// Asks helpers to dial a member that has refused a connection, to rule out a firewall between
+    /// the two nodes.
     pub(crate) fn request_indirect_dials(&mut self, seq: u32, members: &Members, cx: &mut Cx) {
         let Some(probe) = self.probe.as_mut().filter(|probe| probe.seq == seq) else {
             return;
@@ -258,7 +259,7 @@ impl Detector {
         }
     }
 
-    /// The probed member has refused a connection of a helper.
+    /// Records that the probed member has refused a helper's connection.
     pub(crate) fn on_refused(&mut self, seq: u32, helper: SocketAddr) {
         if let Some(probe) = self.probe.as_mut().filter(|probe| probe.seq == seq)
             && probe.refused.len() < usize::from(probe.witnesses)
@@ -268,7 +269,7 @@ impl Detector {
         }
     }
 
-    /// Time is up for the member that is being probed. Answers it if nothing was heard of it.
+    /// Ends the probe at its deadline. Returns the member if it has not answered.
     pub(crate) fn end_probe(&mut self, members: &Members, cx: &mut Cx) -> Option<Silent> {
         let probe = self.take_probe(cx)?;
         let record = members.get(probe.slot)?;
@@ -280,8 +281,7 @@ impl Detector {
             return None;
         }
         cx.counters.failed_probes += 1;
-        // Missing nacks mean that the trouble may be on this side; all of them there mean that
-        // this side is fine.
+        // Missing nacks suggest a local problem.
         let missed = probe.nacks_expected - probe.nacks;
         let blame = match probe.nacks_expected > 0 {
             true => missed.max(0),
@@ -299,7 +299,7 @@ impl Detector {
         Some(Silent { slot, refused })
     }
 
-    /// Ends the probe with its timers.
+    /// Takes the probe in flight and stops its timers.
     #[inline]
     fn take_probe(&mut self, cx: &mut Cx) -> Option<Probe> {
         cx.timers.stop(Timer::ProbeTimeout);
@@ -307,7 +307,7 @@ impl Detector {
         self.probe.take()
     }
 
-    /// Ends the probe: this node leaves.
+    /// Cancels the probe in flight.
     pub(crate) fn abandon_probe(&mut self, cx: &mut Cx) {
         self.take_probe(cx);
     }
@@ -321,13 +321,12 @@ impl Detector {
         self.probe.as_ref().map(|probe| probe.slot)
     }
 
-    /// The stream over which the member is pinged, too, to be closed before the probe ends.
+    /// Takes the probe's stream, which must be closed before the probe ends.
     #[inline]
     pub(crate) fn take_stream(&mut self) -> Option<StreamId> {
         self.probe.as_mut()?.stream.take()
     }
 
-    /// Somebody answered a ping.
     #[inline]
     pub(crate) fn on_ack(&mut self, seq: u32, cx: &mut Cx) -> Acked {
         if self.probe.as_ref().is_none_or(|probe| probe.seq != seq) {
@@ -348,7 +347,7 @@ impl Detector {
         Acked::Direct { slot, sent }
     }
 
-    /// A helper has not heard of the probed member either.
+    /// Records that a helper got no ack either.
     pub(crate) fn on_nack(&mut self, seq: u32, cx: &mut Cx) {
         match &mut self.probe {
             Some(probe) if probe.seq == seq => probe.nacks += 1,
@@ -356,8 +355,8 @@ impl Detector {
         }
     }
 
-    /// The ping over a stream has ended. If the probed member answered, datagrams still have until the
-    /// end of the probe to prove that they work, too.
+    /// Handles the end of the stream ping. After a success the probe stays open, so that an ack can
+    /// still show that datagrams work.
     pub(crate) fn on_stream_ping_done(&mut self, seq: u32, answered: bool) {
         if let Some(probe) = self.probe.as_mut().filter(|probe| probe.seq == seq) {
             probe.stream_acked |= answered;
@@ -370,7 +369,7 @@ impl Detector {
         self.awareness.score()
     }
 
-    /// Notes a sign of this node's own health: more is worse.
+    /// Adds `delta` to the health score. Higher is worse.
     #[inline(always)]
     pub(crate) fn adjust_health(&mut self, delta: i32, cx: &mut Cx) {
         if self.awareness.apply(delta) {
@@ -384,7 +383,7 @@ impl Detector {
         cx.event(Event::HealthChanged { score });
     }
 
-    /// A node in poor health gives others more time.
+    /// Scales a timeout by the health score.
     #[inline]
     fn scaled(&self, duration: Duration, cx: &Cx) -> Duration {
         match cx.params.lifeguard.probe {
@@ -394,7 +393,7 @@ impl Detector {
     }
 }
 
-/// Random live members, to try the probed one, too.
+/// Picks random live members as helpers.
 fn helpers(
     key: u64,
     probed: Slot,
@@ -421,7 +420,7 @@ mod tests {
     use crate::membership::table::Table;
     use crate::membership::table::record::Record;
 
-    /// Node `me`, and one that it knows.
+    /// Returns a table with `me` and one peer.
     fn two(cx: &Cx) -> Members {
         let mut members = Members::new(Table::new(7));
         for (name, host) in [("me", 1), ("other", 2)] {

@@ -1,5 +1,5 @@
-//! What is around packets and streams: the label of the cluster, and its encryption
-//! (wire-protocol reference, sections 2.3 and 2.4).
+//! The cluster label and encryption of packets and streams (wire-protocol reference, sections 2.3
+//! and 2.4).
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -22,14 +22,13 @@ use crate::wire::memberlist::{self, Framing, Unpacker};
 use crate::wire::native::{self, Frame};
 use crate::wire::seal::{self, FRAME_FIRST_BYTE, NONCE_LEN, PACKET_OVERHEAD, SealError, Sealer};
 
-/// While peers cannot be understood, the application hears so once in this time.
+/// The minimum interval between reports of decryption failures.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The most peers of whom it is remembered that they use another key. The others are spoken to in the
-/// primary one.
+/// The maximum number of peers whose non-primary key is tracked. Others get the primary key.
 const MAX_BEHIND: usize = 1024;
 
-/// What every packet and stream is put into. In memory, what all need comes first.
+/// Labels and encrypts packets and streams. Frequently used fields come first in memory.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C)]
 pub(crate) struct Envelope {
@@ -37,24 +36,24 @@ pub(crate) struct Envelope {
     /// Never saved.
     #[serde(skip)]
     ring: Option<Box<Ring>>,
-    /// When something could be opened last.
+    /// The time of the last successful decryption.
     opened: Option<Instant>,
-    /// When the application was told last that something could not.
+    /// The time of the last report of a decryption failure.
     reported_at: Option<Instant>,
-    /// Nothing that came since `reported_at` could be opened.
+    /// Set if nothing has been decrypted since `reported_at`.
     deaf: bool,
-    /// There are keys, but the message in hand came in clear.
+    /// Set if the current input arrived in plaintext although there are keys.
     #[serde(skip)]
     exposed: bool,
-    /// There are keys, but the packet that is being written goes out in clear.
+    /// Set if the current output is plaintext although there are keys.
     #[serde(skip)]
     pub(crate) exposes: bool,
-    /// The packet that is being opened; kept for its memory.
+    /// A reusable buffer for decryption.
     #[serde(skip)]
     scratch: Vec<u8>,
-    /// Who still encrypts with another key than the primary: its place in the ring, and its last use.
+    /// Peers that use a non-primary key, with its index and the time of its last use.
     behind: BTreeMap<SocketAddr, (u8, Instant)>,
-    /// The place in the ring of the key that opened the last frame of a stream.
+    /// The index of the key that decrypted the last stream frame.
     #[serde(skip)]
     pub(crate) key_in_hand: u8,
     nonces: Rng,
@@ -97,22 +96,22 @@ impl Envelope {
         self.ring.as_ref().map(|ring| &ring.keys)
     }
 
-    /// False if packets and streams are as they are.
+    /// Returns `false` if there is neither a label nor encryption.
     pub(crate) fn is_used(&self) -> bool {
         self.ring.is_some() || self.label.header_len() > 0
     }
 
-    /// True if anybody can have sent the message in hand, although there are keys.
+    /// Returns `true` if the current input is unauthenticated although there are keys.
     pub(crate) const fn is_exposed(&self) -> bool {
         self.exposed
     }
 
-    /// A message follows that came in clear or did not; says so until the next one.
+    /// Records whether the current input arrived in plaintext.
     pub(crate) fn expose(&mut self, in_clear: bool) {
         self.exposed = in_clear && self.ring.is_some();
     }
 
-    /// What the nonce of the next message is made of, besides the message.
+    /// Draws the random input of the next nonce.
     fn draw(&mut self) -> [u8; NONCE_LEN] {
         let mut drawn = [0; NONCE_LEN];
         drawn[..8].copy_from_slice(&self.nonces.next_u64().to_le_bytes());
@@ -124,16 +123,15 @@ impl Envelope {
     #[inline]
     pub(crate) fn open_packet(&self, buf: &mut Vec<u8>, budget: usize) {
         if self.ring.is_some() {
-            // A buffer that moves leaves in clear what it had. What turns out not to fit is there for
-            // a while, too.
+            // A reallocation would leave plaintext in freed memory. The extra space holds a message
+            // that turns out not to fit.
             buf.reserve(2 * budget);
         }
         self.label.append_header(buf);
     }
 
-    /// Notes which key opened what came from a peer. Some may have missed that another one is in use,
-    /// as they were restarted meanwhile: they are spoken to in one that they have, so that they stay
-    /// members, and the next operation on keys reaches them.
+    /// Records which key a peer has used. A peer that was down during a key change still gets
+    /// packets that it can decrypt, so it stays a member and receives the next key operation.
     #[inline]
     fn opened_by(&mut self, from: SocketAddr, key: usize, now: Instant) {
         if key == 0 && self.behind.is_empty() {
@@ -156,7 +154,7 @@ impl Envelope {
         }
     }
 
-    /// The place in the ring of the key for a peer.
+    /// Returns the index of the key for a peer.
     pub(crate) fn key_for(&self, to: SocketAddr) -> u8 {
         match self.behind.is_empty() {
             true => 0,
@@ -164,7 +162,7 @@ impl Envelope {
         }
     }
 
-    /// Seals the packet for a peer that begins at `start`, unless there are no keys.
+    /// Encrypts the packet that begins at `start`, if there are keys.
     pub(crate) fn seal_packet(&mut self, buf: &mut Vec<u8>, start: usize, to: SocketAddr) {
         if self.ring.is_some() {
             let (drawn, key) = (self.draw(), self.key_for(to));
@@ -175,8 +173,7 @@ impl Envelope {
         }
     }
 
-    /// Seals the frame that begins at `start` with the key at this place in the ring, unless there are
-    /// no keys.
+    /// Encrypts the frame that begins at `start` with the key at this index, if there are keys.
     pub(crate) fn seal_frame(&mut self, buf: &mut Vec<u8>, start: usize, key: u8) {
         if self.ring.is_some() {
             let drawn = self.draw();
@@ -187,14 +184,15 @@ impl Envelope {
         }
     }
 
-    /// True if whatever came in lately could not be decrypted.
+    /// Returns `true` if no recent input could be decrypted.
     pub(crate) const fn is_deaf(&self) -> bool {
         self.deaf
     }
 
-    /// How many bytes the messages of a packet of this size may take.
+    /// Returns the bytes available for messages in a packet of `budget` bytes.
     pub(crate) fn room(&self, budget: usize) -> usize {
-        // Also where packets go out in clear: those with keys in them do not.
+        // Reserved even if outgoing encryption is off, because packets with keys are always
+        // encrypted.
         let seal = match self.ring {
             Some(_) => PACKET_OVERHEAD,
             None => 0,
@@ -202,26 +200,26 @@ impl Envelope {
         budget.saturating_sub(seal + self.label.header_len())
     }
 
-    /// What a datagram has behind the label of the cluster; `None` if it has another one.
+    /// Strips the cluster label. Returns `None` if the datagram has another label.
     #[inline(always)]
     pub(crate) fn unlabel<'b>(&self, bytes: &'b [u8]) -> Option<&'b [u8]> {
         let labelled = self.label.check(bytes).ok()?;
         Some(&bytes[labelled..])
     }
 
-    /// The memory in which packets are opened; to be [given back](Self::put_back).
+    /// Takes the decryption buffer, which must be [returned](Self::put_back).
     pub(crate) fn take_scratch(&mut self) -> Vec<u8> {
         core::mem::take(&mut self.scratch)
     }
 
-    /// Gives the memory back, without what was in it.
+    /// Zeroises and stores the decryption buffer.
     pub(crate) fn put_back(&mut self, mut scratch: Vec<u8>) {
         secret::truncate(&mut scratch, 0);
         self.scratch = scratch;
     }
 
-    /// Opens a packet in `copy`; `None` if no key does, and it may not come in clear. Says so until
-    /// [`expose`](Self::expose) is called if it did.
+    /// Decrypts a packet into `copy`. Returns `None` if no key fits and plaintext is not accepted.
+    /// Accepted plaintext is flagged until the next [`expose`](Self::expose).
     #[inline(never)]
     pub(crate) fn unseal<'b>(
         &mut self,
@@ -252,7 +250,7 @@ impl Envelope {
         Some(packet)
     }
 
-    /// Something came that this node can read, and may.
+    /// Records a successful decryption.
     fn on_decrypted(&mut self, cx: &mut Cx) {
         self.opened = Some(cx.now);
         if self.deaf {
@@ -261,8 +259,7 @@ impl Envelope {
         }
     }
 
-    /// Something came that no key opens: for whatever reason, somebody is not understood. This is
-    /// said loudly, and again and again.
+    /// Records a decryption failure, and reports it periodically.
     pub(crate) fn not_decrypted(&mut self, from: SocketAddr, cx: &mut Cx) {
         cx.counters.dropped_undecryptable += 1;
         let recently =
@@ -270,14 +267,14 @@ impl Envelope {
         if recently(&self.reported_at) {
             return;
         }
-        // Without keys of its own it understands the others, and somebody else is in the wrong place.
+        // Without keys, this node can still read its own cluster, so the sender is misconfigured.
         let all = self.ring.is_some() && !recently(&self.opened);
         self.reported_at = Some(cx.now);
         self.deaf = all;
         cx.event(Event::Undecryptable { from, all });
     }
 
-    /// Puts a frame into its envelope. It begins at `start`, and is the first of its side.
+    /// Labels and encrypts the frame at `start`, which is the first in its direction.
     pub(crate) fn wrap_frame(
         &mut self,
         buf: &mut Vec<u8>,
@@ -296,7 +293,7 @@ impl Envelope {
         }
     }
 
-    /// Looks whether a stream's bytes hold a whole frame; its length is that with the envelope.
+    /// Checks whether the bytes hold a whole frame. Its length includes the envelope.
     pub(crate) fn frame_in(
         &self,
         received: &[u8],
@@ -334,7 +331,7 @@ impl Envelope {
         })
     }
 
-    /// The length of the label that a stream begins with; `None` if more bytes are needed.
+    /// Returns the length of a stream's label header, or `None` if more bytes are needed.
     fn label_of(&self, received: &[u8], dialled: bool) -> Result<Option<usize>, StreamFailure> {
         if dialled {
             return Ok(Some(0));

@@ -49,7 +49,7 @@ impl Counters {
         } += 1;
     }
 
-    /// Counts a message of the memberlist wire that cannot be read.
+    /// Counts an invalid message in memberlist's format.
     pub(crate) fn count_refused(&mut self, error: Refused) {
         *match error {
             Refused::Unknown { .. } | Refused::UnknownSerf { .. } => &mut self.skipped_unknown,

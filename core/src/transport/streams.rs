@@ -1,4 +1,4 @@
-//! The streams that are open, what each is for, and until when.
+//! The table of open streams, with their roles and deadlines.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -17,13 +17,13 @@ use crate::time::Instant;
 use crate::wire::Wire;
 use crate::wire::memberlist::Framing;
 
-/// How many messages of the largest size may be under way to this node at once, in pieces.
+/// The limit on partially received data, in messages of the maximum size.
 const HELD_MESSAGES: usize = 4;
 
-/// A stream whose message has not come for so long makes room for another, if there is none left.
+/// At the connection limit, a stream without a request for this long is evicted.
 const SILENT: Duration = Duration::from_secs(1);
 
-/// The streams that are open, by id.
+/// The open streams, by id.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Streams {
     open: BTreeMap<u64, Stream>,
@@ -39,39 +39,39 @@ pub(crate) struct Stream {
     pub(crate) role: Role,
     pub(crate) peer: SocketAddr,
     pub(super) received: Vec<u8>,
-    /// How far the end of a message of the memberlist wire has been looked for.
+    /// The progress of the search for the end of a memberlist message.
     pub(super) framing: Framing,
     deadline: Instant,
 }
 
-/// What a stream is for.
+/// The role of a stream.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Role {
-    /// A peer dialled and has yet to say what it wants.
+    /// An inbound stream whose request has not arrived.
     Inbound,
-    /// This node dialled to exchange state.
+    /// An outbound push/pull.
     Sync { purpose: Purpose, wire: Wire },
-    /// This node dialled to ping a member that does not answer datagrams.
+    /// An outbound ping to a member that does not answer datagrams.
     Ping { seq: u32, target: Name, wire: Wire },
-    /// This node dialled to bring the message with this id.
+    /// An outbound direct message with this id.
     Direct(u64),
-    /// This node dialled to fetch what it misses of the states of members.
+    /// An outbound request for missing key-value state.
     State,
 
-    /// This node dialled to see for somebody else whether anybody listens there.
+    /// An outbound connection attempt on behalf of a peer.
     IndirectDial { seq: u32, requester: Dest },
 }
 
-/// Why state is exchanged.
+/// The reason for a push/pull.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Purpose {
-    /// A command asked for it.
+    /// A join command.
     Join(CommandId),
-    /// Repairing what gossip missed.
+    /// Periodic anti-entropy.
     Periodic,
-    /// Trying to reach a failed member again.
+    /// Redialling a failed member.
     Reconnect,
-    /// Telling a member of an event that it cannot fetch.
+    /// Pushing a large event to a legacy member.
     LargeEvent,
 }
 
@@ -106,19 +106,19 @@ impl Streams {
         StreamId(id)
     }
 
-    /// A peer has dialled. There has to be room.
+    /// Registers an inbound stream. The caller checks the connection limit.
     pub(crate) fn accept(&mut self, from: SocketAddr, cx: &mut Cx) -> StreamId {
         self.add(Role::Inbound, from, cx)
     }
 
-    /// Dials somebody to exchange state.
+    /// Dials a peer for a push/pull.
     pub(crate) fn exchange(&mut self, purpose: Purpose, to: SocketAddr, wire: Wire, cx: &mut Cx) {
         let id = self.add(Role::Sync { purpose, wire }, to, cx);
         cx.counters.syncs_started += 1;
         cx.push(Output::OpenStream { id, to });
     }
 
-    /// Dials a member to ping it, under this number.
+    /// Dials a member to ping it with this sequence number.
     pub(crate) fn ping(&mut self, seq: u32, member: &Profile, cx: &mut Cx) -> StreamId {
         let (target, to) = (member.name.clone(), member.addr);
         let wire = cx.wire_to(member);
@@ -127,26 +127,26 @@ impl Streams {
         id
     }
 
-    /// Dials a member to bring it a message.
+    /// Dials a member to send a direct message.
     pub(crate) fn direct(&mut self, message: u64, to: SocketAddr, cx: &mut Cx) -> StreamId {
         let id = self.add(Role::Direct(message), to, cx);
         cx.push(Output::OpenStream { id, to });
         id
     }
 
-    /// Dials a member to fetch what this node misses of the states of all.
+    /// Dials a member to fetch missing key-value state.
     pub(crate) fn fetch_state(&mut self, to: SocketAddr, cx: &mut Cx) {
         let id = self.add(Role::State, to, cx);
         cx.counters.state_fetches += 1;
         cx.push(Output::OpenStream { id, to });
     }
 
-    /// Whether it does so already.
+    /// Returns `true` if a state fetch is in flight.
     pub(crate) fn fetches_state(&self) -> bool {
         self.open.values().any(|stream| stream.role == Role::State)
     }
 
-    /// Dials a member to see whether anybody listens there: `requester` is refused.
+    /// Dials a member on behalf of `requester`, whose own connection was refused.
     pub(crate) fn dial_for_peer(&mut self, seq: u32, requester: Dest, to: SocketAddr, cx: &mut Cx) {
         let id = self.add(Role::IndirectDial { seq, requester }, to, cx);
         cx.push(Output::OpenStream { id, to });
@@ -161,8 +161,8 @@ impl Streams {
         Some(stream)
     }
 
-    /// Dialling, asking and the answer have their time each: a large state that went out slowly
-    /// leaves no less of it for the answer, which begins when all of that has arrived.
+    /// Restarts a stream's timeout. Connecting, the request and the reply each get a full timeout,
+    /// so a slow upload does not shorten the time for the reply.
     pub(super) fn begin_phase(&mut self, id: StreamId, cx: &mut Cx) {
         if let Some(stream) = self.open.get_mut(&id.0) {
             let deadline = cx.now + cx.params.stream_timeout;
@@ -178,14 +178,14 @@ impl Streams {
         cx.timers.set_first(Timer::Stream, first);
     }
 
-    /// The next one whose time is over.
+    /// Returns a stream that has timed out.
     pub(crate) fn late(&self, cx: &Cx) -> Option<StreamId> {
         let &(deadline, id) = self.by_deadline.first()?;
         (deadline <= cx.now).then_some(StreamId(id))
     }
 
-    /// Adds bytes to the message that a stream brings, and takes all that has come of it. False if there
-    /// is too much in all streams together.
+    /// Appends bytes to a stream's partial message, and takes what has arrived. Fails if all
+    /// streams together hold too much.
     pub(super) fn take_received(
         &mut self,
         id: StreamId,
@@ -200,7 +200,7 @@ impl Streams {
         Some((received, stream.framing, self.held <= most))
     }
 
-    /// The message is not complete.
+    /// Stores an incomplete message.
     pub(super) fn hold(&mut self, id: StreamId, received: Vec<u8>, framing: Framing) {
         if let Some(stream) = self.open.get_mut(&id.0) {
             stream.received = received;
@@ -208,19 +208,19 @@ impl Streams {
         }
     }
 
-    /// The message is, and these bytes of it are not held any more.
+    /// Releases the bytes of a complete message from the limit.
     pub(super) fn release(&mut self, bytes: usize) {
         self.held -= bytes;
     }
 
-    /// Whether one is open for this.
+    /// Returns `true` if a push/pull with this purpose is in flight.
     pub(crate) fn any(&self, purpose: Purpose) -> bool {
         self.open.values().any(
             |stream| matches!(stream.role, Role::Sync { purpose: other, .. } if other == purpose),
         )
     }
 
-    /// How many members are dialled for others.
+    /// Returns the number of dials in flight on behalf of peers.
     pub(crate) fn indirect_dials(&self) -> usize {
         let roles = self.open.values().map(|stream| &stream.role);
         roles
@@ -228,13 +228,13 @@ impl Streams {
             .count()
     }
 
-    /// Whether there are as many from others as are accepted.
+    /// Returns `true` at the limit of inbound streams.
     pub(crate) fn is_full(&self, cx: &Cx) -> bool {
         self.inbound >= cx.params.max_inbound_streams
     }
 
-    /// The inbound stream that has been silent the longest, if it has been for long enough. Whoever
-    /// wants something says so at once, and those who only hold places would keep everybody out.
+    /// Returns the oldest inbound stream without a request, if it may be evicted. Real clients send
+    /// at once, and idle connections must not lock them out.
     pub(crate) fn silent(&self, cx: &Cx) -> Option<StreamId> {
         let limit = cx.params.stream_timeout;
         let mut inbound = self.open.iter();
@@ -243,14 +243,14 @@ impl Streams {
         silent.then_some(StreamId(id))
     }
 
-    /// Closes a stream whose answer is of no interest any more.
+    /// Closes a stream whose reply is not needed.
     pub(crate) fn abandon(&mut self, id: StreamId, cx: &mut Cx) {
         if self.remove(id, cx).is_some() {
             cx.push(Output::CloseStream { id, abort: true });
         }
     }
 
-    /// Closes all of them.
+    /// Closes all streams.
     pub(crate) fn abandon_all(&mut self, cx: &mut Cx) {
         while let Some((&id, _)) = self.open.first_key_value() {
             self.abandon(StreamId(id), cx);

@@ -4,17 +4,17 @@ use crate::member::Profile;
 use crate::message::Message;
 use crate::wire::{memberlist, native};
 
-/// What packets are filled with, on either wire.
+/// Appends messages to a packet.
 pub(crate) trait Writer {
     /// Adds a message, or leaves the packet as it is and returns false.
     #[must_use = "false means that the message is not in the packet"]
     fn push(&mut self, message: &Message<'_>) -> bool;
 
-    /// The same for the announcement of a member.
+    /// Like `push`, for a member's announcement.
     #[must_use = "false means that the message is not in the packet"]
     fn push_alive(&mut self, incarnation: u32, profile: &Profile) -> bool;
 
-    /// How many bytes are left, at the most.
+    /// Returns an upper bound on the remaining bytes.
     fn remaining(&self) -> usize;
 }
 

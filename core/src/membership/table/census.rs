@@ -1,4 +1,4 @@
-//! Which protocol versions are about, kept up to date member by member.
+//! Counts the protocol versions in the member table.
 
 use alloc::collections::BTreeMap;
 
@@ -6,8 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::{VersionRange, Versions};
 
-/// Counts members by their versions, so that the compatibility check of a state exchange need not
-/// walk the table. Almost always one entry; never more than members.
+/// Member counts by version, so that a push/pull checks compatibility without a table scan.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Census(BTreeMap<Versions, Count>);
 

@@ -1,25 +1,23 @@
-//! Finding by name: a hash table of numbers alone, for there is one of it per node, and an entry
-//! in it for each pair of members.
+//! A compact hash index that stores only numbers, because a cluster of n nodes holds n² entries.
 //!
-//! Open addressing with linear probing: a number lies at the place that its hash names, or behind
-//! it where that is taken, with a few bits of the hash beside it to tell most others by. So one
-//! that is there is found at one look at memory, mostly; names are compared by whoever holds them.
+//! It uses open addressing with linear probing. Each cell holds a number and a few bits of its
+//! hash, so most lookups take one memory access. The caller compares the keys.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::iter;
 
-/// What is found: a number of up to [`NUMBER_BITS`].
+/// An indexed value of up to [`NUMBER_BITS`] bits.
 pub(crate) type Number = u32;
 
-/// As many as it takes for the most members that there can be, and one for none of them.
+/// Enough for the maximum number of members and the sentinel values.
 const NUMBER_BITS: u32 = 25;
 const NUMBER: u32 = (1 << NUMBER_BITS) - 1;
 const EMPTY: u32 = u32::MAX;
-/// Where a number was that has been removed: searches go on behind it.
+/// A tombstone, which does not end a search.
 const GONE: u32 = EMPTY - 1;
 
-/// Numbers by hash. Clones share their memory until one of them changes.
+/// Maps hashes to numbers. Clones are copy-on-write.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Index {
     cells: Arc<[u32]>,
@@ -33,32 +31,32 @@ impl Index {
         self.len
     }
 
-    /// The number of this hash that `is` the one.
+    /// Returns the number with this hash that `is` accepts.
     #[inline]
     pub(crate) fn find(&self, hash: u64, is: impl Fn(Number) -> bool) -> Option<Number> {
         let at = self.place(hash, is)?;
         Some(self.cells[at] & NUMBER)
     }
 
-    /// Has the processor fetch the place that a hash names.
+    /// Prefetches the home cell of a hash.
     #[inline]
     pub(crate) fn prefetch(&self, hash: u64) {
         core::hint::black_box(self.cells.get(home(&self.cells, hash)).copied());
     }
 
-    /// Adds a number that is not there yet. `rehash` tells the hash of those that are.
+    /// Inserts a new number. `rehash` returns the hashes of existing ones.
     pub(crate) fn insert(&mut self, hash: u64, number: Number, rehash: impl Fn(Number) -> u64) {
         assert!(number < GONE & NUMBER, "more than there can be");
-        // One in eight stays empty: that ends searches, and soon enough.
+        // An eighth of the cells stays empty, which bounds searches.
         if (self.used + 1) * 8 > self.cells.len() * 7 {
-            // By a third only: what is empty is a cost per pair of members, too.
+            // Growth is slow, because empty cells also cost n² bytes.
             self.resize(self.len + self.len / 2 + 8, rehash);
         }
         self.used += usize::from(put(Arc::make_mut(&mut self.cells), hash, number));
         self.len += 1;
     }
 
-    /// Makes room for so many more at once.
+    /// Reserves capacity for `more` numbers.
     pub(crate) fn reserve(&mut self, more: usize, rehash: impl Fn(Number) -> u64) {
         let len = self.len + more;
         if len * 8 > self.cells.len() * 7 {
@@ -77,7 +75,7 @@ impl Index {
         self.len -= 1;
     }
 
-    /// Gives another number to one of this hash that is there.
+    /// Replaces an existing number.
     pub(crate) fn renumber(&mut self, hash: u64, from: Number, to: Number) {
         if let Some(at) = self.place(hash, |number| number == from) {
             Arc::make_mut(&mut self.cells)[at] = tag(hash) << NUMBER_BITS | to;
@@ -100,7 +98,7 @@ impl Index {
 
     fn resize(&mut self, cells: usize, rehash: impl Fn(Number) -> u64) {
         let numbers = self.cells.iter().filter(|&&cell| cell < GONE);
-        // All hashes first: then none waits for the memory of the one before.
+        // Computing all hashes first overlaps their cache misses.
         let all = numbers.map(|cell| (rehash(cell & NUMBER), cell & NUMBER));
         let all: Vec<(u64, Number)> = all.collect();
         self.cells = iter::repeat_n(EMPTY, cells).collect();
@@ -112,7 +110,7 @@ impl Index {
     }
 }
 
-/// Puts a number into the first cell that is free. True if none has been there before.
+/// Stores a number in the first free cell. Returns `true` if that was not a tombstone.
 fn put(cells: &mut [u32], hash: u64, number: Number) -> bool {
     let mut at = home(cells, hash);
     while cells[at] < GONE {
@@ -121,7 +119,7 @@ fn put(cells: &mut [u32], hash: u64, number: Number) -> bool {
     core::mem::replace(&mut cells[at], tag(hash) << NUMBER_BITS | number) == EMPTY
 }
 
-/// The place that a hash names.
+/// Returns the home cell of a hash.
 fn home(cells: &[u32], hash: u64) -> usize {
     let low = u64::from(hash as u32);
     ((low * cells.len() as u64) >> 32) as usize
@@ -132,7 +130,7 @@ fn after(cells: &[u32], at: usize) -> usize {
     if next == cells.len() { 0 } else { next }
 }
 
-/// The bits of a hash that are kept, none of those that name the place.
+/// Returns the stored bits of a hash, which are independent of its home cell.
 const fn tag(hash: u64) -> u32 {
     (hash >> (u64::BITS - (u32::BITS - NUMBER_BITS))) as u32
 }
@@ -146,7 +144,7 @@ mod tests {
 
     use super::*;
 
-    /// Many of the same place, and some of the same tag.
+    /// Produces many collisions of home cells, and some of tags.
     fn hash(number: Number) -> u64 {
         u64::from(number % 7) << 62 | u64::from(number % 5) << 30
     }

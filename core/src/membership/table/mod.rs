@@ -39,11 +39,11 @@ use crate::member::{Profile, Slot, Status};
 use crate::message::RawName;
 use crate::time::Instant;
 
-/// Records of a page. One less than there are numbers for, so that a page with the two counts of an
-/// [`Arc`] takes no more than 1,536 bytes, which allocators have a size for; the next is a sixth more.
+/// Records per page. With 63 instead of 64, a page and its [`Arc`] header fit the allocator's size
+/// class of 1,536 bytes.
 const PAGE: usize = 63;
 
-/// The numbers of slots go on at the next multiple of this with each page.
+/// The distance between the first slots of two pages.
 const STEP: usize = 64;
 
 type Page = [Option<Record>; PAGE];
@@ -64,7 +64,7 @@ pub(crate) struct Table {
     #[serde(skip)]
     hasher: FixedState,
     counts: [u32; 4],
-    /// Live members that are said to leave.
+    /// The number of live members with a leave intent.
     leaving: u32,
     /// Slots ever used.
     slots: u32,
@@ -88,7 +88,7 @@ impl Table {
         }
     }
 
-    /// Makes the index anew, which is not saved.
+    /// Rebuilds the index, which is not saved.
     pub(crate) fn reindex(&mut self) {
         let key = |record: &Record| hash(&self.hasher, (&record.profile.name).into());
         let keys: Vec<(Slot, u64)> = self.iter().map(|(slot, it)| (slot, key(it))).collect();
@@ -101,7 +101,7 @@ impl Table {
         self.index = index;
     }
 
-    /// The slot of the member called `name`.
+    /// Returns the slot of the member called `name`.
     pub(crate) fn find(&self, name: RawName<'_>) -> Option<Slot> {
         let key = hash(&self.hasher, name);
         self.index.find(key, |slot| {
@@ -110,8 +110,8 @@ impl Table {
         })
     }
 
-    /// The same for one of many names in the order of somebody else's table, which mostly is that
-    /// of this one, too: `near` is where it is then.
+    /// Like [`find`](Self::find), but tries `near` first. A peer's table usually has the same
+    /// order.
     pub(crate) fn find_near(&self, near: Slot, name: RawName<'_>) -> Option<Slot> {
         let there = self.get(near);
         match there.is_some_and(|record| name == record.profile.name) {
@@ -130,13 +130,13 @@ impl Table {
         Arc::make_mut(page).get_mut(slot as usize % STEP)?.as_mut()
     }
 
-    /// Makes room in the index for so many members that come at once.
+    /// Reserves index capacity for `more` members.
     pub(crate) fn reserve(&mut self, more: usize) {
         let (pages, hasher) = (&self.pages, &self.hasher);
         self.index.reserve(more, rehash(pages, hasher));
     }
 
-    /// Adds a member that is not there yet.
+    /// Adds an unknown member.
     pub(crate) fn insert(&mut self, record: Record) -> Slot {
         #[cfg(any(test, debug_assertions))]
         assert!(
@@ -208,8 +208,7 @@ impl Table {
         }
     }
 
-    /// Notes whether more accusers of a suspected member would make no difference; it would until
-    /// then.
+    /// Records whether a suspicion has all its confirmations.
     pub(crate) fn set_confirmed(&mut self, slot: Slot, confirmed: bool) {
         if self
             .get(slot)
@@ -229,7 +228,7 @@ impl Table {
         }
     }
 
-    /// Replaces what a member announces about itself. The name must be the same.
+    /// Replaces a member's profile. The name must be the same.
     pub(crate) fn set_profile(&mut self, slot: Slot, profile: Arc<Profile>) {
         let Some(record) = self.get_mut(slot) else {
             return;
@@ -248,8 +247,7 @@ impl Table {
         }
     }
 
-    /// Takes over the latest word on whether a member stays, noting the time if its status is
-    /// another one now.
+    /// Sets a member's intent, and records the time if its status changes.
     pub(crate) fn set_intent(&mut self, slot: Slot, intent: Intent, now: Instant) {
         if let Some(record) = self.get_mut(slot) {
             let (before, was_leaving) = (record.status(), record.is_leaving());
@@ -277,12 +275,12 @@ impl Table {
         })
     }
 
-    /// Every slot is below this.
+    /// Returns an upper bound on all slots.
     pub(crate) fn slots(&self) -> u32 {
         self.slots
     }
 
-    /// Members of any state.
+    /// Returns the number of members in any state.
     pub(crate) fn len(&self) -> usize {
         self.index.len()
     }
@@ -291,24 +289,22 @@ impl Table {
         self.counts[state as usize] as usize
     }
 
-    /// Members that take part: alive or suspected.
+    /// Returns the number of alive or suspect members.
     pub(crate) fn live(&self) -> usize {
         self.count(State::Alive) + self.count(State::Suspect)
     }
 
-    /// Live members that are said to leave.
+    /// Returns the number of live members with a leave intent.
     pub(crate) fn leaving(&self) -> usize {
         self.leaving as usize
     }
 
-    /// A number that is the same in all tables which hold the same members, at the same addresses, for
-    /// alive.
+    /// Returns a hash of the names and addresses of the alive members.
     pub(crate) fn digest(&self) -> u64 {
         self.shares.view
     }
 
-    /// A number that is the same in all tables of which the live members are the same, each under the
-    /// same incarnation, and to stay or to leave.
+    /// Returns a hash of the live members with their incarnations and leave intents.
     pub(crate) fn live_digest(&self) -> u64 {
         self.shares.live
     }
@@ -333,7 +329,7 @@ impl Table {
     }
 }
 
-/// Pages are saved as one row of slots.
+/// Pages are serialised as one list of slots.
 mod pages {
     use serde::ser::SerializeSeq as _;
     use serde::{Deserializer, Serializer};
@@ -362,12 +358,12 @@ mod pages {
     }
 }
 
-/// What members add to the digests of a table: each a hash, so that one can be taken out again.
+/// Contributions to a table's digests. They are summed, so that one can be subtracted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Shares {
     /// See [`Table::digest`].
     view: u64,
-    /// See [`Table::live_digest`]. Nodes compare it, so that its hash has to stay what it is.
+    /// See [`Table::live_digest`]. The hash is part of the wire format.
     live: u64,
     /// See [`Table::meta_digest`].
     meta: u64,
@@ -379,7 +375,7 @@ struct Shares {
 }
 
 impl Record {
-    /// What the member would add to [`Table::live_digest`].
+    /// Returns what the member would add to [`Table::live_digest`].
     pub(crate) fn live_share(&self) -> u64 {
         Shares::of(self).live
     }
@@ -421,7 +417,7 @@ impl Shares {
     }
 }
 
-/// The hash of a member that is there.
+/// Returns the name hash of an occupied slot.
 fn rehash(pages: &[Arc<Page>], hasher: &FixedState) -> impl Fn(Slot) -> u64 {
     |slot| {
         let record = pages[slot as usize / STEP][slot as usize % STEP].as_ref();
@@ -430,7 +426,7 @@ fn rehash(pages: &[Arc<Page>], hasher: &FixedState) -> impl Fn(Slot) -> u64 {
 }
 
 fn hash(hasher: &FixedState, name: RawName<'_>) -> u64 {
-    // In one write and without a length: nothing else is hashed along with it.
+    // The name is the only input, so it needs no length prefix.
     let mut hasher = hasher.build_hasher();
     hasher.write(name.as_bytes());
     hasher.finish()

@@ -1,5 +1,4 @@
-//! One copy of each member's profile, and of what is to be told of it, shared by all nodes of a
-//! process.
+//! Interning of profiles and intents for the nodes of one process.
 
 use alloc::sync::Arc;
 use core::hash::{BuildHasher, Hash};
@@ -33,9 +32,9 @@ impl ProfilePool {
         Self::default()
     }
 
-    /// The profile that `alive` announces: the one in the pool, or a new one.
+    /// Returns the pooled profile for an announcement, creating it if necessary.
     pub(crate) fn intern(&self, name: &Name, alive: &Alive<'_>) -> Arc<Profile> {
-        // Names tell profiles apart but for updates; the rest is compared.
+        // Profiles rarely share a name, so only the name is hashed.
         let key = hash(&**name);
         let mut pool = self.0.profiles.lock();
         let found = pool.find(key, |profile| matches(profile, alive));
@@ -45,7 +44,7 @@ impl ProfilePool {
         })
     }
 
-    /// The one in the pool that says the same, or this one.
+    /// Returns the pooled copy of an intent, creating it if necessary.
     pub(crate) fn share(&self, queued: QueuedIntent) -> Arc<QueuedIntent> {
         let key = hash(&queued);
         let mut pool = self.0.queued.lock();
@@ -60,11 +59,11 @@ fn hash<T: Hash + ?Sized>(value: &T) -> u64 {
 
 const MIN_SWEEP: usize = 64;
 
-/// Values of which there is one copy each.
+/// A set of interned values.
 #[derive(Debug)]
 struct Set<T> {
     table: HashTable<Arc<T>>,
-    /// Size at which to look for unused ones.
+    /// The size at which unused values are freed.
     sweep_at: usize,
 }
 
@@ -94,7 +93,7 @@ impl<T> Set<T> {
     }
 }
 
-/// True if the profile says what `alive` says.
+/// Returns `true` if the profile equals the announcement.
 pub(crate) fn matches(profile: &Profile, alive: &Alive<'_>) -> bool {
     alive.name == profile.name
         && profile.addr == alive.addr
@@ -102,7 +101,6 @@ pub(crate) fn matches(profile: &Profile, alive: &Alive<'_>) -> bool {
         && profile.versions == alive.versions
 }
 
-/// A profile from an announcement.
 pub(crate) fn profile(name: Name, alive: &Alive<'_>) -> Profile {
     Profile::new(name, alive.addr, alive.versions, alive.meta)
 }

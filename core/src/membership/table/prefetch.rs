@@ -1,5 +1,4 @@
-//! Having the processor fetch many members at once. Each loop takes one step for all of them, and none waits
-//! for the one before.
+//! Batched prefetching. Each loop takes one step for all members, so the cache misses overlap.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,7 +9,7 @@ use crate::member::Slot;
 use crate::message::RawName;
 
 impl Table {
-    /// Where these members most likely are; any slot for one that is not known.
+    /// Returns the probable slots of these members. An unknown name gives an arbitrary slot.
     pub(crate) fn likely_slots(&self, names: &[RawName<'_>]) -> Vec<Slot> {
         let keys: Vec<u64> = names.iter().map(|it| hash(&self.hasher, *it)).collect();
         keys.iter().for_each(|key| self.index.prefetch(*key));
@@ -18,7 +17,7 @@ impl Table {
         keys.iter().map(slot).collect()
     }
 
-    /// Fetches records, and then their profiles.
+    /// Prefetches records and then their profiles.
     pub(crate) fn prefetch(&self, slots: &[Slot]) {
         let records = || slots.iter().filter_map(|slot| self.get(*slot));
         black_box(records().fold(0, |all, it| all ^ it.incarnation));
@@ -27,7 +26,7 @@ impl Table {
         }
     }
 
-    /// Fetches the counts that are looked at when a record changes, and when that is reported.
+    /// Prefetches the reference counts that a change and its event touch.
     pub(crate) fn prefetch_for_writing(&self, slots: &[Slot]) {
         for &slot in slots {
             black_box(self.pages.get(slot as usize / STEP).map(Arc::strong_count));

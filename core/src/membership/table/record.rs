@@ -1,4 +1,4 @@
-//! What a node keeps of each member: at most 24 bytes, of which there are n² in a cluster of n.
+//! The per-member record: at most 24 bytes, because a cluster of n nodes holds n².
 
 use alloc::sync::Arc;
 use core::mem::size_of;
@@ -12,8 +12,8 @@ use crate::message::{Alive, SyncState};
 use crate::time::{Instant, nanos};
 use crate::wire::Wires;
 
-/// A member's state in the gossip protocol. Ordered: at one incarnation, a later state
-/// overrides an earlier one, whatever order the news arrives in.
+/// A member's state in the gossip protocol. At equal incarnations the greater state wins,
+/// regardless of the order of arrival.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum State {
     Alive,
@@ -23,7 +23,7 @@ pub(crate) enum State {
 }
 
 impl State {
-    /// Alive or suspected: takes part until shown otherwise.
+    /// Returns `true` if the member is alive or suspect.
     pub(crate) const fn is_live(self) -> bool {
         matches!(self, Self::Alive | Self::Suspect)
     }
@@ -32,9 +32,9 @@ impl State {
 /// The hot part of a member.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Record {
-    /// The cold part, shared with messages under way and, in a simulation, with other nodes.
+    /// The cold part, shared with queued messages and, in a simulation, with other nodes.
     pub(crate) profile: Arc<Profile>,
-    /// The latest word on whether it stays.
+    /// The latest join or leave intent.
     pub(crate) intent: Intent,
     pub(crate) incarnation: u32,
     /// State in bits 0 and 1, [`CONFIRMED`], [`CLAIMED`], time of the last change of status above bit 8.
@@ -51,7 +51,7 @@ const _: () = assert!(
 );
 
 const STATE_MASK: u32 = 0b11;
-/// Set if it is suspected, and more accusers would make no difference.
+/// Set if the member's suspicion has all its confirmations.
 const CONFIRMED: u32 = 0b100;
 /// Set if another address has claimed its name since its status last changed.
 const CLAIMED: u32 = 0b1000;
@@ -92,7 +92,7 @@ impl Record {
         self.packed = state as u32 | (steps(now) << CHANGED_SHIFT);
     }
 
-    /// True if it is suspected, and more accusers would make no difference.
+    /// Returns `true` if the member's suspicion has all its confirmations.
     pub(crate) const fn is_confirmed(&self) -> bool {
         self.packed & CONFIRMED != 0
     }
@@ -121,8 +121,8 @@ impl Record {
         !self.state().is_live() && nanos(self.age(now)) >= nanos(limit)
     }
 
-    /// The status that an operator sees: gone without a word is failed, gone after one is left,
-    /// whether the word was the member's own or an operator's.
+    /// Returns the status that operators see. A dead member has left if it has a leave intent, and
+    /// has failed otherwise.
     pub(crate) const fn status(&self) -> Status {
         match (self.state(), self.intent.is_leave()) {
             (State::Alive | State::Suspect, false) => Status::Alive,
@@ -132,12 +132,12 @@ impl Record {
         }
     }
 
-    /// True if it is live, and said to leave.
+    /// Returns `true` if the member is live and has a leave intent.
     pub(crate) const fn is_leaving(&self) -> bool {
         self.state().is_live() && self.intent.is_leave()
     }
 
-    /// Its announcement.
+    /// Returns the member's announcement.
     pub(crate) fn alive(&self) -> Alive<'_> {
         Alive {
             incarnation: self.incarnation,
@@ -148,7 +148,7 @@ impl Record {
         }
     }
 
-    /// A copy for the application of a node that speaks these wires.
+    /// Returns the public view of the member, for a node that supports `wires`.
     pub(crate) fn to_member(&self, wires: Wires) -> Member {
         Member {
             profile: Arc::clone(&self.profile),
