@@ -129,7 +129,7 @@ impl fmt::Display for CommandError {
                 )
             }
             Self::TagsTooLarge { size, limit } => {
-                // The first words are those of the reference system.
+                // The prefix matches HashiCorp Serf's message.
                 write!(
                     f,
                     "Encoded length of tags exceeds limit of {limit} bytes: it is {size}"
@@ -151,7 +151,7 @@ impl fmt::Display for CommandError {
                 f,
                 "the filter '{pattern}' on the tag '{key}' is not a regular expression (RE2 syntax), or too large"
             ),
-            // The first words are those of the reference system.
+            // The prefix matches HashiCorp Serf's message.
             Self::NoQueries { spoken } => write!(
                 f,
                 "Feature not supported: queries need Serf protocol {} or later, this node speaks {spoken}",

@@ -1,4 +1,4 @@
-//! The latest word on whether a member stays or goes.
+//! Join and leave intents.
 
 use core::fmt;
 
@@ -28,7 +28,7 @@ impl Intent {
     /// Creates a leave intent. Returns [`NONE`](Self::NONE) for time zero.
     #[must_use]
     pub const fn leave(ltime: LamportTime) -> Self {
-        // What is not a possible time is refused wherever it is read; see `LamportClock`.
+        // Impossible times are rejected on receipt; see `LamportClock`.
         let time = if ltime.get() < CEILING.get() {
             ltime.get()
         } else {
@@ -37,7 +37,7 @@ impl Intent {
         Self(time << 1)
     }
 
-    /// As it is on the native wire, a number that grows with what counts.
+    /// Returns the native encoding, which preserves the order of intents.
     pub(crate) const fn to_bits(self) -> u64 {
         self.0
     }
@@ -61,7 +61,7 @@ impl Intent {
     }
 }
 
-/// An intent on its way to everybody.
+/// An owned intent, as it is gossiped.
 #[derive(Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct QueuedIntent {
     pub(crate) name: Name,

@@ -1,8 +1,8 @@
-//! How large events, queries and responses may be (wire-protocol reference, section 7.12).
+//! Size limits of events, queries and responses (wire-protocol reference, section 7.12).
 //!
-//! The limits are on the messages as the reference system encodes them, whichever wire they then
-//! travel on: what one member may send, every member can pass on. The sizes are computed, nothing
-//! is encoded. All of this is up to the sender; receivers have bounds of their own.
+//! The limits apply to HashiCorp Serf's encoding in both wire formats, so that every member can
+//! forward every message. Sizes are computed without encoding. Senders enforce these limits;
+//! receivers have their own bounds.
 
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
@@ -11,25 +11,25 @@ use crate::message::{
     Filter, Filters, Message, Query, QueryResponse, Relay, SerfMessage, UserEvent,
 };
 
-/// Bytes that a user event may have, unless configured otherwise.
+/// The default size limit of a user event, in bytes.
 pub(crate) const DEFAULT_USER_EVENT: usize = 512;
 
 /// The highest limit on user events that can be configured.
 pub(crate) const MAX_USER_EVENT: usize = 9216;
 
-/// Bytes that a query may have, unless configured otherwise.
+/// The default size limit of a query, in bytes.
 pub(crate) const DEFAULT_QUERY: usize = 1024;
 
-/// Bytes that a response may have, unless configured otherwise.
+/// The default size limit of a response, in bytes.
 pub(crate) const DEFAULT_QUERY_RESPONSE: usize = 1024;
 
 /// The highest limit on responses that can be configured.
 pub(crate) const MAX_QUERY_RESPONSE: usize = 9216;
 
-/// Bytes that a packet with a response needs at most: that has a label and a seal, too.
+/// The largest packet with a response, including label and seal.
 pub(crate) const RESPONSE_PACKET: usize = MAX_QUERY_RESPONSE + 512;
 
-/// Bytes that a message to one member may have: a journal has to take it in one piece.
+/// The size limit of a direct message, which must fit in one journal record.
 pub(crate) const MAX_MESSAGE: usize = 8 * 1024 * 1024;
 
 /// An outgoing message exceeds a size limit. All sizes are in bytes.
@@ -71,7 +71,7 @@ pub enum SizeError {
         /// The limit.
         limit: usize,
     },
-    /// The payload of a message to one member passes the limit.
+    /// The payload of a direct message exceeds the limit.
     Message {
         /// Its size.
         size: usize,
@@ -80,7 +80,7 @@ pub enum SizeError {
     },
 }
 
-/// The words are those of the reference system, as scripts may look for them.
+/// The messages match HashiCorp Serf's, because scripts may depend on them.
 impl fmt::Display for SizeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -206,17 +206,17 @@ counters! {
     sync_entries_left_out,
     /// Push/pulls answered by this node.
     syncs_answered,
-    /// Changes taken over in the states of other members.
+    /// Changes applied to the key-value state of other members.
     state_changes,
-    /// Times that this node asked another one for what it had missed of the states of members.
+    /// Requests for missing key-value state.
     state_fetches,
-    /// Changes in the states of other members turned away: there is no room for them.
+    /// Changes to other members' key-value state dropped: size limit reached.
     dropped_state,
     /// Writes to cluster keys whose timestamp is more than a minute off this node's wall clock.
     skewed_writes,
-    /// Times the whole process stood still for longer than a probe interval.
+    /// Stalls of the whole process that exceeded a probe interval.
     stalls,
-    /// Times the clock handed in ran backwards (it was taken as standing still).
+    /// Times that the supplied clock went backwards. The step is ignored.
     clock_went_back,
     /// Reports of lost user events. Each report covers at least one event.
     events_missed,

@@ -55,7 +55,7 @@ fn bounded(meta: Vec<u8>) -> Result<Vec<u8>, CommandError> {
     }
 }
 
-/// Appends the map alone.
+/// Appends the map without the magic byte.
 pub(crate) fn append_tags(out: &mut Vec<u8>, tags: &Tags) {
     append_map_len(out, tags.len());
     for (key, value) in tags {
@@ -95,7 +95,7 @@ pub fn decode(meta: &[u8]) -> Tags {
     }
 }
 
-/// What stands after the tags in metadata; nothing where the tags cannot be read to their end.
+/// Returns the bytes after the tags, or none if the tags are malformed.
 pub(crate) fn trailer(meta: &[u8]) -> &[u8] {
     let Some((&MAGIC, map)) = meta.split_first() else {
         return &[];
@@ -108,8 +108,7 @@ pub(crate) fn trailer(meta: &[u8]) -> &[u8] {
     }
 }
 
-/// The same for a map of fewer than 16 tags of fewer than 32 bytes each, as nearly all are; `None`
-/// for others.
+/// The fast path for fewer than 16 tags of fewer than 32 bytes each. Returns `None` for others.
 fn after_short_tags(map: &[u8]) -> Option<&[u8]> {
     let (&header @ 0x80..=0x8f, mut rest) = map.split_first()? else {
         return None;
@@ -123,11 +122,11 @@ fn after_short_tags(map: &[u8]) -> Option<&[u8]> {
     Some(rest)
 }
 
-/// Reads the map alone, as far as it can be read.
+/// Decodes the map up to the first error.
 pub(crate) fn read_tags(map: &[u8]) -> Tags {
     let mut tags = Tags::new();
     let mut reader = Reader::new(map);
-    // The length is only believed as far as there are bytes.
+    // The declared length is not trusted for allocation.
     for _ in 0..reader.map_len().unwrap_or(0) {
         let (Ok(key), Ok(value)) = (reader.text(), reader.text()) else {
             break;

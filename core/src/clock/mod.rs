@@ -1,10 +1,7 @@
-//! Lamport clocks: an order of things that nobody's watch is needed for (wire-protocol reference,
-//! section 8.1).
+//! Lamport clocks (wire-protocol reference, section 8.1).
 //!
-//! Clocks only move forward, and everybody's follow the one that is furthest ahead. So one forged
-//! time near the end of the numbers would leave no room for any later one, in the whole cluster
-//! and for good. Two bounds are against that: a clock follows no further than [`MAX_LEAP`] at
-//! once, and never past [`CEILING`].
+//! All clocks follow the highest, so one forged time could exhaust the range for the whole cluster.
+//! A clock therefore advances by at most [`MAX_LEAP`] at once, and never past [`CEILING`].
 
 pub(crate) mod window;
 
@@ -53,12 +50,10 @@ impl fmt::Display for LamportTime {
     }
 }
 
-/// How far ahead of a clock a time may be for the clock to follow. A cluster in which a thousand
-/// things happen each second takes 50 days for as many.
+/// The largest step that a clock takes: 50 days at 1,000 events per second.
 pub(crate) const MAX_LEAP: u64 = 1 << 32;
 
-/// No clock gets past this time. Half of all numbers are kept back, so that arithmetic on times
-/// that were accepted cannot overflow.
+/// The highest time. It is half of the range, so that arithmetic on accepted times cannot overflow.
 pub(crate) const CEILING: LamportTime = LamportTime(1 << 63);
 
 /// One of the three clocks of a node.
@@ -68,28 +63,27 @@ pub(crate) struct LamportClock {
 }
 
 impl LamportClock {
-    /// A clock as it is before anything happened. It stands at 1, so that 0 is free for members
-    /// of which no intent is known.
+    /// Creates a clock at 1. Time 0 stands for a member without a known intent.
     pub(crate) const fn new() -> Self {
         Self {
             time: LamportTime(1),
         }
     }
 
-    /// The time of whatever happens next.
+    /// Returns the time of the next message.
     pub(crate) const fn time(&self) -> LamportTime {
         self.time
     }
 
-    /// Moves on by one, and returns the time before that: the one that the happening now gets.
+    /// Returns the current time, and advances the clock by one.
     pub(crate) fn tick(&mut self) -> LamportTime {
         let now = self.time;
         self.time = now.after(1).min(CEILING);
         now
     }
 
-    /// Moves past a time that was heard of. False, and the clock as it was, if the time is so far
-    /// ahead that it must be damaged or forged; the message that holds it is then to be dropped.
+    /// Advances past a received time. Returns `false` if it is implausibly far ahead, in which case
+    /// the message must be dropped.
     #[must_use = "false means that the message is not to be believed"]
     pub(crate) fn witness(&mut self, time: LamportTime) -> bool {
         let plausible = self.is_plausible(time);
@@ -99,14 +93,13 @@ impl LamportClock {
         plausible
     }
 
-    /// Whether it would follow to this time.
+    /// Returns `true` if [`witness`](Self::witness) would accept this time.
     pub(crate) fn is_plausible(&self, time: LamportTime) -> bool {
         time < CEILING && time <= self.time.after(MAX_LEAP)
     }
 
-    /// Like [`witness`](Self::witness), however far ahead the time is: for sources that this node
-    /// chose to trust, which are its own snapshot and the member that it first joins by. Without
-    /// this a newcomer could not follow an old and busy cluster.
+    /// Like [`witness`](Self::witness) without the step limit, for the snapshot and the first join.
+    /// A newcomer could otherwise not follow an old, busy cluster.
     #[must_use = "false means that the source is not to be believed"]
     pub(crate) fn adopt(&mut self, time: LamportTime) -> bool {
         let possible = time < CEILING;

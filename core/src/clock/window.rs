@@ -1,23 +1,21 @@
-//! Which Lamport times are remembered: the most recent ones.
+//! A sliding window of Lamport times.
 
 use serde::{Deserialize, Serialize};
 
 use super::LamportTime;
 
-/// Why a happening that was received is not passed on to the application.
+/// The reason why a received event or query is not delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Refused {
     /// It was received before.
     Duplicate,
-    /// It is from before the minimum time, or so old that it is not known any more whether it was
-    /// received before.
+    /// It is below the window, so it cannot be deduplicated.
     TooOld,
-    /// So many others have the same time that there is no room to remember it, and what is not
-    /// remembered would be passed on again and again.
+    /// Too many messages have the same time. One that is not stored would be rebroadcast forever.
     Full,
 }
 
-/// The last so many times before a clock, and none before a floor that only rises.
+/// The most recent times before a clock, above a floor that never falls.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Window {
     size: u64,
@@ -25,7 +23,7 @@ pub(crate) struct Window {
 }
 
 impl Window {
-    /// The last `size` times.
+    /// Creates a window of `size` times.
     pub(crate) const fn new(size: u64) -> Self {
         Self {
             size,
@@ -33,17 +31,17 @@ impl Window {
         }
     }
 
-    /// The earliest time that is remembered.
+    /// Returns the earliest time in the window.
     pub(crate) const fn floor(&self) -> LamportTime {
         self.floor
     }
 
-    /// Where the floor is to be once the clock is at `clock`, unless it is higher already.
+    /// Returns the lowest floor for this `clock`.
     pub(crate) const fn reach(&self, clock: LamportTime) -> LamportTime {
         clock.before(self.size)
     }
 
-    /// Nothing before `time` counts from now on.
+    /// Raises the floor to `time`.
     pub(crate) fn raise(&mut self, time: LamportTime) {
         self.floor = self.floor.max(time);
     }

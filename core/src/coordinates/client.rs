@@ -1,4 +1,4 @@
-//! A node's own coordinate, moved by every round trip that it measures.
+//! Updates the local coordinate from measured round trips.
 
 use core::fmt;
 use core::time::Duration;
@@ -8,23 +8,22 @@ use serde::{Deserialize, Serialize};
 use super::peers::Peers;
 use super::{Coordinate, MAX_ERROR, ZERO_THRESHOLD};
 
-/// Longer round trips do not count.
+/// Longer round trips are ignored.
 const MAX_RTT: Duration = Duration::from_secs(10);
 /// How strongly one measurement moves the error (Vivaldi's c_e).
 const ERROR_GAIN: f64 = 0.25;
 /// How strongly one measurement moves the position (Vivaldi's c_c).
 const POSITION_GAIN: f64 = 0.25;
-/// Over how many measurements the adjustment is averaged.
+/// The number of measurements over which the adjustment is averaged.
 const WINDOW: usize = 20;
 /// At this distance from the origin, in seconds, gravity pulls by one second.
 const GRAVITY_RHO: f64 = 150.0;
 
-/// Estimates where this node is, and remembers where its peers said they are.
+/// The local coordinate, and the last known ones of peers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct CoordinateClient {
     own: Coordinate,
-    /// What the model left unexplained of the last measurements, in seconds; zero where there was
-    /// none yet.
+    /// The residuals of the last measurements, in seconds; initially zero.
     residuals: [f64; WINDOW],
     next_residual: u8,
     peers: Peers,
@@ -32,8 +31,8 @@ pub(crate) struct CoordinateClient {
 }
 
 impl CoordinateClient {
-    /// A node at the origin that remembers at most `max_peers` peers, those it met last. Each
-    /// takes about 70 bytes from its first update on.
+    /// Creates a client at the origin that stores at most `max_peers` peers, at about 70 bytes
+    /// each.
     pub(crate) fn new(max_peers: u32) -> Self {
         Self {
             own: Coordinate::ORIGIN,
@@ -44,7 +43,7 @@ impl CoordinateClient {
         }
     }
 
-    /// Makes the index anew, which is not saved.
+    /// Rebuilds the index, which is not saved.
     pub(crate) fn reindex(&mut self) {
         self.peers.reindex();
     }
@@ -54,23 +53,22 @@ impl CoordinateClient {
         &self.own
     }
 
-    /// What a peer said in its last update, each number to within 2^-24 of it. `None` if it was
-    /// never heard of, forgotten or displaced.
+    /// Returns a peer's last coordinate, rounded to `f32`, if it is stored.
     pub(crate) fn peer(&self, peer: u32) -> Option<Coordinate> {
         self.peers.coordinate(peer)
     }
 
-    /// How often this node lost its way and started over from the origin.
+    /// Returns how often the coordinate became invalid and was reset.
     pub(crate) fn resets(&self) -> u32 {
         self.resets
     }
 
-    /// Learns from a round trip of `rtt` to a peer that says it is at `other`.
+    /// Applies a round trip of `rtt` to a peer at `other`.
     ///
-    /// `draw` gives random numbers; it is only asked when both are at the same place.
+    /// `draw` provides random numbers, which are needed only if both positions are equal.
     ///
     /// # Errors
-    /// An invalid coordinate, or a round trip longer than 10 s; nothing has changed.
+    /// Fails without effect if the coordinate is invalid or the round trip exceeds 10 s.
     pub(crate) fn update(
         &mut self,
         peer: u32,
@@ -138,7 +136,7 @@ impl CoordinateClient {
     }
 }
 
-/// A measurement that does not count.
+/// The reason why a measurement is ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rejected {
     /// The peer's coordinate is not [valid](Coordinate::is_valid).

@@ -1,10 +1,12 @@
-//! Network coordinates: estimating the round trip between nodes that never spoke to each other.
+//! Network coordinates, which estimate the round-trip time between any two nodes.
 //!
-//! Vivaldi (Dabek et al., SIGCOMM 2004) with height, an adjustment term and gravity; wire-protocol
-//! reference, section 9. [`client`] moves a node's own coordinate with every round trip measured.
+//! This is Vivaldi (Dabek et al., SIGCOMM 2004) with height, an adjustment term and gravity; see
+//! the wire-protocol reference, section 9. All arithmetic uses exactly specified IEEE 754
+//! operations in a fixed order, so results are equal on every platform.
 //!
-//! Everything is computed in `f64` with operations that IEEE 754 defines to the last bit, in a
-//! fixed order, so that the results are the same on every platform.
+//! - `tracker`: the part of a node
+//! - `client`: updating the local coordinate
+//! - `peers`: the coordinates of peers
 
 mod client;
 mod peers;
@@ -16,14 +18,14 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Positions closer than this, in seconds, count as the same, as do smaller round trips and errors.
+/// Distances, round trips and errors below this many seconds count as zero.
 const ZERO_THRESHOLD: f64 = 1e-6;
-/// The least height, in seconds.
+/// The minimum height, in seconds.
 const MIN_HEIGHT: f64 = 1e-5;
 /// The most that a height moves, as a multiple of the force. Without a limit, two nodes at nearly
 /// the same position would get heights of many times their round trip.
 const MAX_HEIGHT_LEVER: f64 = 4.0;
-/// The largest error that a node admits to; also where it starts.
+/// The maximum and initial error.
 const MAX_ERROR: f64 = 1.5;
 
 /// A Vivaldi network coordinate, for estimating round-trip times. All fields except `error` are in
@@ -141,9 +143,9 @@ fn random_direction(mut draw: impl FnMut() -> u64) -> Vector {
     }
 }
 
-/// A coordinate in half the space, to be kept for many peers and sent along with acks.
+/// A coordinate of half the size, for storage and for acks.
 ///
-/// Rounding to `f32` changes each number by at most 2^-24 of it: 6 ns in 0.1 s.
+/// Rounding to `f32` changes each number by at most 2^-24 of its value: 6 ns in 0.1 s.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CompactCoordinate {
     vec: [f32; Coordinate::DIMENSIONS],

@@ -1,6 +1,7 @@
-//! What is remembered of peers: their last coordinate and round trips. Bounded; peers make room in
-//! the order in which they came. As all are probed in turn, those are about the ones updated least
-//! recently, and an update has to touch nobody but its peer.
+//! The last coordinates and round trips of peers.
+//!
+//! Eviction is first in, first out. Peers are probed in turn, so this approximates LRU without
+//! bookkeeping.
 
 use alloc::vec::Vec;
 use core::mem::size_of;
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{CompactCoordinate, Coordinate};
 use crate::membership::table::index::Index;
 
-/// The median of this many round trips is what counts.
+/// The number of round trips whose median is used.
 const SAMPLES: usize = 3;
 
 /// Slots numbered without gaps, with an index by key.
@@ -21,7 +22,7 @@ pub(super) struct Peers {
     #[serde(skip)]
     index: Index,
     max: u32,
-    /// Who makes room next.
+    /// The next slot to evict.
     hand: u32,
 }
 
@@ -63,7 +64,7 @@ impl Peers {
         }
     }
 
-    /// Makes the index anew, which is not saved.
+    /// Rebuilds the index, which is not saved.
     pub(super) fn reindex(&mut self) {
         self.index = Index::default();
         for slot in 0..self.slots.len() as u32 {
@@ -71,8 +72,8 @@ impl Peers {
         }
     }
 
-    /// Remembers a peer's coordinate and the round trip to it. Returns the round trip that counts:
-    /// the median of the last three (the longer of two).
+    /// Stores a peer's coordinate and round trip. Returns the median of its last three round trips,
+    /// or the longer of two.
     pub(super) fn observe(&mut self, key: u32, rtt: Duration, at: &Coordinate) -> Duration {
         if self.max == 0 {
             return rtt;
@@ -109,7 +110,7 @@ impl Peers {
         }
     }
 
-    /// A slot for a new peer: a fresh one, or that of the one whose turn it is to make room.
+    /// Allocates a slot, evicting a peer if necessary.
     fn insert(&mut self, key: u32) -> u32 {
         let peer = Peer {
             key,
@@ -119,7 +120,7 @@ impl Peers {
         let mut slot = self.slots.len() as u32;
         if slot < self.max {
             if self.slots.len() == self.slots.capacity() {
-                // By a quarter rather than twice as many: there is one of these for each node.
+                // Growth by a quarter limits the waste in large simulations.
                 self.slots.reserve_exact(self.slots.len() / 4 + 8);
             }
             self.slots.push(peer);
@@ -160,8 +161,7 @@ impl Peers {
     }
 }
 
-/// Keys are numbers that this node gave out, so a good spread is all that is needed
-/// (Fibonacci hashing).
+/// Fibonacci hashing is enough, because peers cannot choose the keys.
 const fn hash(key: u32) -> u64 {
     (key as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }

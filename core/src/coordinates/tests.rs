@@ -1,5 +1,4 @@
-//! Coordinates against numbers that the reference system computed, and what must hold for any
-//! input.
+//! Compares coordinates with HashiCorp Serf's, and checks their invariants.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -48,7 +47,7 @@ fn distances_are_those_of_the_reference() {
     }
 }
 
-/// To the last bit, as both sides do the same operations in the same order.
+/// The results are bit-identical, because the operations and their order are the same.
 #[test]
 fn updates_move_the_coordinate_as_in_the_reference() {
     let start = c([0.01, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0], 1.5, 0.0, 1e-5);
@@ -355,7 +354,7 @@ proptest! {
         prop_assert!(close(at.height, kept.height));
     }
 
-    /// Against the plainest model: a queue with the newest in front.
+    /// Compares the table with a plain queue.
     #[test]
     fn peers_make_room_in_the_order_in_which_they_came(
         max in 1..6u32,

@@ -40,7 +40,7 @@ impl Coordinates {
         }
     }
 
-    /// A member answered a ping and perhaps says where it is.
+    /// Updates the coordinates from a member's ack, if it carries one.
     #[inline]
     pub(crate) fn on_ack(
         &mut self,
@@ -83,7 +83,7 @@ impl Coordinates {
         }
     }
 
-    /// Where this node is, if it takes part in that.
+    /// Returns the local coordinate, unless coordinates are disabled.
     pub(crate) fn coordinate(&self) -> Option<&Coordinate> {
         Some(self.client.as_ref()?.coordinate())
     }

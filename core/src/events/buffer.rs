@@ -1,17 +1,12 @@
-//! The user events of recent times: to deliver each only once, and to tell them to members that
-//! missed them (wire-protocol reference, section 8.4).
+//! Recent user events, for deduplication and for push/pull (wire-protocol reference, section 8.4).
 //!
-//! The reference system keeps a ring with one slot per time. As no time is ever behind the clock
-//! by more than the ring is long, a map of the times that have events is the same, without the
-//! empty slots.
+//! HashiCorp Serf keeps a ring with one slot per Lamport time. A map of the times in the window is
+//! equivalent, without the empty slots.
 //!
-//! Two more bounds are against floods: [`MAX_PER_TIME`] events of the same time, and
-//! [`MAX_BYTES`] in all. Under a flood of distinct times the oldest are forgotten and the floor
-//! rises past them, so that they are never delivered twice; under a flood of one time, its
-//! further events are refused.
+//! [`MAX_PER_TIME`] and [`MAX_BYTES`] bound floods. A flood of distinct times raises the floor, so
+//! that evicted events are not delivered twice. A flood of one time is refused.
 //!
-//! Clocks move on only as somebody sends an event. So each time had one at least, and those that
-//! the floor leaves behind without any have been missed: what comes now is refused.
+//! Only events advance the clock, so a time that leaves the window without an event was missed.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -25,23 +20,22 @@ use crate::clock::window::{Refused, Window};
 use crate::message::{self, EventId};
 use crate::user_event::UserEvent;
 
-/// Events of the same time that are remembered. In a cluster at rest each time has one event; it
-/// has more when several members send one before they hear of each other's.
+/// The maximum number of events with one time. Concurrent senders can share a time.
 pub(crate) const MAX_PER_TIME: usize = 1024;
 
-/// Bytes that all events may take: their names, their payloads, and [`OVERHEAD`] each.
+/// The size limit of all events: their names, payloads and [`OVERHEAD`].
 pub(crate) const MAX_BYTES: usize = 1 << 20;
 
-/// What an event takes besides its name and its payload; also bounds the number of events.
+/// The bytes charged per event, which also bounds their number.
 const OVERHEAD: usize = 64;
 
-/// Whether the node is in touch with a cluster.
+/// Whether the node has been in a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Contact {
-    /// Not so far: it misses nothing.
+    /// It has not, so it cannot miss events.
     Never,
-    /// It has been restored. What it has heard of since may be its own, or from another that has
-    /// just been restored, so that it says nothing of what the others had at these times.
+    /// It was restored. Events since then may be its own, or from another restored node, so they do
+    /// not show what the cluster has sent.
     Before,
     Now,
 }
@@ -49,7 +43,7 @@ enum Contact {
 /// The events of recent times.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct EventBuffer {
-    /// Times before its floor are accounted for: told, missed, or before the node's part.
+    /// Times below its floor were delivered, were reported as missed, or predate the join.
     window: Window,
     contact: Contact,
     /// The events of each time that has any, in order.
@@ -57,12 +51,12 @@ pub(crate) struct EventBuffer {
     bytes: usize,
     /// Of all these events, see [`digest`](Self::digest).
     digest: u64,
-    /// What was missed, for the application: empty as soon as it is told.
+    /// The missed times that have not been reported yet.
     missed: Vec<Range<LamportTime>>,
 }
 
 impl EventBuffer {
-    /// Remembers the events of the last `times` times.
+    /// Creates a buffer for the last `times` Lamport times.
     pub(crate) const fn new(times: u64) -> Self {
         Self {
             window: Window::new(times),
@@ -74,11 +68,10 @@ impl EventBuffer {
         }
     }
 
-    /// Takes an event that was received or is to be sent. `clock` is the event clock after it
-    /// witnessed the event's time.
+    /// Records an event. `clock` is the event clock after it has witnessed the event's time.
     ///
     /// # Errors
-    /// The event is not to be delivered, nor passed on.
+    /// The event must be neither delivered nor rebroadcast.
     pub(crate) fn insert(
         &mut self,
         event: &message::UserEvent<'_>,
@@ -109,7 +102,7 @@ impl EventBuffer {
         self.bytes += size;
         self.digest = self.digest.wrapping_add(hash(&event));
         let events = self.by_time.entry(event.ltime).or_default();
-        // Mostly there is no other of this time, and a vector that grows would have room for three more.
+        // Most times have one event, and a growing vector would reserve four.
         if events.is_empty() {
             events.reserve_exact(1);
         }
@@ -117,8 +110,8 @@ impl EventBuffer {
         Ok(event)
     }
 
-    /// Forgets the oldest times, but none from `ltime` on, until `size` more bytes fit. False, with
-    /// nothing forgotten, if they never will.
+    /// Evicts times before `ltime` until `size` more bytes fit. Returns `false` without effect if
+    /// that is impossible.
     fn make_room(&mut self, size: usize, ltime: LamportTime) -> bool {
         if self.bytes + size <= MAX_BYTES {
             return true;
@@ -135,27 +128,25 @@ impl EventBuffer {
         true
     }
 
-    /// The node is in a cluster, and does not care for what was before `time`: that is refused from
-    /// now on, and does not count as missed.
+    /// Starts at `time` after a join. Earlier events are refused, and not reported as missed.
     pub(crate) fn begin(&mut self, time: LamportTime) {
         self.contact = Contact::Never;
         self.advance_floor(time);
         self.contact = Contact::Now;
     }
 
-    /// True once states have been exchanged with a cluster, in this run or, of a restored node, before.
+    /// Returns `true` after a push/pull with a cluster, in this run or a restored one.
     pub(crate) fn has_joined(&self) -> bool {
         self.contact != Contact::Never
     }
 
-    /// Like [`begin`](Self::begin), for a node that was in a cluster until then.
+    /// Like [`begin`](Self::begin), for a node that is restored from a snapshot.
     pub(crate) fn restore(&mut self, time: LamportTime) {
         self.begin(time);
         self.contact = Contact::Before;
     }
 
-    /// The node has exchanged states, which has moved its clock to `clock`. What the first exchange
-    /// leaps over was before it was in a cluster.
+    /// Follows the clock after a push/pull. The times that the first one skips predate the join.
     pub(crate) fn follow(&mut self, clock: LamportTime) {
         self.catch_up(clock);
         if self.contact == Contact::Never {
@@ -163,13 +154,13 @@ impl EventBuffer {
         }
     }
 
-    /// Takes what was missed since this was last called, in order: from the first time up to, and
-    /// not including, the second. Ask after all that may move the floor.
+    /// Takes the ranges that were missed since the last call, in order. Call it after anything that
+    /// can raise the floor.
     pub(crate) fn take_missed(&mut self) -> Vec<Range<LamportTime>> {
         core::mem::take(&mut self.missed)
     }
 
-    /// Raises the floor to what is remembered while the clock is at `clock`.
+    /// Raises the floor to the start of the window that ends at `clock`.
     fn catch_up(&mut self, clock: LamportTime) {
         let reach = self.window.reach(clock);
         if reach <= self.window.floor() {
@@ -179,7 +170,7 @@ impl EventBuffer {
             self.contact = Contact::Now;
             let last = self.by_time.last_key_value();
             if last.is_some_and(|(last, _)| last.after(1) < reach) {
-                // The others were so far ahead that it was not in touch with them.
+                // The cluster is so far ahead that these events cannot be from it.
                 self.by_time.clear();
                 (self.bytes, self.digest) = (0, 0);
             }
@@ -210,24 +201,23 @@ impl EventBuffer {
         }
     }
 
-    /// All events, in order; for a state exchange.
+    /// Returns all events in order.
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &UserEvent> {
         self.by_time.values().flatten()
     }
 
-    /// The event that this identifies, if it is remembered.
+    /// Returns the event with this id, if it is stored.
     pub(crate) fn find(&self, id: EventId) -> Option<&UserEvent> {
         let events = self.by_time.get(&id.ltime)?;
         events.iter().find(|event| hash(event) == id.hash)
     }
 
-    /// Whether an event would be new here.
+    /// Returns `true` if the event would be accepted.
     pub(crate) fn lacks(&self, id: EventId) -> bool {
         id.ltime >= self.window.floor() && self.find(id).is_none()
     }
 
-    /// A number that is the same in all buffers with the same events of these times, of which this one
-    /// must know the first.
+    /// Returns a hash of the events in `times`, which must not begin below the floor.
     pub(crate) fn digest(&self, times: Range<LamportTime>) -> u64 {
         let before = self.by_time.range(..times.start);
         let after = self.by_time.range(times.end.max(times.start)..);
@@ -248,7 +238,7 @@ impl EventBuffer {
     }
 }
 
-/// What members tell each other of an event that is too large for a packet.
+/// Returns the id by which a large event is offered.
 pub(crate) fn id(event: &UserEvent) -> EventId {
     EventId {
         ltime: event.ltime,
@@ -264,7 +254,7 @@ fn digest(events: &[UserEvent]) -> u64 {
     events.iter().map(hash).fold(0, u64::wrapping_add)
 }
 
-/// Of what identifies an event. Nodes compare it, so that it has to stay what it is.
+/// Hashes an event's identity. This function is part of the wire format.
 fn hash(event: &UserEvent) -> u64 {
     let name = xxh3_64_with_seed(event.name.as_bytes(), event.ltime.get());
     xxh3_64_with_seed(&event.payload, name)
@@ -324,7 +314,7 @@ mod tests {
         }
         assert_eq!(insert(&mut young, 5, "a", b"2", 8), Ok(()));
         assert_ne!(old.digest(t(4)..t(7)), young.digest(t(4)..t(7)));
-        // What is forgotten does not count any more.
+        // Evicted events do not count.
         old.follow(t(14));
         assert_eq!(old.digest(t(0)..t(20)), old.digest(t(6)..t(8)));
         old.follow(t(30));
@@ -442,7 +432,7 @@ mod tests {
         buffer
     }
 
-    /// Each first time that was missed, and the first after it that was not.
+    /// Returns the missed ranges as pairs of numbers.
     fn missed(buffer: &mut EventBuffer) -> Vec<(u64, u64)> {
         let missed = buffer.take_missed().into_iter();
         missed.map(|it| (it.start.get(), it.end.get())).collect()
@@ -476,7 +466,7 @@ mod tests {
     #[test]
     fn a_time_without_an_event_counts_as_missed_only_once_the_event_would_be_refused() {
         let mut buffer = in_touch(4);
-        // A peer without events has leapt ahead, and another one has them.
+        // A peer without events is ahead, and another peer has them.
         buffer.follow(t(5));
         for time in 1..5 {
             assert_eq!(insert(&mut buffer, time, "a", b"", 5), Ok(()));
@@ -494,7 +484,7 @@ mod tests {
             } else {
                 buffer.begin(t(20));
             }
-            // Its own, and an exchange with one that is no wiser.
+            // A local event, and a push/pull with another restored node.
             assert_eq!(insert(&mut buffer, 20, "own", b"", 21), Ok(()));
             buffer.follow(t(21));
             buffer.follow(t(40));

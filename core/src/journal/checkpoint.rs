@@ -1,4 +1,4 @@
-//! Where a journal begins that goes on from another.
+//! The first entry of a rotated journal.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -29,8 +29,8 @@ pub struct Checkpoint<'a> {
 }
 
 impl Checkpoint<'_> {
-    /// `nonces` must be good for nothing else: a node that is run again has to draw the same numbers
-    /// as it did.
+    /// `nonces` must not be used for anything else, or a replayed node would draw different
+    /// numbers.
     pub(super) fn new(
         at: Instant,
         mut node: Vec<u8>,
@@ -62,7 +62,7 @@ impl Checkpoint<'_> {
 /// Why a node cannot go on from a checkpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckpointError {
-    /// None of the keys given has the mark of one that is needed.
+    /// A required key was not supplied.
     MissingKey(MissingKey),
     /// It was written by another version of this crate.
     Unknown,

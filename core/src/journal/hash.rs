@@ -1,4 +1,4 @@
-//! The hash that stands in a journal for an action.
+//! The hash that represents an action in a journal.
 
 use core::fmt::{self, Write as _};
 use core::net::{IpAddr, SocketAddr};
@@ -21,12 +21,12 @@ pub fn hash_action(action: &Action, bytes: &[u8]) -> [u8; HASH_LEN] {
         Action::CloseStream { id, abort } => numbered(4 + u8::from(*abort), id.0),
         Action::Wait(None) => numbered(6, 0),
         Action::Wait(Some(deadline)) => numbered(7, deadline.as_nanos()),
-        // It may be megabytes, of which a text is not made in no time.
+        // The payload can be megabytes, which would be slow to format.
         Action::Event(Event::Message { from, payload }) => {
             xxh3_64_with_seed(payload, xxh3_64(from.as_bytes()))
         }
-        // The text of the rarer ones is as good as a field-by-field hash, and follows new fields.
-        // That of a report about keys does not show them.
+        // Hashing the debug text of rare actions covers new fields automatically. It contains no
+        // keys.
         Action::Event(_)
         | Action::Answer { .. }
         | Action::QueryEnded { .. }

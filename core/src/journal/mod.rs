@@ -70,7 +70,7 @@ fn preamble() -> alloc::vec::Vec<u8> {
     [&HEADER[..], &record, &build].concat()
 }
 
-/// What stands in front of an entry; `None` if it has 16 MiB or more.
+/// Returns the header of a record, or `None` if the entry has 16 MiB or more.
 fn record_header(entry: &[u8]) -> Option<[u8; RECORD_HEADER]> {
     let len = u32::try_from(entry.len()).ok()?;
     let [a, b, c, 0] = len.to_le_bytes() else {
@@ -85,6 +85,6 @@ const fn length_check([a, b, c]: [u8; 3]) -> u8 {
 }
 
 fn checksum(entry: &[u8]) -> u32 {
-    // The lower half is meant.
+    // The truncation is intended.
     xxhash_rust::xxh3::xxh3_64(entry) as u32
 }

@@ -84,7 +84,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// `None` if it is cut short; no entry if what it says of itself is wrong.
+    /// Returns `None` if the record is truncated, and no entry if its checksum is wrong.
     fn record(&self) -> Option<(Option<&'a [u8]>, &'a [u8])> {
         let (header, rest) = self.rest.split_first_chunk::<RECORD_HEADER>()?;
         let [a, b, c, check, sum @ ..] = *header;

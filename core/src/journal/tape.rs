@@ -11,28 +11,28 @@ use crate::keyring::Keyring;
 use crate::rng::{Purpose, Rng};
 use crate::time::Instant;
 
-/// How many bytes may wait to be collected. A node that is driven as it should be has a few
-/// kilobytes; one that nobody collects from stops recording.
+/// The limit on pending bytes, at which recording stops. A properly driven node has a few
+/// kilobytes.
 const MAX_WAITING: usize = 64 * 1024 * 1024;
 
-/// What a node writes its journal on; nothing at all for most nodes.
+/// The journal buffer of a node. It is empty unless the node is recording.
 #[derive(Debug, Default)]
 pub(crate) struct Tape(Option<Box<Recording>>);
 
 #[derive(Debug)]
 struct Recording {
-    /// Written and not collected yet.
+    /// The bytes that have not been taken yet.
     written: Vec<u8>,
     /// The time of the last input.
     last: Instant,
     /// Hashes of actions that were polled since the last input.
     actions: Vec<u8>,
     overrun: bool,
-    /// For what is sealed.
+    /// The source of nonces for encrypted checkpoints.
     nonces: Rng,
 }
 
-/// A copy of a node is another node: it records nothing.
+/// A clone does not record.
 impl Clone for Tape {
     fn clone(&self) -> Self {
         Self(None)
@@ -73,7 +73,8 @@ impl Tape {
         self.0.is_some()
     }
 
-    /// Writes down an input, before it is taken in: also the one that a node does not survive.
+    /// Records an input before it is handled, so that an input that crashes the node is in the
+    /// journal.
     #[inline]
     pub(crate) fn input<'a>(&mut self, now: Option<Instant>, input: impl FnOnce() -> Input<'a>) {
         if let Some(recording) = &mut self.0 {
@@ -81,7 +82,7 @@ impl Tape {
         }
     }
 
-    /// Writes down an action as it is polled.
+    /// Records an action as it is polled.
     #[inline]
     pub(crate) fn action(&mut self, action: &Action, bytes: &[u8]) {
         if let Some(recording) = &mut self.0 {
@@ -93,7 +94,7 @@ impl Tape {
         }
     }
 
-    /// Appends what has been written to `out`. False if nothing is recorded, or not any more.
+    /// Appends the pending bytes to `out`. Returns `false` if recording is off.
     pub(crate) fn take(&mut self, out: &mut Vec<u8>) -> bool {
         let Some(recording) = &mut self.0 else {
             return false;

@@ -22,7 +22,7 @@ fn start() -> Start {
     Start::new(&identity, &params, [7; 32], Instant::from_millis(3))
 }
 
-/// What a tape has written after these inputs, each with its time.
+/// Returns the journal of these timed inputs.
 fn written(inputs: &[(u64, Input<'_>)]) -> Vec<u8> {
     let mut tape = Tape::begin(start());
     for (at, input) in inputs {

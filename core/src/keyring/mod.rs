@@ -11,8 +11,7 @@ use base64::alphabet::STANDARD;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
 use zeroize::Zeroizing;
 
-/// Base64 as people already have it in their files: with padding, and not particular about the
-/// bits that the last character has too many.
+/// Padded base64 that tolerates trailing bits, as existing key files do.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &STANDARD,
     GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true),
@@ -45,8 +44,8 @@ impl Key {
     /// # Errors
     /// Returns [`KeyringError::Base64`] or [`KeyringError::KeySize`].
     pub fn from_base64(text: &str) -> Result<Self, KeyringError> {
-        // Room for a few bytes more than the longest key: what is longer is refused, and nothing is
-        // allocated for it.
+        // A fixed buffer slightly larger than the longest key, so that overlong input allocates
+        // nothing.
         let mut bytes = Zeroizing::new([0; 36]);
         let mut digits = Zeroizing::new([0; 48]);
         let given = text.bytes().filter(|byte| !matches!(byte, b'\r' | b'\n'));
@@ -182,9 +181,9 @@ pub enum KeyringError {
     },
     /// Text that is not base64.
     Base64,
-    /// The key to be used is not in the ring.
+    /// The key to use is not installed.
     Absent,
-    /// The key to be removed is the one in use.
+    /// The primary key cannot be removed.
     RemovePrimary,
     /// The ring has [`Keyring::MAX_KEYS`] keys already.
     Full,
@@ -292,7 +291,7 @@ mod tests {
     #[test]
     fn base64_is_read_as_the_reference_does() {
         let expected: Vec<u8> = (0x40..0x50).collect();
-        // The second has bits set that no byte takes; the others are from files.
+        // The second has trailing bits; the others are from files.
         for text in [
             "QEFCQ0RFRkdISUpLTE1OTw==",
             "QEFCQ0RFRkdISUpLTE1OTx==",
@@ -336,7 +335,7 @@ mod tests {
             }
         }
 
-        /// Against a plain list of numbers.
+        /// Compares the keyring with a plain list.
         #[test]
         fn any_operations_keep_the_order_and_no_key_twice(
             steps in prop::collection::vec((0..3u8, 0..6u8), 0..40),

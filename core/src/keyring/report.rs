@@ -1,4 +1,4 @@
-//! What became of a key operation in the whole cluster (wire-protocol reference, section 8.7).
+//! Key operations and their cluster-wide results (wire-protocol reference, section 8.7).
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -28,7 +28,7 @@ const REMOVE: &str = "_serf_remove-key";
 const LIST: &str = "_serf_list-keys";
 
 impl KeyOperation {
-    /// The name of the query that asks for it.
+    /// Returns the name of the operation's internal query.
     pub(crate) const fn query_name(&self) -> &'static str {
         match self {
             Self::Install(_) => INSTALL,
@@ -38,7 +38,7 @@ impl KeyOperation {
         }
     }
 
-    /// Whether a query of this name asks for one.
+    /// Returns `true` if a query of this name is a key operation.
     pub(crate) fn is_asked_by(name: &str) -> bool {
         [INSTALL, USE, REMOVE, LIST].contains(&name)
     }

@@ -1,11 +1,12 @@
-//! Everything that only legacy members need: HashiCorp's agents, and releases without the tree.
+//! The mechanisms that only legacy members need: HashiCorp's agents, and releases without the tree.
 //!
-//! Legacy members send by gossip, which all nodes still relay. They receive tree broadcasts from a
-//! gateway, and repair by full push/pull. This module aims to be correct, not fast.
+//! Legacy members send by gossip, which all nodes relay. They receive tree broadcasts from a
+//! gateway, and repair by full push/pull. This module aims to be correct, not fast. Other parts
+//! only ask whether a peer is legacy.
 //!
-//! - `gateway`: passing broadcasts on to legacy members
-//! - `gossiped`: events that arrive without an origin
-//! - `state`: the stream protocol for key-value state of the second release
+//! - `gateway`: forwarding broadcasts to legacy members
+//! - `push_pull`: the full state in memberlist's format
+//! - `kv`: the stream protocol for key-value state of the second release
 //! - this file: that release's digests and event offers, which start a push/pull
 
 mod gateway;

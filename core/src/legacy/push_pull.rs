@@ -11,7 +11,7 @@ use crate::message::{Clocks, MemberTime};
 use crate::push_pull::write::{FRAME_ROOM, STATE_BUDGET};
 use crate::wire::memberlist::{self, Compressor};
 
-/// Writes a state exchange on the memberlist wire: all members, then Serf's `state`.
+/// Writes all members, followed by Serf's `state`.
 pub(crate) fn write_memberlist_sync(
     buf: &mut Vec<u8>,
     join: bool,
@@ -35,8 +35,7 @@ pub(crate) fn write_memberlist_sync(
     writer.finish(state, compressor);
 }
 
-/// The state, encoded for the memberlist wire. There it also says what is known of the joins
-/// and leaves of members.
+/// Encodes Serf's state. In this format it also holds the members' intents.
 pub(crate) fn write_memberlist_state(
     events: &Events,
     clocks: Clocks,

@@ -1,4 +1,4 @@
-//! Members that nobody announced: made by hand, and read from what was serialised.
+//! Constructing and deserialising members outside a node.
 
 use alloc::sync::Arc;
 use core::net::SocketAddr;

@@ -1,18 +1,16 @@
-//! A random order of visiting slots that takes no memory.
+//! A random order of slots in constant memory.
 //!
-//! SWIM probes members in a shuffled ring (section 4.3 of the paper) and picks gossip targets and
-//! helpers at random. Both want "each of these slots once, in an order nobody can guess". A keyed
-//! permutation of the slot numbers gives that without a stored list: nothing to insert into when
-//! a member joins, nothing to search when one goes, nothing to copy when a node is cloned. A new
-//! member's slot lies at a random place of the running round, as the paper asks.
+//! SWIM probes members in a shuffled ring (section 4.3 of the paper), and picks gossip targets and
+//! helpers at random. A keyed permutation of the slot numbers provides both without a list to
+//! update or copy. A new member falls at a random position of the current round, as the paper
+//! requires.
 
 use serde::{Deserialize, Serialize};
 
-/// Rounds of the Feistel network: as many as it takes to mix the smallest domain evenly (see the
-/// test).
+/// Rounds of the Feistel network, enough to mix the smallest domain evenly.
 const ROUNDS: u32 = 10;
 
-/// Smallest domain, in bits: below this, too few permutations can be told apart.
+/// The smallest domain, in bits. Smaller ones have too few permutations.
 const MIN_BITS: u32 = 4;
 
 /// Visits every number of a range once, in pseudo-random order.
@@ -24,10 +22,10 @@ pub(crate) struct Order {
 }
 
 impl Order {
-    /// An order over all slots below `len`, chosen by `key`.
+    /// Creates an order of the slots below `len`, chosen by `key`.
     ///
-    /// The range visited is rounded up to a power of two, so that slots added later may lie in
-    /// it; the caller skips numbers that are no slot.
+    /// The range is rounded up to a power of two, so that it can include later slots. The caller
+    /// skips unused numbers.
     pub(crate) fn new(key: u64, len: u32) -> Self {
         let bits = (u32::BITS - len.saturating_sub(1).leading_zeros()).max(MIN_BITS);
         Self {
@@ -46,8 +44,7 @@ impl Order {
         }
     }
 
-    /// An alternating Feistel network: each round adds to one half a function of the other, which
-    /// can be undone and therefore maps no two numbers to the same one.
+    /// An alternating Feistel network. Each round is invertible, so the result is a permutation.
     #[inline]
     fn permute(&self, n: u64) -> u32 {
         let low_bits = self.bits / 2;
@@ -113,8 +110,8 @@ mod tests {
         assert_eq!(Order::finished().next(), None);
     }
 
-    /// Chi-squared over where a slot stands in the order and who follows whom: what helpers and
-    /// gossip targets depend on.
+    /// A chi-squared test of positions and successors, on which the choice of helpers and gossip
+    /// targets depends.
     #[test]
     fn first_places_and_successors_are_even() {
         const DRAWS: u32 = 40_000;
@@ -135,7 +132,8 @@ mod tests {
                 .map(|i| (f64::from(pairs[i as usize]) - expected).powi(2) / expected)
                 .sum();
             let freedom = f64::from(cells - 1);
-            // Mean `freedom`, standard deviation sqrt(2 * freedom): five of those is no chance.
+            // The mean is `freedom` and the standard deviation sqrt(2 * freedom). The limit is five
+            // of those.
             let limit = freedom + 5.0 * libm::sqrt(2.0 * freedom);
             assert!(
                 chi < limit,

@@ -1,7 +1,6 @@
-//! Intents about members that are not known yet (wire-protocol reference, section 8.2).
+//! Buffers intents about unknown members (wire-protocol reference, section 8.2).
 //!
-//! Gossip comes in any order: that a member leaves may be heard before the member itself. Such
-//! news waits here until the member shows up, or for so long that it no longer will.
+//! Gossip is unordered, so an intent can arrive before its member's announcement.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;

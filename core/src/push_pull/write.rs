@@ -12,10 +12,10 @@ use crate::message::{Checksums, Clocks, SyncExtension};
 use crate::repair::reconcile::{Delta, Request};
 use crate::wire::native;
 
-/// What a state exchange has besides its entries and the state, at the most: headers, seal, label.
+/// An upper bound on the headers, seal and label of a push/pull.
 pub(crate) const FRAME_ROOM: usize = 512;
 
-/// Writes a state exchange on the native wire: all members, then Serf's `state`.
+/// Writes all members, followed by Serf's `state`.
 pub(crate) fn write_sync(
     buf: &mut Vec<u8>,
     join: bool,
@@ -29,7 +29,7 @@ pub(crate) fn write_sync(
         .params
         .max_stream_message
         .saturating_sub(state.len() + FRAME_ROOM);
-    // About what members take with short names and few tags; it saves growing step by step.
+    // A typical entry size, to avoid repeated growth.
     buf.reserve((members.table().len() * 64).min(budget));
     let mut writer = native::SyncWriter::new(buf, join, versions, budget);
     for (slot, record) in members.table().iter() {
@@ -47,7 +47,7 @@ pub(crate) fn write_sync(
     writer.finish(state);
 }
 
-/// How far the user state of an exchange may grow: the clocks and the whole event buffer.
+/// The size limit of Serf's state in a push/pull, in bytes.
 pub(crate) const STATE_BUDGET: usize = 2 << 20;
 
 /// Encodes the state for the native wire format. `legacy_peer` is false if the peer is known to

@@ -1,6 +1,6 @@
-//! The queries of recent times, to deliver each only once (wire-protocol reference, section 8.5).
+//! Deduplicates recent queries (wire-protocol reference, section 8.5).
 //!
-//! Like the [event buffer](super::event_buffer), with nothing but times and ids to remember.
+//! It works like the event buffer, but stores only times and ids.
 
 use alloc::collections::BTreeSet;
 
@@ -10,8 +10,8 @@ use crate::clock::LamportTime;
 use crate::clock::window::{Refused, Window};
 use crate::query::QueryKey;
 
-/// Queries that are remembered in all. Under a flood of distinct times the oldest are forgotten
-/// and the minimum time rises past them; under a flood of one time, its further ones are refused.
+/// The maximum number of stored queries. A flood of distinct times raises the minimum time, and a
+/// flood of one time is refused.
 pub(crate) const MAX_QUERIES: usize = 1 << 14;
 
 /// The queries of recent times.
@@ -22,7 +22,7 @@ pub(crate) struct QueryBuffer {
 }
 
 impl QueryBuffer {
-    /// Remembers the queries of the last `times` times.
+    /// Creates a buffer for the last `times` Lamport times.
     pub(crate) const fn new(times: u64) -> Self {
         Self {
             window: Window::new(times),
@@ -30,11 +30,10 @@ impl QueryBuffer {
         }
     }
 
-    /// Takes a query that was received or is to be sent. The window moves up to end at
-    /// `clock`.
+    /// Records a query, and moves the window to end at `clock`.
     ///
     /// # Errors
-    /// The query is not to be delivered, nor passed on.
+    /// The query must be neither delivered nor rebroadcast.
     pub(crate) fn insert(&mut self, query: QueryKey, clock: LamportTime) -> Result<(), Refused> {
         self.raise_minimum(self.window.reach(clock));
         if query.ltime < self.window.floor() {

@@ -1,8 +1,8 @@
-//! The asker's side of queries: gathers acks and responses until the deadline (wire-protocol
+//! The requester's side of queries: collects acks and responses until the deadline (wire-protocol
 //! reference, section 8.5).
 //!
-//! One ack and one response of each member count, and no more than there can be members that send
-//! them. What counts is handed on at once; nothing is stored but who has answered.
+//! Each member counts once, and the total is bounded by the cluster size. Answers are delivered at
+//! once; only their senders are stored.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -16,28 +16,28 @@ use crate::message::QueryResponse;
 use crate::query::{Answer, NoAnswer, QueryFlags, QueryKey, QuerySummary};
 use crate::time::Instant;
 
-/// Queries of this node that may be under way at once.
+/// The maximum number of local queries in flight.
 pub(crate) const MAX_OPEN: usize = 1024;
 
-/// What became of a response that was received.
+/// The result of receiving an ack or a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Collected {
-    /// For the application.
+    /// It must be delivered.
     New(Answer),
-    /// There was one like it from that member before.
+    /// The member has sent one before.
     Duplicate,
-    /// More members than there are have answered.
+    /// It exceeds the bounds of the query.
     Dropped,
-    /// No query of this node waits for it: it is late, or forged.
+    /// It matches no open query: it is late or forged.
     Unknown,
 }
 
-/// How much one query may gather.
+/// The limits of one query.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Bounds {
     /// Members that can be expected to answer: those alive or suspected.
     pub(crate) members: usize,
-    /// Bytes that the payload of a response is expected to have at most.
+    /// The expected maximum size of a response's payload, in bytes.
     pub(crate) response_size: usize,
 }
 
@@ -50,11 +50,11 @@ struct Collector {
     responded: BTreeSet<Name>,
     bytes: usize,
     summary: QuerySummary,
-    /// Those who were asked and have not answered so far; `None` if nobody knows who was.
+    /// The targets that have not responded, or `None` if the targets are unknown.
     missing: Option<BTreeSet<Name>>,
 }
 
-/// The queries of this node that are under way.
+/// The local queries in flight.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Collectors {
     open: BTreeMap<QueryKey, Collector>,
@@ -62,10 +62,10 @@ pub(crate) struct Collectors {
 }
 
 impl Collectors {
-    /// Begins to gather answers to a query, until `deadline`.
+    /// Starts collecting answers until `deadline`.
     ///
     /// # Errors
-    /// [`CommandError::Busy`] if [`MAX_OPEN`] queries are under way.
+    /// Returns [`CommandError::Busy`] if [`MAX_OPEN`] queries are in flight.
     pub(crate) fn open(
         &mut self,
         query: QueryKey,
@@ -92,15 +92,15 @@ impl Collectors {
         Ok(())
     }
 
-    /// Notes who is asked, so that the end can tell who said nothing, and is there as soon as all have.
-    /// Where that is nobody, as far as this node knows, it may not know: then time decides.
+    /// Records the targets, so that the query can end early and name the silent ones. Without known
+    /// targets it runs until its deadline.
     pub(crate) fn expect(&mut self, query: QueryKey, members: BTreeSet<Name>) {
         if let Some(collector) = self.open.get_mut(&query) {
             collector.missing = (!members.is_empty()).then_some(members);
         }
     }
 
-    /// Ends a query that everybody has answered who was asked.
+    /// Ends a query if all targets have answered.
     pub(crate) fn take_complete(&mut self, query: QueryKey) -> Option<QuerySummary> {
         let missing = self.open.get(&query)?.missing.as_ref()?;
         if !missing.is_empty() {
@@ -109,7 +109,7 @@ impl Collectors {
         self.close(query)
     }
 
-    /// Takes in what was received.
+    /// Records an ack or a response.
     pub(crate) fn receive(&mut self, response: &QueryResponse<'_>, now: Instant) -> Collected {
         match self.open.get_mut(&response.key()) {
             Some(collector) if now < collector.deadline => collector.receive(response),
@@ -117,7 +117,7 @@ impl Collectors {
         }
     }
 
-    /// Who was asked and has said nothing so far, not even that it has heard the query.
+    /// Returns the targets that have neither acknowledged nor responded.
     pub(crate) fn unacknowledged(&self, query: QueryKey) -> impl Iterator<Item = &Name> {
         let collector = self.open.get(&query).into_iter();
         let silent =
@@ -125,7 +125,7 @@ impl Collectors {
         silent.filter_map(|(it, name)| (!it.acked.contains(name)).then_some(name))
     }
 
-    /// Whether an answer comes before the ack that its sender should have sent first.
+    /// Returns `true` if a response has overtaken its sender's ack.
     pub(crate) fn lacks_ack(&self, response: &QueryResponse<'_>) -> bool {
         let collector = self.open.get(&response.key());
         let collector = collector.filter(|it| it.acks_wanted && !response.is_ack());
@@ -140,8 +140,7 @@ impl Collectors {
         self.by_deadline.first().map(|(deadline, _)| *deadline)
     }
 
-    /// Ends a query whose deadline has passed, and names those who were asked and said nothing. To be
-    /// called until there is none.
+    /// Ends one expired query, and returns it with its silent targets.
     pub(crate) fn expire(&mut self, now: Instant) -> Option<(QueryKey, QuerySummary, Vec<Name>)> {
         let &(deadline, query) = self.by_deadline.first()?;
         if deadline > now {
@@ -153,7 +152,7 @@ impl Collectors {
         Some((query, self.close(query)?, silent))
     }
 
-    /// Ends a query before its deadline: its asker has heard enough.
+    /// Ends a query before its deadline.
     pub(crate) fn close(&mut self, query: QueryKey) -> Option<QuerySummary> {
         let collector = self.open.remove(&query)?;
         self.by_deadline.remove(&(collector.deadline, query));
@@ -190,7 +189,7 @@ impl Collector {
             if !ack {
                 missing.remove(&from);
             } else if !self.responded.contains(&from) {
-                // Also somebody of whom this node did not know that it was asked.
+                // It may be a target that this node did not know.
                 missing.insert(from.clone());
             }
         }
@@ -210,12 +209,12 @@ impl Collector {
 }
 
 impl Bounds {
-    /// Members may join after the query was asked, and answer, but not without end.
+    /// The limit on responders, with a margin for members that join during the query.
     const fn responders(&self) -> usize {
         self.members.saturating_mul(2).saturating_add(8)
     }
 
-    /// What they may say, and at least what fits in one datagram.
+    /// The limit on response bytes. Each responder may fill at least one datagram.
     const fn bytes(&self) -> usize {
         self.responders()
             .saturating_mul(self.response_size)

@@ -1,10 +1,9 @@
-//! Two nodes of one name: who keeps it (wire-protocol reference, section 8.8).
+//! Resolves name conflicts by a vote (wire-protocol reference, section 8.8).
 //!
-//! Both ask the others whom they know by that name, and each other whether they are there. A node
-//! gives way only if the other one is, and clearly more than half of all the others know that one:
-//! whoever comes back at a new address is not stopped by the memory of where it was. As nobody says
-//! both, never both of two contenders give way, whatever gets lost; where nobody has a majority both
-//! stay, and go on to say so.
+//! Each claimant asks the cluster which address holds the name, and pings the other claimant. It
+//! stops only if the other one answers and has a clear majority, so a node that has moved is not
+//! stopped by stale views. Each member votes for one address, so both cannot lose. Without a
+//! majority both stay, and keep reporting the conflict.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -25,16 +24,16 @@ use crate::transport::envelope::Envelope;
 use crate::wire::Wire;
 use crate::wire::memberlist::{MemberRecord, read_conflict_response, write_conflict_response};
 
-/// The vote about this node's name that is under way.
+/// A vote on this node's name.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Vote {
     query: QueryKey,
-    /// The other who claims the name.
+    /// The address of the other claimant.
     rival: SocketAddr,
-    /// The number of the ping that asks whether it is there, and whether it has answered.
+    /// The sequence number of the ping to the other claimant.
     ping: u32,
     rival_answers: bool,
-    /// How many others were known when it began.
+    /// The number of peers when the vote began.
     electorate: usize,
     votes: usize,
     for_me: usize,
@@ -42,13 +41,12 @@ pub(super) struct Vote {
 }
 
 impl Queries {
-    /// True while others are asked who keeps this node's name.
+    /// Returns `true` during a vote on this node's name.
     pub(crate) const fn is_voting(&self) -> bool {
         self.vote.is_some()
     }
 
-    /// Somebody else claims this node's name: asks the others who it is.
-    /// Returns the query to broadcast.
+    /// Starts a vote against another claimant. Returns the query to broadcast.
     #[must_use]
     pub(crate) fn begin_vote(
         &mut self,
@@ -75,13 +73,13 @@ impl Queries {
                 for_rival: 0,
             });
         };
-        // Too many queries under way: the next time that the conflict shows.
+        // If too many queries are in flight, the next conflict retries.
         let question = ("_serf_conflict", payload.as_bytes());
         let params = QueryParams::default();
         let (_, to_gossip) = self
             .begin_query(question, &params, begin, members, envelope, cx)
             .ok()?;
-        // Nobody has said which wires the rival understands.
+        // The claimant's wire formats are unknown.
         for wire in [Wire::Memberlist, Wire::Native] {
             if !cx.params.wires.include(wire) {
                 continue;
@@ -96,7 +94,7 @@ impl Queries {
         to_gossip
     }
 
-    /// An ack came. True if it is the other claimant's.
+    /// Returns `true`, and records it, if an ack is from the other claimant.
     pub(crate) fn take_claimant_ack(&mut self, seq: u32) -> bool {
         let vote = self.vote.as_mut().filter(|vote| vote.ping == seq);
         vote.is_some_and(|vote| {
@@ -105,7 +103,7 @@ impl Queries {
         })
     }
 
-    /// Takes a vote about this node's name. Gives the answer back if it is none.
+    /// Counts a vote. Returns the answer if it belongs to another query.
     pub(super) fn take_vote(&mut self, query: QueryKey, answer: Answer, cx: &Cx) -> Option<Answer> {
         let own = cx.addr;
         let Some(vote) = self.vote.as_mut().filter(|vote| vote.query == query) else {
@@ -139,8 +137,7 @@ impl Queries {
             for_rival,
             ..
         } = vote;
-        // Whoever came into view since may have voted, too, after a partition almost all; and whoever did
-        // counts, in view or not.
+        // Peers that have appeared since, for example after a partition, may have voted too.
         let electorate = electorate.max(others(members)).max(votes);
         let outvoted = rival_answers && for_rival > quorum(electorate);
         let lost = outvoted && cx.is_running();
@@ -153,7 +150,7 @@ impl Queries {
         Some(lost)
     }
 
-    /// Says whom this node knows by a name. The contenders themselves have no vote.
+    /// Responds with the local record of a name. The claimants do not vote.
     pub(super) fn answer_conflict_query(
         &self,
         query: &message::Query<'_>,
@@ -189,7 +186,7 @@ impl Queries {
         };
         write_conflict_response(&mut answer, Some(&record));
         if !self.response_fits(&answer, envelope, cx) {
-            // The tags are not what is asked for.
+            // The vote does not need the tags.
             answer.clear();
             let tags = crate::Tags::new();
             write_conflict_response(&mut answer, Some(&MemberRecord { tags, ..record }));
@@ -198,14 +195,13 @@ impl Queries {
     }
 }
 
-/// How many others take part; this node itself does not count any more once it leaves.
+/// Returns the number of live peers. This node is not live once it leaves.
 fn others(members: &Members) -> usize {
     members.table().live().saturating_sub(1)
 }
 
-/// So many votes are not enough yet: half, and a sixteenth, which is something from 16 others on.
-/// After a partition some members are not in view again when a vote ends, or do not answer, or have
-/// come to know the other claimant: one half must not become a majority by that.
+/// Returns the number of votes that must be exceeded: 9/16 of the electorate, rounded down. The
+/// margin keeps one side of a healing partition from becoming a majority.
 const fn quorum(electorate: usize) -> usize {
     electorate / 2 + electorate / 16
 }
@@ -220,7 +216,7 @@ mod tests {
             let in_view = others - others / 10;
             assert!(others / 2 <= quorum(in_view), "{others} others");
         }
-        // Where each counts, more than half is enough.
+        // In a small cluster, a simple majority is enough.
         assert_eq!([1, 2, 3, 15].map(quorum), [0, 1, 1, 7]);
         assert_eq!([18, 9_998].map(quorum), [10, 5_623]);
     }

@@ -1,7 +1,6 @@
-//! Whether a query is meant for this node (wire-protocol reference, section 7.6).
+//! Evaluates query filters (wire-protocol reference, section 7.6).
 //!
-//! Filters come from peers, so their number is bounded, and their expressions are
-//! ([`pattern`]).
+//! Filters come from peers, so their number and their [expressions](pattern) are bounded.
 
 use alloc::vec::Vec;
 
@@ -13,13 +12,12 @@ use crate::message::{Filter, Filters};
 use crate::query::QueryParams;
 use crate::tags::{self, Tags};
 
-/// Filters that a query may have. More than that, and it is for nobody.
+/// The maximum number of filters. A query with more matches no node.
 pub(crate) const MAX_FILTERS: usize = 16;
 
-/// True if all filters pass a node of this name with these tags.
+/// Returns `true` if a node with this name and these tags passes all filters.
 ///
-/// A filter that cannot be read, is of an unknown kind, or has an expression that is invalid or
-/// too large passes nobody.
+/// A malformed, unknown or oversized filter matches no node.
 pub(crate) fn passes(filters: Filters<'_>, name: &Name, tags: &Tags) -> bool {
     let mut filters = filters.iter();
     let count = filters.clone().take(MAX_FILTERS).count();
@@ -38,14 +36,13 @@ pub(crate) fn passes(filters: Filters<'_>, name: &Name, tags: &Tags) -> bool {
     pass && filters.next().is_none()
 }
 
-/// Whom a query is for, as its asker sees it. Its expressions have been checked.
+/// The targets of a local query, whose expressions have been validated.
 pub(crate) struct Asked<'a> {
     nodes: &'a [Name],
     tags: Vec<(&'a str, Regex)>,
 }
 
 impl<'a> Asked<'a> {
-    /// By the filters of these parameters.
     pub(crate) fn new(params: &'a QueryParams) -> Self {
         let count = params.filter_tags.len() + usize::from(!params.filter_nodes.is_empty());
         let tags = params.filter_tags.iter();
@@ -56,7 +53,7 @@ impl<'a> Asked<'a> {
         }
     }
 
-    /// Whether the filters pass this member.
+    /// Returns `true` if the member passes the filters.
     pub(crate) fn includes(&self, profile: &Profile) -> bool {
         let named = self.nodes.is_empty() || self.nodes.contains(&profile.name);
         named && (self.tags.is_empty() || self.passes_tags(&tags::decode(profile.meta())))
@@ -142,7 +139,7 @@ mod tests {
 
     #[test]
     fn what_cannot_be_understood_does_not_pass() {
-        // Of no length, of an unknown kind, cut short, not UTF-8.
+        // Empty, of an unknown kind, truncated, and not UTF-8.
         for filter in [
             &[0][..],
             &[1, 9],

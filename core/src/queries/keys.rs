@@ -1,4 +1,4 @@
-//! Key operations: queries that every member answers by itself (wire-protocol reference, section
+//! Key operations: internal queries that every member answers (wire-protocol reference, section
 //! 8.7).
 
 use alloc::borrow::ToOwned;
@@ -30,52 +30,51 @@ use crate::wire::memberlist::{
     KeyRequest, read_key_request, read_key_response, write_key_request, write_key_response,
 };
 
-/// The longest message of a member that is kept, in bytes.
+/// The length to which a member's message is truncated, in bytes.
 const MAX_MESSAGE: usize = 256;
 
-/// What is said of a member that missed a rotation.
+/// The message for a member that has missed a rotation.
 const LACKS_KEY: &str = "does not have the key in use: install it again";
 
-/// The most different keys that are counted.
+/// The maximum number of distinct keys in a report.
 const MAX_KEYS: usize = 256;
 
 /// A key takes about this many bytes in an answer.
 const BYTES_PER_KEY: usize = 25;
 
-/// More bytes than a request has, and than an answer with all keys of a ring: buffers that hold keys
-/// must not be moved, as that would leave a copy behind.
+/// Upper bounds on a request and a response. Buffers with keys are allocated once, because a
+/// reallocation would leave a copy behind.
 const MAX_REQUEST: usize = 16 + Key::MAX_LEN;
 const MAX_ANSWER: usize = MAX_MESSAGE + (Keyring::MAX_KEYS + 1) * 48;
 
-/// The most answers that wait until keys are saved. What comes while a disk hangs for so long is not
-/// answered.
+/// The maximum number of responses that wait for the keyring to be saved. Further operations get no
+/// response.
 const MAX_WAITING: usize = 1024;
 
-/// Through how many others each answer travels besides: an operator who reads that somebody was
-/// silent has work to do, which a lost packet should not cause.
+/// The relay factor of responses, so that one lost packet does not report a member as silent.
 const RELAYS: u8 = 3;
 
-/// A key operation of this node under way.
+/// A local key operation in flight.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct KeyTask {
     id: CommandId,
-    /// Those that have not answered yet.
+    /// The members that have not responded.
     silent: BTreeSet<Name>,
     report: KeyReport,
 }
 
-/// The key operations of this node, and what others wait for that asked for one.
+/// The local key operations, and the pending responses to those of peers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct KeyTasks {
     asked: BTreeMap<QueryKey, KeyTask>,
-    /// None if nobody says how the saving went, so that no answer waits for it.
+    /// `None` unless the application reports when the keyring is saved.
     saving: Option<Box<Saving>>,
 }
 
-/// Answers that wait until the keys are saved.
+/// The responses that wait for the keyring to be saved.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Saving {
-    /// How often there was something to save.
+    /// The number of keyring changes so far.
     changes: u64,
     /// In the order of the changes.
     waiting: Vec<Unsaved>,
@@ -87,7 +86,7 @@ struct Unsaved {
     change: u64,
     query: QueryKey,
     reply_to: ReplyTo,
-    /// Until when the asker listens.
+    /// The deadline of the query.
     deadline: Instant,
 }
 
@@ -99,7 +98,7 @@ impl KeyTasks {
         }
     }
 
-    /// Who has not answered an operation so far.
+    /// Returns the members that have not responded to an operation.
     pub(super) fn silent(&self, query: QueryKey) -> impl Iterator<Item = &Name> {
         let task = self.asked.get(&query);
         task.into_iter().flat_map(|task| &task.silent)
@@ -131,7 +130,7 @@ impl Queries {
         let mut report = KeyReport::default();
         report.expected = expected;
         let task = KeyTask { id, silent, report };
-        // The answer of this node itself comes before the query returns.
+        // The local response arrives before `begin_query` returns.
         let params = QueryParams {
             relay_factor: RELAYS,
             ..QueryParams::default()
@@ -144,7 +143,7 @@ impl Queries {
         Ok((id, to_gossip))
     }
 
-    /// Takes an answer to a key operation of this node. Gives it back if it is none.
+    /// Records a response to a key operation. Returns the answer if it belongs to another query.
     pub(super) fn take_key_answer(
         &mut self,
         query: QueryKey,
@@ -160,7 +159,7 @@ impl Queries {
             let primary = envelope.keys().map(|ring| ring.primary().to_base64());
             let primary = primary.as_ref().map(|key| key.as_str());
             task.report.take(from, &payload, primary);
-            // It may list keys. Nobody else has it.
+            // The payload may list keys, and has no other owner.
             if let Some(payload) = Arc::get_mut(&mut payload) {
                 payload.zeroize();
             }
@@ -173,7 +172,7 @@ impl Queries {
         None
     }
 
-    /// The time for a key operation is over. False if it is no key operation.
+    /// Completes a key operation. Returns `false` if the query is not one.
     pub(super) fn end_key_task(&mut self, query: QueryKey, cx: &mut Cx) -> bool {
         let Some(KeyTask {
             id,
@@ -188,15 +187,13 @@ impl Queries {
         true
     }
 
-    /// Whether others may have this node do something with its keys, by the message in hand. Not if it
-    /// came in clear, whatever the settings accept: anybody can have sent it. Nor before this node
-    /// is in touch with a cluster: it cannot tell then whether an operation is an old one, repeated
-    /// by somebody who once recorded it.
+    /// Returns `true` if the current input may change the keyring. Plaintext is unauthenticated,
+    /// and before the first join a replayed operation cannot be recognised.
     pub(super) fn may_operate_on_keys(&self, envelope: &Envelope, has_joined: bool) -> bool {
         envelope.keys().is_none() || (!envelope.is_exposed() && has_joined)
     }
 
-    /// Does what a key query asks for, and says how it went; `None` if that is to be seen.
+    /// Performs a key operation and returns the response, or `None` if that waits for the save.
     pub(super) fn answer_key_query(
         &mut self,
         name: &str,
@@ -248,7 +245,7 @@ impl Queries {
         if changed.map_err(|error: KeyringError| error.to_string())? {
             envelope.set_keys(ring);
         }
-        // Also if it was so before: that may not have been saved.
+        // An unchanged keyring is saved too, because the last save may have failed.
         self.keys_to_save(cx);
         Ok(())
     }
@@ -260,7 +257,7 @@ impl Queries {
         cx.event(Event::KeyringChanged);
     }
 
-    /// As many keys as fit in an answer.
+    /// Lists as many keys as fit in a response.
     fn list_keys(&self, answer: &mut Vec<u8>, envelope: &Envelope, cx: &Cx) {
         let Some(ring) = envelope.keys() else {
             let none = None::<core::iter::Empty<&str>>;
@@ -324,7 +321,7 @@ impl Queries {
     }
 }
 
-/// The answer of a member that did what it was asked for, or that it did not, and why.
+/// Encodes the response to a key operation.
 fn key_answer(failure: Option<&str>) -> Zeroizing<Vec<u8>> {
     let mut answer = Zeroizing::new(Vec::with_capacity(MAX_ANSWER));
     let reason: String = failure.unwrap_or("").chars().take(MAX_MESSAGE).collect();
@@ -364,7 +361,7 @@ impl KeyReport {
 }
 
 fn count(counts: &mut BTreeMap<String, usize>, key: &str) {
-    // No copy of a key is made that is not kept.
+    // The key is copied only if it is stored.
     if let Some(count) = counts.get_mut(key) {
         *count += 1;
     } else if counts.len() < MAX_KEYS {

@@ -1,4 +1,10 @@
-//! Questions to all members or to some, and their answers (wire-protocol reference, section 8.5).
+//! Queries and their responses (wire-protocol reference, section 8.5).
+//!
+//! - `buffer`: deduplication
+//! - `filter`, `pattern`: selecting the targets
+//! - `collector`, `reminder`: the requester's side
+//! - `responder`, `respond`: the responding side
+//! - `keys`, `conflict`: the internal queries for key operations and name conflicts
 
 mod buffer;
 mod collector;
@@ -90,7 +96,7 @@ impl Queries {
         cx: &mut Cx,
     ) -> Result<(QueryKey, Option<QueuedQuery>), CommandError> {
         let begun = |serf: &mut Self, key| {
-            // Who asks whether everybody is there wants to hear of those, too, whom he does not expect.
+            // An internal query must also reach members that this node does not know.
             if name.starts_with(INTERNAL_PREFIX) {
                 return;
             }
@@ -104,7 +110,7 @@ impl Queries {
         self.begin_query((name, payload), params, begun, members, envelope, cx)
     }
 
-    /// `begun` is called before the query is considered by this node itself.
+    /// `begun` is called before this node handles its own query.
     pub(crate) fn begin_query(
         &mut self,
         (name, payload): (&str, &[u8]),
@@ -156,7 +162,7 @@ impl Queries {
         self.collectors
             .open(key, deadline, params.request_ack, bounds)?;
         self.watch_queries(cx);
-        // Its own time cannot be implausible.
+        // The local time is always plausible.
         let _ = self.clock.witness(query.ltime);
         begun(self, key);
         if params.request_ack || KeyOperation::is_asked_by(name) {
@@ -174,8 +180,7 @@ impl Queries {
         }
     }
 
-    /// A query came by gossip.
-    /// Returns the message to broadcast.
+    /// Handles a peer's query. Returns the message to broadcast.
     #[must_use]
     pub(crate) fn on_query(
         &mut self,
@@ -242,7 +247,7 @@ impl Queries {
         to_gossip
     }
 
-    /// An answer came, for this node or for nobody.
+    /// Handles an ack or a response.
     pub(crate) fn on_response(
         &mut self,
         response: &QueryResponse<'_>,
@@ -255,7 +260,7 @@ impl Queries {
             return;
         }
         if self.collectors.lacks_ack(response) {
-            // Whoever answers has heard the query, also if the packet that says so is late or lost.
+            // A response implies the ack, which may be late or lost.
             let (flags, payload) = (QueryFlags::ACK, &[][..]);
             self.on_response(
                 &QueryResponse {
@@ -309,13 +314,12 @@ impl Queries {
         false
     }
 
-    /// Ends the queries that are under way.
+    /// Ends all queries in flight.
     pub(crate) fn end_queries(&mut self, members: &Members, cx: &mut Cx) {
         self.end_queries_due(Instant::FAR_FUTURE, members, cx);
     }
 
-    /// Answers a query that applications do not see. `None` if there is no more to say than the
-    /// ack.
+    /// Answers an internal query. Returns `None` if the ack is the only answer.
     fn answer_internal(
         &mut self,
         query: &message::Query<'_>,

@@ -11,21 +11,20 @@ use alloc::string::String;
 
 use regex::{Regex, RegexBuilder};
 
-/// Bytes that an expression may have. A query has room for about one such.
+/// The maximum length of an expression, in bytes.
 pub(crate) const MAX_LEN: usize = 512;
 
-/// Bytes that the compiled expressions of a query may take, in equal parts. Alone, one has room for a
-/// hundred of the largest character classes; of 16 each has room for six.
+/// The memory limit for a query's compiled expressions, in bytes, divided equally among them. It
+/// holds about 100 of the largest character classes.
 const MAX_COMPILED: usize = 1 << 21;
 
-/// Bytes that may be taken besides to match faster.
+/// The limit of the matcher's cache, in bytes.
 const MAX_CACHE: usize = 1 << 17;
 
 /// How deep groups and classes may be nested.
 const MAX_NESTING: u32 = 32;
 
-/// Compiles an expression of a query that has so many filters. `None` if it is invalid, or larger
-/// than the bounds.
+/// Compiles one of a query's `filters` expressions. Returns `None` if it is invalid or too large.
 pub(crate) fn compile(pattern: &str, filters: usize) -> Option<Regex> {
     if pattern.len() > MAX_LEN {
         return None;
@@ -112,7 +111,7 @@ fn rewrite_class<'p>(class: &'p str, out: &mut String) -> &'p str {
     if start.ends_with(']') {
         out.push_str(r"\]");
     }
-    // Whether a hyphen that follows makes a range of the character before it, and whether one has.
+    // Whether a following hyphen would start a range, and whether one has.
     let (mut may_range, mut ranges) = (start.ends_with(']'), false);
     while let Some(c) = rest.chars().next() {
         if c == '-' && may_range && !rest[1..].starts_with(']') {
@@ -150,7 +149,7 @@ fn rewrite_class<'p>(class: &'p str, out: &mut String) -> &'p str {
     rest
 }
 
-/// True if this is `{n}`, `{n,}` or `{n,m}`, and what may come after that.
+/// Returns `true` if the text begins with `{n}`, `{n,}` or `{n,m}`.
 fn begins_repetition(brace: &str) -> bool {
     let Some((counts, _)) = brace[1..].split_once('}') else {
         return false;

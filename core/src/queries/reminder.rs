@@ -1,7 +1,7 @@
-//! Asking those again, by themselves, whom gossip has missed with a query.
+//! Resends a query directly to members that the broadcast has missed.
 //!
-//! Members acknowledge a query at once, if the asker wants that, and answer key operations at once. So who
-//! has said nothing after a moment has not heard it, most likely.
+//! Members send acks and answer key operations at once, so a silent one has probably not received
+//! the query.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -19,18 +19,18 @@ use crate::member::Name;
 use crate::membership::Members;
 use crate::time::Instant;
 
-/// Gossip intervals after which everybody should have heard a query.
+/// The gossip intervals after which a query should have reached all members.
 const REMINDER_ROUNDS: u32 = 3;
 
-/// Members that are reminded of one query, at the most.
+/// The maximum number of members to which one query is resent.
 const MAX_REMINDED: usize = 64;
 
-/// The queries of which members are to be reminded, and when.
+/// The queries to resend, with their deadlines.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Reminders(VecDeque<(Instant, QueuedQuery)>);
 
 impl Reminders {
-    /// Has those reminded of a query who have not heard it in a moment.
+    /// Schedules a resend to silent members.
     pub(super) fn plan(&mut self, query: QueuedQuery, cx: &mut Cx) {
         if self.0.len() < MAX_OPEN {
             let at = cx.now + cx.params.gossip_interval * REMINDER_ROUNDS;
@@ -53,7 +53,7 @@ impl Reminders {
 }
 
 impl Queries {
-    /// Who has not heard a query of this node, as far as it knows.
+    /// Returns the targets that have not acknowledged a local query.
     fn unacknowledged(&self, query: &QueuedQuery) -> Vec<Name> {
         let key = query.key();
         match query.is_about_keys() {
@@ -72,7 +72,7 @@ impl Queries {
         }
     }
 
-    /// Asks those by themselves who have not heard a query.
+    /// Resends the queries that are due.
     pub(crate) fn remind(&mut self, members: &Members, cx: &mut Cx) {
         while let Some(query) = self.reminders.take_due(cx) {
             let query = Arc::new(query);

@@ -1,5 +1,4 @@
-//! The answering side of queries: answers, and those that are passed on for others (wire-protocol
-//! reference, section 8.5).
+//! Sends and relays responses (wire-protocol reference, section 8.5).
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -23,7 +22,7 @@ use crate::query::{NoAnswer, QueryFlags, QueryKey};
 use crate::transport::envelope::Envelope;
 use crate::wire::{Wire, memberlist, native};
 
-/// Members pass on what is not for them only from this gossip protocol version on.
+/// The first gossip protocol version that supports relaying.
 const RELAY_SINCE: u8 = 5;
 
 impl Queries {
@@ -44,7 +43,7 @@ impl Queries {
         Ok(())
     }
 
-    /// Whether this node would send such an answer.
+    /// Returns `true` if a response with this payload is within the size limit.
     pub(super) fn response_fits(&self, payload: &[u8], envelope: &Envelope, cx: &Cx) -> bool {
         let key = QueryKey {
             ltime: self.clock.time(),
@@ -70,8 +69,7 @@ impl Queries {
         Ok(())
     }
 
-    /// Sends an ack or a response to the asker, and through as many others as it wishes, unless it is
-    /// too large for that.
+    /// Sends an ack or a response to the requester, and through its relays if the size allows.
     pub(super) fn send_response(
         &mut self,
         mut response: Response,
@@ -116,7 +114,7 @@ impl Queries {
         cx.push(Output::Response { to, link, response });
     }
 
-    /// Up to `wanted` random members that can pass something on to `dest`.
+    /// Picks up to `wanted` random members that can relay to `dest`.
     fn relays(&mut self, wanted: usize, dest: SocketAddr, members: &Members, cx: &Cx) -> Vec<Dest> {
         let order = Order::new(self.rng.next_u64(), members.table().slots());
         order
@@ -132,7 +130,7 @@ impl Queries {
             .collect()
     }
 
-    /// Somebody wants an answer to be passed on. Nothing but answers is.
+    /// Relays a response. Other messages are not relayed.
     pub(crate) fn on_relay(
         &self,
         wire: Wire,
@@ -155,7 +153,7 @@ impl Queries {
                 to: cx.dest_named(members, relay.dest_name, relay.dest, native),
                 wire,
                 message: relay.message.into(),
-                // Whoever encrypted it may have had a reason.
+                // An encrypted response stays encrypted, because it may contain keys.
                 sealed: !envelope.is_exposed(),
             });
         } else {
@@ -164,7 +162,7 @@ impl Queries {
     }
 }
 
-/// The answer in an envelope that came on this wire; `None` if it is none.
+/// Decodes a relayed message. Returns `None` unless it is a response.
 pub(crate) fn relayed(wire: Wire, message: &[u8]) -> Option<QueryResponse<'_>> {
     let message = match wire {
         Wire::Native => match native::read_message(message) {
@@ -179,8 +177,7 @@ pub(crate) fn relayed(wire: Wire, message: &[u8]) -> Option<QueryResponse<'_>> {
     }
 }
 
-/// Bytes that an answer may have. Only whoever raises the limit wants some that need a larger packet
-/// than others.
+/// Returns the size limit of a response. It exceeds the packet budget only if it was raised.
 fn response_limit(envelope: &Envelope, cx: &Cx) -> usize {
     let limit = cx.params.query_response_size_limit;
     if limit > DEFAULT_QUERY_RESPONSE {
@@ -201,7 +198,7 @@ fn check_size(response: &Response, envelope: &Envelope, cx: &Cx) -> Result<(), S
     )
 }
 
-/// Whether a response is within the limit also in the envelope in which it is relayed.
+/// Returns `true` if a response is within the limit including its relay header.
 fn relay_fits(response: &Response, reply_to: &ReplyTo, envelope: &Envelope, cx: &Cx) -> bool {
     let relay = Relay {
         dest: reply_to.addr,

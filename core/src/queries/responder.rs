@@ -1,5 +1,4 @@
-//! The answering side of queries: which ones are still open for an answer (wire-protocol
-//! reference, section 8.5).
+//! Tracks the queries that the application may still answer (wire-protocol reference, section 8.5).
 
 use alloc::collections::BTreeMap;
 use core::fmt;
@@ -13,8 +12,7 @@ use crate::message;
 use crate::query::{Query, QueryFlags, QueryKey};
 use crate::time::Instant;
 
-/// Queries that are kept open for an answer. When there are more, the oldest by its Lamport time
-/// makes room, and counts as past its deadline.
+/// The maximum number of open queries. Beyond it, the one with the lowest Lamport time expires.
 pub(crate) const MAX_OPEN: usize = 1024;
 
 /// Why a query could not be answered.
@@ -29,7 +27,7 @@ pub enum RespondError {
     TooLarge(SizeError),
 }
 
-/// The words are those of the reference system, as scripts may look for them.
+/// The messages match HashiCorp Serf's, because scripts may depend on them.
 impl fmt::Display for RespondError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -74,8 +72,7 @@ pub(crate) struct Responder {
 }
 
 impl Responder {
-    /// Opens a query that was just received for an answer, and returns it as the application is
-    /// to see it.
+    /// Opens a received query, and returns it in the form for the application.
     pub(crate) fn open(&mut self, query: &message::Query<'_>, now: Instant) -> Query {
         let reply_to = ReplyTo::from(query);
         let query = Query::from(query);
@@ -94,11 +91,10 @@ impl Responder {
         query
     }
 
-    /// Where the answer to a query goes, if it may be answered. Once the answer is on its way,
-    /// call [`answered`](Self::answered).
+    /// Returns the destination of the response. Call [`answered`](Self::answered) after sending it.
     ///
     /// # Errors
-    /// It was answered, or it is too late.
+    /// Fails if the query has been answered or has expired.
     pub(crate) fn reply_to(&self, query: QueryKey, now: Instant) -> Result<&ReplyTo, RespondError> {
         let open = self.open.get(&query).ok_or(RespondError::PastDeadline)?;
         if open.answered {
@@ -110,15 +106,14 @@ impl Responder {
         Ok(&open.reply_to)
     }
 
-    /// From now on the query counts as answered.
+    /// Marks a query as answered.
     pub(crate) fn answered(&mut self, query: QueryKey) {
         if let Some(open) = self.open.get_mut(&query) {
             open.answered = true;
         }
     }
 
-    /// Forgets queries whose deadline has passed. They cannot be answered in any case; this gives
-    /// back the memory.
+    /// Frees the expired queries.
     pub(crate) fn expire(&mut self, now: Instant) {
         self.open.retain(|_, open| now <= open.deadline);
     }

@@ -343,8 +343,8 @@ impl Envelope {
         }
     }
 
-    /// Takes the frame of a stream, which is complete, out of its envelope. The second value is
-    /// true if it was in clear although it should not have been: nothing but a refusal may be.
+    /// Removes the envelope of a complete frame. The second value is true if it arrived in
+    /// plaintext although there are keys, which is allowed only for a refusal.
     pub(crate) fn unwrap_frame<'b>(
         &mut self,
         received: &'b mut [u8],
@@ -371,8 +371,7 @@ impl Envelope {
     }
 }
 
-/// False if a packet that no key opens is encrypted all the same. Its first byte is that of a ping
-/// in clear, but behind it there is none.
+/// Distinguishes a plaintext ping from an undecryptable packet, which can have the same first byte.
 fn is_plaintext(from: SocketAddr, bytes: &[u8], cx: &Cx) -> bool {
     let may_be_sealed = bytes
         .first()
@@ -384,7 +383,7 @@ fn is_plaintext(from: SocketAddr, bytes: &[u8], cx: &Cx) -> bool {
     }
 }
 
-/// True of a frame that is encrypted, by whatever key. No other frame begins like this.
+/// Returns `true` if a frame is encrypted, with any key.
 fn is_sealed(frame: &[u8]) -> bool {
     frame.first() == Some(&FRAME_FIRST_BYTE)
 }

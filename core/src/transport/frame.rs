@@ -62,7 +62,7 @@ impl Transport {
         self.write_stream(to, buf, start, cx)
     }
 
-    /// Has the frame written that begins at `start`, in its envelope.
+    /// Wraps the frame at `start` in its envelope, and returns the action that writes it.
     pub(crate) fn write_stream(
         &mut self,
         to: StreamWrite,
@@ -79,7 +79,7 @@ impl Transport {
         Action::WriteStream { id: to.id }
     }
 
-    /// Writes a refusal, in clear unless `sealed`.
+    /// Writes a refusal, in plaintext unless `sealed`.
     pub(crate) fn write_refusal(
         &mut self,
         reason: &str,

@@ -1,11 +1,10 @@
-//! Bytes in, bytes out: what is around messages, and how they travel.
+//! Moves messages in and out of datagrams and streams.
 //!
-//! - `envelope`: the label of the cluster, and its encryption
-//! - `wires`: which wire is spoken to whom
+//! - `envelope`: the cluster label and encryption
 //! - `receive`: accepting and counting datagrams
-//! - `streams`, `talk`: the open streams; the life of each, from its request to its end
+//! - `writer`: filling packets
+//! - `streams`, `exchange`: the open streams, and the life cycle of each
 //! - `frame`: writing messages to streams
-//! - `outbox`: decisions that wait to be polled
 
 pub(crate) mod envelope;
 pub(crate) mod exchange;
@@ -24,16 +23,16 @@ use crate::rng::Rng;
 use crate::wire::label::Label;
 use crate::wire::memberlist::{Compressor, Unpacker};
 
-/// What messages pass through on their way in and out. In memory, what all need comes first.
+/// The transport's state. Frequently used fields come first in memory.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(crate) struct Transport {
     pub(crate) envelope: Envelope,
-    /// Holds the coordinate while an ack is written; kept for its memory.
+    /// A reusable buffer for the coordinate of an ack.
     #[serde(skip)]
     pub(crate) scratch: Vec<u8>,
     pub(crate) streams: Streams,
-    /// For packets of the memberlist wire that are compressed, or are to be.
+    /// Decompresses packets in memberlist's format.
     #[serde(skip, default = "Unpacker::new")]
     pub(crate) unpacker: Unpacker,
     #[serde(skip, default = "Compressor::new")]

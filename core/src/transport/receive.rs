@@ -39,7 +39,7 @@ impl Cx {
 }
 
 impl Counters {
-    /// Counts a packet of the memberlist wire that cannot be read.
+    /// Counts an invalid packet in memberlist's format.
     pub(crate) fn count_unreadable(&mut self, error: PacketError) {
         *match error {
             PacketError::Empty => &mut self.dropped_empty,
