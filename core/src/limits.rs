@@ -105,7 +105,7 @@ impl fmt::Display for SizeError {
 
 impl core::error::Error for SizeError {}
 
-/// Checks a user event that is to be sent.
+/// Checks the size of an outgoing user event.
 pub(crate) fn check_user_event(event: &UserEvent<'_>, limit: usize) -> Result<(), SizeError> {
     let size = event.name.len() + event.payload.len();
     if size > limit {
@@ -122,7 +122,7 @@ pub(crate) fn check_user_event(event: &UserEvent<'_>, limit: usize) -> Result<()
     Ok(())
 }
 
-/// Checks a query that is to be sent.
+/// Checks the size of an outgoing query.
 pub(crate) fn check_query(query: &Query<'_>, limit: usize) -> Result<(), SizeError> {
     let size = query_len(query);
     if size > limit {
@@ -131,7 +131,7 @@ pub(crate) fn check_query(query: &Query<'_>, limit: usize) -> Result<(), SizeErr
     Ok(())
 }
 
-/// Checks a response that is to be sent.
+/// Checks the size of an outgoing response.
 pub(crate) fn check_response(response: &QueryResponse<'_>, limit: usize) -> Result<(), SizeError> {
     let size = response_len(response);
     if size > limit {
@@ -140,24 +140,22 @@ pub(crate) fn check_response(response: &QueryResponse<'_>, limit: usize) -> Resu
     Ok(())
 }
 
-/// What a response has that is relayed to where `relay` says; what it says to be relayed does not
-/// matter.
+/// Returns the size of a response with the header of `relay`, whose own payload is ignored.
 pub(crate) fn relayed_response_len(response: &QueryResponse<'_>, relay: &Relay<'_>) -> usize {
     relay_header_len(relay) + response_len(response)
 }
 
-/// What a packet of the memberlist wire has besides its one message: a checksum and what kind of
-/// message it is. On the native wire any message takes less in all.
+/// The checksum and type byte of a memberlist packet. Any message is smaller in the native format.
 const PACKET: usize = 5 + 1;
 
-/// True if gossip can pass the event on: a packet with so much room takes it, on either wire.
+/// Returns `true` if the event fits in a gossip packet of this capacity, in both wire formats.
 pub(crate) fn user_event_fits(event: &UserEvent<'_>, room: usize) -> bool {
     PACKET + user_event_len(event) <= room
 }
 
-/// The same for a query.
+/// Like [`user_event_fits`], for a query.
 pub(crate) fn query_fits(query: &Query<'_>, room: usize) -> bool {
-    // What cannot be read of the filters is not passed on, but would be kept.
+    // Malformed filters are not forwarded, but would be stored.
     let (Filters::Native(filters) | Filters::Memberlist(filters)) = query.filters;
     PACKET + query_len(query).max(filters.len()) <= room
 }
@@ -174,7 +172,7 @@ pub(crate) fn gossip_len(message: &Message<'_>, native_len: usize) -> usize {
         }
 }
 
-/// Every message begins with its type and with how many fields it has.
+/// Every message begins with its type and its number of fields.
 const HEADER: usize = 2;
 
 fn user_event_len(event: &UserEvent<'_>) -> usize {
@@ -202,7 +200,7 @@ fn query_len(query: &Query<'_>) -> usize {
 
 fn filters_len(query: &Query<'_>) -> usize {
     let filters = query.filters.iter();
-    // In the place of one that cannot be read stands a byte.
+    // A malformed filter is encoded as one byte.
     let len = |filter: Option<Filter<'_>>| bytes(filter.as_ref().map_or(1, filter_len));
     array(filters.clone().count()) + filters.map(len).sum::<usize>()
 }
@@ -258,7 +256,7 @@ const fn text(len: usize) -> usize {
     }
 }
 
-/// A byte string looks like a text, and an empty one, which is nil, is as long.
+/// Byte strings are encoded like text. An empty one is nil, which has the same length.
 const fn bytes(len: usize) -> usize {
     text(len)
 }
@@ -278,7 +276,7 @@ const fn ip(addr: SocketAddr) -> usize {
     }
 }
 
-/// Commands of one kind that may be under way.
+/// The maximum number of commands of one kind in flight.
 pub(crate) const MAX_COMMANDS: usize = 256;
 
 /// An upper bound on the bytes of a packet that are not messages.
@@ -339,7 +337,7 @@ mod tests {
         }
     }
 
-    /// The lengths of messages that the reference system encoded.
+    /// Sizes of messages encoded by HashiCorp Serf.
     #[test]
     fn sizes_are_those_of_the_reference_system() {
         assert_eq!(user_event_len(&event(3, "deploy", b"v1.2.3")), 40);
@@ -367,7 +365,7 @@ mod tests {
         }
     }
 
-    /// To the byte, on the wire that needs more room.
+    /// Exact for the wire format that needs more bytes.
     #[test]
     fn what_fits_is_what_a_packet_takes() {
         use crate::message::Message;

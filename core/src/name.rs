@@ -90,7 +90,7 @@ impl Deref for Name {
     }
 }
 
-/// For maps: name and text have the same order and the same hash.
+/// Allows lookups by `&str`: both types have the same order and hash.
 impl Borrow<str> for Name {
     fn borrow(&self) -> &str {
         &self.0

@@ -207,7 +207,7 @@ impl NoAnswer {
         }
     }
 
-    /// What a later version may know besides is no answer, either.
+    /// Unknown reasons from later versions map to the general one.
     pub(crate) const fn from_byte(byte: Option<u8>) -> Self {
         match byte {
             Some(1) => Self::TooLarge,
@@ -217,16 +217,14 @@ impl NoAnswer {
     }
 }
 
-/// The beginning of names that applications cannot use: Serf answers such queries itself.
+/// The prefix of internal queries, which applications cannot use.
 pub(crate) const INTERNAL_PREFIX: &str = "_serf_";
 
-/// How often gossip is to go round before an asker stops listening.
+/// The default query timeout, in gossip rounds per digit of the cluster size.
 pub(crate) const TIMEOUT_MULT: u32 = 16;
 
-/// For how long an asker listens if it does not say: `gossip_interval * mult * ceil(log10(n + 1))`
-/// for `members` that are alive or suspected, the asker included.
-///
-/// The logarithm of an integer rounded up is its number of decimal digits.
+/// Returns the default timeout: `gossip_interval * mult * ceil(log10(n + 1))` for n live `members`,
+/// including the requester.
 pub(crate) fn default_timeout(gossip_interval: Duration, mult: u32, members: usize) -> Duration {
     let digits = members.checked_ilog10().map_or(1, |log| log + 1);
     gossip_interval.saturating_mul(mult.saturating_mul(digits))

@@ -4,8 +4,8 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng};
 use serde::{Deserialize, Serialize};
 
-/// What a generator is used for. Each has a stream of its own, so that one more draw for one
-/// purpose does not shift the numbers that another gets.
+/// The purpose of a generator. Each has its own stream, so an extra draw for one purpose does not
+/// affect the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// Order of probing and choice of helpers.
@@ -14,11 +14,11 @@ pub(crate) enum Purpose {
     Gossip = 2,
     /// Partners of state exchanges and reconnects.
     Sync = 3,
-    /// First phase of periodic timers, starting numbers, hash keys.
+    /// Initial phases of timers, sequence numbers and hash keys.
     Setup = 4,
     /// Ids of queries and the choice of relays.
     Query = 5,
-    /// Directions in which nodes at the same place are pushed apart.
+    /// Directions that separate equal coordinates.
     Coordinate = 6,
     /// Nonces of encrypted messages.
     Nonce = 7,
@@ -63,8 +63,8 @@ impl Rng {
         self.0.next_u32()
     }
 
-    /// A number in `0..bound`, without bias worth speaking of (2^-32 at the most here, as all
-    /// bounds are below 2^32). A bound of zero gives zero.
+    /// Returns a number in `0..bound`, or zero if `bound` is zero. The bias is at most 2^-32 for
+    /// bounds below 2^32.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
         let wide = u128::from(self.next_u64()) * u128::from(bound);
         (wide >> 64) as u64

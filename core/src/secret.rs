@@ -1,7 +1,7 @@
-//! Bytes that may hold a key, and so are overwritten before their memory is given back.
+//! Buffers that are zeroised before they are freed.
 //!
-//! Keys travel as what queries carry and answer, so that every payload of a query is treated as if it
-//! were one, and so is whatever came out of an encrypted packet.
+//! Keys travel in queries and responses, so all their payloads are treated as secret, as is all
+//! decrypted data.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -35,7 +35,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Shortens a buffer, and overwrites what is cut off.
+/// Truncates a buffer, and zeroises the removed bytes.
 pub(crate) fn truncate(buf: &mut Vec<u8>, len: usize) {
     if let Some(tail) = buf.get_mut(len..) {
         tail.zeroize();
@@ -43,7 +43,7 @@ pub(crate) fn truncate(buf: &mut Vec<u8>, len: usize) {
     }
 }
 
-/// Lengthens a buffer by zeros to `len` bytes, and overwrites the place that it had, if it moves.
+/// Extends a buffer with zeros to `len` bytes, and zeroises the old allocation if it moves.
 pub(crate) fn extend(buf: &mut Vec<u8>, len: usize) {
     if len > buf.capacity() {
         let mut larger = Vec::with_capacity(len);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 macro_rules! counters {
     ($($(#[doc = $doc:literal])* $name:ident),* $(,)?) => {
         /// Monotonic counters since the node was created.
-        // In memory as declared: what a node at rest counts shares a cache line.
+        // Fields keep their order, so that the counters of an idle node share a cache line.
         #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[non_exhaustive]
         #[repr(C)]
@@ -91,7 +91,7 @@ counters! {
     dropped_stale_acks,
     /// Messages dropped: unknown member, or too many unknown accusers.
     dropped_unknown_member,
-    /// Announcements dropped: no room in the member table.
+    /// Announcements dropped: the member table is full.
     dropped_table_full,
     /// Announcements dropped: versions or metadata out of bounds.
     dropped_invalid_member,
@@ -105,7 +105,7 @@ counters! {
     duplicate_events,
     /// Gossiped user events dropped: older than the event buffer or the join.
     dropped_old_events,
-    /// User events dropped: more of one time than are remembered.
+    /// User events dropped: too many with one Lamport time.
     dropped_flooding_events,
     /// Repairs that this node requested for user events.
     event_gaps,
@@ -117,7 +117,7 @@ counters! {
     duplicate_queries,
     /// Queries dropped: older than the query buffer.
     dropped_old_queries,
-    /// Queries dropped: more of one time than are remembered.
+    /// Queries dropped: too many with one Lamport time.
     dropped_flooding_queries,
     /// Key operations and their responses dropped: unencrypted, received before this node joined, or
     /// not requested by a live member.
@@ -138,15 +138,15 @@ counters! {
     dropped_late_responses,
     /// Query acks and responses relayed for peers.
     relayed,
-    /// Messages to one member that were to be sent.
+    /// Direct messages submitted.
     messages_sent,
     /// Datagrams with such messages that were sent again, as no acknowledgement had come.
     messages_resent,
-    /// Messages to one member that did not arrive, or were not acknowledged.
+    /// Direct messages that were not acknowledged.
     failed_messages,
-    /// Messages to this node alone that were delivered.
+    /// Direct messages delivered to this node.
     messages,
-    /// Messages to this node alone that were known already.
+    /// Duplicate direct messages received.
     duplicate_messages,
     /// Attempts to deliver a direct message that were refused because the application had no room.
     refused_messages,

@@ -6,7 +6,7 @@ use crate::journal::{Entry, Reader};
 use crate::{Counters, Exclusion};
 
 impl Cluster {
-    /// Nodes of which those in `refuses` ask of newcomers, and refuse the given ones.
+    /// Creates nodes with admission rules. `refuses` lists which node refuses which.
     fn choosy(count: usize, refuses: &[(usize, usize)]) -> Self {
         let mut cluster = Self::new(count, Config::lan());
         for &(by, who) in refuses {
@@ -97,7 +97,7 @@ fn whom_one_refuses_and_the_others_have_costs_no_exchanges_of_state() {
             let news = cluster.nodes[1].user_event("news", &second.to_le_bytes(), false, now);
             news.expect("it fits");
         }
-        // It goes on to announce itself, and to be accused.
+        // It keeps announcing itself, and being accused.
         if second == 100 {
             let changed = cluster.nodes[4].set_tags(&tags(&[("a", "b")]), now);
             changed.expect("they fit");
@@ -111,7 +111,7 @@ fn whom_one_refuses_and_the_others_have_costs_no_exchanges_of_state() {
     );
     assert_eq!(cluster.status(0, 4), None);
 
-    // Nor does its end.
+    // Neither does its failure.
     cluster.down.insert(4);
     cluster.run(2 * DETECTION);
     let before = cluster.total(syncs);

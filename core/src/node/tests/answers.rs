@@ -1,4 +1,4 @@
-//! When a query is over, and who is missing then.
+//! The end of a query, and its silent targets.
 
 use super::*;
 use crate::{NoAnswer, QueryParams};

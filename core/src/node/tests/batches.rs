@@ -5,12 +5,12 @@ use crate::Wires;
 use crate::tags::announce;
 use crate::wire::native;
 
-/// A node that has just heard new announcements of so many members, and knows 500 in all.
+/// Returns a node with 500 members that has just received this many new announcements.
 fn told_of(news: usize) -> Node {
     member_told_of(0, news)
 }
 
-/// The same, under the name that offers carry.
+/// Like the above, with the name that offers carry.
 fn holder_of(news: usize) -> Node {
     member_told_of(HOLDER, news)
 }
@@ -19,7 +19,7 @@ const HOLDER: usize = 700;
 
 fn member_told_of(own: usize, news: usize) -> Node {
     let config = Config {
-        // Nothing else dials anybody.
+        // No other mechanism opens streams.
         stream_ping: false,
         push_pull_interval: 3_600 * SECOND,
         reconnect_interval: Duration::ZERO,
@@ -46,7 +46,7 @@ fn member_told_of(own: usize, news: usize) -> Node {
     node
 }
 
-/// All that a node asks for until it waits, with the bytes of each.
+/// Drains a node, and returns each action with its bytes.
 fn actions(node: &mut Node) -> Vec<(Action, Vec<u8>)> {
     let next = || {
         let mut buf = Vec::new();
@@ -56,7 +56,7 @@ fn actions(node: &mut Node) -> Vec<(Action, Vec<u8>)> {
     core::iter::from_fn(next).collect()
 }
 
-/// Whether its next round of gossip says that there is much news.
+/// Returns `true` if the node's next gossip round offers a batch.
 fn offers(node: &mut Node) -> bool {
     node.handle_tick(Instant::from_millis(1));
     actions(node).iter().any(|(_, bytes)| {
@@ -81,7 +81,7 @@ fn offer(node: &mut Node, now: Instant) -> bool {
     node.counters().repair_bytes_sent > before
 }
 
-/// Has a node take an offer of another, if it does. Answers the length of the batch.
+/// Passes one node's offer to another, and returns the length of the batch if it is pulled.
 fn fetch(node: &mut Node, holder: &mut Node, millis: u64) -> Option<usize> {
     let now = Instant::from_millis(millis);
     let before = holder.counters().repair_bytes_sent;
@@ -101,7 +101,7 @@ fn renewed(node: &Node) -> usize {
     node.members().filter(|it| it.incarnation() == 2).count()
 }
 
-/// The length of a batch without any news.
+/// The length of an empty batch.
 const EMPTY: Option<usize> = Some(0);
 
 #[test]

@@ -1,4 +1,4 @@
-//! Nodes that are saved, and go on from that.
+//! Saving and resuming nodes.
 
 use super::*;
 use crate::QueryParams;
@@ -8,7 +8,7 @@ use crate::keyring::Key;
 const SECOND: Duration = Duration::from_secs(1);
 
 impl Cluster {
-    /// Puts in the place of each node that is up one that goes on from what was saved of it.
+    /// Replaces each running node by one resumed from its saved state.
     fn save_and_resume(&mut self) {
         for n in 0..self.nodes.len() {
             if self.down.contains(&n) {
@@ -22,7 +22,8 @@ impl Cluster {
         }
     }
 
-    /// A crash, events, queries, states and tags, one thing a second; `then` after each.
+    /// Runs a crash, events, queries, writes and tag updates, one per second, and calls `then`
+    /// after each.
     fn busy_minute(mut then: impl FnMut(&mut Self)) -> Self {
         let mut cluster = Self::joined(6, Config::lan());
         cluster.record = true;
@@ -58,7 +59,7 @@ impl Cluster {
                 }
                 _ => {}
             }
-            // In the middle of whatever goes on, too.
+            // Also while operations are in flight.
             for _ in 0..4 {
                 cluster.run(SECOND / 4);
                 then(&mut cluster);
@@ -71,7 +72,7 @@ impl Cluster {
 #[test]
 fn a_resumed_node_does_what_the_saved_one_would_have_done() {
     let plain = Cluster::busy_minute(|cluster| {
-        // What is polled here is polled in the other one, too.
+        // Both nodes are polled in step.
         for n in 0..cluster.nodes.len() {
             cluster.drain(n);
         }
@@ -155,7 +156,7 @@ fn a_journal_that_goes_on_begins_with_the_node_as_it_was_and_without_its_keys() 
     assert!(checked >= 4, "{checked} actions");
 }
 
-/// Has a node do what a journal says, and compares what it does. Answers how many actions that were.
+/// Replays a journal and compares the actions. Returns their number.
 pub(super) fn repeat(reader: &mut Reader<'_>, node: &mut Node, at: Instant, keys: &[Key]) -> usize {
     let (mut now, mut buf, mut checked) = (at, Vec::new(), 0);
     while let Some(entry) = reader.next().expect("it is whole") {

@@ -1,4 +1,4 @@
-//! What members say of themselves and others, and what of it is not believed.
+//! Name claims, and implausible announcements and accusations.
 
 use alloc::vec;
 
@@ -73,12 +73,12 @@ fn a_claimant_of_this_nodes_own_name_is_noticed_at_any_incarnation_and_asked_on_
             _ => {}
         }
     }
-    // The byte of a ping on the one wire, and that of a packet on the other.
+    // The first bytes of a memberlist ping and of a native packet.
     assert_eq!(asked, [0, 0xb1]);
     assert_eq!(cluster.nodes[0].counters().name_conflicts, 1);
 }
 
-/// Its address may be that of a machine that is gone: a whole round, or two, is long to wait.
+/// The old address may be dead, and waiting for its turn in the round would take too long.
 #[test]
 fn a_member_whose_name_is_claimed_is_probed_next() {
     const COUNT: usize = 30;
@@ -118,7 +118,7 @@ fn all_members_whose_names_are_claimed_at_once_are_probed_soon() {
     }
 }
 
-/// Of two live holders of one name neither may give way, and all others hear of both all the time.
+/// Neither of two live claimants may stop, and all peers keep receiving both announcements.
 #[test]
 fn a_member_whose_name_is_claimed_is_not_probed_by_all_of_a_large_cluster_at_once() {
     const MEMBERS: usize = 1_000;
@@ -138,7 +138,7 @@ fn a_member_whose_name_is_claimed_is_not_probed_by_all_of_a_large_cluster_at_onc
     let (mut told, mut buf) = (0, vec![]);
     for second in 0..SECONDS {
         let now = start + SECOND * second;
-        // It is there: it has refuted whatever this node suspects for want of an answer.
+        // The holder is alive: it has refuted every suspicion of this node.
         let holder = alive_message(7, at(7), second + 2, &names);
         observer.handle_datagram(at(7), &holder, now);
         observer.handle_datagram(at(MEMBERS), &rival, now);
@@ -154,12 +154,12 @@ fn a_member_whose_name_is_claimed_is_not_probed_by_all_of_a_large_cluster_at_onc
             }
         }
     }
-    // 64 pings, and now and then a packet of gossip; every other probe would be 500.
+    // 64 pings and some gossip. Probing it every second time would send 500.
     assert!((32..128).contains(&told), "{told} packets");
 }
 
-/// Whoever claims it has refuted the suspicion, which the old self would have done, too. Else a node that
-/// others tell of false suspicions of the new self would suspect the old one for ever.
+/// The claimant has refuted the suspicion, and the old process has not. False suspicions of the new
+/// process must not restart the timer of the old one.
 #[test]
 fn a_suspected_member_whose_name_is_claimed_elsewhere_has_the_shortest_time_whatever_is_said_of_the_claimant()
  {
@@ -278,7 +278,7 @@ fn s_29_forged_incarnations_near_the_maximum_are_refused_and_the_member_can_stil
     assert_eq!(cluster.nodes[0].counters().dropped_implausible, 2);
 }
 
-/// A bit that flips, for one: it may reach nobody but the accused, who answers.
+/// A flipped bit may reach only the accused, which refutes it.
 #[test]
 fn s_29_whatever_a_member_refutes_its_refutation_is_believed_by_all() {
     for leap in [1 << 22, 1 << 23, (1 << 23) + 1, 1 << 24, 1 << 25] {
@@ -329,7 +329,7 @@ fn the_longest_gone_make_room_for_newcomers() {
     assert_eq!(forgotten, [1, 2, 3, 4], "a sixty-fourth of all places");
 }
 
-/// Only those count as strangers on whose word something is told.
+/// Only accusers of queued updates count as unknown accusers.
 #[test]
 fn accusers_are_believed_however_many_members_were_forgotten() {
     const FORGOTTEN: usize = 100;
@@ -399,7 +399,7 @@ fn unfinished_messages_on_many_streams_are_given_up_beyond_four_of_the_largest()
         ..Config::lan()
     };
     let mut lone = node(0, config, 1, Instant::ZERO);
-    // A frame that says it is as long as is accepted, and stops one byte short of its end.
+    // A frame of the maximum length that stops one byte short.
     let mut frame = vec![0xb1];
     frame.extend((65_536 - 9_u32).to_le_bytes());
     frame.resize(65_535, 0);
@@ -417,8 +417,8 @@ fn unfinished_messages_on_many_streams_are_given_up_beyond_four_of_the_largest()
     assert_eq!(lone.counters().failed_streams, 0);
 }
 
-/// The two contenders ask each other, too. Were what they hear counted as told, hardly anybody else
-/// would be asked in a small cluster.
+/// The claimants also ping each other. Counting that as gossip would use up the query's
+/// transmissions in a small cluster.
 #[test]
 fn who_takes_the_name_of_a_member_is_outvoted_also_where_little_is_sent() {
     let config = Config {

@@ -1,4 +1,4 @@
-//! Who leaves, who is said to have left, and who is forgotten.
+//! Leaves, forced leaves and reaping.
 
 use alloc::vec;
 

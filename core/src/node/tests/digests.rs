@@ -1,4 +1,4 @@
-//! What nodes compare with each probe.
+//! The checksums that probes carry.
 
 use super::*;
 use crate::context::Cx;
@@ -8,7 +8,7 @@ use crate::repair::Repair;
 use crate::wire::native::read_packet;
 use crate::{Counters, LamportTime, QueryParams, Wires};
 
-/// Regular exchanges of state are minutes apart.
+/// Periodic push/pulls are minutes apart.
 fn quiet() -> Config {
     Config {
         push_pull_interval: 300 * SECOND,
@@ -62,7 +62,7 @@ fn a_change_of_tags_that_gossip_missed_comes_with_one_of_the_next_probes() {
     assert_eq!(incarnation(&cluster, 3), incarnation(&cluster, 1));
 }
 
-/// Such as that one node has no room for a member.
+/// For example, one node's member table is full.
 #[test]
 fn a_difference_that_no_exchange_evens_out_does_not_cause_one_after_the_other() {
     let mut cluster = Cluster::new(4, quiet());

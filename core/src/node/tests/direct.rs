@@ -1,4 +1,4 @@
-//! Messages to one member: each arrives once, or its sender hears that it did not.
+//! Direct messages: each arrives once, or its sender gets an error.
 
 use alloc::vec;
 

@@ -51,7 +51,8 @@ impl Cluster {
     }
 }
 
-/// The freshly dead are told, too. Were that counted, those few who are left would often miss it.
+/// Recently dead members get gossip too. Counting that would often leave too few transmissions for
+/// the survivors.
 #[test]
 fn after_a_mass_crash_an_event_still_reaches_the_one_who_is_left() {
     let mut cluster = Cluster::joined(8, Config::lan());
@@ -68,7 +69,7 @@ fn after_a_mass_crash_an_event_still_reaches_the_one_who_is_left() {
     assert_eq!(cluster.nodes[0].queues().events.depth, 0);
 }
 
-/// So are those who are suspected, and most of them will be dead.
+/// The same holds for suspects, most of which are dead.
 #[test]
 fn right_after_a_mass_crash_an_event_reaches_the_one_who_is_left_as_well() {
     let config = Config {
@@ -77,7 +78,7 @@ fn right_after_a_mass_crash_an_event_reaches_the_one_who_is_left_as_well() {
     };
     let mut cluster = Cluster::joined(8, config);
     cluster.down.extend(2..8);
-    // All are probed, and none is held for dead yet.
+    // All are probed, and none is dead yet.
     cluster.run(100 * SECOND);
     let suspicions = cluster.nodes[0].counters().suspicions;
     assert_eq!((suspicions, cluster.nodes[0].alive_count()), (6, 8));
@@ -88,12 +89,12 @@ fn right_after_a_mass_crash_an_event_reaches_the_one_who_is_left_as_well() {
     }
 }
 
-/// In a large cluster the next regular exchange of state may be minutes away.
+/// In a large cluster the next periodic push/pull may be minutes away.
 #[test]
 fn an_event_that_gossip_missed_comes_with_one_of_the_next_probes() {
     const COUNT: usize = 40;
     let mut cluster = Cluster::joined(COUNT, Config::lan());
-    // The early exchanges after a join are over.
+    // The early push/pulls after a join are over.
     cluster.run(120 * SECOND);
     for deaf in [5, 9, 12, 20, 30, 38] {
         cluster.events.clear();
@@ -107,7 +108,7 @@ fn an_event_that_gossip_missed_comes_with_one_of_the_next_probes() {
     }
 }
 
-/// They are as many as the pings that come, and those may be from anybody.
+/// Acks are as frequent as pings, which any host can send.
 #[test]
 fn one_ack_in_a_gossip_interval_carries_news() {
     let gossip = Config {
@@ -210,7 +211,7 @@ fn what_gossip_did_not_bring_the_next_state_exchange_does() {
     assert_eq!(cluster.heard(1), ["whispered"]);
 }
 
-/// Of what times node 1 said that it missed them.
+/// Returns the ranges that node 1 has reported as missed.
 fn gaps(cluster: &Cluster) -> Vec<(LamportTime, LamportTime)> {
     let events = cluster.events.iter();
     let gaps = events.filter_map(|(n, event)| match event {
@@ -260,13 +261,13 @@ fn an_event_by_gossip_that_leaps_over_more_than_is_kept_says_so_too() {
     cluster.send(0, "last");
     cluster.run(60 * SECOND);
     assert_eq!(gaps(&cluster), [(first, first.after(13))]);
-    // The next state exchange brings what is kept.
+    // The next push/pull delivers the buffered events.
     let kept = (13..20).map(|n| format!("event-{n}"));
     let expected: Vec<_> = core::iter::once("last".into()).chain(kept).collect();
     assert_eq!(cluster.heard(1), expected);
 }
 
-/// It was a member under the same name, perhaps, and others gossip to it before it has joined.
+/// Peers may gossip to it before it has joined, if it was a member before.
 #[test]
 fn a_node_that_starts_anew_has_not_missed_what_was_before_even_if_gossip_reaches_it_first() {
     let config = Config {
@@ -318,7 +319,7 @@ fn an_event_that_is_too_large_is_refused_with_its_size_and_the_limit() {
     assert_eq!(lone.counters().user_events, 0);
 }
 
-/// Whoever sends it may have other limits. Queued, it would be tried with each packet for good.
+/// The sender may have other limits. Once queued, it would be retried in every packet forever.
 #[test]
 fn what_is_too_large_for_a_packet_is_delivered_and_not_queued() {
     let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
@@ -361,7 +362,7 @@ fn s_29_an_event_from_the_far_future_is_dropped_and_moves_no_clock() {
     assert_eq!(lone.counters().user_events, 0);
 }
 
-/// A storm of announcements fills every packet; an event gets its share of the first one.
+/// A burst of announcements fills every packet, but an event still gets its share of the first.
 #[test]
 fn s_23_a_storm_of_membership_changes_does_not_silence_events_nor_events_the_storm() {
     let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
@@ -370,7 +371,7 @@ fn s_23_a_storm_of_membership_changes_does_not_silence_events_nor_events_the_sto
         let mut buf = Vec::new();
         let mut writer = PacketWriter::new(&mut buf, 1400);
         for name in chunk {
-            // No tags, and the native wire is understood.
+            // No tags, and support for the native wire format.
             let (versions, meta) = (Versions::CURRENT, &[0xff, 0x80, 0xc1, 0xb1][..]);
             let (name, addr) = (name.into(), addr(1));
             let alive = Alive {
@@ -442,7 +443,7 @@ proptest! {
     }
 }
 
-/// Such a peer has heard of the newcomer before that has its answer.
+/// Such a peer knows the newcomer before the newcomer has its reply.
 #[test]
 fn who_joins_without_the_past_is_not_told_it_by_a_peer_that_dials_first() {
     let mut cluster = Cluster::joined(2, Config::lan());

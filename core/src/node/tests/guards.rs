@@ -1,5 +1,4 @@
-//! What holds against others: keys stay among those who have them, nothing old counts again, and
-//! nobody can hold all places.
+//! Defences against hostile peers: key secrecy, replay protection and connection limits.
 
 use super::*;
 use crate::keyring::{Key, Keyring};
@@ -10,7 +9,7 @@ fn key(fill: u8) -> Key {
     Key::new(&[fill; 32]).expect("a valid key")
 }
 
-/// Nodes with one key that also take what is not encrypted, and send so.
+/// Creates nodes with one key that accept and send plaintext.
 fn half_encrypted(count: usize) -> Cluster {
     let config = Config {
         verify_incoming: false,
@@ -184,7 +183,7 @@ fn what_was_asked_before_a_restart_is_not_answered_again() {
     };
     assert_eq!(heard(&cluster), 1);
     cluster.events.clear();
-    // Before it is in touch with anybody, and after.
+    // Before and after its first join.
     cluster.nodes[2] = node(2, Config::lan(), 2, now).with_keyring(ring());
     repeat(&mut cluster);
     assert_eq!(cluster.nodes[2].keyring(), Some(&ring()));

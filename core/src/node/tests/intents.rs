@@ -69,7 +69,7 @@ impl Cluster {
             .expect("force-leave is accepted");
     }
 
-    /// Nobody has anything left to spread.
+    /// All gossip queues are empty.
     fn is_quiet(&self) -> bool {
         self.nodes.iter().all(|node| {
             let queues = node.queues();
@@ -171,7 +171,7 @@ fn s_12_a_pruned_member_is_forgotten_by_all_and_stays_so() {
     cluster.down.insert(3);
     cluster.run(DETECTION);
     cluster.force_leave(0, 3, true);
-    // News of it from before are still about.
+    // Older updates about it are still circulating.
     cluster.classify(1, dead("node-3", "node-2"));
     cluster.run(3 * 60 * SECOND);
     for n in 0..3 {
@@ -216,7 +216,7 @@ fn s_11_leaves_of_every_kind_end_in_silence() {
     }
     let sent = cluster.sent;
     cluster.run(10 * SECOND);
-    // Nothing but probes (a ping and an ack each second) and state exchanges.
+    // Only probes (a ping and an ack per second) and push/pulls.
     assert!(cluster.sent - sent < 4 * 2 * 12 + 4 * 8);
 }
 
@@ -258,7 +258,7 @@ fn forced_leaves_of_names_that_nobody_has_or_can_have() {
     assert!(cluster.is_quiet());
 }
 
-/// What may be heard of one member.
+/// The possible messages about one member.
 #[derive(Debug, Clone, Copy)]
 enum Word {
     Join(u64),
@@ -289,7 +289,7 @@ proptest! {
             1..8,
         ),
         order in prop::collection::vec(any::<prop::sample::Index>(), 0..16),
-        // Where in all that the member itself shows up, and whether it is dead.
+        // The position of the member's announcement among them, and whether it is dead.
         shows_up in any::<prop::sample::Index>(),
         failed in any::<bool>(),
     ) {
@@ -331,7 +331,7 @@ fn who_missed_its_forced_leave_hears_of_it_from_those_it_speaks_to() {
     assert!(cluster.is_quiet(), "the gossip is over");
     assert_eq!(cluster.status(3, 2), Some(Status::Leaving));
     cluster.deaf.clear();
-    // Long before the next state exchange.
+    // Long before the next push/pull.
     cluster.run(5 * SECOND);
     for n in others {
         assert_eq!(cluster.status(n, 2), Some(Status::Alive), "at node-{n}");

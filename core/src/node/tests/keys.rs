@@ -1,4 +1,4 @@
-//! Encryption and key operations; names that two claim.
+//! Encryption, key operations and name conflicts.
 
 use alloc::string::ToString;
 use alloc::vec;
@@ -66,7 +66,7 @@ impl Cluster {
 #[test]
 fn who_has_not_heard_a_query_is_asked_by_itself() {
     let mut cluster = cluster(&[1, 1, 1]);
-    // Nothing that goes around while the query does reaches node 2.
+    // Node 2 receives nothing while the query is gossiped.
     let unacknowledged = |cluster: &mut Cluster| {
         cluster.deaf = [(0, 2), (1, 2)].into();
         cluster.run(Duration::from_millis(500));
@@ -128,7 +128,7 @@ fn an_encrypted_cluster_works_and_a_rotation_is_reported() {
     assert_eq!(cluster.events.iter().filter(changed).count(), 3);
 }
 
-/// Otherwise an operator takes a step of a rotation for done that the next restart undoes.
+/// Otherwise a restart would undo a rotation step that was reported as complete.
 #[test]
 fn a_key_operation_is_done_once_the_keys_are_saved_and_fails_if_they_are_not() {
     let mut cluster = Cluster::new(2, Config::lan());
@@ -153,7 +153,7 @@ fn a_key_operation_is_done_once_the_keys_are_saved_and_fails_if_they_are_not() {
             assert!(cluster.events.contains(&(n, Event::KeyringChanged)));
             let (now, it) = (cluster.now, &mut cluster.nodes[n]);
             let changes = it.keyring_changes();
-            // That the keys before are saved says nothing of these.
+            // A save of the previous keyring does not cover this change.
             it.keyring_saved(changes - 1, None, now);
             let failure = (full && n == 1).then_some("the disk is full");
             it.keyring_saved(changes, failure, now);
@@ -229,7 +229,7 @@ fn s_32_a_wrong_key_keeps_out_and_both_sides_are_told() {
     assert_eq!(cluster.told_of_decryption(2), [true]);
     assert_eq!(cluster.told_of_decryption(0), [false]);
     assert!(!cluster.nodes[0].cannot_decrypt());
-    // The right key, and everything is well.
+    // With the right key it recovers.
     let now = cluster.now;
     cluster.nodes[2].set_keyring(Keyring::new(key(1)), now);
     cluster.nodes[2].join(&[addr(0)], now).expect("accepted");
@@ -248,7 +248,7 @@ fn a_node_without_keys_and_one_with_keys_refuse_each_other() {
 #[test]
 fn s_31_a_member_that_missed_a_rotation_is_named_and_says_that_it_is_deaf() {
     let mut cluster = cluster(&[1, 1, 1]);
-    // Its answers do not arrive, and then it is cut off, but not for long enough to be failed.
+    // Its responses are lost, and it is then partitioned too briefly to fail.
     cluster.deaf.extend([(0, 2), (1, 2)]);
     let report = cluster.operate(0, &KeyOperation::Install(key(2)));
     assert_eq!((report.expected, report.responses), (3, 2));
@@ -399,7 +399,7 @@ fn a_node_may_leave_while_others_vote_about_its_name() {
 
 #[test]
 fn s_14_with_equal_halves_both_stay() {
-    // Two islands, each with a holder of the name, meet.
+    // Two clusters merge, each with a holder of the name.
     let mut cluster = Cluster::new(6, Config::lan());
     let twin = Identity::new(name(2), addr(5));
     let params = Params::new(Config::lan()).expect("valid");
@@ -434,7 +434,7 @@ fn a_vote_can_be_switched_off() {
 #[test]
 fn s_15_whoever_comes_back_at_a_new_address_is_not_stopped_by_a_vote() {
     let mut cluster = contenders(5);
-    // The first holder of the name is gone, and nobody has noticed yet.
+    // The first holder has crashed, and no node has noticed yet.
     cluster.down.insert(3);
     let now = cluster.now;
     cluster.nodes[4].join(&[addr(0)], now).expect("accepted");

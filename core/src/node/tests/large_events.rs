@@ -1,4 +1,4 @@
-//! User events that no packet can take.
+//! User events that are larger than a packet.
 
 use alloc::vec;
 
@@ -11,7 +11,7 @@ const HOP_ACK: u64 = 12;
 fn config(wires: Wires) -> Config {
     Config {
         user_event_size_limit: 9_216,
-        // Nobody has it by a regular exchange.
+        // Periodic push/pull must not deliver it.
         push_pull_interval: 3_600 * SECOND,
         wires,
         ..Config::lan()

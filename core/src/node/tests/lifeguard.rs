@@ -1,4 +1,4 @@
-//! Each part of Lifeguard does what it is for, and nothing when it is off.
+//! Each Lifeguard mechanism has its effect when enabled, and none when disabled.
 
 use super::*;
 use crate::Lifeguard;
@@ -35,8 +35,8 @@ fn accuse(cluster: &mut Cluster, accused: usize, accuser: usize) {
     cluster.nodes[0].handle_datagram(addr(accuser), &buf, now);
 }
 
-/// A cluster of eight in which nobody hears node 0 of what it suspects, neither the accused, who would
-/// refute, nor others, who would confirm.
+/// Returns eight nodes in which node 0's suspicions reach no peer, so that they are neither refuted
+/// nor confirmed.
 fn unacknowledged(lifeguard: Lifeguard) -> Cluster {
     let lonely = Config {
         push_pull_interval: Duration::ZERO,
@@ -49,7 +49,7 @@ fn unacknowledged(lifeguard: Lifeguard) -> Cluster {
     cluster
 }
 
-/// How long a suspicion that nobody confirms lasts, in a cluster of eight.
+/// Returns the duration of an unconfirmed suspicion among eight nodes.
 fn suspicion_lasts(lifeguard: Lifeguard) -> Duration {
     let mut cluster = unacknowledged(lifeguard);
     // Its own probes confirm nothing, as the accusation is in its own name.
@@ -115,8 +115,7 @@ fn a_suspected_member_is_told_first_of_all_in_the_buddy_system() {
     assert_eq!(told_with_the_probe(Lifeguard::ON).get(1), Some(&true));
 }
 
-/// Of two members that node 0 suspects, or holds as dead, those that are told so first of all by a
-/// packet of gossip.
+/// Returns which of two suspect or dead members get their accusation first in a gossip packet.
 fn told_first_with_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAddr> {
     let mut lone = Cluster::joined(3, config(lifeguard));
     for accused in [1, 2] {
@@ -205,7 +204,7 @@ fn a_crash_costs_the_others_no_health_as_nacks_come_in_time() {
     }
 }
 
-/// How often node 0 probes in a minute in which nobody answers it.
+/// Returns how often node 0 probes in a minute without acks.
 fn probes_unanswered(lifeguard: Lifeguard) -> u64 {
     let mut cluster = Cluster::joined(
         5,

@@ -1,4 +1,4 @@
-//! News about a member may come in any order and any number of times.
+//! Updates about a member may be reordered and duplicated.
 
 use alloc::vec;
 
@@ -48,14 +48,14 @@ fn tell(node: &mut Node, news: News) {
     node.handle_datagram(addr(2), &buf, Instant::ZERO);
 }
 
-/// A peer's side of a state exchange comes.
+/// Passes a peer's push/pull to a node.
 fn hand_in(node: &mut Node, frame: &[u8]) {
     let id = node.accept_stream(addr(2), Instant::ZERO);
     let id = id.expect("there is room");
     node.handle_stream(id, StreamInput::Data(frame), Instant::ZERO);
 }
 
-/// What a peer says of a member at incarnation 1.
+/// Returns a peer's entry for a member at incarnation 1.
 fn entry(state: SyncState, name: &Name, addr: SocketAddr) -> SyncEntry<'_> {
     SyncEntry {
         state,
@@ -70,7 +70,7 @@ fn entry(state: SyncState, name: &Name, addr: SocketAddr) -> SyncEntry<'_> {
     }
 }
 
-/// A state exchange in which a peer says what it thinks of member 1, at incarnation 1.
+/// Returns a push/pull with member 1 at incarnation 1.
 fn exchange(node: &mut Node, state: SyncState) {
     let mut frame = Vec::new();
     let mut writer = SyncWriter::new(&mut frame, false, VersionRange::EMPTY, 1_000);
@@ -104,7 +104,7 @@ fn a_state_exchange_makes_a_member_suspected_but_confirms_no_suspicion() {
     tell(&mut lone, News::Suspect(1));
     exchange(&mut lone, SyncState::Suspect);
     assert_eq!(accusers(&lone), [name(2)]);
-    // Whoever declared it dead has waited in vain for it to refute.
+    // The peer has already waited for a refutation.
     exchange(&mut lone, SyncState::Dead);
     assert_eq!(accusers(&lone), [name(2), name(0)]);
 
@@ -114,7 +114,8 @@ fn a_state_exchange_makes_a_member_suspected_but_confirms_no_suspicion() {
     assert_eq!(accusers(&other), [name(0)]);
 }
 
-/// Else it could not confirm that one of them is dead, nor would it learn of one that is not until that refutes.
+/// Otherwise it could not confirm their deaths, and would learn of a live one only from its
+/// refutation.
 #[test]
 fn a_newcomer_learns_of_members_that_are_suspected_and_of_none_that_is_dead() {
     let mut newcomer = node(0, Config::lan(), 1, Instant::ZERO);
@@ -126,8 +127,8 @@ fn a_newcomer_learns_of_members_that_are_suspected_and_of_none_that_is_dead() {
     assert_eq!(newcomer.counters().suspicions, 1);
 }
 
-/// What its peer knows has stood the test of a whole suspicion already. Where a whole cluster restarts, so many
-/// members learn of a death this way that each of them would wait for the longest time.
+/// The peer has run a whole suspicion already. After a cluster restart, many nodes learn of a death
+/// this way, and each would wait for the maximum timeout.
 #[test]
 fn whom_a_peer_holds_for_dead_has_the_shortest_time_to_refute_and_no_more() {
     let ends = |said: &[SyncState]| {
@@ -192,7 +193,7 @@ fn any_updates() -> impl Strategy<Value = News> {
     prop_oneof![settled(), (1u32..6).prop_map(News::Suspect)]
 }
 
-/// What an exchange says of one member.
+/// One member's entry in a push/pull.
 #[derive(Debug, Clone)]
 struct Said {
     member: usize,
@@ -225,7 +226,7 @@ fn entries() -> impl Strategy<Value = Vec<Said>> {
     })
 }
 
-/// What a node that knows all others makes of an exchange.
+/// Returns the view of a fully informed node after a push/pull.
 fn merged(entries: &[Said]) -> (Vec<(State, u32, Intent)>, Counters) {
     let mut node = node(0, Config::lan(), 1, Instant::ZERO);
     for n in 1..=OTHERS {
@@ -259,7 +260,7 @@ fn merged(entries: &[Said]) -> (Vec<(State, u32, Intent)>, Counters) {
 }
 
 proptest! {
-    /// SWIM promises this for announcements and deaths; a suspicion is a question, not news.
+    /// SWIM guarantees this for announcements and deaths, but not for suspicions.
     #[test]
     fn announcements_and_deaths_lead_to_the_same_belief_in_any_order(
         (news, shuffled) in prop::collection::vec(settled(), 1..12)
@@ -268,8 +269,7 @@ proptest! {
         prop_assert_eq!(belief(&news), belief(&shuffled));
     }
 
-    /// In the order of one's own table most entries are recognised at a glance, in another one
-    /// they are all read.
+    /// Entries in the local table's order take the fast path; in another order all are decoded.
     #[test]
     fn a_state_exchange_says_the_same_in_any_order(
         (entries, shuffled) in entries()
@@ -306,7 +306,7 @@ proptest! {
         }
     }
 
-    /// Whatever arrives, on datagrams or streams, the node goes on.
+    /// No input on datagrams or streams stops the node.
     #[test]
     fn arbitrary_bytes_never_panic(
         datagrams: Vec<Vec<u8>>, streams: Vec<Vec<u8>>, flips: Vec<(usize, u8)>,
@@ -322,7 +322,7 @@ proptest! {
                 node.handle_stream(id, StreamInput::Finished, Instant::ZERO);
             }
         }
-        // A real state exchange, damaged.
+        // A corrupted push/pull.
         let mut other = self::node(1, Config::lan(), 1, Instant::ZERO);
         let dialled = other.accept_stream(addr(0), Instant::ZERO).expect("there is room");
         node.join(&[addr(1)], Instant::ZERO).expect("join is accepted");

@@ -1,5 +1,4 @@
-//! Nodes that speak both wires, among others that speak memberlist's alone, as agents of the
-//! reference system do.
+//! Mixed clusters with members that support only memberlist's wire format, like HashiCorp's agents.
 
 use alloc::vec;
 
@@ -106,7 +105,7 @@ fn a_cluster_of_both_kinds_agrees_and_each_pair_speaks_the_best_common_wire() {
     }
 }
 
-/// Agents of the reference system log an error whenever they are dialled in a wire that they do not know.
+/// HashiCorp's agents log an error whenever they are dialled in an unknown format.
 #[test]
 fn a_seed_is_dialled_again_on_the_wire_on_which_it_answered() {
     for (seed, wire) in [
@@ -274,7 +273,7 @@ fn a_forced_wire_is_spoken_alone() {
     }
 }
 
-/// The wires are changed one node at a time, there and back, and nobody is ever missed.
+/// Nodes change their wire format one at a time, in both directions, and no member fails.
 #[test]
 fn a_cluster_is_moved_from_one_wire_to_the_other_one_node_at_a_time() {
     let mut cluster = Cluster::of(&[Wires::Memberlist; 4]);
@@ -312,8 +311,8 @@ fn a_cluster_is_moved_from_one_wire_to_the_other_one_node_at_a_time() {
     }
 }
 
-/// However close to what a packet holds, or larger: what is accepted comes whole to all, on either wire
-/// and sealed or not; the sender is told of the rest.
+/// An accepted message of any size reaches all members, in either format and with or without
+/// encryption. The sender gets an error for the others.
 #[test]
 fn s_35_what_is_said_reaches_all_whole_or_is_refused_with_its_size() {
     for sealed in [false, true] {
@@ -363,7 +362,7 @@ fn s_35_what_is_said_reaches_all_whole_or_is_refused_with_its_size() {
     }
 }
 
-/// Whatever is put into a packet on either wire, it is not larger than it may be.
+/// No packet exceeds the budget, in either wire format.
 #[test]
 fn s_36_no_packet_is_larger_than_its_budget_on_either_wire() {
     for budget in [508, 1400] {
@@ -442,11 +441,11 @@ fn s_40_packets_of_long_ago_change_nothing() {
     }
 }
 
-/// What only one kind of member knows does not make the other ask again and again.
+/// Data that only one kind of member has must not cause endless repair.
 #[test]
 fn s_46_members_of_other_versions_do_not_loop_in_state_exchanges() {
     let mut cluster = Cluster::of(&KINDS);
-    // A message of a kind that will only be invented.
+    // A message of a future kind.
     let mut unknown = vec![];
     let mut writer = memberlist::PacketWriter::new(&mut unknown, 1400, false);
     assert!(writer.push_encoded(b"\x08\x63later"));
@@ -492,8 +491,8 @@ fn s_46_members_of_other_versions_do_not_loop_in_state_exchanges() {
     }
 }
 
-/// A stranger may not understand checksums, and without one a flipped bit would change the news for
-/// everybody.
+/// An unknown peer may not support checksums, and without one a flipped bit would corrupt an update
+/// for the whole cluster.
 #[test]
 fn a_stranger_on_the_memberlist_wire_gets_an_answer_without_news() {
     let mut cluster = Cluster::of(&[Wires::Auto, Wires::Memberlist]);

@@ -1,4 +1,4 @@
-//! Scripted stories of a few nodes, told through the public calls alone.
+//! Scripted tests of small clusters, through the public API.
 
 mod admission;
 mod answers;
@@ -45,8 +45,8 @@ use crate::{
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Longest time from silence to being declared failed in a handful of members: their turn in the
-/// probe round, the probe itself, the longest suspicion.
+/// The longest time to detect a failure in a small cluster: the probe round, the probe and the
+/// maximum suspicion timeout.
 const DETECTION: Duration = Duration::from_secs(2 * 3 + 1 + 24);
 
 /// Settings under which a dead message takes effect at once, for tests of what follows a failure.
@@ -88,7 +88,7 @@ struct Cluster {
     deaf: BTreeSet<(usize, usize)>,
     /// Directed pairs whose connections are refused.
     refusing: BTreeSet<(usize, usize)>,
-    /// Nodes that are down: they hear nothing, do nothing, and refuse connections.
+    /// Nodes that are down. They refuse connections.
     down: BTreeSet<usize>,
     /// The other end of each stream.
     peers: BTreeMap<(usize, StreamId), (usize, StreamId)>,
@@ -101,9 +101,9 @@ struct Cluster {
     /// Whether to keep datagrams, and those kept: from, to, bytes.
     record: bool,
     recorded: Vec<(usize, usize, Vec<u8>)>,
-    /// The last time that each node was told.
+    /// The last time passed to each node.
     told: BTreeMap<usize, Instant>,
-    /// Who refuses whom.
+    /// Which node refuses which.
     refuses: BTreeSet<(usize, usize)>,
 }
 
@@ -176,7 +176,7 @@ impl Cluster {
         }
     }
 
-    /// `count` nodes that know each other and have nothing left to tell.
+    /// Returns a converged cluster of `count` nodes with empty gossip queues.
     fn joined(count: usize, config: Config) -> Self {
         let mut cluster = Self::new(count, config);
         for n in 1..count {
@@ -232,7 +232,7 @@ impl Cluster {
         }
     }
 
-    /// Carries out what a node asks for; returns when it wants to be woken.
+    /// Performs a node's actions, and returns its deadline.
     fn drain(&mut self, n: usize) -> Instant {
         if self.down.contains(&n) {
             return Instant::FAR_FUTURE;
@@ -280,7 +280,7 @@ impl Cluster {
                 Action::Done { outcome, .. } => self.outcomes.push((n, outcome)),
                 Action::Wait(deadline) => {
                     let deadline = deadline.unwrap_or(Instant::FAR_FUTURE);
-                    // Overdue can only be what it has not been told the time of.
+                    // A deadline can be overdue only if the node has not been ticked.
                     let told = self.told.get(&n).copied().unwrap_or_default();
                     assert!(deadline > told, "a drained node asks for a future deadline");
                     return deadline;
@@ -329,7 +329,7 @@ impl Cluster {
                 self.nodes[to].handle_stream(id, StreamInput::Opened, now);
             }
             Delivery::Data { to, id, bytes } => {
-                // In two pieces, as streams come.
+                // In two pieces, to test framing.
                 let (first, second) = bytes.split_at(bytes.len() / 3);
                 self.nodes[to].handle_stream(id, StreamInput::Data(first), now);
                 self.nodes[to].handle_stream(id, StreamInput::Data(second), now);
@@ -342,7 +342,7 @@ impl Cluster {
         }
     }
 
-    /// The ends of commands that spread something: at which node, and whether it was complete.
+    /// Returns the node and the completeness of each finished broadcast command.
     fn completions(&self) -> Vec<(usize, bool)> {
         let spread = |(n, outcome): &(usize, Outcome)| match outcome {
             Outcome::Spread { complete, .. } => Some((*n, *complete)),

@@ -8,8 +8,7 @@ use crate::snapshot::{Record, State};
 use crate::wire::native::read_packet;
 
 impl Cluster {
-    /// A new machine takes the place of the member `of`, which is gone: it has its name, an address of
-    /// its own, and remembers nothing.
+    /// Replaces the member `of` by a new node with the same name and another address.
     fn replace(&mut self, of: usize) -> usize {
         let n = self.nodes.len();
         let identity = Identity::new(name(of), addr(n));
@@ -20,7 +19,7 @@ impl Cluster {
         n
     }
 
-    /// Where `at` holds the member `of` for alive.
+    /// Returns the address at which `at` lists `of` as alive.
     fn alive_at(&self, at: usize, of: usize) -> Option<SocketAddr> {
         let member = self.nodes[at].member(&name(of))?;
         (member.status() == Status::Alive).then(|| member.addr())
@@ -61,7 +60,7 @@ fn s_15_the_replacement_of_a_machine_that_nobody_misses_yet_takes_part_once_some
     }
 }
 
-/// Else what is still about of its old self would bury the new one.
+/// Otherwise pending accusations of the old process would mark the new one as dead.
 #[test]
 fn whoever_is_gone_comes_back_at_another_address_by_a_newer_word_only() {
     for from in [0, 2] {
@@ -129,7 +128,7 @@ fn a_name_may_be_kept_for_the_old_address_for_a_time() {
     }
 }
 
-/// After a restart of all machines of a cluster at new addresses, for one.
+/// For example, after all machines have restarted at new addresses.
 #[test]
 fn members_that_are_known_from_a_snapshot_may_be_anywhere() {
     let mut snapshot = State::new(false);
@@ -149,7 +148,7 @@ fn members_that_are_known_from_a_snapshot_may_be_anywhere() {
     assert_eq!((member.status(), member.addr()), (Status::Alive, addr(7)));
 }
 
-/// It may have joined through somebody who did not know its old self, so that it has nothing to refute.
+/// Its seed may not have known the old process, so it has nothing to refute.
 #[test]
 fn whoever_pings_hears_that_it_is_held_for_gone_however_it_went() {
     for from in [0, 2] {

@@ -29,7 +29,7 @@ impl Cluster {
             .expect("the query is accepted")
     }
 
-    /// The queries that `at` was asked.
+    /// Returns the queries that `at` has received.
     fn asked(&self, at: usize) -> Vec<Query> {
         let events = self.events.iter().filter(|(n, _)| *n == at);
         events
@@ -40,7 +40,7 @@ impl Cluster {
             .collect()
     }
 
-    /// Everybody who was asked answers with its number.
+    /// Every target responds with its number.
     fn answer(&mut self, query: QueryKey) {
         let now = self.now;
         for n in 0..self.nodes.len() {
@@ -51,7 +51,7 @@ impl Cluster {
         }
     }
 
-    /// Who has answered what, and who has acked, in order.
+    /// Returns the responses and the acks, in order.
     fn answers(&self) -> (Vec<(Name, Vec<u8>)>, Vec<Name>) {
         let (mut responses, mut acks) = (vec![], vec![]);
         for (_, _, answer) in &self.answers {
@@ -147,8 +147,8 @@ fn relayed_answers_count_once() {
     assert_eq!(relayed, (4 + 3) * 3);
 }
 
-/// What fills up an answer has been told to the asker, which knows the query best of all. With few
-/// transmissions allowed, none was left for those who had not heard of it.
+/// Piggybacking the query on a response would spend a transmission on the requester, and leave none
+/// for members that lack it.
 #[test]
 fn an_answer_is_alone_in_its_packet() {
     let mut cluster = Cluster::joined(5, Config::local());
@@ -374,8 +374,7 @@ fn sent(it: &mut Node) -> Vec<(SocketAddr, Vec<u8>)> {
     }
 }
 
-/// It has moved, say. There is no checksum on the memberlist wire that a stranger is sure to
-/// understand.
+/// It may have moved. An unknown peer may not support memberlist's checksum.
 #[test]
 fn an_asker_that_nobody_knows_is_answered_on_the_native_wire_if_it_understands_that() {
     for (flags, native) in [
@@ -401,7 +400,7 @@ fn an_asker_that_nobody_knows_is_answered_on_the_native_wire_if_it_understands_t
         let direct = answers.iter().find(|(to, _)| *to == addr(9));
         let (_, bytes) = direct.expect("it is answered");
         assert_eq!(Wire::of(bytes[0]), Some(wire(native)));
-        // So does the one through whom it also travels.
+        // So does the relay.
         let (_, relay) = answers
             .iter()
             .find(|(to, _)| *to == addr(1))

@@ -1,4 +1,4 @@
-//! How those are found again who were lost.
+//! Reconnecting to failed members and seeds.
 
 use super::*;
 use crate::Wire;
@@ -36,7 +36,7 @@ fn members_that_have_forgotten_each_other_find_together_through_the_seed_of_thei
     }
 }
 
-/// Whom the node dials within twenty seconds, in which nobody answers it.
+/// Returns the addresses that the node dials in twenty seconds without a reply.
 fn dialled(node: &mut Node, start: Instant) -> BTreeSet<SocketAddr> {
     let mut dialled = BTreeSet::new();
     for second in 1..=20 {
@@ -112,7 +112,7 @@ fn a_member_of_three_dials_each_of_two_lost_seeds_within_six_intervals() {
     }
 }
 
-/// It answers pings, so it never fails, but it sends no refutation to a stranger.
+/// It answers pings, so it never fails, but it sends no refutation to an unknown peer.
 #[test]
 fn a_suspect_that_has_forgotten_the_cluster_is_found_by_push_pull() {
     let config = Config {

@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// From the end of a process until everybody is told: its turn to be probed, the probe, and the time to
-/// start again.
+/// The time from a crash until all nodes know: the probe round, the probe and the grace period for
+/// a restart.
 const FOUND: Duration = Duration::from_millis(2 * 4 * 1000 + 1000 + 2500);
 
 #[test]
@@ -44,10 +44,10 @@ fn a_process_that_starts_again_in_time_has_not_failed() {
     }
 }
 
-/// Who refuses connections and answers pings is well, and who is refused alone may have a firewall.
+/// A member that answers pings is alive, and a single refusal may come from a firewall.
 #[test]
 fn a_refusal_alone_proves_nothing() {
-    // How many are refused, and of how many the datagrams are lost, so that they dial at all.
+    // How many nodes are refused, and how many lose datagrams and therefore dial.
     for (refused, unacknowledged) in [(4, 1), (1, 4)] {
         let mut cluster = Cluster::joined(5, Config::lan());
         cluster.refusing = (0..refused).map(|n| (n, 4)).collect();

@@ -25,7 +25,7 @@ impl Cluster {
         state
     }
 
-    /// The node's process ends, and begins anew with its snapshot.
+    /// Restarts the node from its snapshot.
     fn restart(&mut self, n: usize, snapshot: &State, run: u8) {
         let now = self.now;
         let mut fresh = node(n, Config::lan(), run, now);

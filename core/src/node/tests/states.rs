@@ -1,4 +1,4 @@
-//! What nodes say beyond their tags.
+//! Per-node key-value state.
 
 use alloc::string::{String, ToString};
 
@@ -279,7 +279,7 @@ fn what_does_not_fit_is_refused_here_and_turned_away_there_and_not_fetched_for_e
         "{}",
         cluster.fetches() - before
     );
-    // What fits is heard all the same.
+    // What fits is still replicated.
     cluster.set(1, "small", "value");
     cluster.run(SECOND);
     assert_eq!(cluster.state(2, 1), pairs([("small", "value")]));
@@ -302,7 +302,7 @@ fn all_states_together_have_a_bound() {
     };
     assert_eq!(held(&cluster), 2 * 933);
     assert!(cluster.nodes[3].counters().dropped_state > 0);
-    // What goes makes room.
+    // Removals free capacity.
     cluster.unset(0, "a");
     cluster.run(120 * SECOND);
     assert_eq!(held(&cluster), 2 * 933 + 33);

@@ -1,4 +1,4 @@
-//! Members that come, fail and are found again.
+//! Joins, failures and recoveries.
 
 use alloc::vec;
 
@@ -73,11 +73,11 @@ fn a_join_that_gets_no_answer_ends_at_the_stream_timeout() {
     );
 }
 
-/// A node that joins through somebody, who does not make it easy.
+/// A node that joins through a misbehaving peer.
 struct Joining {
     node: Node,
     stream: StreamId,
-    /// What it said on the stream.
+    /// The bytes that it wrote to the stream.
     written: Vec<u8>,
     outcome: Option<Outcome>,
 }
@@ -103,7 +103,7 @@ impl Joining {
         }
     }
 
-    /// Lets time pass, and then something happen on the stream.
+    /// Advances the time, and passes in a stream input.
     fn at(&mut self, millis: u64, input: Option<StreamInput<'_>>) {
         let now = Instant::from_millis(millis);
         self.node.handle_tick(now);
@@ -307,7 +307,7 @@ fn a_member_thought_dead_that_pings_is_told_so_and_comes_back() {
     };
     let mut cluster = Cluster::joined(2, config);
     let (accused, accuser) = (name(1), name(9));
-    // Only node 0 hears this, and by the rules it tells nobody that it thinks dead for long.
+    // Only node 0 receives this, and it does not gossip to members that have long been dead.
     let dead = packet(&Message::Dead(Accusation {
         incarnation: 1,
         name: (&accused).into(),
@@ -346,7 +346,7 @@ fn a_restarted_member_learns_its_incarnation_at_the_join_and_is_alive_again() {
 
 #[test]
 fn both_sides_of_a_split_that_declared_each_other_failed_find_together_by_themselves() {
-    // The cut is one of datagrams, so neither pings nor exchanges over streams may bridge it.
+    // The partition drops only datagrams, so streams must not bridge it.
     let config = Config {
         stream_ping: false,
         push_pull_interval: Duration::ZERO,
@@ -379,8 +379,8 @@ fn both_sides_of_a_split_that_declared_each_other_failed_find_together_by_themse
 #[test]
 fn standing_still_for_long_does_not_make_everybody_else_fail() {
     let mut cluster = Cluster::joined(3, Config::lan());
-    // Node 0 has just begun to suspect node 1, which refutes; but node 0 is suspended before it
-    // can hear that, for longer than any suspicion lasts.
+    // Node 0 suspects node 1, which refutes. Node 0 stalls before it receives that, for longer than
+    // any suspicion.
     let (accused, accuser) = (name(1), name(2));
     let suspect = packet(&Message::Suspect(Accusation {
         incarnation: 1,

@@ -1,4 +1,4 @@
-//! Members that cannot be understood, and those that are known from before a restart alone.
+//! Incompatible members, and members that are known only from a snapshot.
 
 use alloc::string::ToString;
 

@@ -12,7 +12,7 @@ fn dead(member: usize) -> Vec<u8> {
     }))
 }
 
-/// Returns node 0 with `count` peers, which it has just been told are dead.
+/// Returns node 0 with `count` peers, which have just been reported as dead.
 fn with_dead_peers(count: usize) -> Node {
     let config = Config {
         wires: crate::Wires::Native,
