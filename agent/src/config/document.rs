@@ -12,6 +12,7 @@ use super::handling::Handling;
 use super::object::object;
 use super::packets::Packets;
 use super::raw::{files, read};
+use super::settings::WITHOUT_EFFECT;
 use super::signing::RawSigning;
 use super::state::RawState;
 use super::{ConfigFileError, RawConfig};
@@ -45,6 +46,18 @@ impl Document {
             .passed_over
             .extend(service::normalize(&mut object.given));
         Self::refuse_unknown(&object.given)?;
+        // `Settings` warns of `true`, but cannot tell `false` from an absent key.
+        for key in WITHOUT_EFFECT {
+            if object.given.get(*key) == Some(&Value::Bool(false)) {
+                let hint = match *key {
+                    "enable_compression" => "; set 'disable_compression' to true instead",
+                    _ => "",
+                };
+                object
+                    .passed_over
+                    .push(format!("Warning: '{key}' has no effect{hint}"));
+            }
+        }
         Ok(Self {
             discovery: RawDiscovery::take_from(&mut object.given)?,
             packets: Packets::take_from(&mut object.given)?,
@@ -134,7 +147,11 @@ impl Document {
             state: self.state.with_defaults(),
             passed_over: Vec::new(),
         };
-        serde_json::to_string_pretty(&shown).expect("plain data has a JSON form")
+        let text = serde_json::to_string_pretty(&shown).expect("plain data has a JSON form");
+        // Ignored keys would cause warnings when the output is used as a configuration.
+        WITHOUT_EFFECT.iter().fold(text, |text, key| {
+            text.replace(&format!("\n  \"{key}\": false,"), "")
+        })
     }
 }
 
@@ -151,6 +168,15 @@ mod tests {
         assert_eq!(read.config.node_name, "a");
         assert_eq!(read.clone().effective("host"), shown);
         assert!(shown.contains(r#""wait": "2s:10s""#), "{shown}");
+        assert_eq!(read.passed_over, [""; 0]);
+    }
+
+    #[test]
+    fn an_ignored_key_causes_a_warning_even_if_it_is_false() {
+        for key in WITHOUT_EFFECT {
+            let read = Document::from_json(&format!(r#"{{"{key}": false}}"#)).unwrap();
+            assert!(read.passed_over[0].contains(&format!("'{key}' has no effect")));
+        }
     }
 
     #[test]

@@ -15,8 +15,8 @@ use crate::handler::EventScript;
 use crate::log::{Format, Level, UnknownLevel};
 use crate::syslog::Facility;
 
-/// Keys that can be set and change nothing.
-const WITHOUT_EFFECT: &[&str] = &["enable_compression", "validate_node_names"];
+/// Keys that are accepted for compatibility and ignored.
+pub(super) const WITHOUT_EFFECT: &[&str] = &["enable_compression", "validate_node_names"];
 
 /// The shortest broadcast timeout and retry interval.
 pub(super) const SHORTEST: Duration = Duration::from_secs(1);
