@@ -1,8 +1,9 @@
 //! `serf query`
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
+use regex::Regex;
 use serde::Serialize;
 
 use super::command::{Failure, Run, interrupts};
@@ -10,6 +11,7 @@ use super::output::{Format, complain, say, say_bytes, say_json};
 use super::remote::{Remote, failed, name_and_payload, tags};
 use super::sign::Sign;
 use crate::duration::GoDuration;
+use crate::rpc::Client;
 use crate::rpc::codec::Bytes;
 use crate::rpc::protocol::{QueryRecord, QueryRequest, query};
 use crate::signing::{Kind, Message};
@@ -31,6 +33,10 @@ pub(super) struct Query {
     /// How long to wait for responses [default: scales with the cluster size]
     #[arg(long, value_name = "DURATION")]
     timeout: Option<GoDuration>,
+    /// Exit with status 1 unless every addressed member responds: all live members that match the
+    /// filters, and all that -node names
+    #[arg(long)]
+    require_all: bool,
     /// Do not ask for acknowledgements
     #[arg(long)]
     no_ack: bool,
@@ -51,11 +57,11 @@ pub(super) struct Query {
     args: Vec<String>,
 }
 
-/// What came back, for the end.
+/// The output in JSON format.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Answers {
-    /// Null rather than an empty list: scripts know it so.
+    /// Null if empty, as in HashiCorp's output.
     acks: Option<Vec<String>>,
     responses: BTreeMap<String, String>,
 }
@@ -77,6 +83,10 @@ impl Run for Query {
             payload: payload.as_bytes(),
         };
         let payload = self.sign.payload(&client, &message).await?;
+        let mut addressed = match self.require_all {
+            true => addressed(&client, &self.node, &tags).await?,
+            false => BTreeSet::new(),
+        };
         let request = QueryRequest {
             filter_nodes: (!self.node.is_empty()).then(|| self.node.clone()),
             filter_tags: (!tags.is_empty()).then_some(tags),
@@ -108,6 +118,7 @@ impl Run for Query {
                     }
                     Format::Json => {}
                 }
+                addressed.insert(record.from.clone());
                 if record.kind == query::ACK {
                     acks += 1;
                 } else {
@@ -128,14 +139,60 @@ impl Run for Query {
                     say(format_args!("Total Acks: {acks}"));
                 }
                 say(format_args!("Total Responses: {}", answers.responses.len()));
-                // Elsewhere, as scripts know all lines of standard output.
-                for missing in replies.missing().lines() {
-                    complain(format_args!("No answer from {missing}"));
-                }
             }
         }
-        Ok(ExitCode::SUCCESS)
+        // On standard error, because scripts parse standard output.
+        if format == Format::Text || self.require_all {
+            for missing in replies.missing().lines() {
+                complain(format_args!("No answer from {missing}"));
+            }
+        }
+        if !self.require_all {
+            return Ok(ExitCode::SUCCESS);
+        }
+        let total = addressed.len();
+        addressed.retain(|name| !answers.responses.contains_key(name));
+        match Vec::from_iter(addressed).as_slice() {
+            _ if total == 0 => complain("Error: no live member matches the filters"),
+            [] if replies.missing().is_empty() => return Ok(ExitCode::SUCCESS),
+            [] => complain("Error: a member that joined meanwhile did not respond"),
+            silent => {
+                let (count, names) = (silent.len(), silent.join(", "));
+                complain(format_args!(
+                    "Error: {count} of {total} members did not respond: {names}"
+                ));
+            }
+        }
+        Ok(ExitCode::FAILURE)
     }
+}
+
+/// Returns the members that must respond. The client decides this because HashiCorp's agent does not
+/// report missing responses, and no agent reports a named member that is absent.
+async fn addressed(
+    client: &Client,
+    nodes: &[String],
+    tags: &BTreeMap<String, String>,
+) -> Result<BTreeSet<String>, Failure> {
+    let mut members = client
+        .members()
+        .await
+        .map_err(failed("Error sending query"))?;
+    let mut addressed = BTreeSet::from_iter(nodes.iter().cloned());
+    if nodes.is_empty() {
+        members.retain(|member| member.status == "alive");
+        addressed.extend(members.iter().map(|member| member.name.clone()));
+    }
+    for (key, pattern) in tags {
+        let pattern = Regex::new(&serf_core::pattern::rewrite(pattern))
+            .map_err(|error| format!("Error: Invalid pattern for tag '{key}': {error}"))?;
+        for member in &members {
+            if !pattern.is_match(member.tags.get(key).map_or("", String::as_str)) {
+                addressed.remove(&member.name);
+            }
+        }
+    }
+    Ok(addressed)
 }
 
 fn answer(record: &QueryRecord) -> &[u8] {

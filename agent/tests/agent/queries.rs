@@ -1,6 +1,6 @@
 //! Queries as those who ask and those who answer see them.
 
-use crate::support::{Agent, Process, Scratch, Which, eventually, stdout};
+use crate::support::{Agent, Process, Scratch, Which, eventually, stderr, stdout};
 
 /// Asks for so long that only the test ends it.
 fn asking(agent: &Agent, which: Which, args: &[&str]) -> Process {
@@ -135,5 +135,67 @@ fn a_query_is_over_when_everybody_has_answered_or_has_nothing_to_say() {
     assert!(
         printed.contains(&"Total Responses: 1".to_owned()),
         "{printed:#?}"
+    );
+}
+
+#[test]
+fn require_all_fails_unless_every_addressed_member_responds() {
+    let web = Agent::start(
+        Which::Ours,
+        "web",
+        &["-tag=role=web", "-event-handler=query=echo ok"],
+    );
+    let join = format!("-join={}", web.ip);
+    let _db = Agent::start(
+        Which::Ours,
+        "db",
+        &[&join, "-tag=role=db", "-event-handler=query=exit 1"],
+    );
+    web.wait_for_members(&[("db", "alive"), ("web", "alive")]);
+    for (args, complaint) in [
+        (&["-tag=role=w"][..], ""),
+        (&["-node=web", "-no-ack"], ""),
+        (&["-node=web", "-node=db", "-tag=role=web"], ""),
+        (&[], "1 of 2 members did not respond: db"),
+        (&["-no-ack"], "No answer from db: "),
+        (
+            &["-node=web", "-node=gone"],
+            "1 of 2 members did not respond: gone",
+        ),
+        (
+            &["-tag=role=cache", "-timeout=10ms"],
+            "no live member matches",
+        ),
+    ] {
+        let args = [
+            &["-require-all", "-format=json", "-timeout=10m"],
+            args,
+            &["load"],
+        ]
+        .concat();
+        let output = web.run(Which::Ours, "query", &args);
+        assert_eq!(
+            output.status.success(),
+            complaint.is_empty(),
+            "{args:?}: {output:?}"
+        );
+        assert!(stderr(&output).contains(complaint), "{args:?}: {output:?}");
+        serde_json::from_slice::<serde_json::Value>(&output.stdout).unwrap();
+    }
+}
+
+#[serf_test_macros::needs(reference)]
+#[test]
+fn require_all_detects_a_silent_member_through_hashicorps_agent() {
+    let agent = Agent::start(Which::Reference, "theirs", &[]);
+    let output = agent.run(
+        Which::Ours,
+        "query",
+        &["-require-all", "-no-ack", "-timeout=50ms", "load"],
+    );
+    assert_eq!(output.status.code(), Some(1));
+    assert!(
+        stderr(&output).contains("did not respond: theirs"),
+        "{output:?}"
     );
 }
