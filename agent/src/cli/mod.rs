@@ -18,6 +18,7 @@ mod monitor;
 mod output;
 mod query;
 mod reachability;
+mod reload;
 mod remote;
 mod render;
 mod rtt;
@@ -71,6 +72,7 @@ const COMMANDS: &[Entry] = &[
         "reachability",
         "Tests whether all live members are reachable",
     ),
+    Entry::of::<reload::Reload>("reload", "Reloads the configuration of a running agent"),
     Entry::of::<render::Render>("render", "Renders a template with an agent's current data"),
     Entry::of::<rtt::Rtt>("rtt", "Estimates the round-trip time between two members"),
     Entry::of::<service::Service>("service", "Lists, registers and drains services"),

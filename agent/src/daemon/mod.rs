@@ -7,6 +7,7 @@ mod http;
 mod network;
 mod node;
 mod reaper;
+mod reload;
 mod run;
 mod signals;
 mod source;

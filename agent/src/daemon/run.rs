@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serf_tokio::files::load_keyring;
 use serf_tokio::{Keyring, Options};
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use super::console::{Console, listen_addr, local_addr, shown_addr};
@@ -62,15 +63,16 @@ async fn live(source: &Source, demo: Option<Arc<Demo>>) -> Result<ExitCode, Stri
     started.serve(source, signals).await
 }
 
-struct Started {
-    agent: Arc<Agent>,
+pub(super) struct Started {
+    pub(super) agent: Arc<Agent>,
     /// Ends when all events of the node have been passed on.
     events: JoinHandle<()>,
     /// Ends when all handlers have run.
     handlers: JoinHandle<()>,
-    console: Console,
-    loaded: Loaded,
-    templates: Templates,
+    reloads: mpsc::Receiver<server::ReloadReply>,
+    pub(super) console: Console,
+    pub(super) loaded: Loaded,
+    pub(super) templates: Templates,
 }
 
 async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, String> {
@@ -184,7 +186,8 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     let rpc_addr = shown_addr(&settings.rpc_addr, listener.local_addr());
     let reached = local_addr(&rpc_addr, listener.local_addr());
     agent.handlers.set_rpc_addr(reached);
-    tokio::spawn(server::serve(listener, Arc::clone(&agent)));
+    let (request_reload, reloads) = mpsc::channel(1);
+    tokio::spawn(server::serve(listener, Arc::clone(&agent), request_reload));
     // Only now, as handlers may ask over RPC.
     let handlers = Arc::clone(&agent.handlers);
     let (telemetry, node) = (Arc::clone(&agent.telemetry), agent.handle.clone());
@@ -207,6 +210,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
         agent,
         events,
         handlers,
+        reloads,
         console,
         loaded,
         templates,
@@ -260,6 +264,10 @@ impl Started {
         loop {
             let caught = tokio::select! {
                 caught = signals.next() => caught,
+                Some(reply) = self.reloads.recv() => {
+                    self.reload(source, Some(reply)).await;
+                    continue;
+                }
                 failed = &mut joins => {
                     failed?;
                     return Ok(self.end(ExitCode::FAILURE).await);
@@ -280,9 +288,7 @@ impl Started {
                 Caught::Interrupt => !self.loaded.settings.skip_leave_on_interrupt,
                 Caught::Terminate => self.loaded.settings.leave_on_terminate,
                 Caught::Hangup => {
-                    supervisor::reloading();
-                    self.reload(source).await;
-                    supervisor::reloaded();
+                    self.reload(source, None).await;
                     continue;
                 }
                 Caught::User1 => {
@@ -361,57 +367,6 @@ impl Started {
                 code
             }
         }
-    }
-
-    /// Applies what can be changed while running, and tells what that is.
-    async fn reload(&mut self, source: &Source) {
-        self.console.status("Reloading configuration...");
-        let new = match source.read() {
-            Ok(new) => new,
-            Err(text) => {
-                self.console
-                    .status(&format!("Failed to reload configs: {text}"));
-                return;
-            }
-        };
-        let wanted = self.agent.announcer.with_services(&new.settings.tags);
-        let local = self.agent.handle.local().await;
-        let tags_differ = local.is_ok_and(|local| local.tags() != wanted);
-        let state_before = self.loaded.state.clone();
-        let mut changes = self.loaded.replace(new, tags_differ);
-        let policy = self.loaded.signing.clone();
-        self.agent.verifier.set_policy(policy).await;
-        changes.extend(self.agent.verifier.health_warning());
-        match self.agent.handle.reload_keyring().await {
-            Ok(true) => changes.push("Reloaded the keyring".to_owned()),
-            Ok(false) => {}
-            Err(error) => changes.push(format!("Keeping the current keys: {error}")),
-        }
-        if changes.is_empty() {
-            changes.push("Nothing has changed".to_owned());
-        }
-        let settings = &self.loaded.settings;
-        for text in settings.warnings.iter().chain(&changes) {
-            self.console.status(text);
-        }
-        self.agent.log.set_level(settings.log_level);
-        let scripts = settings.event_handlers.clone();
-        self.agent.handlers.replace(scripts, self.loaded.patience);
-        let tags = self.loaded.own_tags();
-        let state = self.loaded.state.clone();
-        let discovery = self.loaded.discovery.clone();
-        self.templates
-            .follow(self.agent.catalogue(), discovery.templates);
-        let agent = Arc::clone(&self.agent);
-        // In the background: spreading takes its time, and signals must not wait for it.
-        tokio::spawn(async move {
-            if let Err(error) = agent.announcer.reload(discovery.services, tags).await {
-                tracing::error!(target: "agent", "Failed to update tags: {error}");
-            }
-            if let Err(error) = configure_state(&agent.handle, &state_before, &state).await {
-                tracing::error!(target: "agent", "Failed to update the state: {error}");
-            }
-        });
     }
 }
 

@@ -33,6 +33,7 @@ mod recording;
 mod refusals;
 mod registration;
 mod released;
+mod reload;
 mod restarts;
 mod rpc_client;
 mod rpc_guards;

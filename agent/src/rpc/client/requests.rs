@@ -119,6 +119,16 @@ impl Client {
         Ok(())
     }
 
+    /// Makes the agent reload its configuration, and waits until it is applied.
+    ///
+    /// # Errors
+    /// The configuration is invalid, in which case nothing has changed, or the agent does not support
+    /// the command. Parts that failed on their own are in [`msg::ReloadResponse::errors`].
+    pub async fn reload(&self) -> Result<msg::ReloadResponse, ClientError> {
+        let body = self.call(command::RELOAD, None, Body::OnSuccess).await?;
+        Ok(msg::ReloadResponse::decode(body)?)
+    }
+
     /// Removes and then sets tags of the agent.
     ///
     /// # Errors

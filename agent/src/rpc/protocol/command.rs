@@ -26,6 +26,8 @@ pub const MONITOR: &str = "monitor";
 pub const STOP: &str = "stop";
 /// Leaves the cluster and stops the agent.
 pub const LEAVE: &str = "leave";
+/// Reloads the configuration. Not supported by HashiCorp's agents.
+pub const RELOAD: &str = "reload";
 /// Installs an encryption key everywhere.
 pub const INSTALL_KEY: &str = "install-key";
 /// Makes an installed key the primary one everywhere.

@@ -80,6 +80,15 @@ records! {
         "Log" => log: String,
     }
 
+    /// Response to `reload`. An invalid configuration is an error in the header instead.
+    #[non_exhaustive]
+    pub struct ReloadResponse {
+        /// Warnings, the applied changes, and the changes that need a restart.
+        "Messages" => messages: Vec<String>,
+        /// The parts that could not be applied; empty if the configuration was accepted whole.
+        "Errors" => errors: Vec<String>,
+    }
+
     /// Body of `stop`.
     pub struct StopRequest {
         /// The `Seq` of the subscription.

@@ -240,6 +240,7 @@ impl Connection {
             command::MEMBERS_FILTERED => self.members_filtered().await,
             command::JOIN => self.join().await,
             command::LEAVE => self.leave().await,
+            command::RELOAD => self.reload().await,
             command::FORCE_LEAVE => self.force_leave().await,
             command::BAN => self.ban().await,
             command::BANS => self.bans().await,

@@ -19,11 +19,12 @@ mod subscription;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
 use crate::agent::Agent;
 use crate::places::Places;
+use crate::rpc::protocol::ReloadResponse;
 use connection::Connection;
 pub(crate) use connection::same;
 pub(crate) use listener::Listener;
@@ -44,19 +45,28 @@ const MAX_SEARCHES: usize = 1;
 /// The pause after an error of the system on accepting, such as too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// What connections have in common.
+/// Receives the outcome of a reload: its report, or why the configuration is invalid.
+pub(crate) type ReloadReply = oneshot::Sender<Result<ReloadResponse, String>>;
+
+/// State that connections share.
 #[derive(Debug)]
 struct Server {
     agent: Arc<Agent>,
+    reloads: mpsc::Sender<ReloadReply>,
     places: Places,
     searches: Arc<Semaphore>,
     strangers: Strangers,
 }
 
-/// Serves clients for ever.
-pub(crate) async fn serve(listener: Listener, agent: Arc<Agent>) {
+/// Serves clients until the process exits, and passes their requests for a reload to `reloads`.
+pub(crate) async fn serve(
+    listener: Listener,
+    agent: Arc<Agent>,
+    reloads: mpsc::Sender<ReloadReply>,
+) {
     let server = Arc::new(Server {
         agent,
+        reloads,
         places: Places::new(MAX_CONNECTIONS),
         searches: Arc::new(Semaphore::new(MAX_SEARCHES)),
         strangers: Strangers::default(),

@@ -90,6 +90,17 @@ impl Connection {
         Ok(Then::Close)
     }
 
+    pub(super) async fn reload(&self) -> Result<Then, Closed> {
+        let (reply, outcome) = oneshot::channel();
+        // A failure drops `reply`, which is reported below.
+        let _ = self.server.reloads.send(reply).await;
+        match outcome.await {
+            Ok(Ok(report)) => self.reply_with("", &report).await,
+            Ok(Err(invalid)) => self.reply(&invalid).await,
+            Err(_) => self.reply("the agent is shutting down").await,
+        }
+    }
+
     pub(super) async fn ban(&mut self) -> Result<Then, Closed> {
         let msg::BanRequest { nodes, lift } = self.body().await?;
         let done = self.agent.bans.change(&nodes, lift).await;
