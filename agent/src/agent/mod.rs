@@ -11,7 +11,7 @@ pub(crate) mod pings;
 pub(crate) mod snapshot;
 pub(crate) mod state;
 pub(crate) mod story;
-mod verified;
+pub(crate) mod verified;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};

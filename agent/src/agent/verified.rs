@@ -1,10 +1,51 @@
 //! The single point at which events and queries pass signature verification.
 
+use std::sync::Arc;
+
 use serf_core::{Event, NoAnswer};
 
 use super::Agent;
 use super::accepted::AcceptedEvents;
-use crate::signing::Signed;
+use crate::signing::{Kind, Message, Signed};
+
+/// Sends the events of RPC and HTTP clients, unless this agent would refuse them itself.
+#[derive(Debug)]
+pub(crate) struct EventSender(pub(crate) Arc<Agent>);
+
+impl EventSender {
+    /// Sends a batch of (name, payload, coalesce). Returns the outcome of each event, in order.
+    pub(crate) async fn send(&self, events: &[(&str, &[u8], bool)]) -> Vec<Result<(), String>> {
+        let (mut outcomes, mut admitted) = (Vec::new(), Vec::new());
+        for &(name, payload, coalesce) in events {
+            let kind = Kind::Event { coalesce };
+            let outcome = self
+                .0
+                .verifier
+                .admit(Message {
+                    kind,
+                    name,
+                    payload,
+                })
+                .await;
+            match &outcome {
+                Ok(()) => admitted.push((name, payload, coalesce)),
+                Err(refusal) => {
+                    self.0.telemetry.count("agent.signature.refused");
+                    tracing::warn!(target: "agent", "Refused event '{name}': {refusal}");
+                }
+            }
+            outcomes.push(outcome.map_err(|refusal| format!("the agent refused it: {refusal}")));
+        }
+        let sent = self.0.handle.user_events(&admitted).await;
+        for (outcome, sent) in outcomes.iter_mut().filter(|it| it.is_ok()).zip(sent) {
+            if let Err(error) = sent {
+                tracing::warn!(target: "agent", "failed to send user event: {error}");
+                *outcome = Err(error.to_string());
+            }
+        }
+        outcomes
+    }
+}
 
 impl Agent {
     /// Returns the source of uncoalesced events. Use this instead of `Handle::events`, which also

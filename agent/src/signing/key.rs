@@ -1,13 +1,18 @@
 //! Signs a message with an SSH key.
 
+use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
-use serf_tokio::files::{FileError, load_text};
+use serf_tokio::files::FileError;
 use ssh_key::{Algorithm, PrivateKey, PublicKey, SshSig};
+use zeroize::Zeroizing;
 
+use super::file;
 use super::message::{HASH, Message, Stamp, Trailer, key_hint};
 
 /// Why a message could not be signed.
@@ -19,10 +24,14 @@ pub(crate) enum SignError {
     Key(#[from] ssh_key::Error),
     #[error("the key has type {0}, expected ssh-ed25519 (`ssh-keygen -t ed25519` creates one)")]
     Algorithm(Algorithm),
-    #[error("cannot run ssh-keygen, which is needed for ssh-agent and passphrases: {0}")]
+    #[error("cannot run ssh-keygen, which is needed for this key: {0}")]
     Spawn(#[from] io::Error),
     #[error("ssh-keygen failed (`ssh-add -l` lists the keys in ssh-agent): {0}")]
     Keygen(String),
+    #[error(
+        "expected an Ed25519 key in OpenSSH format (`ssh-keygen -t ed25519` creates one); ssh-keygen reports: {0}"
+    )]
+    Unrecognised(String),
     #[error("cannot get random bytes: {0}")]
     Entropy(getrandom::Error),
 }
@@ -32,17 +41,18 @@ pub(crate) enum SignError {
 /// `key` is a private key file, or the public key file of a key in ssh-agent. Blocks while the user
 /// is asked for a passphrase.
 pub(crate) fn sign(key: &Path, cluster: &str, message: &Message<'_>) -> Result<Vec<u8>, SignError> {
-    let text = load_text("signing key", key)?;
-    let text = text.trim();
-    let (public, private) = if text.starts_with("-----") {
-        let private = PrivateKey::from_openssh(text)?;
-        (private.public_key().clone(), Some(private))
-    } else {
-        (PublicKey::from_openssh(text)?, None)
+    let text = file::read("signing key", key)?;
+    let private = parse_private(&text);
+    let public = match &private {
+        Some(private) => Some(private.algorithm()),
+        None => PublicKey::from_openssh(text.trim())
+            .ok()
+            .map(|it| it.algorithm()),
     };
-    let Some(ed25519) = public.key_data().ed25519() else {
-        return Err(SignError::Algorithm(public.algorithm()));
-    };
+    // Before any passphrase prompt.
+    if let Some(other) = public.clone().filter(|it| *it != Algorithm::Ed25519) {
+        return Err(SignError::Algorithm(other));
+    }
     let stamp = Stamp {
         time: Timestamp::now().as_microsecond(),
         nonce: getrandom::u64().map_err(SignError::Entropy)?.to_be_bytes(),
@@ -50,20 +60,37 @@ pub(crate) fn sign(key: &Path, cluster: &str, message: &Message<'_>) -> Result<V
     let (namespace, bytes) = (message.namespace(), message.signed_bytes(cluster, stamp));
     let signature = match private.filter(|private| !private.is_encrypted()) {
         Some(private) => private.sign(&namespace, HASH, &bytes)?,
-        None => sign_with_openssh(key, &namespace, &bytes)?,
+        None => sign_with_openssh(key, &namespace, &bytes).map_err(|error| match error {
+            SignError::Keygen(text) if public.is_none() => SignError::Unrecognised(text),
+            error => error,
+        })?,
     };
+    let wrong_type = || SignError::Algorithm(signature.public_key().algorithm());
     let raw = signature.signature_bytes().try_into();
     let trailer = Trailer {
         stamp,
-        key_hint: key_hint(ed25519),
-        signature: raw.map_err(|_| SignError::Algorithm(signature.algorithm()))?,
+        key_hint: key_hint(signature.public_key().ed25519().ok_or_else(wrong_type)?),
+        signature: raw.map_err(|_| wrong_type())?,
     };
     Ok(trailer.append_to(message.payload))
 }
 
-/// Leaves ssh-agent and passphrase prompts to OpenSSH, so they behave as they do for `ssh`.
+/// Parses a private key in OpenSSH format. Tools differ in the length of its lines.
+fn parse_private(text: &str) -> Option<PrivateKey> {
+    let (_, rest) = text.split_once("-----BEGIN OPENSSH PRIVATE KEY-----")?;
+    let mut encoded = Zeroizing::new(rest.split_once("-----")?.0.to_owned());
+    encoded.retain(|c| !c.is_whitespace());
+    PrivateKey::from_bytes(&Zeroizing::new(STANDARD.decode(&*encoded).ok()?)).ok()
+}
+
+/// Leaves ssh-agent, passphrase prompts and unusual key files to OpenSSH.
 fn sign_with_openssh(key: &Path, namespace: &str, bytes: &[u8]) -> Result<SshSig, SignError> {
-    let mut child = Command::new("ssh-keygen")
+    let mut command = Command::new("ssh-keygen");
+    // With piped input it would prefer a graphical prompt, whereas `ssh` prefers the terminal.
+    if File::open("/dev/tty").is_ok() && std::env::var_os("SSH_ASKPASS_REQUIRE").is_none() {
+        command.env_remove("DISPLAY").env_remove("WAYLAND_DISPLAY");
+    }
+    let mut child = command
         .args(["-q", "-Y", "sign", "-n", namespace, "-f"])
         .arg(key)
         .stdin(Stdio::piped())

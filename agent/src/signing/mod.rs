@@ -5,10 +5,11 @@
 //!
 //! - `message`: what is signed, and how the signature travels
 //! - `key`: signing, in the client
-//! - `signers`: the `allowed_signers` file
+//! - `signers`: the `allowed_signers` file; `file`: reading it and key files
 //! - `replay`: which signatures are fresh and unused
 //! - `verifier`: the decision to accept or refuse a message
 
+mod file;
 mod key;
 mod message;
 mod replay;

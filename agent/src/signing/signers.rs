@@ -1,10 +1,19 @@
-//! OpenSSH's `allowed_signers` file, as described in ssh-keygen(1).
+//! OpenSSH's `allowed_signers` file. A line grants what `ssh-keygen -Y verify` grants for it.
 
 use jiff::Timestamp;
-use jiff::civil::DateTime;
+use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use regex::Regex;
 use ssh_key::PublicKey;
+
+const ED25519: &str = "ssh-ed25519";
+
+/// The separators of fields. Other Unicode spaces are ordinary characters.
+const BLANKS: [char; 2] = [' ', '\t'];
+const BLANKS_OR_CR: [char; 3] = [' ', '\t', '\r'];
+
+/// OpenSSH matches nothing against a list with a longer pattern.
+const MAX_PATTERN_BYTES: usize = 1022;
 
 /// One line of the file: `PRINCIPALS [OPTIONS] ssh-ed25519 KEY [COMMENT]`.
 #[derive(Debug)]
@@ -12,14 +21,17 @@ pub(super) struct Signer {
     pub(super) name: String,
     pub(super) key: PublicKey,
     namespaces: Option<Patterns>,
-    valid_after: Option<Timestamp>,
-    valid_before: Option<Timestamp>,
+    /// The first and last valid second since 1970.
+    valid_after: Option<i64>,
+    valid_before: Option<i64>,
 }
 
 /// Returns the usable signers, and why each other line grants nothing.
 pub(super) fn parse(text: &str) -> (Vec<Signer>, Vec<String>) {
     let (mut signers, mut skipped) = (Vec::new(), Vec::new());
-    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+    for (number, line) in (1..).zip(text.lines()) {
+        let line = line.split_once('\0').map_or(line, |(before, _)| before);
+        let line = line.trim_start_matches(BLANKS_OR_CR);
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
@@ -33,72 +45,152 @@ pub(super) fn parse(text: &str) -> (Vec<Signer>, Vec<String>) {
 
 impl Signer {
     fn parse(line: &str) -> Result<Self, String> {
-        const ED25519: &str = "ssh-ed25519";
-        let fields: Vec<&str> = split_unquoted(line, char::is_whitespace).collect();
-        let (name, options, key) = match fields[..] {
-            [ED25519, ..] => return Err("the signer's name must precede the key".to_owned()),
-            [name, ED25519, key, ..] => (name, "", key),
-            [name, options, ED25519, key, ..] => (name, options, key),
-            _ => return Err(format!("expected NAME [OPTIONS] {ED25519} KEY")),
+        let malformed = || format!("expected NAME [OPTIONS] {ED25519} KEY");
+        let (name, rest) = split_principals(line).ok_or_else(malformed)?;
+        let fields: Vec<&str> = split_unquoted(rest, &BLANKS).collect();
+        let (options, key) = match fields[..] {
+            [ED25519, key, ..] => ("", key),
+            [options, ED25519, key, ..] => (options, key),
+            _ if name == ED25519 => return Err("the signer's name must precede the key".into()),
+            _ => return Err(malformed()),
         };
+        let principals = pattern_list(&name)?;
+        let is_included = |it: &str| !it.is_empty() && principals.matches(&bytewise(it));
+        if !name.split(',').any(is_included) {
+            return Err(format!("'{name}' matches no principal"));
+        }
+        let key = key.replace(['\r', '\x0b', '\x0c'], "");
+        if !key.is_ascii() {
+            return Err("invalid key: it has a non-ASCII character".to_owned());
+        }
         let key = PublicKey::from_openssh(&format!("{ED25519} {key}"));
         let mut signer = Self {
-            name: name.trim_matches('"').to_owned(),
+            name,
             key: key.map_err(|error| format!("invalid key: {error}"))?,
             namespaces: None,
             valid_after: None,
             valid_before: None,
         };
-        for option in split_unquoted(options, |c| c == ',') {
+        signer.restrict(options)?;
+        Ok(signer)
+    }
+
+    fn restrict(&mut self, options: &str) -> Result<(), String> {
+        if options.ends_with(',') {
+            return Err("the options end with a comma".to_owned());
+        }
+        for option in split_unquoted(options, &[',']) {
             let (option, value) = option.split_once('=').unwrap_or((option, ""));
-            let value = value.trim_matches('"');
+            let value = unquote(value)
+                .ok_or_else(|| format!("expected {option}=\"VALUE\", in straight double quotes"));
+            let time = |value: String| parse_time(&value, TimeZone::system());
             let repeated = match option.to_ascii_lowercase().as_str() {
-                "namespaces" => {
-                    let patterns = Patterns::new(value.split(','))?;
-                    signer.namespaces.replace(patterns).is_some()
-                }
-                "valid-after" => signer.valid_after.replace(parse_time(value)?).is_some(),
-                "valid-before" => signer.valid_before.replace(parse_time(value)?).is_some(),
+                "namespaces" => self.namespaces.replace(pattern_list(&value?)?).is_some(),
+                "valid-after" => self.valid_after.replace(time(value?)?).is_some(),
+                "valid-before" => self.valid_before.replace(time(value?)?).is_some(),
                 _ => return Err(format!("option '{option}' is not supported")),
             };
             if repeated {
                 return Err(format!("option '{option}' is given twice"));
             }
         }
-        Ok(signer)
+        match self.valid_after.zip(self.valid_before) {
+            Some((start, end)) if end <= start => {
+                Err("valid-before must follow valid-after".into())
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns whether this line's options allow a signature in `namespace` at `now`.
     pub(super) fn allows(&self, namespace: &str, now: Timestamp) -> bool {
+        let now = now.as_second();
         self.namespaces
             .as_ref()
-            .is_none_or(|list| list.matches(namespace))
+            .is_none_or(|list| list.matches(&bytewise(namespace)))
             && self.valid_after.is_none_or(|start| start <= now)
             && self.valid_before.is_none_or(|end| now <= end)
     }
 }
 
-/// Splits at separators outside double quotes.
-fn split_unquoted(text: &str, separator: fn(char) -> bool) -> impl Iterator<Item = &str> {
-    let mut quoted = false;
+/// Splits off the first field, which ends at a space or at its closing quote.
+fn split_principals(line: &str) -> Option<(String, &str)> {
+    let (head, rest) = line.split_at(line.find(|c| c == '"' || BLANKS_OR_CR.contains(&c))?);
+    let (quoted, rest) = match rest.strip_prefix('"') {
+        Some(rest) => rest.split_once('"')?,
+        None => ("", rest),
+    };
+    Some((
+        [head, quoted].concat(),
+        rest.trim_start_matches(BLANKS_OR_CR),
+    ))
+}
+
+/// Splits at separators outside double quotes. `\"` is not a quote.
+fn split_unquoted<'a>(text: &'a str, separators: &[char]) -> impl Iterator<Item = &'a str> {
+    let (mut quoted, mut escaped) = (false, false);
     let fields = text.split(move |c| {
-        quoted ^= c == '"';
-        !quoted && separator(c)
+        quoted ^= c == '"' && !escaped;
+        escaped = c == '\\';
+        !quoted && separators.contains(&c)
     });
     fields.filter(|field| !field.is_empty())
 }
 
-/// Parses `YYYYMMDD[HHMM[SS]]` in local time, or in UTC if `Z` follows.
-fn parse_time(text: &str) -> Result<Timestamp, String> {
-    let (digits, zone) = match text.strip_suffix(['Z', 'z']) {
+/// Returns the content of `text` if it is exactly one quoted string.
+fn unquote(text: &str) -> Option<String> {
+    let inner = text.strip_prefix('"')?.strip_suffix('"')?;
+    let is_whole = !inner.replace("\\\"", "").contains('"') && !inner.ends_with('\\');
+    is_whole.then(|| inner.replace("\\\"", "\""))
+}
+
+/// Parses `YYYYMMDD[HHMM[SS]]` to seconds since 1970. The time is in UTC if `Z` or `UTC` follows,
+/// and otherwise in the standard time of `local`: OpenSSH ignores daylight saving time here.
+fn parse_time(text: &str, local: TimeZone) -> Result<i64, String> {
+    let upper = text.to_ascii_uppercase();
+    let (digits, zone) = match upper.strip_suffix('Z').or(upper.strip_suffix("UTC")) {
         Some(digits) => (digits, TimeZone::UTC),
-        None => (text, TimeZone::system()),
+        None => (upper.as_str(), local),
     };
-    DateTime::strptime("%Y%m%d%H%M%S", format!("{digits:0<14}"))
-        .and_then(|time| zone.to_timestamp(time))
-        .ok()
-        .filter(|_| matches!(digits.len(), 8 | 12 | 14))
-        .ok_or_else(|| format!("invalid time '{text}': expected YYYYMMDD[HHMM[SS]][Z]"))
+    let padded = format!("{digits:0<14}");
+    let field = |start, end, min, max| {
+        let number = padded.get(start..end)?.trim_start_matches(' ');
+        let value: i16 = number.parse().ok()?;
+        (!number.starts_with(['+', '-']) && (min..=max).contains(&value)).then_some(value)
+    };
+    let seconds = || {
+        let month = Date::new(field(0, 4, 0, 9999)?, field(4, 6, 1, 12)? as i8, 1).ok()?;
+        let mut seconds = TimeZone::UTC.to_timestamp(month.into()).ok()?.as_second();
+        // As in mktime(3), February 30 and leap seconds carry over.
+        for (start, min, max, unit) in [
+            (6, 1, 31, 86_400),
+            (8, 0, 23, 3600),
+            (10, 0, 59, 60),
+            (12, 0, 61, 1),
+        ] {
+            seconds += i64::from(field(start, start + 2, min, max)? - min) * unit;
+        }
+        let near = Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX);
+        let standard = zone.preceding(near).find(|it| !it.dst().is_dst());
+        let offset = standard.map_or(zone.to_offset(near), |it| it.offset());
+        Some(seconds - i64::from(offset.seconds()))
+    };
+    seconds()
+        .filter(|seconds| *seconds > 0 && matches!(digits.len(), 8 | 12 | 14))
+        .ok_or_else(|| format!("invalid time '{text}': expected YYYYMMDD[HHMM[SS]][Z] after 1970"))
+}
+
+/// Parses a comma-separated list, to be matched against [`bytewise`] text.
+fn pattern_list(list: &str) -> Result<Patterns, String> {
+    if list.split(',').any(|it| it.len() > MAX_PATTERN_BYTES) {
+        return Err(format!("a pattern exceeds {MAX_PATTERN_BYTES} bytes"));
+    }
+    Patterns::new(bytewise(list).split(','))
+}
+
+/// Turns each byte into a character, because OpenSSH's `?` matches one byte.
+fn bytewise(text: &str) -> String {
+    text.bytes().map(char::from).collect()
 }
 
 /// An OpenSSH pattern list: `*` and `?` are wildcards, and a leading `!` excludes.
@@ -132,43 +224,4 @@ impl Patterns {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const KEY: &str =
-        "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILM+rvN+ot98qgEN796jTiQfZfG1KaT0PtFDJ/XFSqti";
-
-    #[test]
-    fn options_restrict_a_signer() {
-        let options = r#"NameSpaces="serf:user:*,!*:w?pe",valid-after="20200101Z",valid-before=202101011230Z"#;
-        let text = format!("# operators\r\n\r\n\"Ann Lee\"\t{options}  {KEY} a laptop\r\n");
-        let (signers, skipped) = parse(&text);
-        assert_eq!((signers[0].name.as_str(), skipped.len()), ("Ann Lee", 0));
-        let allows = |namespace, now: &str| signers[0].allows(namespace, now.parse().unwrap());
-        assert!(allows("serf:user:a\nb", "2021-01-01T12:30Z"));
-        assert!(!allows("serf:user:a", "2021-01-01T12:31Z"));
-        assert!(!allows("serf:user:a", "2019-12-31T23:59Z"));
-        assert!(!allows("serf:user:wipe", "2020-06-01T00:00Z"));
-        assert!(!allows("serf:query:serf:user:a", "2020-06-01T00:00Z"));
-    }
-
-    #[test]
-    fn a_line_that_is_not_understood_grants_nothing() {
-        for (line, reason) in [
-            (KEY.to_owned(), "name must precede"),
-            ("a ssh-rsa AAAA".to_owned(), "ssh-ed25519 KEY"),
-            ("a ssh-ed25519 AAAA".to_owned(), "invalid key"),
-            (format!("a cert-authority {KEY}"), "not supported"),
-            (format!("a valid-before=2020011 {KEY}"), "invalid time"),
-            (format!("a namespaces=a,namespaces=* {KEY}"), "twice"),
-            (format!("a namespaces=\"git {KEY}"), "expected NAME"),
-        ] {
-            let (signers, skipped) = parse(&format!("b {KEY}\n{line}"));
-            assert_eq!(signers.len(), 1, "{line}");
-            assert!(
-                skipped[0].starts_with("line 2") && skipped[0].contains(reason),
-                "{skipped:?}"
-            );
-        }
-    }
-}
+mod tests;

@@ -1,16 +1,16 @@
 //! Decides which events and queries the agent acts on.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serf_core::{Event, Name};
-use serf_tokio::files::load_text;
 use ssh_key::{Algorithm, Signature, SshSig};
 use tokio::sync::{Mutex, watch};
 
-use super::message::{HASH, Kind, Message, Trailer, key_hint};
+use super::message::{HASH, Kind, Message, Stamp, Trailer, key_hint};
 use super::replay::ReplayGuard;
 use super::signers::{self, Patterns, Signer};
 
@@ -69,7 +69,7 @@ impl Policy {
         max_age: Duration,
     ) -> Result<Self, String> {
         let mut warnings = Vec::new();
-        let signers = load_text("allowed_signers", file).map(|text| {
+        let signers = super::file::read("allowed_signers", file).map(|text| {
             let (signers, skipped) = signers::parse(&text);
             let warning = |reason| format!("Warning: {}: {reason}", file.display());
             warnings.extend(skipped.iter().map(warning));
@@ -128,6 +128,8 @@ pub(crate) struct Verifier {
     replay_file: Option<PathBuf>,
     /// Opened with the first policy and kept across reloads.
     replays: Mutex<Option<ReplayGuard>>,
+    /// The stamps of admitted events that the node has not delivered yet.
+    admitted: Mutex<BTreeSet<Stamp>>,
 }
 
 impl Verifier {
@@ -136,6 +138,7 @@ impl Verifier {
             policy: watch::Sender::new(None),
             replay_file,
             replays: Mutex::new(None),
+            admitted: Mutex::default(),
         }
     }
 
@@ -163,12 +166,18 @@ impl Verifier {
         ))
     }
 
+    /// Verifies an event that this agent is about to send, and uses up its signature.
+    /// [`verify`](Self::verify) then accepts the event once.
+    pub(crate) async fn admit(&self, mut message: Message<'_>) -> Result<(), Refusal> {
+        if let Some((_, stamp)) = self.check(&mut message, false).await? {
+            self.admitted.lock().await.insert(stamp);
+        }
+        Ok(())
+    }
+
     /// Verifies a user event or query and strips the signature from its payload. Returns `None` for
     /// an event that neither has nor needs a signature.
     pub(crate) async fn verify(&self, event: &mut Event) -> Result<Option<Signed>, Refusal> {
-        let Some(policy) = self.policy() else {
-            return Ok(None);
-        };
         let (kind, name, payload) = match event {
             Event::User(event) => {
                 let coalesce = event.coalesce;
@@ -186,6 +195,23 @@ impl Verifier {
             name,
             payload,
         };
+        let Some((signer, stamp)) = self.check(&mut message, true).await? else {
+            return Ok(None);
+        };
+        *payload = message.payload.into();
+        let time = stamp.time;
+        Ok(Some(Signed { signer, time }))
+    }
+
+    /// Strips and verifies a signature, and returns its signer and stamp.
+    async fn check(
+        &self,
+        message: &mut Message<'_>,
+        delivered: bool,
+    ) -> Result<Option<(String, Stamp)>, Refusal> {
+        let Some(policy) = self.policy() else {
+            return Ok(None);
+        };
         let Some((plain, trailer)) = Trailer::split(message.payload) else {
             if policy.protected.matches(&message.subject()) {
                 return Err(Refusal::Unsigned);
@@ -194,14 +220,18 @@ impl Verifier {
         };
         message.payload = plain;
         let now = Timestamp::now();
-        let signer = policy.authenticate(&message, &trailer, now)?.name.clone();
-        let mut replays = self.replays.lock().await;
-        let replays = replays.as_mut().expect("opened before a policy is set");
-        replays
-            .accept(trailer.stamp, now.as_microsecond(), policy.max_age)
-            .await?;
-        *payload = plain.into();
-        let time = trailer.stamp.time;
-        Ok(Some(Signed { signer, time }))
+        let signer = policy.authenticate(message, &trailer, now)?.name.clone();
+        let (stamp, now) = (trailer.stamp, now.as_microsecond());
+        let mut admitted = self.admitted.lock().await;
+        // An event that the node refused to send is never delivered.
+        admitted.retain(|it| Duration::from_micros(it.time.abs_diff(now)) <= policy.max_age);
+        let was_admitted = delivered && admitted.remove(&stamp);
+        drop(admitted);
+        if !was_admitted {
+            let mut replays = self.replays.lock().await;
+            let replays = replays.as_mut().expect("opened before a policy is set");
+            replays.accept(stamp, now, policy.max_age).await?;
+        }
+        Ok(Some((signer, stamp)))
     }
 }

@@ -1,7 +1,10 @@
 //! Signed events and queries, with real agents and OpenSSH's tools.
 
+use std::ffi::OsStr;
 use std::fs;
-use std::process::Command;
+use std::io::Write as _;
+use std::os::unix::ffi::OsStrExt as _;
+use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
@@ -108,7 +111,16 @@ fn logs(agent: &Agent, text: &str, action: impl FnOnce()) {
 }
 
 fn refused(agent: &Agent, reason: &str, command: &str, args: &[&str]) {
-    logs(agent, reason, || drop(send(agent, command, args)));
+    logs(agent, reason, || {
+        let output = agent.run(Which::Ours, command, args);
+        if command == "event" {
+            assert_eq!(output.status.code(), Some(1), "{output:?}");
+            assert!(
+                stdout(&output).contains("the agent refused it"),
+                "{output:?}"
+            );
+        }
+    });
 }
 
 #[test]
@@ -130,7 +142,9 @@ fn an_unsigned_event_reaches_no_consumer_and_displaces_no_signed_one() {
     rpc.wait_for("Accepted client");
 
     send(&agent, "event", &["-sign", &site.alice, "deploy", "v1"]);
-    refused(&agent, "is not signed", "event", &["deploy", "forged"]);
+    logs(&agent, "is not signed", || {
+        drop(send(&peer, "event", &["deploy", "forged"]))
+    });
     site.wait_for("handled", "alice:v1\n");
     send(&peer, "event", &[AT_ONCE, "note", "open"]);
     site.wait_for("handled", "alice:v1\n:open\n");
@@ -146,6 +160,106 @@ fn an_unsigned_event_reaches_no_consumer_and_displaces_no_signed_one() {
     let metrics = curl("metrics");
     metrics.wait_for("serf_agent_signature_refused_total 1");
     metrics.wait_for("serf_agent_signature_accepted_total 1");
+}
+
+#[test]
+fn an_event_that_its_own_agent_refuses_fails_and_is_not_sent() {
+    let site = Site::new("signing-own");
+    let agent = site.agent(&json!({ "http_auth": "t" }));
+    let handler = format!(
+        "-event-handler=user=echo $SERF_USER_EVENT >> {}",
+        site.files.path("seen")
+    );
+    let _peer = Agent::start(
+        Which::Ours,
+        "peer",
+        &["-join", &agent.ip.to_string(), &handler],
+    );
+    agent.wait_for_members(&[("peer", "alive"), ("web", "alive")]);
+    refused(&agent, "is not signed", "event", &[AT_ONCE, "deploy-rpc"]);
+    let url = format!(
+        "http://{}:7374/v1/event?name=deploy-http&coalesce=false",
+        agent.ip
+    );
+    let curl = [
+        "-s",
+        "-w%{http_code}",
+        "-HAuthorization: Bearer t",
+        "-dv1",
+        &url,
+    ];
+    let reply = stdout(&Command::new("curl").args(curl).output().unwrap());
+    assert!(
+        reply.contains("is not signed") && reply.ends_with("400"),
+        "{reply}"
+    );
+    send(&agent, "event", &[AT_ONCE, "note"]);
+    site.wait_for("seen", "note\n");
+}
+
+#[test]
+fn keys_as_other_tools_write_them_can_sign() {
+    let site = Site::new("signing-formats");
+    let agent = site.agent(&json!({}));
+    let original = site.read("alice");
+    let lines: Vec<_> = original.lines().collect();
+    let (body, end) = (lines[1..lines.len() - 1].concat(), lines[lines.len() - 1]);
+    let sign = |payload| {
+        send(
+            &agent,
+            "event",
+            &["-sign", &site.alice, AT_ONCE, "deploy", payload],
+        )
+    };
+    for width in ["64", "76", "999"] {
+        let wrapped: Vec<_> = body.as_bytes().chunks(width.parse().unwrap()).collect();
+        let wrapped = String::from_utf8(wrapped.join(&b'\n')).unwrap();
+        site.files
+            .write("alice", &format!("{}\n{wrapped}\n{end}\n", lines[0]));
+        sign(width);
+    }
+    let mut comment = Command::new("ssh-keygen");
+    comment
+        .args(["-qc", "-f", &site.alice, "-C"])
+        .arg(OsStr::from_bytes(b"J\xfcrgen"));
+    assert!(comment.output().unwrap().status.success());
+    sign("latin");
+    site.wait_for("handled", "alice:64\nalice:76\nalice:999\nalice:latin\n");
+}
+
+#[test]
+fn a_passphrase_is_requested_on_the_terminal_even_on_a_desktop() {
+    let site = Site::new("signing-passphrase");
+    let agent = site.agent(&json!({}));
+    let mut encrypt = Command::new("ssh-keygen");
+    encrypt.args(["-qp", "-a1", "-Nsecret", "-f", &site.alice]);
+    assert!(encrypt.output().unwrap().status.success());
+    let (serf, rpc, key) = (Which::Ours.program(), &agent.rpc_addr, &site.alice);
+    let command = format!("'{serf}' event -rpc-addr={rpc} -sign '{key}' {AT_ONCE} deploy v1");
+    let mut terminal = Command::new("script")
+        .args(["-qefc", &command, &site.files.path("screen")])
+        .envs([("DISPLAY", ":99"), ("SSH_ASKPASS", "false")])
+        .env_remove("SSH_AUTH_SOCK")
+        .env_remove("SSH_ASKPASS_REQUIRE")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap();
+    eventually("the prompt", || {
+        let screen = site.read("screen");
+        screen
+            .contains("Enter passphrase")
+            .then_some(())
+            .ok_or(screen)
+    });
+    terminal
+        .stdin
+        .as_ref()
+        .unwrap()
+        .write_all(b"secret\n")
+        .unwrap();
+    site.wait_for("handled", "alice:v1\n");
+    assert!(terminal.wait().unwrap().success());
 }
 
 #[test]
@@ -282,6 +396,7 @@ fn ssh_agent_signs_and_unusable_keys_are_explained() {
         ("alice.pub", &"x".repeat(450), "signature takes 123 bytes"),
         ("bob.pub", "", "ssh-add -l"),
         ("ecdsa", "", "ssh-keygen -t ed25519"),
+        ("signers", "", "expected an Ed25519 key"),
         ("missing", "", "cannot open signing key"),
     ] {
         let key = site.files.path(key);

@@ -1,6 +1,9 @@
 //! The `event` command. Pipelined events reach the node together, so that they share its packets.
 
+use std::sync::Arc;
+
 use super::{Closed, Connection, Then};
+use crate::agent::verified::EventSender;
 use crate::rpc::codec::Decode as _;
 use crate::rpc::protocol::{self as msg, command};
 
@@ -28,13 +31,10 @@ impl Connection {
             );
             events.push((name, payload, coalesce));
         }
-        let results = self.agent.handle.user_events(&events).await;
+        let results = EventSender(Arc::clone(&self.agent)).send(&events).await;
         let mut replies = Vec::new();
         for ((seq, _), result) in requests.iter().zip(results) {
-            let error = result.err().map(|it| it.to_string()).unwrap_or_default();
-            if !error.is_empty() {
-                tracing::warn!(target: "agent", "failed to send user event: {error}");
-            }
+            let error = result.err().unwrap_or_default();
             replies.extend(msg::response(*seq, &error, None));
         }
         self.output.write(&replies).await?;
