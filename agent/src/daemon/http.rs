@@ -6,6 +6,7 @@ use tokio::net::TcpListener;
 
 use super::console::{listen_addr, shown_addr};
 use crate::agent::Agent;
+use crate::agent::verified::EventSender;
 use crate::config::Discovery;
 use crate::demo::Demo;
 use crate::http::{self, Access, Backend};
@@ -33,6 +34,8 @@ pub(super) async fn start(
         snapshots: agent.catalogue().snapshots(),
         stories: Arc::clone(&agent.stories),
         events: agent.accepted_events(),
+        sender: EventSender(Arc::clone(agent)),
+        bans: Arc::clone(&agent.bans),
         node: agent.handle.clone(),
         announcer: Arc::clone(&agent.announcer),
         health: Box::new(move |stats| for_health.health(stats)),

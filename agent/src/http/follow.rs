@@ -53,6 +53,11 @@ impl Feed {
             subscribed: Notify::new(),
         }
     }
+
+    /// Sends an encoded event to the current followers, if any.
+    pub(super) fn send(&self, event: String) {
+        let _ = self.events.send(event.into());
+    }
 }
 
 /// The cluster at one moment. Frame 0 is the empty one that a new follower starts from.
@@ -157,7 +162,7 @@ async fn publish_events(feed: &Feed, events: &AcceptedEvents) {
     let mut events = events.subscribe();
     while let Some(event) = events.next().await {
         if let Some(text) = event.ok().and_then(|it| describe(&feed.local, &it)) {
-            let _ = feed.events.send(text.into());
+            feed.send(text);
         }
     }
 }

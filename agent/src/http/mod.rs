@@ -3,9 +3,10 @@
 //! - `connection`, `limits`: accepting clients, and bounding what they hold
 //! - `routes`, `guard`, `params`, `answer`: from a request to its handler, and back
 //! - `read`, `roster`, `page`: listings, from catalogue snapshots
-//! - `follow`, `watch`: streams of changes
+//! - `follow`, `watch`, `activity`: streams and history of changes
 //! - `send`, `services`: writes, which need the token
 
+mod activity;
 mod answer;
 mod connection;
 mod follow;
@@ -30,11 +31,14 @@ use crate::agent::accepted::AcceptedEvents;
 use crate::agent::announcer::Announcer;
 use crate::agent::health::Health;
 use crate::agent::story::Stories;
+use crate::agent::verified::EventSender;
+use crate::bans::Bans;
 use crate::catalogue::Snapshots;
 use crate::demo::Demo;
 use crate::near::Near;
 use crate::telemetry::Reading;
 use crate::worker;
+use activity::Activity;
 use follow::Feed;
 pub(crate) use guard::{Access, names};
 use limits::Limits;
@@ -47,7 +51,9 @@ pub(crate) struct Backend {
     pub(crate) snapshots: Snapshots,
     pub(crate) stories: Arc<Stories>,
     pub(crate) events: AcceptedEvents,
-    /// For key-value state, coordinates and statistics, and to send events and queries.
+    pub(crate) sender: EventSender,
+    pub(crate) bans: Arc<Bans>,
+    /// For key-value state, coordinates and statistics, and to send queries.
     pub(crate) node: Handle,
     /// Changes this agent's services.
     pub(crate) announcer: Arc<Announcer>,
@@ -67,7 +73,12 @@ pub(crate) fn start(listener: TcpListener, backend: Backend, access: Access) -> 
         Arc::clone(&near),
     ));
     runtime.spawn(follow::publish(Arc::clone(&feed), backend.events));
+    let activity = Arc::<Activity>::default();
+    runtime.spawn(Arc::clone(&activity).record(roster.snapshots.clone(), Arc::clone(&feed)));
     let server = Server {
+        activity,
+        sender: backend.sender,
+        bans: backend.bans,
         node: backend.node,
         announcer: backend.announcer,
         health: backend.health,

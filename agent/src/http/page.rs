@@ -1,18 +1,30 @@
-//! The live page: one file, which asks nobody but this agent.
+//! The live page, served as one document that contacts only this agent.
 
 use hyper::StatusCode;
 use hyper::header::{CONTENT_SECURITY_POLICY, HeaderName, HeaderValue, REFERRER_POLICY};
 
 use super::answer::{Reply, failed, respond};
 
-const PAGE: &str = include_str!("page.html");
+const PAGE: &str = concat!(
+    include_str!("page/index.html"),
+    "<style nonce=\"{{nonce}}\">\n",
+    include_str!("page/style.css"),
+    "</style>\n<script nonce=\"{{nonce}}\">\n",
+    include_str!("page/common.js"),
+    include_str!("page/members.js"),
+    include_str!("page/map.js"),
+    include_str!("page/services.js"),
+    include_str!("page/activity.js"),
+    include_str!("page/agent.js"),
+    include_str!("page/main.js"),
+    "</script>\n",
+);
 
 const OPENER_POLICY: HeaderName = HeaderName::from_static("cross-origin-opener-policy");
 
-/// The page, with what it may show others to change something: nothing, unless this is a demo.
+/// Returns the page. `token` authorises its buttons, and is empty except in a demo.
 ///
-/// Only its own script and style count, which bear a number that nobody can guess; it talks to nobody
-/// but this agent; and no other site can stand around it.
+/// The content security policy allows only the page's own script and style, and forbids framing.
 pub(super) fn page(token: &str) -> Reply {
     let mut random = [0; 16];
     if let Err(error) = getrandom::fill(&mut random) {

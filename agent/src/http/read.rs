@@ -13,6 +13,7 @@ use super::params::Params;
 use super::roster::{Entry, Roster, timestamp};
 use crate::agent::state::Wanted;
 use crate::agent::story::Happening;
+use crate::bans::Bans;
 use crate::catalogue::{Host, Snapshot, Trust};
 use crate::near::Near;
 
@@ -257,6 +258,13 @@ pub(super) async fn why(roster: &Roster, query: Option<&str>) -> Reply {
         node => json!({ "node": node, "status": status, "history": history }),
     };
     json(StatusCode::OK, &all)
+}
+
+/// Lists the banned names with the time of each ban.
+pub(super) async fn bans(bans: &Bans) -> Reply {
+    let banned = bans.banned().await.into_iter();
+    let banned = banned.map(|(name, time)| json!({ "name": name, "since": timestamp(time) }));
+    json(StatusCode::OK, &banned.collect::<Vec<_>>())
 }
 
 fn has_tags(tags: &Tags, params: &Params) -> bool {

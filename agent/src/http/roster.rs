@@ -10,7 +10,7 @@ use serde::Serialize;
 use serf_core::{Status, Tags};
 
 use crate::agent::story::Stories;
-use crate::catalogue::{Directory, Host, Instance, Snapshot, Snapshots};
+use crate::catalogue::{Directory, Host, Instance, Snapshot, Snapshots, State};
 
 /// All members that are remembered, by name. One that stays as it is stays the same entry.
 pub(super) type Members = BTreeMap<String, Arc<Entry>>;
@@ -44,6 +44,8 @@ pub(super) struct Service {
     pub(super) name: String,
     pub(super) port: u16,
     pub(super) state: &'static str,
+    /// Whether discovery lists it. `state` is the last report of a member that has departed.
+    pub(super) usable: bool,
     pub(super) id: String,
     pub(super) address: SocketAddr,
     pub(super) tags: Vec<String>,
@@ -54,7 +56,9 @@ pub(super) struct Service {
 
 impl Service {
     fn new(host: &Host, instance: &Instance) -> Self {
+        let is_usable = |it: &Arc<Instance>| it.id == instance.id && it.state == State::Up;
         Self {
+            usable: host.instances.iter().any(is_usable),
             name: instance.service.clone(),
             port: instance.port,
             state: instance.state.as_str(),
@@ -120,7 +124,7 @@ impl Roster {
             };
             let why = || match of_it("suspected") {
                 Some((_, cause)) => cause.clone(),
-                None => "by a member that is not known any more".to_owned(),
+                None => "by an unknown member".to_owned(),
             };
             let instances = match member.status {
                 Status::Alive => &member.instances,

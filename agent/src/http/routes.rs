@@ -6,6 +6,7 @@ use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 use serf_tokio::{Handle, Stats};
 
+use super::activity::Activity;
 use super::answer::{Answer, Reply, failed, json, not_allowed, respond, text};
 use super::follow::{self, Feed};
 use super::guard::Access;
@@ -14,6 +15,8 @@ use super::roster::Roster;
 use super::{page, read, send, services, watch};
 use crate::agent::announcer::Announcer;
 use crate::agent::health::Health;
+use crate::agent::verified::EventSender;
+use crate::bans::Bans;
 use crate::demo::Demo;
 use crate::near::Near;
 use crate::telemetry::{self, Reading};
@@ -24,6 +27,9 @@ pub(crate) type Report<T> = Box<dyn Fn(&Stats) -> T + Send + Sync>;
 /// What connections share.
 pub(super) struct Server {
     pub(super) node: Handle,
+    pub(super) sender: EventSender,
+    pub(super) bans: Arc<Bans>,
+    pub(super) activity: Arc<Activity>,
     pub(super) announcer: Arc<Announcer>,
     pub(super) health: Report<Health>,
     pub(super) metrics: Report<Vec<Reading>>,
@@ -36,7 +42,7 @@ pub(super) struct Server {
 }
 
 /// Paths that are for reading.
-const READ: [&str; 10] = [
+const READ: [&str; 12] = [
     "/",
     "/metrics",
     "/healthz",
@@ -46,6 +52,8 @@ const READ: [&str; 10] = [
     "/v1/states/changes",
     "/v1/targets",
     "/v1/why",
+    "/v1/activity",
+    "/v1/bans",
     "/v1/changes",
 ];
 
@@ -108,11 +116,13 @@ pub(super) async fn answer(request: Request<Incoming>, server: &Server) -> Answe
         "/v1/states" => read::states(&server.roster, node, query).await.into(),
         "/v1/targets" => read::targets(&server.roster, query).await.into(),
         "/v1/why" => read::why(&server.roster, query).await.into(),
+        "/v1/activity" => server.activity.reply().into(),
+        "/v1/bans" => read::bans(&server.bans).await.into(),
         "/v1/changes" => follow::changes(&server.feed, &limits.followers, request.method()),
         "/v1/states/changes" => {
             watch::states(node, &limits.followers, request.method(), query).await
         }
-        "/v1/event" => send::event(node, request).await.into(),
+        "/v1/event" => send::event(&server.sender, request).await.into(),
         "/v1/query" => send::query(node, &limits.queries, request).await,
         "/v1/state" => send::state(node, request).await.into(),
         _ => services::change(&server.announcer, request).await.into(),

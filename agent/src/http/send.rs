@@ -13,6 +13,7 @@ use super::answer::{Answer, Reply, STALLED, WAITING, failed, json, stream, writt
 use super::limits::{READ_TIMEOUT, Streams};
 use super::params::Params;
 use crate::agent::state::change_state;
+use crate::agent::verified::EventSender;
 use crate::demo::Demo;
 use crate::duration::GoDuration;
 use crate::rpc::codec;
@@ -26,7 +27,7 @@ const MAX_BODY: usize = 16 << 10;
 const MAX_VALUE: usize = 1 << 20;
 
 /// Sends a user event to all members. Its payload is the body.
-pub(super) async fn event(node: &Handle, request: Request<Incoming>) -> Reply {
+pub(super) async fn event(sender: &EventSender, request: Request<Incoming>) -> Reply {
     let sent = async {
         let params = params(&request, &["name", "coalesce"])?;
         let name = params.needed("name")?;
@@ -40,10 +41,10 @@ pub(super) async fn event(node: &Handle, request: Request<Incoming>) -> Reply {
             }
         };
         let payload = body(request).await?;
-        let sent = node.user_event(name, &payload, coalesce);
-        sent.await.map_err(|error| error.to_string())
+        let outcomes = sender.send(&[(name, &payload, coalesce)]).await;
+        outcomes.into_iter().collect()
     };
-    done(sent.await.map(drop))
+    done(sent.await)
 }
 
 /// Sets a key in the state of this node, whose value is the body, or removes it.
@@ -138,7 +139,7 @@ pub(super) async fn query(node: &Handle, queries: &Streams, request: Request<Inc
     if work.is_none() {
         return failed(
             StatusCode::SERVICE_UNAVAILABLE,
-            "too many answers are under way",
+            "too many queries are in flight; try again later",
         )
         .into();
     }

@@ -6,6 +6,7 @@ use std::net::TcpStream;
 
 use crate::support::{Agent, Process, Scratch, Which, eventually};
 use rmpv::Value;
+use serf_core::Tags;
 
 /// More than the agent can coalesce at once.
 const MEMBERS: u16 = serf_core::coalesce::MAX_WAITING as u16 + 1000;
@@ -19,8 +20,9 @@ fn map(entries: &[(&str, Value)]) -> Vec<u8> {
     bytes
 }
 
-/// Tells the agent of members in a state exchange of memberlist's wire, as somebody who joins does.
-fn tell(agent: &Agent, members: u16) {
+/// Announces members with these tags in a push/pull of memberlist's format, as a joining node does.
+pub(crate) fn announce(agent: &Agent, members: u16, tags: &Tags) {
+    let meta = Value::Binary(serf_core::tags::encode(tags).unwrap().to_vec());
     let mut bytes = vec![6];
     bytes.extend(map(&[
         ("Nodes", members.into()),
@@ -32,6 +34,7 @@ fn tell(agent: &Agent, members: u16) {
         bytes.extend(map(&[
             ("Name", format!("node-{n}").into()),
             ("Addr", Value::Binary(vec![127, 80, high, low])),
+            ("Meta", meta.clone()),
             ("Port", 7946.into()),
             ("Incarnation", 1.into()),
             ("State", 0.into()),
@@ -50,7 +53,7 @@ fn handlers_hear_of_every_member_of_a_large_cluster() {
     let file = scratch.path("joined");
     let handler = format!("-event-handler=member-join=cat >> {file}");
     let agent = Agent::start(Which::Ours, "alpha", &[&handler]);
-    tell(&agent, MEMBERS);
+    announce(&agent, MEMBERS, &Tags::new());
     // This takes seconds of processor time, so only a lack of progress is a failure.
     let (mut names, mut read) = (BTreeSet::new(), 0);
     while names.len() <= usize::from(MEMBERS) {
@@ -72,7 +75,7 @@ fn handlers_hear_of_every_member_of_a_large_cluster() {
 #[test]
 fn whoever_sets_tags_does_not_wait_for_members_that_do_not_answer() {
     let agent = Agent::start(Which::Ours, "alpha", &["-broadcast-timeout=24h"]);
-    tell(&agent, 500);
+    announce(&agent, 500, &Tags::new());
     let mut set = Process::start(
         Which::Ours,
         &["tags", "-rpc-addr", &agent.rpc_addr, "-set=a=b"],

@@ -2,8 +2,10 @@
 
 use std::process::Command;
 
+use crate::many_members::announce;
 use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip, run};
 use serde_json::{Value, json};
+use serf_core::tags;
 
 /// Chromium without a window, told what to do by its driver. Ends when dropped.
 struct Browser {
@@ -54,6 +56,20 @@ impl Browser {
 
     fn run(&self, script: &str) -> Value {
         self.tell("/execute/sync", &json!({ "script": script, "args": [] }))
+    }
+
+    /// Waits until the element with this id shows the text.
+    fn shows(&self, id: &str, text: &str) {
+        let element = format!("document.getElementById('{id}')");
+        self.wait_for(&format!(
+            "!{element}.hidden && {element}.innerText.includes({text:?})"
+        ));
+    }
+
+    fn assert_fits_the_screen(&self) {
+        let overflow =
+            "return document.documentElement.scrollWidth - document.documentElement.clientWidth";
+        assert_eq!(self.run(overflow), 0);
     }
 
     /// Waits until this is true of the page.
@@ -127,7 +143,7 @@ fn names_tags_and_payloads_are_text_whatever_they_contain() {
         "document.querySelector('#news').innerText.includes('<i>deploy</i> — <u>v1</u>')",
     );
     run(Which::Ours, &["service", "-rpc-addr", &rpc, "-out", "web"]);
-    browser.wait_for("document.querySelector('#news').innerText.includes('changed — web is out')");
+    browser.wait_for("document.querySelector('#news').innerText.includes('web is out on <img')");
     let text = browser.run(&format!("return {row}.textContent"));
     let text = text.as_str().unwrap();
     for part in [name, "<script>=<b>bold</b>", "web :80"] {
@@ -137,9 +153,7 @@ fn names_tags_and_payloads_are_text_whatever_they_contain() {
         .run("return document.querySelectorAll('main img, main script, main u, main i i').length");
     assert_eq!(made, 0);
     assert_eq!(browser.run("return document.title"), "a · Serf");
-    // On a phone nothing is cut off.
-    let wide = browser.run("return document.documentElement.scrollWidth - innerWidth");
-    assert_eq!(wide, 0);
+    browser.assert_fits_the_screen();
 }
 
 #[serf_test_macros::needs(browser)]
@@ -166,7 +180,8 @@ fn a_node_of_the_demo_that_is_stopped_fails_before_ones_eyes_and_returns() {
     browser.wait_for(&format!("{row} && {row}.querySelector('button.act')"));
     browser.run(&format!("{row}.querySelector('button.act').click()"));
     browser.wait_for(&format!("{row}.dataset.state === 'failed'"));
-    browser.wait_for("document.querySelector('#news').innerText.includes('web2 is suspected')");
+    browser.shows("news", "web2 is suspected");
+    browser.shows("services", "1 failed on web2");
     browser.run(&format!("{row}.querySelector('button.act').click()"));
     browser.wait_for(&format!("{row}.dataset.state === 'alive'"));
 }
@@ -201,4 +216,80 @@ fn the_page_shows_instances_and_reconnects_after_an_error_status() {
     browser.wait_for("/green.*:82.*weight 5/.test(document.querySelector('#list').innerText)");
     let shown = browser.run("return [0, 0.256, 9.99, 80.2, 150].map(milliseconds).join()");
     assert_eq!(shown, "0 ms,0.26 ms,10 ms,80 ms,150 ms");
+}
+
+#[serf_test_macros::needs(browser)]
+#[test]
+fn an_outage_comes_first_with_its_reason_also_if_it_began_before_the_page_was_opened() {
+    let browser = Browser::start(390);
+    let (ip, files) = (fresh_ip(), Scratch::new("page-outage"));
+    let http = format!("{ip}:7374");
+    let config = json!({ "allowed_signers": files.path("missing"), "signature_cluster": "c" });
+    let config = files.write("agent.json", &config.to_string());
+    let agent = Agent::start_at(
+        Which::Ours,
+        ip,
+        "lb",
+        &["-http-addr", &http, "-config-file", &config],
+    );
+    let host = Agent::start(Which::Ours, "host", &["-join", &ip.to_string()]);
+    let on = |agent: &Agent, command, args: &[&str]| {
+        let output = agent.run(Which::Ours, command, args);
+        assert!(output.status.success(), "{output:?}");
+    };
+    for id in ["-id=blue", "-id=green"] {
+        on(&host, "service", &["-add=web", id, "-port=80", "-ttl=1h"]);
+    }
+    on(
+        &host,
+        "service",
+        &["-fail=blue", "-reason=<b>disk full</b>"],
+    );
+    on(&host, "state", &["-set=config/max=<u>10</u>"]);
+    on(&host, "ban", &["intruder"]);
+
+    browser.open(&format!("http://{http}/"));
+    browser.shows("outage", "web has no usable instance");
+    browser.shows("outage", "1 down on host: <b>disk full</b>");
+    browser.wait_for("$('outage').getBoundingClientRect().top < 50");
+    browser.wait_for("$('list').firstChild.matches('[data-degraded]')");
+    browser.shows("services", "0 of 2 up");
+    browser.shows("news", "<b>disk full</b>");
+    browser.shows("keys", "<u>10</u>");
+    browser.shows("bans", "intruder");
+    browser.shows("health", "no-signers");
+    browser.assert_fits_the_screen();
+
+    on(&host, "service", &["-pass=green"]);
+    browser.shows("services", "1 of 2 up");
+    browser.wait_for("$('outage').hidden");
+    browser.shows("news", "web (green) is up on host");
+    on(&host, "tags", &["-set=version=2"]);
+    browser.shows("news", "host added tag version=2");
+    on(&agent, "state", &["-delete=config/max"]);
+    browser.shows("news", "config/max was deleted");
+    on(&host, "leave", &[]);
+    browser.shows("outage", "2 left on host");
+}
+
+#[serf_test_macros::needs(browser)]
+#[test]
+fn a_thousand_members_are_summarised() {
+    let browser = Browser::start(390);
+    let ip = fresh_ip();
+    let http = format!("{ip}:7374");
+    let agent = Agent::start_at(
+        Which::Ours,
+        ip,
+        "lb",
+        &["-http-addr", &http, "-profile=wan"],
+    );
+    announce(&agent, 1000, &tags::of([("svc:web", "80 down")]));
+    browser.open(&format!("http://{http}/"));
+    browser.shows("services", "0 of 1000 up");
+    browser.shows("outage", "web has no usable instance");
+    browser.shows("news", "more like this");
+    browser.wait_for("$('list').children.length === 1001");
+    browser.wait_for("$('services').getBoundingClientRect().bottom < innerHeight");
+    browser.assert_fits_the_screen();
 }
