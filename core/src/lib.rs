@@ -101,18 +101,8 @@
 //!
 //! # The source
 //!
-//! `ARCHITECTURE.md` describes the layers and their invariants. From the bottom up, the modules
-//! are:
-//!
-//! - `action`, `event`, `member`, `name`, `config`, `error`, `stats`, `tags`, `time`, `rng`: the
-//!   vocabulary: what goes in and out, settings, counters, time, randomness
-//! - `secret`: bytes that may hold a key, and are overwritten when dropped
-//! - [`message`]: messages as values that borrow from the packet they came in
-//! - [`wire`]: their bytes, in two forms, and the envelopes around them
-//! - `swim`, `serf`, `state`: the parts of the protocol, each readable alone
-//! - `node`: [`Node`], which puts all of them together
-//! - `lossy`: [`LossTracker`], which identifies lossy members from the events of a node
-//! - [`journal`]: what went into a node, and hashes of what came out
+//! Each part of the protocol has a folder of its own, and `node` connects them. `ARCHITECTURE.md`
+//! lists the parts and their invariants.
 #![no_std]
 #![forbid(unsafe_code)]
 

@@ -72,7 +72,7 @@ impl fmt::Display for CheckpointError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::MissingKey(missing) => missing.fmt(f),
-            Self::Unknown => f.write_str("the node in it was written by another version of Serf"),
+            Self::Unknown => f.write_str("the checkpoint was written by another version of Serf"),
         }
     }
 }

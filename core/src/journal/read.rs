@@ -134,7 +134,7 @@ impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { offset, kind } = self;
         match kind {
-            DamageKind::Foreign => f.write_str("it is no journal of a node"),
+            DamageKind::Foreign => f.write_str("it is not a journal"),
             DamageKind::Version(version) => {
                 let known = HEADER[HEADER.len() - 1];
                 write!(
@@ -142,11 +142,11 @@ impl fmt::Display for Damage {
                     "its format has version {version}, expected version {known}"
                 )
             }
-            DamageKind::Truncated => write!(f, "it breaks off after byte {offset}"),
+            DamageKind::Truncated => write!(f, "it is truncated after byte {offset}"),
             DamageKind::Checksum => {
                 write!(f, "the record at byte {offset} is damaged: wrong checksum")
             }
-            DamageKind::Malformed => write!(f, "the record at byte {offset} is of no known form"),
+            DamageKind::Malformed => write!(f, "the record at byte {offset} cannot be decoded"),
         }
     }
 }

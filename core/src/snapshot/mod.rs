@@ -199,11 +199,11 @@ pub enum SkipReason {
 impl fmt::Display for SkipReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Unfinished => "it breaks off",
+            Self::Unfinished => "it is truncated",
             Self::Nul => "it has NUL bytes",
             Self::TooLong => "it is too long",
             Self::NotUtf8 => "it is not UTF-8",
-            Self::Unknown => "it is no known record",
+            Self::Unknown => "it is not a known record",
             Self::Address => "it has no valid address",
             Self::Name => "it has no valid name",
             Self::Time => "it has no valid number",
