@@ -12,7 +12,8 @@ use crate::clock::LamportTime;
 use crate::intent::Intent;
 use crate::member::{Name, VersionRange, Versions};
 pub(crate) use broadcast::{
-    ChainedEvent, Fragment, HopItem, Payload, RepairMessage, RepairStep, SyncExtension, Topic,
+    ChainedEvent, Fragment, HopItem, Payload, RepairMessage, RepairStep, Sender, SyncExtension,
+    Topic,
 };
 pub use broadcast::{Checksums, Hop, HopAck};
 pub use kv::{StateChange, StateDelta, StateDigest, StateVersion};

@@ -1,10 +1,13 @@
 //! User events as applications see them (wire-protocol reference, section 8.4).
 
 use alloc::sync::Arc;
+use core::cmp::Ordering;
+use core::hash::{Hash, Hasher};
 
 use serde::{Deserialize, Serialize};
 
 use crate::clock::LamportTime;
+use crate::member::Name;
 use crate::message;
 
 /// An application event that is broadcast to all members. Cheap to clone.
@@ -17,8 +20,9 @@ use crate::message;
 /// Gossiped events, such as those from HashiCorp's agents, are unordered, and are deduplicated by
 /// time, name and payload. In a mixed cluster, a gossiped copy can overtake an earlier event.
 ///
-/// `Ord` compares by time, name and payload. This is not the delivery order.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// `Ord` compares by time, name and payload. This is not the delivery order. Comparisons and hashes
+/// ignore the sender, which not every copy of an event names.
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct UserEvent {
     /// The Lamport time at which the event was sent.
@@ -29,6 +33,12 @@ pub struct UserEvent {
     pub payload: Arc<[u8]>,
     /// Whether a newer event with the same name may supersede this one.
     pub coalesce: bool,
+    /// The sender's name. It is not authenticated.
+    ///
+    /// `None` if the event arrived by gossip, or was sent or repaired by HashiCorp's agent or by release
+    /// da044f1 or older.
+    #[serde(default)]
+    pub from: Option<Name>,
 }
 
 impl UserEvent {
@@ -40,6 +50,7 @@ impl UserEvent {
             name: name.into(),
             payload: payload.into(),
             coalesce: false,
+            from: None,
         }
     }
 
@@ -53,6 +64,36 @@ impl UserEvent {
             coalesce: self.coalesce,
         }
     }
+
+    fn key(&self) -> impl Ord + Hash {
+        (self.ltime, &self.name, &self.payload, self.coalesce)
+    }
+}
+
+impl Ord for UserEvent {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.key().cmp(&other.key())
+    }
+}
+
+impl PartialOrd for UserEvent {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for UserEvent {
+    fn eq(&self, other: &Self) -> bool {
+        self.key() == other.key()
+    }
+}
+
+impl Eq for UserEvent {}
+
+impl Hash for UserEvent {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.key().hash(state);
+    }
 }
 
 impl From<&message::UserEvent<'_>> for UserEvent {
@@ -62,6 +103,7 @@ impl From<&message::UserEvent<'_>> for UserEvent {
             name: Arc::from(event.name),
             payload: Arc::from(event.payload),
             coalesce: event.coalesce,
+            from: None,
         }
     }
 }

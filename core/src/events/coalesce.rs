@@ -292,9 +292,9 @@ mod tests {
     fn user_event(name: &str, ltime: u64, payload: &str) -> UserEvent {
         UserEvent {
             ltime: LamportTime::new(ltime),
-            name: name.into(),
             payload: payload.as_bytes().into(),
             coalesce: true,
+            ..UserEvent::new(name, b"")
         }
     }
 

@@ -26,7 +26,7 @@ use crate::context::Cx;
 use crate::error::CommandError;
 use crate::event::Event;
 use crate::limits::check_user_event;
-use crate::message::{self, ChainedEvent};
+use crate::message::{self, ChainedEvent, Sender};
 use crate::repair::watch_gaps;
 use crate::rng::Rng;
 use crate::time::Instant;
@@ -111,6 +111,7 @@ impl Events {
     pub(crate) fn on_chained_event(
         &mut self,
         chained: &ChainedEvent<'_>,
+        sender: Sender<'_>,
         seen: Option<Instant>,
         cx: &mut Cx,
     ) {
@@ -123,7 +124,8 @@ impl Events {
             cx.counters.dropped_implausible += 1;
         } else if self.log.lacks(origin, event.ltime) {
             let buffered = self.buffer.insert(&event, self.clock.time());
-            let event = buffered.unwrap_or_else(|_| UserEvent::from(&event));
+            let mut event = buffered.unwrap_or_else(|_| UserEvent::from(&event));
+            event.from = sender.name.and_then(|name| name.try_into().ok());
             self.log.insert(
                 Logged {
                     origin,
@@ -143,7 +145,7 @@ impl Events {
     pub(crate) fn apply_log(&mut self, delta: &[u8], from: LamportTime, cx: &mut Cx) {
         for item in Items::<LogItem<'_>>::new(delta) {
             match item {
-                Ok(LogItem::Event(it, age)) if it.event.ltime < from => {
+                Ok(LogItem::Event(it, age, _)) if it.event.ltime < from => {
                     self.log
                         .ignore(it.origin, it.event.ltime, seen_at(age, cx.now), cx.now)
                 }
@@ -151,7 +153,9 @@ impl Events {
                     self.log
                         .ignore(it.origin, it.last, seen_at(it.age, cx.now), cx.now)
                 }
-                Ok(LogItem::Event(it, age)) => self.on_chained_event(&it, seen_at(age, cx.now), cx),
+                Ok(LogItem::Event(it, age, sender)) => {
+                    self.on_chained_event(&it, sender, seen_at(age, cx.now), cx)
+                }
                 Ok(LogItem::Omitted(it)) if self.clock.witness(it.last) => {
                     self.log.on_omitted(it, cx.now);
                 }

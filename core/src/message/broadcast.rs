@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{Alive, Query, QueryResponse, RawName, StateDelta, UserEvent};
 use crate::clock::LamportTime;
@@ -66,7 +66,7 @@ pub(crate) struct HopItem<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Payload<'a> {
     Fragment(#[serde(borrow)] Fragment<'a>),
-    Event(ChainedEvent<'a>),
+    Event(ChainedEvent<'a>, Sender<'a>),
     Query(Query<'a>),
     Response(QueryResponse<'a>),
     State(StateDelta<'a>),
@@ -114,6 +114,18 @@ pub(crate) struct ChainedEvent<'a> {
     pub(crate) previous: LamportTime,
     #[serde(borrow)]
     pub(crate) event: UserEvent<'a>,
+}
+
+/// The fields that follow an event. Older releases omit them, and drop them in repair.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Sender<'a> {
+    #[serde(borrow, deserialize_with = "trailing")]
+    pub(crate) name: Option<RawName<'a>>,
+}
+
+/// Reads an optional field that may be missing at the end of the input.
+fn trailing<'a, D: Deserializer<'a>, T: Deserialize<'a>>(input: D) -> Result<Option<T>, D::Error> {
+    Ok(Option::deserialize(input).unwrap_or(None))
 }
 
 /// A set of data that repair keeps equal on all nodes.

@@ -19,7 +19,7 @@ use crate::kv::data::{ClusterState, NodeState, StateBatch, StateScope};
 use crate::member::{Name, Profile};
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::State;
-use crate::message::{Message, Payload, SerfMessage};
+use crate::message::{Message, Payload, Sender, SerfMessage};
 use crate::queries::responder::RespondError;
 use crate::query::{NoAnswer, QueryKey, QueryParams};
 use crate::tags::{self, Tags};
@@ -127,9 +127,15 @@ impl Node {
         let event = self.events.new_event(name, payload, coalesce, &self.cx)?;
         if self.sends_by_tree() {
             let chained = self.events.chain(event, &mut self.queries.rng, &self.cx);
-            self.send_to_all(&Payload::Event(chained));
-            self.events
-                .on_chained_event(&chained, Some(self.cx.now), &mut self.cx);
+            let own = self.cx.name.clone();
+            let name = Some((&own).into());
+            self.send_to_all(&Payload::Event(chained, Sender { name }));
+            self.events.on_chained_event(
+                &chained,
+                Sender { name },
+                Some(self.cx.now),
+                &mut self.cx,
+            );
             self.deliver_events();
         } else {
             self.on_user_event(&event);

@@ -49,8 +49,8 @@ impl Node {
             ..
         } = self;
         match payload {
-            Some(Payload::Event(chained)) => {
-                events.on_chained_event(&chained, Some(cx.now), cx);
+            Some(Payload::Event(chained, sender)) => {
+                events.on_chained_event(&chained, sender, Some(cx.now), cx);
                 self.deliver_events();
             }
             Some(Payload::GossipedEvent(event)) => {

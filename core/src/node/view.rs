@@ -131,7 +131,7 @@ impl Node {
         report.events = report.events.and(queue(|it| {
             matches!(
                 it,
-                Payload::Event(_) | Payload::GossipedEvent(_) | Payload::Fragment(_)
+                Payload::Event(..) | Payload::GossipedEvent(_) | Payload::Fragment(_)
             )
         }));
         report.queries = report

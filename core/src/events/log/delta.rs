@@ -11,15 +11,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{EventLog, entry};
 use crate::clock::LamportTime;
-use crate::message::ChainedEvent;
+use crate::message::{ChainedEvent, Sender};
 use crate::repair::reconcile::{Delta, Entry, Request};
 use crate::time::Instant;
 
 /// One item of a delta.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum LogItem<'a> {
-    /// An event, and how many milliseconds ago it was first seen.
-    Event(#[serde(borrow)] ChainedEvent<'a>, Option<u32>),
+    /// An event, how many milliseconds ago it was first seen, and its sender.
+    Event(#[serde(borrow)] ChainedEvent<'a>, Option<u32>, Sender<'a>),
     Omitted(Omitted),
 }
 
@@ -121,7 +121,12 @@ impl EventLog {
                 wanted.remove(&logged.origin);
                 continue;
             }
-            out.push(&LogItem::Event(logged.message(), logged.seen.map(age)));
+            let name = logged.event.from.as_ref().map(Into::into);
+            out.push(&LogItem::Event(
+                logged.message(),
+                logged.seen.map(age),
+                Sender { name },
+            ));
             chain.after = time;
         }
         for (origin, chain) in wanted {

@@ -40,7 +40,7 @@ fn repair(log: &mut EventLog, peer: &EventLog) {
     peer.delta(&request, Duration::ZERO, Instant::ZERO, &mut delta);
     for item in Items::new(&delta.list) {
         match item.unwrap() {
-            LogItem::Event(it, _) => add(log, it.origin, it.previous.get(), it.event.ltime.get()),
+            LogItem::Event(it, ..) => add(log, it.origin, it.previous.get(), it.event.ltime.get()),
             LogItem::Omitted(it) => log.on_omitted(it, Instant::ZERO),
         }
     }

@@ -259,3 +259,37 @@ fn a_member_that_reuses_the_address_of_a_live_name_gets_broadcasts_at_once() {
         );
     }
 }
+
+#[test]
+fn an_event_names_its_sender_also_when_it_is_repaired() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.deaf.extend([(1, 2), (0, 2)]);
+    cluster.send(1, "deploy");
+    cluster.run(10 * SECOND);
+    assert!(cluster.heard(2).is_empty());
+    cluster.deaf.clear();
+    cluster.run(60 * SECOND);
+    let senders = cluster.events.iter().filter_map(|(_, event)| match event {
+        Event::User(event) => Some(event.from.clone()),
+        _ => None,
+    });
+    assert_eq!(
+        senders.collect::<Vec<_>>(),
+        [1, 1, 1].map(|n| Some(name(n)))
+    );
+}
+
+#[test]
+fn an_event_of_an_older_release_has_no_sender() {
+    // Kind, origin, previous time, time, name, payload, coalesce.
+    let released = b"\x01\x07\0\0\0\0\0\0\0\x00\x01\x01a\x00\x00";
+    let Some(Payload::Event(chained, sender)) = Payload::decode(released) else {
+        panic!("it is an event");
+    };
+    assert_eq!((chained.event.name, sender.name), ("a", None));
+    assert!(
+        Payload::Event(chained, sender)
+            .encode()
+            .starts_with(released)
+    );
+}
