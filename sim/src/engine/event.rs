@@ -1,4 +1,4 @@
-//! What the queue holds, and what can be asked of a world.
+//! Queue entries, and the operations that can be scheduled in a world.
 
 use std::time::Duration;
 
@@ -26,21 +26,21 @@ pub(crate) enum Occurrence {
     },
     /// The next segment of a stream arrives.
     Segment { connection: ConnectionId, to: Side },
-    /// A slow processor is done with an input.
+    /// A slow processor finishes an input.
     Work { node: u32 },
-    /// The operator, or fate, steps in.
+    /// A scheduled command or fault.
     Planned(Box<Planned>),
 }
 
-/// What is planned from outside. One kind of [`Occurrence`] for all of it: dropping those costs the
-/// frequent ones, too, and grows with the kinds that own memory.
+/// A scheduled command or fault. All share one boxed [`Occurrence`] variant, because every variant
+/// that owns memory makes the frequent ones more expensive to drop.
 #[derive(Debug, Clone)]
 pub(crate) enum Planned {
-    /// Something is done.
+    /// An instantaneous operation.
     Once(Op),
-    /// The same, for some time.
+    /// The start of a fault that has a duration.
     Begin { id: LastingId, op: Op },
-    /// That is over; what is to be done then, if nothing else of its kind lasts.
+    /// The end of such a fault. `op` undoes it, unless another of its kind is still active.
     End { id: LastingId, op: Op },
 }
 
@@ -95,14 +95,14 @@ pub enum Op {
         /// Whether to remove the member from the member list entirely.
         prune: bool,
     },
-    /// The node's tags are replaced.
+    /// Replaces a node's tags.
     SetTags {
         /// The node's index.
         node: usize,
         /// The new tags.
         tags: Tags,
     },
-    /// The node sends a user event.
+    /// Sends a user event from a node.
     UserEvent {
         /// The node's index.
         node: usize,
@@ -140,14 +140,14 @@ pub enum Op {
     ShareName {
         /// The node's index.
         node: usize,
-        /// Whose name it takes.
+        /// The node whose name it takes.
         with: usize,
     },
     /// See [`World::take_address`](crate::World::take_address).
     TakeAddress {
         /// The node's index.
         node: usize,
-        /// Whose address it takes.
+        /// The node whose address it takes.
         from: usize,
     },
     /// See [`World::forge`](crate::World::forge).
@@ -156,7 +156,7 @@ pub enum Op {
         by: usize,
         /// The target node.
         to: usize,
-        /// The request.
+        /// The forged content.
         forgery: Forgery,
     },
     /// See [`World::restore`](crate::World::restore).
@@ -224,7 +224,7 @@ pub enum Op {
     WriteState {
         /// The node's index.
         node: usize,
-        /// Whose keys.
+        /// The scope of the keys.
         scope: StateScope,
         /// The writes.
         batch: StateBatch,

@@ -1,23 +1,24 @@
-//! The event queue: what happens next, and among simultaneous things, what was asked for first.
+//! The event queue, ordered by time and then by insertion.
 //!
-//! A hierarchical timing wheel over nanoseconds: eight levels of 256 slots, each slot a list.
-//! A time lives on the level of the highest base-256 digit in which it differs from the cursor
-//! (no pending time is earlier), in the slot named by that digit. So the place of an entry
-//! is a function of its time and the cursor alone; equal times always share a list, and lists keep
-//! their order. That makes the queue first-in first-out among equals without sequence numbers,
-//! and an entry is found again without a search, to be moved or taken out.
+//! It is a hierarchical timing wheel over nanoseconds, with eight levels of 256 slots and a linked
+//! list per slot. The cursor is a lower bound on all pending times. An entry's level is the highest
+//! base-256 digit in which its time differs from the cursor, and its slot is that digit. Its bucket
+//! therefore depends only on its time and the cursor, so equal times share a list, which preserves
+//! their order. That gives FIFO ties without sequence numbers, and lets an entry be moved or
+//! removed without a search.
 //!
-//! The next event is in the first occupied slot of the lowest occupied level. If it is alone there
-//! it is taken from where it is; otherwise the slot is emptied onto lower levels, after moving the
-//! cursor to where the slot begins. So a packet, due within milliseconds, mostly never moves, and
-//! a timer once; entries are relinked rather than copied.
+//! The next event is in the first occupied slot of the lowest occupied level. A lone entry is
+//! popped directly. Otherwise the cursor advances to the start of the slot, and its entries cascade
+//! to lower levels by relinking. A packet that is due within milliseconds rarely cascades, and a
+//! timer usually does once.
 
-/// 256 slots on a level: a timer of seconds is four levels up, a packet of milliseconds three.
+/// With 256 slots per level, a delay of seconds is on the fourth level, and one of milliseconds on
+/// the third.
 const BITS: u32 = 8;
 const SLOTS: usize = 1 << BITS;
-/// The slots of all levels, one after the other: a place is a level times 256 plus a slot.
-const PLACES: usize = SLOTS * (u64::BITS / BITS) as usize;
-const WORDS: usize = PLACES / u64::BITS as usize;
+/// The number of slots on all levels. A bucket's index is `level * 256 + slot`.
+const BUCKETS: usize = SLOTS * (u64::BITS / BITS) as usize;
+const WORDS: usize = BUCKETS / u64::BITS as usize;
 const NONE: u32 = u32::MAX;
 
 /// A priority queue ordered by time in nanoseconds, then by insertion.
@@ -25,13 +26,13 @@ const NONE: u32 = u32::MAX;
 pub struct Queue<T> {
     /// No pending entry is earlier than this.
     cursor: u64,
-    /// The first place that has entries; past the last one if none has.
+    /// The first occupied bucket, or `BUCKETS` if there is none.
     first: usize,
-    /// One bit per word of `occupied` that is not zero.
+    /// One bit per non-zero word of `occupied`.
     words: u32,
-    /// One bit per place that has entries.
+    /// One bit per occupied bucket.
     occupied: [u64; WORDS],
-    lists: Box<[List; PLACES]>,
+    lists: Box<[List; BUCKETS]>,
     cells: Vec<Cell<T>>,
     /// Head of the list of unused cells.
     free: u32,
@@ -42,14 +43,14 @@ pub struct Queue<T> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ticket(u32);
 
-/// The entries of a place. Which place is occupied says whether there are any.
+/// The entries of a bucket. Only valid while the bucket is marked as occupied.
 #[derive(Debug, Clone, Copy)]
 struct List {
     head: u32,
     tail: u32,
 }
 
-/// Of the neighbours only those within the list mean anything.
+/// A list node. The outward links of a list's head and tail are undefined.
 #[derive(Debug, Clone)]
 struct Cell<T> {
     at: u64,
@@ -71,10 +72,10 @@ impl<T> Queue<T> {
         let empty = List { head: 0, tail: 0 };
         Self {
             cursor: 0,
-            first: PLACES,
+            first: BUCKETS,
             words: 0,
             occupied: [0; WORDS],
-            lists: Box::new([empty; PLACES]),
+            lists: Box::new([empty; BUCKETS]),
             cells: Vec::new(),
             free: NONE,
             len: 0,
@@ -117,7 +118,7 @@ impl<T> Queue<T> {
     /// Adds an entry when no cell is free.
     #[cold]
     fn grow(&mut self, at: u64, item: Option<T>) -> Ticket {
-        let index = u32::try_from(self.cells.len()).expect("memory ends before the index does");
+        let index = u32::try_from(self.cells.len()).expect("fewer than 2^32 entries fit in memory");
         self.cells.push(Cell {
             at,
             previous: NONE,
@@ -153,33 +154,33 @@ impl<T> Queue<T> {
         self.take(ticket.0).1
     }
 
-    /// Takes the earliest entry if it is due at or before `limit`, with its time.
-    // A simulator asks this for each event.
+    /// Removes the earliest entry if it is due at or before `limit`, and returns it with its time.
+    // Hot path: called once per event.
     #[inline(always)]
     pub fn pop_until(&mut self, limit: u64) -> Option<(u64, T)> {
         loop {
-            let place = self.first;
-            let List { head, tail } = *self.lists.get(place)?;
-            // On the lowest level all of a list are due at the same time.
-            if place < SLOTS || head == tail {
+            let bucket = self.first;
+            let List { head, tail } = *self.lists.get(bucket)?;
+            // On the lowest level, all entries of a list have the same time.
+            if bucket < SLOTS || head == tail {
                 let cell = &self.cells[head as usize];
                 if cell.at > limit {
                     return None;
                 }
                 self.cursor = cell.at;
                 if head == tail {
-                    self.vacate(place);
+                    self.vacate(bucket);
                 } else {
-                    self.lists[place].head = cell.next;
+                    self.lists[bucket].head = cell.next;
                 }
                 return Some(self.take(head));
             }
-            let start = self.start_of(place);
+            let start = self.start_of(bucket);
             if start > limit {
                 return None;
             }
             self.cursor = start;
-            self.spill(place);
+            self.spill(bucket);
         }
     }
 
@@ -191,7 +192,7 @@ impl<T> Queue<T> {
         self.cells[head as usize].item.as_ref()
     }
 
-    /// Empties a cell that no list has any more.
+    /// Frees an unlinked cell and returns its contents.
     #[inline]
     fn take(&mut self, index: u32) -> (u64, T) {
         let cell = &mut self.cells[index as usize];
@@ -202,25 +203,25 @@ impl<T> Queue<T> {
         (cell.at, item)
     }
 
-    /// The start of the span of time that a place stands for; it lies past the cursor.
-    fn start_of(&self, place: usize) -> u64 {
-        let shift = (place / SLOTS) as u32 * BITS;
+    /// Returns the start of a bucket's time range, which is after the cursor.
+    fn start_of(&self, bucket: usize) -> u64 {
+        let shift = (bucket / SLOTS) as u32 * BITS;
         let above = u64::MAX.checked_shl(shift + BITS).unwrap_or(0);
-        self.cursor & above | ((place % SLOTS) as u64) << shift
+        self.cursor & above | ((bucket % SLOTS) as u64) << shift
     }
 
-    /// Where a time lives.
+    /// Returns the bucket for a time.
     #[inline]
-    fn place_of(&self, at: u64) -> usize {
+    fn bucket_of(&self, at: u64) -> usize {
         // `| 1` puts a time equal to the cursor on level 0 without a branch.
         let level = (u64::BITS - 1 - ((at ^ self.cursor) | 1).leading_zeros()) / BITS;
         level as usize * SLOTS + (at >> (level * BITS)) as usize % SLOTS
     }
 
-    /// Moves the entries of a place to where they belong seen from the new cursor, in order.
-    fn spill(&mut self, place: usize) {
-        let List { head, tail } = self.lists[place];
-        self.vacate(place);
+    /// Redistributes a bucket's entries relative to the new cursor, preserving their order.
+    fn spill(&mut self, bucket: usize) {
+        let List { head, tail } = self.lists[bucket];
+        self.vacate(bucket);
         let mut index = head;
         loop {
             let Cell { at, next, .. } = self.cells[index as usize];
@@ -232,33 +233,33 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Notes that a place has no entries any more.
+    /// Marks a bucket as empty.
     #[inline]
-    fn vacate(&mut self, place: usize) {
-        let word = place / u64::BITS as usize;
-        self.occupied[word] &= !(1 << (place % 64));
+    fn vacate(&mut self, bucket: usize) {
+        let word = bucket / u64::BITS as usize;
+        self.occupied[word] &= !(1 << (bucket % 64));
         if self.occupied[word] == 0 {
             self.words &= !(1 << word);
         }
-        if place == self.first {
+        if bucket == self.first {
             let word = self.words.trailing_zeros() as usize;
             self.first = match self.occupied.get(word) {
                 Some(bits) => word * u64::BITS as usize + bits.trailing_zeros() as usize,
-                None => PLACES,
+                None => BUCKETS,
             };
         }
     }
 
     #[inline]
     fn link(&mut self, index: u32, at: u64) {
-        let place = self.place_of(at);
-        let word = place / u64::BITS as usize;
-        let bit = 1 << (place % 64);
-        let list = &mut self.lists[place];
+        let bucket = self.bucket_of(at);
+        let word = bucket / u64::BITS as usize;
+        let bit = 1 << (bucket % 64);
+        let list = &mut self.lists[bucket];
         if self.occupied[word] & bit == 0 {
             self.occupied[word] |= bit;
             self.words |= 1 << word;
-            self.first = self.first.min(place);
+            self.first = self.first.min(bucket);
             list.head = index;
         } else {
             self.cells[list.tail as usize].next = index;
@@ -267,7 +268,7 @@ impl<T> Queue<T> {
         list.tail = index;
     }
 
-    /// Takes a cell out of its list.
+    /// Removes a cell from its list.
     #[inline]
     fn unlink(&mut self, index: u32) {
         let Cell {
@@ -276,11 +277,11 @@ impl<T> Queue<T> {
             next,
             ref item,
         } = self.cells[index as usize];
-        assert!(item.is_some(), "an entry that is pending");
-        let place = self.place_of(at);
-        let list = &mut self.lists[place];
+        assert!(item.is_some(), "the ticket has no pending entry");
+        let bucket = self.bucket_of(at);
+        let list = &mut self.lists[bucket];
         match (list.head == index, list.tail == index) {
-            (true, true) => self.vacate(place),
+            (true, true) => self.vacate(bucket),
             (true, false) => list.head = next,
             (false, true) => list.tail = previous,
             (false, false) => {
@@ -326,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_overdue_happens_next() {
+    fn an_overdue_entry_comes_next() {
         let mut queue = Queue::new();
         queue.push(50, 1);
         queue.pop_until(50);
@@ -337,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_moved_comes_after_what_was_there_already_and_what_is_removed_never() {
+    fn moved_entries_go_last_among_equals_and_removed_ones_never_come() {
         let mut queue = Queue::new();
         let late = queue.push(9_000_000, 'b');
         queue.push(70_000, 'a');
@@ -349,7 +350,7 @@ mod tests {
         assert_eq!(rest, [(70_000, 'a'), (70_000, 'c'), (70_000, 'b')]);
     }
 
-    /// What is done to a queue.
+    /// An operation on a queue.
     #[derive(Debug, Clone, Copy)]
     enum Act {
         Push,
@@ -368,7 +369,7 @@ mod tests {
     }
 
     proptest! {
-        /// The wheel against the obvious: a map of (time, sequence).
+        /// Compares the wheel with a reference model: a map keyed by time and sequence number.
         #[test]
         fn agrees_with_a_map_of_times_and_sequence_numbers(
             ops in prop::collection::vec((acts(), 0u32..63, any::<u64>()), 1..400)

@@ -1,34 +1,34 @@
-//! All randomness of a world, derived from its one seed.
+//! Derives all randomness of a world from its seed.
 //!
-//! Each consumer hashes (seed, domain, id) into numbers of its own, so that another node, link or
-//! draw does not shift what the others get.
+//! Each consumer hashes (seed, domain, id) into its own stream, so adding a node, link or draw does
+//! not change the other streams.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// What numbers are for.
+/// The purpose of a random stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Domain {
-    /// The seed handed to a node, once per start.
+    /// A node's seed, for each start.
     Node = 1,
-    /// What happens to a packet on a link.
+    /// The latency, loss and corruption of a packet.
     Link = 2,
-    /// When the operator gets round to something.
+    /// The delays of the simulated operator.
     Operator = 3,
-    /// How the state of a link changes.
+    /// The state changes of a link with burst loss.
     Burst = 4,
-    /// Which old packets come back.
+    /// The choice of replayed packets.
     Replay = 5,
-    /// Whom a fault or a piece of work of a scenario is about.
+    /// The nodes that a scenario's faults and work select.
     Scenario = 6,
-    /// What a world that nobody described looks like.
+    /// The generation of random scenarios.
     Swarm = 7,
-    /// The node whose knowledge all of a cluster share that is there from the start.
+    /// The template node of a pre-joined cluster.
     Setup = 8,
 }
 
-/// 32 bytes that belong to one consumer alone.
+/// Derives a 32-byte seed for one consumer.
 pub(crate) fn derive(seed: u64, domain: Domain, id: u64, nth: u64) -> [u8; 32] {
     let mut out = [0; 32];
     for (lane, chunk) in (0u64..).zip(out.chunks_exact_mut(8)) {
@@ -37,12 +37,12 @@ pub(crate) fn derive(seed: u64, domain: Domain, id: u64, nth: u64) -> [u8; 32] {
     out
 }
 
-/// The generator of one consumer.
+/// Returns the generator for one consumer.
 pub(crate) fn generator(seed: u64, domain: Domain, id: u64) -> ChaCha8Rng {
     ChaCha8Rng::from_seed(derive(seed, domain, id, 0))
 }
 
-/// A number in `0..bound`; zero if `bound` is zero.
+/// Returns a number in `0..bound`, or zero if `bound` is zero.
 pub(crate) fn below(rng: &mut ChaCha8Rng, bound: u64) -> u64 {
     scale(rng.next_u64(), bound)
 }
@@ -61,12 +61,12 @@ fn derive_word(seed: u64, domain: Domain, words: [u64; 3]) -> u64 {
     xxh3_64_with_seed(&bytes, seed)
 }
 
-/// The few numbers that decide the fate of one packet, a function of its link, the instant and
-/// its place among what the sender sent at that instant.
+/// The random numbers for one packet. They depend only on its link, the time, and its index among
+/// the packets that the sender sent at that time.
 ///
-/// A generator per link would have to be kept for each of n² links (a gigabyte for 10,000 nodes),
-/// and setting one up per packet costs more than all the rest of the network. This is a SplitMix64
-/// sequence started from a hash; it keeps no state at all.
+/// A generator per link would take a gigabyte for 10,000 nodes, and seeding one per packet would
+/// cost more than the rest of the network. This is a SplitMix64 sequence seeded with a hash, so no
+/// state is kept between packets.
 #[derive(Debug, Clone)]
 pub(crate) struct Draws(u64);
 
@@ -76,7 +76,8 @@ impl Draws {
         Self(derive_word(seed, Domain::Link, [link, now, u64::from(nth)]))
     }
 
-    /// The same for what happens on the occasion of a packet but not to it.
+    /// Like [`new`](Self::new), but an independent stream for side effects of the packet, such as
+    /// replays.
     pub(crate) fn other(seed: u64, from: u32, to: u32, now: u64, nth: u32) -> Self {
         let link = u64::from(from) << 32 | u64::from(to);
         Self(derive_word(
@@ -86,7 +87,7 @@ impl Draws {
         ))
     }
 
-    /// The numbers that decide when a link changes its state next.
+    /// Returns the stream that decides a link's next change of burst state.
     pub(crate) fn burst(seed: u64, from: u32, to: u32, since: u64) -> Self {
         let link = u64::from(from) << 32 | u64::from(to);
         Self(derive_word(seed, Domain::Burst, [link, since, 0]))
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn packets_on_one_link_at_one_instant_differ_by_their_place() {
+    fn packets_on_one_link_at_one_instant_differ_by_their_index() {
         let draw = |from, to, now, nth| Draws::new(9, from, to, now, nth).next();
         assert_eq!(draw(1, 2, 3, 0), draw(1, 2, 3, 0));
         for other in [draw(2, 1, 3, 0), draw(1, 2, 4, 0), draw(1, 2, 3, 1)] {

@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// A 16-byte fingerprint of a run. Identical runs have equal hashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TraceHash {
-    /// How many inputs and actions there were.
+    /// The number of inputs and actions.
     pub entries: u64,
     /// The hash over all of them.
     pub hash: u64,
@@ -60,21 +60,21 @@ impl Trace {
         }
     }
 
-    /// Adds one entry: its kind, when and at which node, and one number that goes with it.
+    /// Adds an entry's kind, time, node and one associated number.
     pub(crate) fn add(&mut self, entry: Entry, now: u64, node: usize, number: u64) {
         self.entries += 1;
         self.word((entry as u64) << 56 ^ (node as u64) << 32 ^ number);
-        // The next word mixes it in with all that was before.
+        // The next call of `word` mixes this in.
         self.hash = self.hash.wrapping_add(now);
     }
 
-    /// Adds the bytes that go with the entry.
+    /// Adds bytes that belong to the last entry.
     #[inline]
     pub(crate) fn bytes(&mut self, bytes: &[u8]) {
         self.word(xxh3_64(bytes));
     }
 
-    /// Adds a number that goes with the entry.
+    /// Adds a number that belongs to the last entry.
     pub(crate) fn number(&mut self, number: u64) {
         self.word(number);
     }
@@ -99,12 +99,13 @@ impl Trace {
                 self.bytes(from.as_bytes());
                 self.bytes(payload);
             }
-            // The text of the rarer ones is as good as a field-by-field hash, and follows new fields.
+            // Rare events are hashed by their `Debug` text, which also covers fields that are added
+            // later.
             other => self.bytes(format!("{other:?}").as_bytes()),
         }
     }
 
-    /// For a given word this maps hashes one to one, so that history is never forgotten.
+    /// Mixes in a word. This is a bijection on the hash, so earlier differences are never lost.
     #[inline]
     fn word(&mut self, word: u64) {
         let mixed = word.wrapping_mul(0x9e37_79b9_7f4a_7c15);

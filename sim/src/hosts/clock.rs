@@ -1,9 +1,9 @@
-//! The clock of a machine, which need not run at the right rate.
+//! A host's monotonic clock, which may drift.
 
 use serf_core::Instant;
 
-/// What one machine takes for the time: exact up to `world`, where it showed `local`, and at a
-/// rate of its own from there.
+/// A piecewise linear clock. It showed `local` at the simulated time `world`, and has run at its
+/// own rate since.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Clock {
     world: u64,
@@ -15,10 +15,10 @@ pub(crate) struct Clock {
 const MILLION: i128 = 1_000_000;
 
 impl Clock {
-    /// The fastest and, negated, the slowest deviation: twice as fast, and a tenth of the rate.
+    /// The range of drift: from a tenth of the rate to twice the rate.
     pub(crate) const LIMITS: (i32, i32) = (-900_000, 1_000_000);
 
-    /// What it shows.
+    /// Converts simulated time to this clock's time.
     pub(crate) fn local(&self, world: Instant) -> Instant {
         let since = world.as_nanos().saturating_sub(self.world);
         if self.ppm == 0 {
@@ -29,7 +29,7 @@ impl Clock {
         Instant::from_nanos(self.local.saturating_add(shown))
     }
 
-    /// The first moment at which it shows this or more.
+    /// Returns the earliest simulated time at which this clock shows at least `local`.
     pub(crate) fn world(&self, local: Instant) -> Instant {
         let since = local.as_nanos().saturating_sub(self.local);
         if self.ppm == 0 || local == Instant::FAR_FUTURE {
@@ -41,7 +41,7 @@ impl Clock {
         Instant::from_nanos(self.world.saturating_add(passes))
     }
 
-    /// Goes on from what it shows at another rate, within [`Clock::LIMITS`].
+    /// Changes the rate without a jump. The drift is clamped to [`Clock::LIMITS`].
     pub(crate) fn set_rate(&mut self, now: Instant, ppm: i32) {
         *self = Self {
             local: self.local(now).as_nanos(),
@@ -50,7 +50,7 @@ impl Clock {
         };
     }
 
-    /// Deviation in parts per million, either way.
+    /// Returns the absolute drift in parts per million.
     pub(crate) fn error(&self) -> u32 {
         self.ppm.unsigned_abs()
     }
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_goes_on_where_it_was_when_its_rate_changes() {
+    fn a_rate_change_does_not_make_the_clock_jump() {
         let mut clock = Clock::default();
         assert_eq!(clock.local(at(500)), at(500));
         clock.set_rate(at(1_000_000), 100_000);

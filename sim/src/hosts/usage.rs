@@ -7,17 +7,17 @@
 pub struct Usage {
     /// Datagrams sent.
     pub datagrams_sent: u64,
-    /// Bytes in them.
+    /// Bytes sent in datagrams.
     pub datagram_bytes_sent: u64,
     /// Datagrams handed to the node.
     pub datagrams_received: u64,
-    /// Bytes in them.
+    /// Bytes received in datagrams.
     pub datagram_bytes_received: u64,
     /// Times the node was woken by its deadline.
     pub ticks: u64,
     /// Datagrams of this node that the network lost.
     pub datagrams_lost: u64,
-    /// Datagrams for this node that found it down, or its socket buffer full.
+    /// Datagrams for this node that were dropped because it was down or its socket buffer was full.
     pub datagrams_dropped: u64,
     /// Streams dialled.
     pub streams_opened: u64,

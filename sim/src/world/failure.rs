@@ -1,4 +1,4 @@
-//! How a run says what went wrong.
+//! The error type of a failed run.
 
 use std::fmt;
 

@@ -259,7 +259,7 @@ impl Sockets<'_> {
             .streams
             .node(connection, Side::Dialer)
             .unwrap_or_default();
-        // Some port of the dialer other than the one it listens on.
+        // An ephemeral source port, which differs from the dialer's listening port.
         let from = SocketAddr::new(
             self.hosts[dialer].identity.addr.ip(),
             49_152 + (now.as_nanos() % 16_384) as u16,
@@ -279,7 +279,7 @@ impl Sockets<'_> {
                 .streams
                 .insert(id, (connection, Side::Target));
         } else {
-            // The operating system took it, and the node closes it unread.
+            // The operating system has accepted it, and the node closes it unread.
             self.send_segment(connection, Side::Dialer, Segment::Reset);
         }
         true
