@@ -128,7 +128,7 @@ impl What {
             }
             Self::Partition => {
                 // The run ends once all views have converged.
-                "about = \"Halves are cut off\"\nlasts = \"61s\"\ncluster.nodes = 2\n\
+                "about = \"A partition into halves\"\nlasts = \"61s\"\ncluster.nodes = 2\n\
                  [[fault]]\nat = \"1s\"\nfor = \"60s\"\npartition.side = \"50%\"\n\
                  [expect]\nconverged_within = \"9m\"\n"
             }

@@ -12,7 +12,7 @@ use crate::results::Results;
 use crate::run::repeat;
 use crate::source::Source;
 use crate::stored::{Stored, any};
-use crate::table::{columns, number};
+use crate::table::{columns, heading, number};
 use crate::{BadInput, Verdict};
 
 /// Compares two scenarios, or two results of `run --json` or `explore --json`
@@ -66,7 +66,7 @@ pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
         let one = find(&left, name).unwrap_or_default();
         let other = find(&right, name).unwrap_or_default();
         rows.extend(about(
-            name,
+            heading(name),
             (&one, a.numbers.seeds),
             (&other, b.numbers.seeds),
         ));
@@ -77,7 +77,7 @@ pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
         for name in names {
             let mean = |of: &BTreeMap<String, f64>| Some(of.get(name).copied().unwrap_or(0.0));
             rows.push(row(
-                format!("{name}, mean of a seed"),
+                format!("{name}, mean per seed"),
                 mean(&one),
                 mean(&other),
             ));

@@ -10,7 +10,7 @@ use crate::coverage::Coverage;
 use crate::distribution::{Numbers, share};
 use crate::run::say_checks;
 use crate::stored::FORMAT;
-use crate::table::{columns, number};
+use crate::table::{columns, heading, number};
 
 /// The results of one or more shards.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -222,7 +222,7 @@ impl Results {
         let mut rows: Vec<Vec<String>> = vec![head.map(str::to_owned).collect()];
         for (name, of) in numbers.named(numbers.fault_names()) {
             let tail = of.tail().into_iter().flatten().map(number);
-            let start = [name.to_owned(), share(of.seeds, numbers.seeds)];
+            let start = [heading(name).to_owned(), share(of.seeds, numbers.seeds)];
             rows.push(start.into_iter().chain(tail).collect());
         }
         sayln!("\nfrequency and distribution over {} seeds:", numbers.seeds);

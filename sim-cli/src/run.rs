@@ -15,7 +15,7 @@ use crate::page::Page;
 use crate::pool::cores;
 use crate::source::{Source, check_writable, write};
 use crate::stored;
-use crate::table::{columns, number};
+use crate::table::{columns, heading, number};
 use crate::trace::TraceFile;
 use crate::{BadInput, Verdict, interrupt};
 
@@ -145,7 +145,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
         }
     }
     let totals = report.totals().into_iter();
-    let totals = totals.map(|(name, value)| vec![name.to_owned(), number(value)]);
+    let totals = totals.map(|(name, value)| vec![heading(name).to_owned(), number(value)]);
     let faults = report.faults.iter();
     let faults = faults.map(|(name, count)| vec![name.clone(), count.to_string()]);
     say!("{}", columns(&totals.chain(faults).collect::<Vec<_>>()));

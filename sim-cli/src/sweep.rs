@@ -12,7 +12,7 @@ use crate::page::{Variation, variations};
 use crate::pool::{Limits, run_all};
 use crate::run::{json, repeat};
 use crate::source::{Source, check_writable, write};
-use crate::table::{columns, number};
+use crate::table::{columns, heading, number};
 use crate::{BadInput, Verdict};
 
 /// Runs a scenario with several values of a key, over many seeds
@@ -27,7 +27,7 @@ pub(crate) struct Args {
     /// The seeds that each value is run with
     #[arg(long, value_name = "A..B", value_parser = seeds, default_value = "0..20")]
     seeds: Range<u64>,
-    /// Show only statistics whose name contains this text, such as `taken for failed`
+    /// Show only statistics whose name contains this text, such as `marked as failed`
     #[arg(long, value_name = "WORDS")]
     show: Vec<String>,
     /// Simulations to run in parallel (default: one per core)
@@ -143,15 +143,16 @@ fn names(args: &Args, points: &[Point]) -> Result<Vec<String>, BadInput> {
         let faults: BTreeSet<&String> = faults.collect();
         return Ok(all.difference(&faults).map(|it| (*it).clone()).collect());
     }
-    let has = |words: &String| all.iter().any(|name| name.contains(words.as_str()));
+    let matches = |name: &str, words: &str| name.contains(words) || heading(name).contains(words);
+    let has = |words: &String| all.iter().any(|name| matches(name, words));
     if let Some(words) = args.show.iter().find(|words| !has(words)) {
-        let all: Vec<&str> = all.iter().map(|it| it.as_str()).collect();
+        let all: Vec<&str> = all.iter().map(|it| heading(it)).collect();
         return Err(BadInput(format!(
             "--show is {words:?}, which matches none of: {}",
             all.join(", ")
         )));
     }
-    let wanted = |name: &String| args.show.iter().any(|words| name.contains(words.as_str()));
+    let wanted = |name: &String| args.show.iter().any(|words| matches(name, words));
     Ok(all.into_iter().filter(|it| wanted(it)).cloned().collect())
 }
 
@@ -178,14 +179,14 @@ fn differing<'a>(points: &[Point], names: &'a [String]) -> (Vec<&'a String>, Vec
 /// Prints one table per statistic, with one row per combination.
 fn print(args: &Args, points: &[Point], names: &[String]) {
     let keys = || args.vary.iter().map(|(key, _)| key.clone());
-    let mut rows = vec![keys().chain(["held".to_owned()]).collect::<Vec<_>>()];
+    let mut rows = vec![keys().chain(["passed".to_owned()]).collect::<Vec<_>>()];
     rows.extend(points.iter().map(|point| {
-        let held = format!(
+        let passed = format!(
             "{} of {}",
             point.numbers.seeds - point.failed,
             point.numbers.seeds
         );
-        point.values.iter().cloned().chain([held]).collect()
+        point.values.iter().cloned().chain([passed]).collect()
     }));
     say!("{}", columns(&rows));
     let (differ, alike) = differing(points, names);
@@ -203,12 +204,14 @@ fn print(args: &Args, points: &[Point], names: &[String]) {
                     .collect(),
             );
         }
-        say!("\n{name}\n{}", columns(&rows));
+        say!("\n{}\n{}", heading(name), columns(&rows));
     }
     if let (false, Some(point)) = (alike.is_empty(), points.first()) {
         let most = |name: &String| point.tail(name).pop().flatten();
         let most = |name: &String| most(name).map_or_else(|| "-".to_owned(), number);
-        let rows = alike.iter().map(|name| vec![(*name).clone(), most(name)]);
+        let rows = alike
+            .iter()
+            .map(|name| vec![heading(name).to_owned(), most(name)]);
         let head = vec!["the same with all values".to_owned(), "most".to_owned()];
         let rows: Vec<_> = std::iter::once(head).chain(rows).collect();
         say!("\n{}", columns(&rows));
@@ -266,7 +269,7 @@ fn plot(args: &Args, points: &[Point], names: &[String]) -> String {
                 (*label, line)
             });
             charts.push(Variation {
-                title: name.clone(),
+                title: heading(name).to_owned(),
                 note: pairs.collect::<Vec<_>>().join(", "),
                 key: key.clone(),
                 values: values.clone(),

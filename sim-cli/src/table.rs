@@ -24,6 +24,16 @@ pub(crate) fn columns(rows: &[Vec<String>]) -> String {
     out
 }
 
+/// Returns the heading of a statistic. It can differ from the JSON key, which never changes.
+pub(crate) fn heading(key: &str) -> &str {
+    match key {
+        "running nodes taken for failed" => "running nodes marked as failed",
+        "taken for failed for no known reason" => "marked as failed for no known reason",
+        "events that did not reach everybody" => "events that did not reach all nodes",
+        _ => key,
+    }
+}
+
 /// Formats a number with a precision that suits its magnitude.
 pub(crate) fn number(value: f64) -> String {
     if value == value.trunc() && value.abs() < 1e15 {

@@ -13,7 +13,7 @@ fn a_crash_is_noticed_by_all_although_packets_get_lost() -> Result<(), Failure> 
 
     world.crash(7);
     let bound = Duration::from_secs(30);
-    world.run_until(bound, "all others hold node 7 as failed", |world| {
+    world.run_until(bound, "all others mark node 7 as failed", |world| {
         world.holders(7, Status::Failed) == 99
     })?;
     Ok(())

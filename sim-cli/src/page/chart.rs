@@ -187,7 +187,7 @@ impl Chart<'_> {
             if nth == 0 {
                 let _ = writeln!(
                     out,
-                    "<text class=\"shaded\" x=\"{:.1}\" y=\"{:.1}\">cut</text>",
+                    "<text class=\"shaded\" x=\"{:.1}\" y=\"{:.1}\">partition</text>",
                     left + 5.0,
                     // Below the label of a peak.
                     y.to + 26.0

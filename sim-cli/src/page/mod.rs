@@ -11,7 +11,7 @@ mod timeline;
 use serf_sim::chronicle::Chronicle;
 use serf_sim::scenario::{Report, TAIL, Trial, quantile};
 
-use crate::table::number;
+use crate::table::{heading, number};
 
 pub(crate) use panels::Variation;
 pub(crate) use postmortem::postmortem;
@@ -65,7 +65,7 @@ impl Page<'_> {
         let (class, verdict) = match (&report.failure, report.stopped) {
             (Some(_), _) => ("failed", "failed"),
             (None, true) => ("stopped", "stopped early"),
-            (None, false) => ("held", "held"),
+            (None, false) => ("held", "passed"),
         };
         let wrong = report.failure.as_ref().map_or_else(String::new, |wrong| {
             let here = match report.began_at > 0.0 {
@@ -113,6 +113,7 @@ impl Page<'_> {
         let totals = self.report.totals().into_iter();
         let tiles: String = totals
             .map(|(name, value)| {
+                let name = heading(name);
                 let (name, unit) = match name.strip_suffix(" [s]") {
                     Some(name) => (name, " s"),
                     None => (name, ""),

@@ -68,7 +68,7 @@ fn journals_of_several_nodes_become_a_story_a_page_and_a_scenario() {
     let (code, said, _) = run("run again.toml");
     assert_eq!(code, Some(0), "{said}");
     assert!(
-        said.contains("running nodes taken for failed") && said.contains("pauses"),
+        said.contains("running nodes marked as failed") && said.contains("pauses"),
         "{said}"
     );
 

@@ -165,10 +165,7 @@ fn results_of_the_released_version_open_and_compare() {
     let both = said(at, &["compare", &run, "new.json"]);
     assert_eq!(line(&both, "false failures "), ["-", "0"], "{both}");
     let sweeps = said(at, &["compare", &zero, &one]);
-    assert!(
-        sweeps.contains("lost_datagrams, mean of a seed"),
-        "{sweeps}"
-    );
+    assert!(sweeps.contains("lost_datagrams, mean per seed"), "{sweeps}");
     assert!(sweeps.contains("0 of 2"), "{sweeps}");
 }
 

@@ -83,7 +83,7 @@ impl Excuse {
             Self::Accuser => "the suspecting node was unhealthy",
             Self::Itself => "it was unhealthy",
             Self::Forged => "messages were forged",
-            Self::Cut => "it was cut off",
+            Self::Cut => "it was partitioned",
         }
     }
 }
@@ -359,7 +359,7 @@ fn aftermath(deed: Deed) -> Option<&'static str> {
         Deed::Start => Some("was started"),
         Deed::SetCpu => Some("had been slow"),
         Deed::SetClockRate => Some("had its clock changed"),
-        Deed::Leave => Some("was told to leave"),
+        Deed::Leave => Some("started to leave"),
         Deed::SetKeyring => Some("was given other keys"),
         Deed::InstallKey | Deed::UseKey | Deed::RemoveKey => Some("started a key operation"),
         _ => None,

@@ -14,7 +14,7 @@ pub struct Tracer<W> {
 
 impl<W> Tracer<W> {
     /// The header line.
-    pub const HEAD: &str = "    time [s]  node              what          whom              why";
+    pub const HEAD: &str = "    time [s]  node              change        subject           cause";
 
     /// Creates a tracer that passes each line to `write`, without a newline.
     pub fn new(write: W) -> Self {
@@ -37,7 +37,7 @@ impl<W: FnMut(&str) + Send + 'static> Check for Tracer<W> {
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let world = seen.world;
-        let (what, whom, why) = match seen.what {
+        let (what, subject, why) = match seen.what {
             What::Event(event) => columns(event),
             What::Sent { ltime, name, .. } => {
                 ("sends".to_owned(), name.to_owned(), time(ltime.get()))
@@ -52,7 +52,7 @@ impl<W: FnMut(&str) + Send + 'static> Check for Tracer<W> {
         };
         let at = super::seconds(seen.at);
         let line = format!(
-            "{at:>12.6}  {:<16}  {what:<12}  {whom:<16}  {why}",
+            "{at:>12.6}  {:<16}  {what:<12}  {subject:<16}  {why}",
             node.to_string()
         );
         (self.write)(line.trim_end());
@@ -66,13 +66,14 @@ impl<W: FnMut(&str) + Send + 'static> Check for Tracer<W> {
 }
 
 fn time(ltime: u64) -> String {
-    format!("at its time {ltime}")
+    format!("Lamport time {ltime}")
 }
 
 /// Returns an event's change, subject and cause.
 fn columns(event: &Event) -> (String, String, String) {
-    let line =
-        |what: &str, whom: &dyn fmt::Display, why: String| (what.to_owned(), whom.to_string(), why);
+    let line = |what: &str, subject: &dyn fmt::Display, why: String| {
+        (what.to_owned(), subject.to_string(), why)
+    };
     match event {
         Event::Member(change) => line(
             change.kind.as_str().trim_start_matches("member-"),
@@ -83,17 +84,17 @@ fn columns(event: &Event) -> (String, String, String) {
                 change.member.incarnation()
             ),
         ),
-        Event::User(event) => line("hears", &event.name, time(event.ltime.get())),
-        Event::Query(query) => line("is asked", &query.name, time(query.key.ltime.get())),
+        Event::User(event) => line("receives", &event.name, time(event.ltime.get())),
+        Event::Query(query) => line("gets query", &query.name, time(query.key.ltime.get())),
         Event::EventsMissed { from, until } => line(
             "missed",
             &"",
-            format!("events of times {} to {}", from.get(), until.get()),
+            format!("events of Lamport times {} to {}", from.get(), until.get()),
         ),
         Event::Suspected { member, by } => line(
             "suspects",
             member.name(),
-            format!("accused by {by}; incarnation {}", member.incarnation()),
+            format!("suspected by {by}; incarnation {}", member.incarnation()),
         ),
         Event::Refuted {
             accuser,
@@ -120,8 +121,12 @@ fn columns(event: &Event) -> (String, String, String) {
             format!("{for_me} for it, {for_rival} for the rival"),
         ),
         Event::Undecryptable { from, all } => {
-            let why = if *all { "and nothing else either" } else { "" };
-            line("deaf to", from, why.to_owned())
+            let why = if *all {
+                "no traffic can be decrypted"
+            } else {
+                ""
+            };
+            line("no key for", from, why.to_owned())
         }
         Event::Declined { peer, reason } => line("declined by", peer, reason.clone()),
         Event::DatagramsLost { member } => line(
@@ -142,7 +147,7 @@ pub(crate) fn cause(cause: &Cause) -> String {
     match cause {
         Cause::SuspicionExpired { accusers } => {
             let names: Vec<&str> = accusers.iter().map(Name::as_str).collect();
-            format!("not refuted, accused by {}", names.join(", "))
+            format!("not refuted, suspected by {}", names.join(", "))
         }
         Cause::Declared { by } => format!("declared by {by}"),
         Cause::ForceLeft { by } => format!("forced by {by}"),

@@ -110,7 +110,7 @@ fn a_healthy_member_must_not_stay_marked_as_failed() {
                 [[fault]]\nat = \"5s\"\nkeys = { nodes = 7, ring = [\"new\"] }\n\
                 [expect]\nunchecked = [\"agreement\"]";
     let wrong = Scenario::parse(text).expect("it is valid").run(1).failure;
-    let wrong = wrong.expect("nobody hears it ever again");
+    let wrong = wrong.expect("the node stays unreachable");
     assert_eq!(wrong.expected, "no healthy, reachable member stays failed");
     assert!(wrong.found.contains("has taken node-"), "{}", wrong.found);
 }
