@@ -24,7 +24,7 @@ use crate::command::{self, Call, Command, Kind, Reply};
 use crate::end::{self, End, EndError, Ending};
 use crate::error::CallError;
 use crate::events::{Publisher, message_len};
-use crate::keeper::Keeper;
+use crate::persistence::Persistence;
 use crate::query::Queries;
 use crate::recorder::Recorder;
 use crate::sends::Sends;
@@ -115,7 +115,7 @@ pub struct Driver {
     publisher: Publisher,
     views: Views,
     states: StateViews,
-    keeper: Keeper,
+    persistence: Persistence,
     recorder: Recorder,
     stopping: bool,
     /// The node looks for whom it knew before its restart.
@@ -133,7 +133,7 @@ impl Driver {
         node: Node,
         clock: Clock,
         publisher: Publisher,
-        keeper: Keeper,
+        persistence: Persistence,
         recorder: Recorder,
     ) -> (Self, End) {
         let (ending, end) = end::channel();
@@ -159,7 +159,7 @@ impl Driver {
             publisher,
             views: Views::default(),
             states: StateViews::default(),
-            keeper,
+            persistence,
             recorder,
             stopping: false,
             rejoining: false,
@@ -293,10 +293,10 @@ impl Driver {
                 let failure = failure.as_deref();
                 self.node.keyring_saved(changes, failure, self.now);
             }
-            Kind::StoredKeys(reply) => reply.send(self.keeper.stored_keys()),
+            Kind::StoredKeys(reply) => reply.send(self.persistence.stored_keys()),
             Kind::KeyringLoaded(keys) => {
                 self.node.set_keyring(keys, self.now);
-                self.keeper.keyring_loaded(&self.node);
+                self.persistence.keyring_loaded(&self.node);
             }
             Kind::Shutdown => self.stop(),
         }
@@ -366,11 +366,11 @@ impl Driver {
                 }
                 Action::Wait(Some(deadline)) => {
                     self.publisher.end_batch();
-                    self.keeper.settled(&self.node, self.now);
+                    let save = self.persistence.settled(&self.node, self.now);
                     self.recorder.settled(&mut self.node, self.now);
                     self.deadline = deadline;
-                    let alarm = self.alarms.next();
-                    Io::Wait(alarm.map_or(deadline, |alarm| alarm.min(deadline)))
+                    let others = [self.alarms.next(), save].into_iter().flatten();
+                    Io::Wait(others.fold(deadline, Instant::min))
                 }
                 Action::Wait(None) => {
                     self.ending.say(Ok(()));
@@ -399,7 +399,7 @@ impl Driver {
             _ => {}
         }
         self.states.note(event, &self.node);
-        if let Some((changes, failure)) = self.keeper.event(event, &self.node) {
+        if let Some((changes, failure)) = self.persistence.event(event, &self.node) {
             let failure = failure.as_deref();
             self.node.keyring_saved(changes, failure, self.now);
         }
@@ -411,7 +411,7 @@ impl Driver {
         self.report_metrics();
         let (working, done) = mpsc::channel::<()>();
         let files = async {
-            self.keeper.close(&self.node).await;
+            self.persistence.close(&self.node).await;
             self.recorder.close(&mut self.node, self.now).await;
         };
         // By the system's clock, as disks go: that of a runtime may fly in a test.
@@ -468,7 +468,7 @@ impl Driver {
         match begun {
             Ok(id) => {
                 if leaves {
-                    self.keeper.leaves(&self.node);
+                    self.persistence.leaves(&self.node);
                 }
                 self.calls.insert(id, reply);
             }
@@ -500,7 +500,8 @@ impl Driver {
             coordinate_resets: self.node.coordinate_resets(),
             encrypted: self.node.keyring().is_some(),
             cannot_decrypt: self.node.cannot_decrypt(),
-            snapshot: self.keeper.snapshot_status(),
+            snapshot: self.persistence.snapshot_status(),
+            store: self.persistence.store_status(),
             subscribers: self.publisher.subscribers(),
         }
     }

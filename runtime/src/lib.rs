@@ -16,7 +16,7 @@
 //! - `backpressure`, `sends`, `alarms`: callers that wait for capacity, an acknowledgement or a timer
 //! - `watch`: the channel behind live views
 //! - `metrics`: reports to the `metrics` facade, with the feature of that name
-//! - `keeper`, `recorder`, [`files`]: persistence of the snapshot, keys and journal
+//! - `persistence`, `recorder`, [`files`]: persistence of the snapshot, store, keyring and journal
 //! - `sockets`, `address`, `advertise`, `clock`: socket setup, address parsing and selection, and
 //!   time
 
@@ -38,10 +38,10 @@ mod events;
 pub mod files;
 mod handle;
 mod join;
-mod keeper;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod options;
+mod persistence;
 mod query;
 mod recorder;
 mod reload;

@@ -4,7 +4,6 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use serf_core::Node;
-use tracing::warn;
 
 use crate::adapter::{Resolver, Runtime};
 use crate::address::Host;
@@ -17,8 +16,8 @@ use crate::event_loop::{Endpoint, EventLoop};
 use crate::events::{self, Events};
 use crate::files::{Writing, load_keyring};
 use crate::handle::{Handle, Shared};
-use crate::keeper::Keeper;
 use crate::options::{Checked, DEFAULT_PORT, Options};
+use crate::persistence::{KeyringFile, Persistence};
 use crate::recorder::Recorder;
 use crate::reload::StoredKeys;
 use crate::seeds::SeedWatcher;
@@ -189,6 +188,7 @@ fn assemble<R: Runtime>(
     seed: [u8; 32],
     endpoint: impl FnOnce(&R) -> Result<Endpoint<R>, BindError>,
 ) -> Result<Started<R>, BindError> {
+    let _span = crate::driver::log::span(&options.name).entered();
     let (clock, writing) = (runtime.clock(), place.machine.writing());
     let identity = options.identity(place.advertise_addr);
     let keys = match (options.keyring, &options.keyring_file) {
@@ -196,14 +196,7 @@ fn assemble<R: Runtime>(
         (keys, _) => keys,
     };
     let (asker, commands) = command::channel();
-    let saves_keyring = options.keyring_file.is_some();
-    let keyring_file = options.keyring_file;
-    let (keeper, remembered) = Keeper::open(
-        options.snapshot.as_deref(),
-        options.rejoin_after_leave,
-        keyring_file.map(|path| (StoredKeys::new(path, keys.as_ref()), asker.downgrade())),
-        writing,
-    )?;
+    let stored_keys = (options.keyring_file).map(|path| StoredKeys::new(path, keys.as_ref()));
     let recorder = Recorder::open(options.record, writing)?;
     let make = match recorder.records() {
         true => Node::recorded,
@@ -216,28 +209,23 @@ fn assemble<R: Runtime>(
     if let Some(keys) = keys {
         node = node.with_keyring(keys);
     }
-    if saves_keyring {
+    if stored_keys.is_some() {
         node = node.with_saved_keyring();
     }
     WallClock::new().sync(&mut node, &clock, clock.now());
-    if let Some(remembered) = &remembered {
-        if let Some(cluster) = &remembered.cluster {
-            node.restore_cluster_state(cluster, clock.now());
+    let mut persistence = match &options.snapshot {
+        Some(path) => {
+            let rejoin = options.rejoin_after_leave;
+            Persistence::restore(path, rejoin, writing, &mut node, clock.now())?
         }
-        node.restore(&remembered.snapshot);
-        if let Some(cursors) = &remembered.cursors {
-            node.restore_event_cursors(cursors);
-        }
-        if let Some(state) = &remembered.state
-            && let Err(error) = node.restore_state(state, clock.now())
-        {
-            warn!(%error, "starting without the saved key-value state");
-        }
-    }
+        None => Persistence::default(),
+    };
+    persistence.keyring =
+        stored_keys.map(|keys| KeyringFile::new(keys, asker.downgrade(), writing));
     let (publisher, subscriptions) = events::channel(options.event_capacity);
-    let (mut driver, end) = Driver::new(node, clock, publisher, keeper, recorder);
+    let (mut driver, end) = Driver::new(node, clock, publisher, persistence, recorder);
     driver.admission = options.admission;
-    if remembered.is_some() {
+    if options.snapshot.is_some() {
         driver.rejoin();
     }
     let has_admission_rule = driver.admission.is_some();

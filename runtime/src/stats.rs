@@ -1,6 +1,6 @@
 //! Statistics of a running node.
 
-use crate::files::SnapshotStatus;
+use crate::files::{SnapshotStatus, StoreStatus};
 use serf_core::{Counters, LamportTime, QueueReport};
 
 /// A snapshot of a node's statistics, returned by [`Handle::stats`](crate::Handle::stats).
@@ -38,6 +38,8 @@ pub struct Stats {
     pub cannot_decrypt: bool,
     /// The snapshot writer's status, if a snapshot is configured.
     pub snapshot: Option<SnapshotStatus>,
+    /// The status of the store beside the snapshot, if the snapshot is a regular file.
+    pub store: Option<StoreStatus>,
     /// The number of event subscriptions.
     pub subscribers: usize,
 }

@@ -103,7 +103,8 @@ fn a_restart_keeps_what_was_set_and_configured() {
         "a\tby-hand\t1\na\tlease\t1\na\tmax\t10\n"
     );
     eventually("the file", || {
-        let text = std::fs::read_to_string(format!("{snapshot}.state")).unwrap_or_default();
+        let text = std::fs::read(format!("{snapshot}.store")).unwrap_or_default();
+        let text = String::from_utf8_lossy(&text).into_owned();
         text.contains("by-hand").then_some(()).ok_or(text)
     });
     agent.process.kill();

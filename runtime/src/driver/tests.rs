@@ -30,7 +30,7 @@ fn bench() -> Bench {
         node,
         clock,
         publisher,
-        Keeper::default(),
+        Persistence::default(),
         Recorder::default(),
     );
     let (asker, commands) = command::channel();

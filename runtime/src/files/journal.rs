@@ -1,4 +1,4 @@
-//! Writing a node's journal, away from the protocol's path.
+//! Writes a node's journal on a background thread.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -13,7 +13,7 @@ use super::{FileError, Subject, Writing};
 
 const WHAT: &str = "journal";
 
-/// How many pieces may wait for the disk, a few kilobytes each as a rule.
+/// The number of queued writes, which are typically a few kilobytes each.
 const QUEUE: usize = 256;
 
 /// Size and retention limits for journal files.
@@ -39,7 +39,7 @@ impl Default for JournalLimits {
     }
 }
 
-/// Why a journal is not written any further.
+/// Why recording has stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lost {
     /// The disk does not keep up.
@@ -48,11 +48,11 @@ pub(crate) enum Lost {
     Failed,
 }
 
-/// What is to be written.
+/// A request to the writer.
 #[derive(Debug)]
 enum Piece {
     Append(Vec<u8>),
-    /// Go on in a new file.
+    /// Rotate the file.
     Next,
 }
 
@@ -71,10 +71,7 @@ enum Sink {
 }
 
 impl JournalWriter {
-    /// Moves what is there out of the way, and opens a new file that only its owner may read.
-    ///
-    /// # Errors
-    /// The system's.
+    /// Rotates existing files, and creates a new one that only its owner can read.
     pub(crate) fn open(
         path: &Path,
         limits: JournalLimits,
@@ -109,7 +106,7 @@ impl JournalWriter {
         self.send(Piece::Append(bytes))
     }
 
-    /// Goes on in a new file. Never waits for the thread.
+    /// Rotates the file. Never waits for the thread.
     pub(crate) fn next_file(&mut self) -> Result<(), Lost> {
         self.send(Piece::Next)
     }
@@ -124,12 +121,12 @@ impl JournalWriter {
         }
     }
 
-    /// Waits until all is on the disk, or has failed to get there.
+    /// Waits until all data is synced or a write has failed.
     pub(crate) async fn close(self) {
         match self.0 {
             Sink::Thread { pieces, ended } => {
                 drop(pieces);
-                // Nothing is ever sent: this is the end of the thread.
+                // The channel closes when the thread ends.
                 let _ = ended.recv().await;
             }
             Sink::Inline(files) => files.close(),
@@ -172,9 +169,9 @@ impl Files {
     }
 }
 
-/// Makes room for a new file under this name and creates it: `FILE` becomes `FILE.1`, and so on.
+/// Rotates the files and creates a new one: `FILE` becomes `FILE.1`, and so on.
 fn begin(path: &Path, files: u32) -> io::Result<File> {
-    // What is no regular file, such as /dev/null, is written and never moved.
+    // A special file such as /dev/null is never renamed.
     let regular = fs::metadata(path).map_or(true, |metadata| metadata.is_file());
     if regular {
         for n in (0..files.max(1)).rev() {

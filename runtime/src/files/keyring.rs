@@ -36,7 +36,7 @@ pub fn save_keyring(path: &Path, keyring: &Keyring) -> Result<(), FileError> {
     let subject = Subject { what: WHAT, path };
     let texts: Vec<_> = keyring.keys().iter().map(Key::to_base64).collect();
     let texts: Vec<&str> = texts.iter().map(|text| text.as_str()).collect();
-    // Enough room from the start, so that growing leaves no copy behind.
+    // Growing the buffer would leave a copy of the keys behind.
     let mut json = Zeroizing::new(Vec::with_capacity(64 * (texts.len() + 1)));
     serde_json::to_writer_pretty(&mut *json, &texts).expect("texts are always JSON");
     save(subject, &json)

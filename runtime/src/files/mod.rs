@@ -1,15 +1,14 @@
-//! Persistence for a node's snapshot, key-value state, keyring and tags.
+//! Persistence for a node's snapshot, store, keyring and tags.
 //!
 //! This module needs no runtime. The load and save functions block, so call them before the node
-//! starts or on a blocking thread. [`SnapshotWriter`] runs its own thread.
+//! starts or on a blocking thread. [`SnapshotWriter`] and [`Store`] run their own threads.
 
-mod cursors;
 mod journal;
 mod keyring;
 mod replace;
 mod small;
 mod snapshot;
-mod state;
+mod store;
 mod tags;
 #[cfg(test)]
 mod tests;
@@ -20,18 +19,16 @@ use std::path::{Path, PathBuf};
 
 use serf_core::keyring::KeyringError;
 
-pub(crate) use cursors::{save_cursors, take_cursors};
 pub use journal::JournalLimits;
 pub(crate) use journal::{JournalWriter, Lost};
 pub use keyring::{load_keyring, save_keyring};
 pub use small::{load_json, load_text, save_json};
 pub use snapshot::{SnapshotStatus, SnapshotWriter};
-pub(crate) use state::StateFile;
+pub use store::{Batch, Checkpoint, Checkpoints, Entries, Store, StoreStatus};
 pub use tags::{load_tags, save_tags};
 pub use text::{NotJson, explain, json_text};
 
-/// The largest keyring, tags or state file that is read, in bytes. All fit many times over, but for a state
-/// that is allowed to be much larger than usual.
+/// The largest file that is read whole, in bytes.
 const MAX_SIZE: u64 = 8 * 1024 * 1024;
 
 /// Where a running node does its file I/O.
@@ -44,23 +41,13 @@ pub(crate) enum Writing {
     Inline,
 }
 
-impl Writing {
-    /// Runs blocking file I/O.
-    pub(crate) async fn run<T: Send + 'static>(self, io: impl FnOnce() -> T + Send + 'static) -> T {
-        match self {
-            Self::Background => blocking::unblock(io).await,
-            Self::Inline => io(),
-        }
-    }
-}
-
 /// A file that could not be read or written.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {action} {what} '{}': {reason}", path.display())]
 pub struct FileError {
     /// The failed operation, such as `open`, `read`, `write` or `replace`.
     pub action: &'static str,
-    /// The kind of file: `snapshot`, `state file`, `journal`, `keyring file` or `tags file`.
+    /// The kind of file: `snapshot`, `store`, `journal`, `keyring file` or `tags file`.
     pub what: &'static str,
     /// The file.
     pub path: PathBuf,
@@ -105,10 +92,10 @@ pub enum FileErrorReason {
     Keyring(#[from] KeyringError),
 }
 
-/// Reads the JSON of a file that people may have written.
+/// Parses a JSON file that may have been edited by hand.
 ///
 /// # Errors
-/// Tell where the mistake is, but never quote it: that could be a key that stands in a wrong place.
+/// Errors give the position of a mistake but never quote it, because it could be a secret key.
 fn parse<'a, T: serde::Deserialize<'a>>(
     bytes: &'a [u8],
     expected: &'static str,
@@ -124,7 +111,7 @@ fn parse<'a, T: serde::Deserialize<'a>>(
     })
 }
 
-/// A file and what it is for, to make errors of what goes wrong with it.
+/// A file's path and kind, for error messages.
 #[derive(Debug, Clone, Copy)]
 struct Subject<'a> {
     what: &'static str,

@@ -1,21 +1,22 @@
-//! Replacing the whole content of a file, so that whenever the machine stops there is either the
-//! old or the new one.
+//! Reads small files, and replaces files atomically.
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
+
+use zeroize::Zeroizing;
 
 use super::{FileError, FileErrorReason, MAX_SIZE, Subject};
 
-/// Symbolic links that are followed in a row, as many as Linux follows.
+/// The longest chain of symbolic links that is followed, as on Linux.
 const MAX_LINKS: usize = 40;
 
-/// The whole of a small file.
+/// Reads a whole file of up to [`MAX_SIZE`] bytes.
 pub(super) fn load(subject: Subject<'_>) -> Result<Vec<u8>, FileError> {
     let file = File::open(subject.path).map_err(|error| subject.error("open", error))?;
-    // Room for all of it from the start, and some more for the look beyond its end, and for what tells
-    // no size, such as a pipe: a buffer that grows leaves a copy behind, and there may be keys in it.
+    // A buffer that grows leaves a copy behind, which may contain keys. The margin is for the read that
+    // finds the end, and for files without a size, such as pipes.
     let size = file.metadata().map_or(0, |it| it.len().min(MAX_SIZE));
     let mut text = Vec::with_capacity(size as usize + 4_096);
     let read = file.take(MAX_SIZE + 1).read_to_end(&mut text);
@@ -26,7 +27,7 @@ pub(super) fn load(subject: Subject<'_>) -> Result<Vec<u8>, FileError> {
     Ok(text)
 }
 
-/// The same, but `None` if there is no such file.
+/// Like [`load`], but returns `None` if the file does not exist.
 pub(super) fn load_if_there(subject: Subject<'_>) -> Result<Option<Vec<u8>>, FileError> {
     match load(subject) {
         Err(FileError {
@@ -47,15 +48,15 @@ pub(super) fn save(subject: Subject<'_>, text: &[u8]) -> Result<(), FileError> {
     match replace(path, ".tmp", 0o600, |file| file.write_all(text)) {
         Ok(_) => Ok(()),
         // The file may be writable where the directory is not, or be mounted on its own into a
-        // container. The reference system always writes in place.
-        Err(refused) if is_about_the_directory(&refused) => {
+        // container. HashiCorp Serf always writes in place.
+        Err(refused) if forbids_rename(&refused) => {
             write_in_place(path, text).map_err(|_| error(refused))
         }
         Err(other) => Err(error(other)),
     }
 }
 
-fn is_about_the_directory(error: &io::Error) -> bool {
+fn forbids_rename(error: &io::Error) -> bool {
     use io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
     matches!(
         error.kind(),
@@ -63,39 +64,52 @@ fn is_about_the_directory(error: &io::Error) -> bool {
     )
 }
 
+/// Overwrites a JSON file. Trailing spaces reserve the space first and keep the file valid at its old
+/// length, so a full disk or a size limit leaves the old contents.
 fn write_in_place(path: &Path, text: &[u8]) -> io::Result<()> {
-    let mut file = OpenOptions::new().write(true).truncate(true).open(path)?;
-    file.write_all(text)?;
-    file.sync_all()
+    let mut file = OpenOptions::new().read(true).write(true).open(path)?;
+    let mut old = Zeroizing::new(Vec::new());
+    file.read_to_end(&mut old)?;
+    let length = old.len().max(text.len());
+    let mut overwrite = |text: &[u8]| {
+        let mut padded = Zeroizing::new(vec![b' '; length]);
+        padded[..text.len()].copy_from_slice(text);
+        file.rewind()?;
+        file.write_all(&padded)?;
+        file.sync_all()
+    };
+    let written =
+        overwrite(&old).and_then(|()| overwrite(text).inspect_err(|_| drop(overwrite(&old))));
+    // Spaces that remain are harmless.
+    let _ = file.set_len(written.as_ref().map_or(old.len(), |()| text.len()) as u64);
+    written
 }
 
-/// The name of a file with something appended to it.
+/// Appends `suffix` to the file name.
 pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = OsString::from(path);
     name.push(suffix);
     name.into()
 }
 
-/// The file that a path leads to by symbolic links, whether it exists or not.
+/// Follows symbolic links. The result need not exist.
 pub(super) fn target(path: &Path) -> PathBuf {
     let mut path = path.to_owned();
     for _ in 0..MAX_LINKS {
         let Ok(next) = fs::read_link(&path) else {
             break;
         };
-        // An absolute one replaces all of it.
+        // An absolute target replaces the whole path.
         path = path.parent().unwrap_or(Path::new("")).join(next);
     }
     path
 }
 
-/// Writes a new file beside the old one (as `PATH` with `suffix`), makes sure that it is on the
-/// disk, and renames it over the old one. Returns the new file, for appending to it.
+/// Writes and syncs `path` + `suffix`, then renames it over `path`, following symbolic links. Returns
+/// the new file, open for appending.
 ///
-/// Where `path` is a symbolic link, all of this happens at the place that it points to.
-///
-/// A file that exists keeps its permissions, and its owner and group as far as the system lets this
-/// process give files away; a new one gets `mode`, minus the umask.
+/// An existing file keeps its permissions and, where allowed, its owner and group. A new one gets
+/// `mode`, minus the umask.
 pub(super) fn replace(
     path: &Path,
     suffix: &str,
@@ -104,7 +118,7 @@ pub(super) fn replace(
 ) -> io::Result<File> {
     let path = &target(path);
     let new = with_suffix(path, suffix);
-    // Whatever an earlier attempt has left there may have other permissions.
+    // A file from an earlier attempt may have other permissions.
     remove_if_there(&new)?;
     let mut file = create(&new, mode)?;
     let written = write(&mut file)
@@ -112,11 +126,11 @@ pub(super) fn replace(
         .and_then(|()| file.sync_all())
         .and_then(|()| fs::rename(&new, path));
     if let Err(error) = written {
-        // It would take the room that may be what is missing.
+        // The disk may be full.
         let _ = fs::remove_file(&new);
         return Err(error);
     }
-    // The new file is in place, whatever becomes of this.
+    // The new file is in place even if this fails.
     let _ = sync_directory(path);
     Ok(file)
 }
@@ -153,7 +167,7 @@ fn keep_permissions(old: &Path, new: &File) -> io::Result<()> {
 #[cfg(unix)]
 fn keep_owner(old: &fs::Metadata, new: &File) {
     use std::os::unix::fs::{MetadataExt as _, fchown};
-    // Most may only choose among their own groups. What they may not is no reason to fail.
+    // An unprivileged process can change only the group, and only to one of its own.
     let _ = fchown(new, None, Some(old.gid())).and_then(|()| fchown(new, Some(old.uid()), None));
 }
 
@@ -161,7 +175,7 @@ fn keep_owner(old: &fs::Metadata, new: &File) {
 fn keep_owner(_: &fs::Metadata, _: &File) {}
 
 /// Makes a rename survive a power failure, where the system can open directories.
-fn sync_directory(path: &Path) -> io::Result<()> {
+pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
     if !cfg!(unix) {
         return Ok(());
     }

@@ -1,4 +1,4 @@
-//! Writing the snapshot, away from the protocol's path.
+//! Writes the snapshot on a background thread.
 
 mod log;
 mod queue;
@@ -17,12 +17,11 @@ use super::{FileError, Subject, Writing};
 
 const WHAT: &str = "snapshot";
 
-/// Where a compacted snapshot is written before it takes the place of the old one.
+/// The suffix of a compacted snapshot before it replaces the old one.
 const COMPACT: &str = ".compact";
 
-/// How many records may wait for the disk: joining a cluster appends one for each member at once,
-/// and a node knows at most as many as this, unless
-/// [`max_members`](serf_core::Config::max_members) was raised.
+/// The number of queued records. A join appends one for each member, so this is the default of
+/// [`max_members`](serf_core::Config::max_members).
 const QUEUE: usize = 131_072;
 
 /// Writes a node's snapshot on a background thread.
@@ -62,7 +61,7 @@ pub struct SnapshotStatus {
 type SharedStatus = Arc<Mutex<SnapshotStatus>>;
 
 fn lock(status: &SharedStatus) -> MutexGuard<'_, SnapshotStatus> {
-    // Numbers and a text: nothing that a panic could leave half done.
+    // A panic cannot leave the status inconsistent.
     status.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -113,8 +112,9 @@ impl SnapshotWriter {
         }
         let recovered = replay.finish();
         if metadata.is_file() && metadata.len() != recovered.complete {
-            let cut = cut(&path, recovered.complete);
-            cut.map_err(|error| subject.error("truncate the incomplete last line of", error))?;
+            let truncated = truncate(&path, recovered.complete);
+            truncated
+                .map_err(|error| subject.error("truncate the incomplete last line of", error))?;
         }
 
         let status = SharedStatus::default();
@@ -166,7 +166,7 @@ impl SnapshotWriter {
         match self.sink {
             Sink::Thread { records, ended } => {
                 drop(records);
-                // Nothing is ever sent: this is the end of the thread.
+                // The channel closes when the thread ends.
                 let _ = ended.recv().await;
             }
             Sink::Inline(log) => log
@@ -186,17 +186,18 @@ impl SnapshotWriter {
 fn spawn(log: Log) -> io::Result<Sink> {
     let (records, queue) = queue::bounded(QUEUE);
     let (running, ended) = async_channel::bounded(1);
+    let span = tracing::Span::current();
     thread::Builder::new()
         .name("serf-snapshot".to_owned())
         .spawn(move || {
-            log.run(&queue);
+            span.in_scope(|| log.run(&queue));
             drop(running);
         })?;
     Ok(Sink::Thread { records, ended })
 }
 
 fn open_file(path: &Path) -> io::Result<File> {
-    // The reference system deletes the old file before it renames the new one. If it was stopped
+    // HashiCorp Serf deletes the old file before it renames the new one. If it was stopped
     // in between, the new one is complete.
     if !path.try_exists()? {
         let path = &target(path);
@@ -212,8 +213,8 @@ fn open_file(path: &Path) -> io::Result<File> {
     options.open(path)
 }
 
-/// Windows cuts no file that was opened for appending.
-fn cut(path: &Path, len: u64) -> io::Result<()> {
+/// Windows cannot truncate a file that is open for appending.
+fn truncate(path: &Path, len: u64) -> io::Result<()> {
     OpenOptions::new().write(true).open(path)?.set_len(len)
 }
 

@@ -18,7 +18,7 @@ pub fn load_tags(path: &Path) -> Result<Option<Tags>, FileError> {
     let Some(text) = load_if_there(subject)? else {
         return Ok(None);
     };
-    // `null` is what the reference system writes for tags that were never set.
+    // HashiCorp Serf writes `null` for tags that were never set.
     let tags: Option<Tags> =
         parse(&text, "a JSON object of strings").map_err(|reason| subject.error("read", reason))?;
     Ok(Some(tags.unwrap_or_default()))

@@ -1,4 +1,4 @@
-//! JSON as people save it.
+//! Decodes hand-edited JSON, and names the common mistakes in it.
 
 use std::str;
 
@@ -53,7 +53,7 @@ pub enum NotJson {
 /// # Errors
 /// Fails if the file is empty or not UTF-8.
 pub fn json_text(bytes: &[u8]) -> Result<&str, NotJson> {
-    // JSON begins with a character of ASCII, of which UTF-16 makes a zero and another byte.
+    // JSON begins with an ASCII character, so one of its two UTF-16 bytes is zero.
     let utf16 = matches!(
         bytes,
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..]

@@ -15,7 +15,7 @@ impl Handle {
     /// Sets a key in this node's key-value state, which is replicated to current and future
     /// members. Returns the value's version, which is higher than any this node has seen.
     ///
-    /// With a [snapshot](crate::Options::snapshot), the state is saved in `SNAPSHOT.state` and
+    /// With a [snapshot](crate::Options::snapshot), the state is saved in `SNAPSHOT.store` and
     /// survives restarts.
     ///
     /// ```no_run

@@ -1,4 +1,4 @@
-//! The file of a snapshot and when to touch it.
+//! Buffers, appends and compacts the records of a snapshot.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -15,10 +15,10 @@ use super::{COMPACT, SharedStatus, lock};
 /// Permissions of a new snapshot, minus the umask.
 pub(super) const MODE: u32 = 0o644;
 
-/// At most this many bytes wait to be written at once.
+/// The buffer size that forces a write.
 const MAX_BUFFER: usize = 64 * 1024;
 
-/// How often things happen.
+/// The delays of the writer.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Pace {
     /// How long a record may wait to be written.
@@ -43,7 +43,7 @@ impl Default for Pace {
     }
 }
 
-/// The file, and what it should say.
+/// The file and the state that it should contain.
 #[derive(Debug)]
 pub(super) struct Log {
     path: PathBuf,
@@ -55,16 +55,15 @@ pub(super) struct Log {
     buffer: String,
     /// Bytes in the file and in the buffer.
     size: u64,
-    /// How many bytes the file had when it was as short as it can be.
+    /// The size after the last compaction.
     shortest: u64,
     /// When the buffer was written last.
     flushed: Instant,
-    /// True if the file lacks something, or ends in the middle of a line. Then nothing is appended
-    /// to it any more, until it is replaced.
+    /// Whether a write has failed. Nothing is appended until the file is replaced.
     broken: bool,
     /// The file is not replaced before this.
     retry_at: Option<Instant>,
-    /// The node has left. What follows is the echo of that.
+    /// Whether the node has left. Later member records are ignored.
     left: bool,
     pace: Pace,
     status: SharedStatus,
@@ -96,7 +95,7 @@ impl Log {
         }
     }
 
-    /// Takes records until nobody can append any more.
+    /// Writes records until the sender is dropped.
     pub(super) fn run(mut self, records: &Receiver<Record>) {
         loop {
             match self.receive(records) {
@@ -110,7 +109,7 @@ impl Log {
         self.end();
     }
 
-    /// Puts one record in the file before it returns.
+    /// Writes one record without buffering.
     pub(super) fn write_through(&mut self, record: &Record) {
         self.append(record);
         if !self.buffer.is_empty() {
@@ -140,11 +139,11 @@ impl Log {
         self.left |= *record == Record::Leave;
         let before = self.buffer.len();
         let written = record.write_line(&mut self.buffer);
-        if !written.expect("memory takes everything") {
+        if !written.expect("writing to a string cannot fail") {
             lock(&self.status).dropped += 1;
         }
         if self.broken {
-            // The state has it.
+            // The next compaction writes it from the state.
             self.buffer.clear();
             return;
         }
@@ -183,7 +182,7 @@ impl Log {
     }
 
     fn needs_replacing(&self) -> bool {
-        // Where names are so long that the threshold is too low, doubling is soon enough.
+        // With long names, even a compacted file can exceed the threshold.
         let long = self.state.compaction_threshold().max(2 * self.shortest);
         self.regular && (self.broken || self.size > long)
     }
@@ -195,17 +194,17 @@ impl Log {
         }
     }
 
-    /// Puts the shortest file with the same meaning in the place of this one.
+    /// Replaces the file with a compacted one.
     fn replace(&mut self) {
         if !self.buffer.is_empty() {
-            // In case this fails, the old file should have it, too.
+            // The old file needs these records if compaction fails.
             self.flush();
         }
         let mut text = String::new();
         for record in self.state.records() {
-            // What has no line was counted when it was appended.
+            // `append` has counted the records that cannot be written.
             let written = record.write_line(&mut text);
-            written.expect("memory takes everything");
+            written.expect("writing to a string cannot fail");
         }
         match replace(&self.path, COMPACT, MODE, |file| {
             file.write_all(text.as_bytes())
@@ -230,7 +229,7 @@ impl Log {
         }
     }
 
-    /// Brings to the disk what can be brought there.
+    /// Flushes and syncs, with a last retry after a failure.
     pub(super) fn end(mut self) {
         if !self.buffer.is_empty() {
             self.flush();

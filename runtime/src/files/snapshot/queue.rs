@@ -1,12 +1,11 @@
-//! A bounded queue between threads that takes memory for what waits in it. The one of the standard
-//! library takes all of it at the start, full or not.
+//! A bounded channel that allocates on demand. The standard library's allocates its whole capacity.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, RecvError, RecvTimeoutError};
 use std::time::Duration;
 
-/// The end that is written to.
+/// The sending half.
 #[derive(Debug)]
 pub(super) struct Sender<T> {
     items: mpsc::Sender<T>,
@@ -14,14 +13,14 @@ pub(super) struct Sender<T> {
     limit: usize,
 }
 
-/// The end that is read from.
+/// The receiving half.
 #[derive(Debug)]
 pub(super) struct Receiver<T> {
     items: mpsc::Receiver<T>,
     waiting: Arc<AtomicUsize>,
 }
 
-/// A queue in which at most `limit` items wait.
+/// Creates a channel that holds up to `limit` items.
 pub(super) fn bounded<T>(limit: usize) -> (Sender<T>, Receiver<T>) {
     let (send, receive) = mpsc::channel();
     let waiting = Arc::new(AtomicUsize::new(0));
@@ -38,14 +37,14 @@ pub(super) fn bounded<T>(limit: usize) -> (Sender<T>, Receiver<T>) {
 }
 
 impl<T> Sender<T> {
-    /// Puts it in. False if the queue is full, or nobody reads it any more. Never waits.
+    /// Sends without blocking. Returns `false` if the channel is full or closed.
     ///
-    /// Threads that put something in at the same time may overshoot the limit by one each.
+    /// Concurrent senders may exceed the limit by one each.
     pub(super) fn try_send(&self, item: T) -> bool {
         if self.waiting.load(Ordering::Relaxed) >= self.limit {
             return false;
         }
-        // Before it can be taken out.
+        // Counted first, so that the receiver cannot make it underflow.
         self.waiting.fetch_add(1, Ordering::Relaxed);
         self.items.send(item).is_ok()
     }

@@ -200,7 +200,7 @@ fn a_seed_repeats_a_run_in_this_process_and_in_another() -> Result {
         "send: Err",
         "call: true",
         "call: false",
-        "b.snapshot.state",
+        "b.snapshot.store",
         "b.journal.1",
     ] {
         assert!(first.contains(words), "the run should have {words:?}");

@@ -1,0 +1,220 @@
+//! The store: tables of keys and values in one file beside the snapshot.
+//!
+//! - `batch`: changes that commit together
+//! - `writer`: the queue of changes, its thread, and retries
+//! - `log`, `format`, `disk`: commits and compaction; their bytes; the file operations
+//! - `checkpoint`: event cursors that an application commits with its own work
+
+mod batch;
+mod checkpoint;
+mod disk;
+mod format;
+mod log;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, Weak};
+use std::{fs, io, thread};
+
+use async_channel::Sender;
+use tracing::{Span, warn};
+
+pub use self::batch::{Batch, Entries};
+pub use self::checkpoint::{Checkpoint, Checkpoints};
+use self::disk::{LockedFile, set_aside};
+use self::log::Log;
+use self::writer::{Writer, lock};
+use super::replace::with_suffix;
+use super::{FileError, Subject, Writing};
+
+const WHAT: &str = "store";
+
+/// The checksum of each file that was imported, by suffix.
+const IMPORTED: &str = "imported";
+
+/// Checkpoints that may wait for the application.
+const CHECKPOINTS: usize = 64;
+
+/// The open stores of this process. An application and its node share one by opening the same path.
+static OPEN: Mutex<Vec<Weak<Shared>>> = Mutex::new(Vec::new());
+
+/// Durable tables of keys and values, which a node keeps in `SNAPSHOT.store`.
+///
+/// An application can add its own tables, under names that contain a slash. Writes are atomic and
+/// ordered. A thread commits them within about 100 ms and retries every second until that succeeds.
+/// Clones refer to the same store; dropping the last one starts a final commit in the background.
+///
+/// ```
+/// use serf_runtime::files::{Batch, Store};
+/// # let directory = tempfile::tempdir()?;
+/// # let snapshot = directory.path().join("snapshot");
+///
+/// let store = Store::open(&snapshot)?.expect("the snapshot is not a device");
+/// let mut batch = Batch::new();
+/// batch.put("app/jobs", "deploy", "v2");
+/// store.write(batch);
+/// futures_lite::future::block_on(store.flush())?;
+/// assert_eq!(store.load("app/jobs")[&b"deploy"[..]], b"v2");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Debug, Clone)]
+pub struct Store(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    beside: PathBuf,
+    writing: Writing,
+    writer: Arc<Writer>,
+    checkpoints: Mutex<Option<Sender<Checkpoint>>>,
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        self.writer.close();
+    }
+}
+
+/// The status of a [`Store`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StoreStatus {
+    /// The number of failed commits and compactions.
+    pub failures: u64,
+    /// Why changes are not being saved, if the last commit failed or the current one has stalled.
+    pub trouble: Option<String>,
+    /// The event clock of the latest cursors that this process has committed.
+    pub(crate) event_clock: u64,
+}
+
+impl Store {
+    /// Opens or creates `BESIDE.store`, which only its owner can read. If this process has it open
+    /// already, returns the same store. Returns `None` if `beside` is a device such as `/dev/null`.
+    ///
+    /// A damaged file is renamed to `BESIDE.store.damaged` with a warning, and the store starts empty.
+    ///
+    /// # Errors
+    /// Fails if the file exists but cannot be opened, or if another process is using it.
+    pub fn open(beside: &Path) -> Result<Option<Self>, FileError> {
+        Self::open_with(Writing::Background, beside)
+    }
+
+    pub(crate) fn open_with(writing: Writing, beside: &Path) -> Result<Option<Self>, FileError> {
+        if fs::metadata(beside).is_ok_and(|metadata| !metadata.is_file()) {
+            return Ok(None);
+        }
+        let mut open = lock(&OPEN);
+        open.retain(|shared| shared.strong_count() > 0);
+        let mut others = open.iter().filter_map(Weak::upgrade);
+        if let Some(shared) = others.find(|shared| shared.beside == beside) {
+            return Ok(Some(Self(shared)));
+        }
+        let path = &with_suffix(beside, ".store");
+        let subject = Subject { what: WHAT, path };
+        let file = LockedFile::open(path).map_err(|error| subject.error("open", error))?;
+        let writer = Arc::new(Writer::new(path.clone(), Log::open(Box::new(file))));
+        writer.commit();
+        if writing == Writing::Background {
+            let writer = Arc::clone(&writer);
+            let thread = thread::Builder::new().name("serf-store".to_owned());
+            let span = Span::current();
+            let spawned = thread.spawn(move || span.in_scope(|| writer.run()));
+            spawned.map_err(|error| subject.error("start a thread for", error))?;
+        }
+        let shared = Arc::new(Shared {
+            beside: beside.to_owned(),
+            writing,
+            writer,
+            checkpoints: Mutex::default(),
+        });
+        open.push(Arc::downgrade(&shared));
+        Ok(Some(Self(shared)))
+    }
+
+    /// Returns the path of the file.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.0.writer.path
+    }
+
+    /// Returns a table, including uncommitted changes. This reads the whole file and blocks, so call
+    /// it at startup. A read error is logged.
+    #[must_use]
+    pub fn load(&self, table: &str) -> Entries {
+        self.0.writer.load(table)
+    }
+
+    /// Queues a batch without blocking. Failures appear in the log and in [`status`](Self::status).
+    pub fn write(&self, batch: Batch) {
+        if !batch.is_empty() {
+            self.0.writer.push(batch);
+            self.commit_inline();
+        }
+    }
+
+    /// Commits all earlier writes now, and waits until they are on disk. There is no timeout.
+    ///
+    /// # Errors
+    /// Fails if the commit does. The writes are still retried.
+    pub async fn flush(&self) -> Result<(), FileError> {
+        let outcome = self.0.writer.request_commit();
+        self.commit_inline();
+        let outcome = outcome.recv().await;
+        outcome.expect("the writer answers while the store is open")
+    }
+
+    /// Returns the current status.
+    #[must_use]
+    pub fn status(&self) -> StoreStatus {
+        self.0.writer.status()
+    }
+
+    /// Moves the file `BESIDE` + `suffix` into the store, if it exists. This blocks.
+    ///
+    /// `convert` returns the file's contents as a batch, or `None` to have it set aside as damaged. The
+    /// file is removed after the commit, and is not imported twice if the process stops in between.
+    pub fn import(&self, suffix: &str, convert: impl FnOnce(&[u8]) -> Option<Batch>) {
+        let path = with_suffix(&self.0.beside, suffix);
+        let imported = fs::read(&path).and_then(|bytes| {
+            let checksum = crc32fast::hash(&bytes).to_le_bytes().to_vec();
+            if self.load(IMPORTED).get(suffix.as_bytes()) != Some(&checksum) {
+                let Some(mut batch) = convert(&bytes) else {
+                    return set_aside(&path);
+                };
+                batch.put(IMPORTED, suffix, checksum);
+                self.0.writer.push(batch);
+            }
+            match self.0.writer.commit() {
+                true => fs::remove_file(&path),
+                false => Ok(()),
+            }
+        });
+        if let Err(error) = imported
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            warn!("cannot move '{}' into the store: {error}", path.display());
+        }
+    }
+
+    /// Makes the application responsible for saving event cursors. Call this before the node starts.
+    ///
+    /// By default an event counts as delivered once subscribers can read it. With checkpoints, it does
+    /// so only when the application has [committed](Checkpoint::commit) the work that it causes.
+    #[must_use]
+    pub fn checkpoints(&self) -> Checkpoints {
+        let (sender, queue) = async_channel::bounded(CHECKPOINTS);
+        *lock(&self.0.checkpoints) = Some(sender);
+        Checkpoints { queue, next: None }
+    }
+
+    pub(crate) fn take_checkpoint_sender(&self) -> Option<Sender<Checkpoint>> {
+        lock(&self.0.checkpoints).take()
+    }
+
+    fn commit_inline(&self) {
+        if self.0.writing == Writing::Inline {
+            self.0.writer.commit();
+        }
+    }
+}
