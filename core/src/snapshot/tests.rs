@@ -241,7 +241,7 @@ fn the_list_of_skipped_lines_is_bounded_but_their_number_is_not() {
     let first = recovered.skipped[0].to_string();
     assert_eq!(
         first,
-        "line 1 (at byte 0) is skipped: it is no known record"
+        "line 1 (at byte 0) is skipped: it is not a known record"
     );
 }
 

@@ -84,7 +84,7 @@ fn a_whole_a_torn_a_damaged_and_a_foreign_journal_have_the_right_exit_codes() {
     write("foreign", b"{}");
     let (code, _, err) = run(&["foreign"]);
     assert_eq!(code, Some(2));
-    assert!(err.contains("no journal"), "{err}");
+    assert!(err.contains("not a journal"), "{err}");
     let (code, _, err) = run(&["missing"]);
     assert_eq!(code, Some(2));
     assert!(err.contains("'missing'"), "{err}");
