@@ -56,8 +56,8 @@ pub(crate) struct Args {
     /// Simulations to run in parallel (default: one per core)
     #[arg(long, value_parser = count)]
     pub(crate) jobs: Option<usize>,
-    /// Threads per simulation of convergence, detection or partition (default: the spare cores)
-    #[arg(long, value_parser = count)]
+    /// Has no effect: a simulation runs on one thread
+    #[arg(long, hide = true, value_parser = count)]
     threads: Option<usize>,
     /// Print the results as JSON
     #[arg(long)]
@@ -174,10 +174,7 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
             .map(|seed| (scenario.clone(), seed))
             .collect();
         let first = rows.len();
-        let limits = Limits {
-            threads: args.threads,
-            ..Limits::new(args.jobs, None)
-        };
+        let limits = Limits::new(args.jobs, None);
         let all = run_all(&work, limits, |_, report| {
             for (nth, (what, seconds)) in args.what.numbers(&report).into_iter().enumerate() {
                 if rows.len() <= first + nth {

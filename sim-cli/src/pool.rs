@@ -17,12 +17,10 @@ use crate::interrupt;
 pub(crate) struct Limits {
     pub(crate) jobs: usize,
     pub(crate) budget: Option<Duration>,
-    /// Threads per world. Defaults to a share of the spare cores.
-    pub(crate) threads: Option<usize>,
 }
 
 /// Returns the number of available cores.
-pub(crate) fn cores() -> usize {
+fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
@@ -32,7 +30,6 @@ impl Limits {
         Self {
             jobs: jobs.unwrap_or_else(cores).max(1),
             budget,
-            threads: None,
         }
     }
 }
@@ -44,10 +41,8 @@ pub(crate) fn run_all(
     limits: Limits,
     mut take: impl FnMut(usize, Report),
 ) -> bool {
-    let worlds = limits.jobs.min(work.len()).max(1);
-    let threads = limits.threads.unwrap_or_else(|| cores() / worlds);
     let run = |(scenario, seed): &(Trial, u64), stop: &Stop<'_>| {
-        let report = guarded(scenario, threads, *seed, stop);
+        let report = guarded(scenario, *seed, stop);
         (!report.stopped).then_some(report)
     };
     spread(work, limits, run, |bar, nth, report| {
@@ -143,13 +138,9 @@ pub(crate) fn name_panics(repeat: impl Fn(u64) -> String + Send + Sync + 'static
 }
 
 /// Runs one seed, and turns an unwinding panic into a failure of that seed.
-fn guarded(scenario: &Trial, threads: usize, seed: u64, stop: &Stop<'_>) -> Report {
+fn guarded(scenario: &Trial, seed: u64, stop: &Stop<'_>) -> Report {
     SEED.set(Some(seed));
-    let run = || {
-        scenario
-            .run_on(threads, seed, Vec::new(), &mut |_| !stop())
-            .0
-    };
+    let run = || scenario.run_observed(seed, Vec::new(), &mut |_| !stop()).0;
     std::panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|cause| {
         let text = cause.downcast_ref::<String>().cloned();
         let text = text.or_else(|| cause.downcast_ref::<&str>().map(|it| (*it).to_owned()));

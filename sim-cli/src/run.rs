@@ -12,7 +12,6 @@ use serf_sim::scenario::{Report, TAIL, Trial, quantile};
 
 use crate::arguments::{count, seed};
 use crate::page::Page;
-use crate::pool::cores;
 use crate::source::{Source, check_writable, write};
 use crate::stored;
 use crate::table::{columns, heading, number};
@@ -27,8 +26,8 @@ pub(crate) struct Args {
     /// Override the scenario's seed
     #[arg(long, value_parser = seed, allow_negative_numbers = true)]
     seed: Option<u64>,
-    /// Threads to use (default: one per core); does not affect the result
-    #[arg(long, value_parser = count)]
+    /// Has no effect: a simulation runs on one thread
+    #[arg(long, hide = true, value_parser = count)]
     threads: Option<usize>,
     /// Print the results as JSON
     #[arg(long)]
@@ -59,8 +58,7 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     }
     interrupt::watch();
     let start = Instant::now();
-    let threads = args.threads.unwrap_or_else(cores);
-    let (report, world) = watched(&scenario, threads, seed, checks);
+    let (report, world) = watched(&scenario, seed, checks);
     let took = start.elapsed().as_secs_f64();
     let again = repeat(&args.source.arguments(), seed);
     let mut written = Ok(());
@@ -103,19 +101,14 @@ pub(crate) fn repeat(arguments: &str, seed: u64) -> String {
 }
 
 /// Runs the scenario, with a progress bar if the output is a terminal.
-fn watched(
-    scenario: &Trial,
-    threads: usize,
-    seed: u64,
-    checks: Vec<Box<dyn Check>>,
-) -> (Report, World) {
+fn watched(scenario: &Trial, seed: u64, checks: Vec<Box<dyn Check>>) -> (Report, World) {
     let bar = ProgressBar::new(1);
     bar.set_style(
         ProgressStyle::with_template("{msg} {wide_bar} {percent}% {eta}")
             .expect("the template is valid"),
     );
     bar.set_message("simulating");
-    let ended = scenario.run_on(threads, seed, checks, &mut |progress| {
+    let ended = scenario.run_observed(seed, checks, &mut |progress| {
         bar.set_length(progress.total.as_millis() as u64);
         bar.set_position(progress.passed.as_millis() as u64);
         !interrupt::came()

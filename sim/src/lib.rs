@@ -69,7 +69,7 @@
 //!
 //! | Module | Owns |
 //! |---|---|
-//! | `engine` | virtual time, the event queue, randomness, the trace and the thread pool |
+//! | `engine` | virtual time, the event queue, randomness and the trace |
 //! | `network` | links, partitions, regions and the packets in flight |
 //! | `hosts` | each node's process, clock, disk and sockets; addresses and names |
 //! | `world` | the public interface and the main loop, which connect those three |

@@ -224,10 +224,6 @@ impl Check for Failures {
         Wants::EVENTS
     }
 
-    fn is_local(&self) -> bool {
-        true
-    }
-
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         if let What::Event(Event::Member(change)) = seen.what
             && change.kind == MemberEventKind::Failed

@@ -2,14 +2,14 @@
 
 use serf_core::Instant;
 
-use crate::engine::agenda::{Agenda, Place};
 use crate::engine::event::Occurrence;
+use crate::engine::queue::{Queue, Ticket};
 
 /// A node's deadline, and its single wake-up in the queue.
 #[derive(Debug, Clone)]
 pub(crate) struct Alarm {
     deadline: Instant,
-    queued: Option<Place>,
+    queued: Option<Ticket>,
 }
 
 impl Default for Alarm {
@@ -24,28 +24,26 @@ impl Default for Alarm {
 impl Alarm {
     /// Sets the deadline, and moves the wake-up there.
     #[inline(always)]
-    pub(crate) fn set(&mut self, deadline: Option<Instant>, agenda: &mut Agenda, node: u32) {
+    pub(crate) fn set(
+        &mut self,
+        deadline: Option<Instant>,
+        queue: &mut Queue<Occurrence>,
+        node: u32,
+    ) {
         let before = std::mem::replace(&mut self.deadline, deadline.unwrap_or(Instant::FAR_FUTURE));
         match (self.queued, deadline) {
             (Some(_), Some(at)) if at == before => {}
-            (Some(place), Some(at)) => {
-                self.queued = Some(agenda.move_wake(place, node, at.as_nanos()));
-            }
-            (Some(place), None) => {
-                agenda.remove_wake(place, node);
+            (Some(ticket), Some(at)) => queue.move_to(ticket, at.as_nanos()),
+            (Some(ticket), None) => {
+                queue.remove(ticket);
                 self.queued = None;
             }
             (None, Some(at)) => {
                 let wake = Occurrence::Wake { node };
-                self.queued = Some(agenda.push(at.as_nanos(), node, wake));
+                self.queued = Some(queue.push(at.as_nanos(), wake));
             }
             (None, None) => {}
         }
-    }
-
-    /// Notes that the wake-up has entered the lookahead window.
-    pub(crate) fn comes_near(&mut self) {
-        self.queued = Some(Place::Near);
     }
 
     /// Notes that the wake-up has left the queue.
@@ -68,17 +66,17 @@ mod tests {
 
     #[test]
     fn one_wake_up_moves_with_the_deadline_and_goes_when_there_is_none() {
-        let (mut alarm, mut agenda) = (Alarm::default(), Agenda::default());
+        let (mut alarm, mut queue) = (Alarm::default(), Queue::default());
         for deadline in [at(100), at(200), at(50), at(50)] {
-            alarm.set(deadline, &mut agenda, 0);
-            assert_eq!(agenda.len(), 1);
+            alarm.set(deadline, &mut queue, 0);
+            assert_eq!(queue.len(), 1);
         }
-        assert_eq!(agenda.pop_until(u64::MAX).map(|(at, _)| at), Some(50));
+        assert_eq!(queue.pop_until(u64::MAX).map(|(at, _)| at), Some(50));
         alarm.ring();
-        alarm.set(at(50), &mut agenda, 0);
-        assert_eq!(agenda.len(), 1, "none was queued any more");
-        alarm.set(None, &mut agenda, 0);
-        assert_eq!(agenda.len(), 0);
+        alarm.set(at(50), &mut queue, 0);
+        assert_eq!(queue.len(), 1, "none was queued any more");
+        alarm.set(None, &mut queue, 0);
+        assert_eq!(queue.len(), 0);
         assert_eq!(alarm.deadline(), Instant::FAR_FUTURE);
     }
 }

@@ -55,7 +55,7 @@ pub(crate) struct Host {
     pub(crate) alarm: Alarm,
     sends: Sends,
     pub(crate) usage: Usage,
-    /// `None` while the node is down, or out on a job.
+    /// `None` while the node is down.
     pub(crate) node: Option<Box<Node>>,
     pub(crate) identity: Identity,
     /// The source address of its datagrams, if it is behind a NAT.
@@ -94,8 +94,6 @@ pub(crate) struct Host {
     pub(crate) moved: bool,
     /// The highest incarnation of its earlier processes.
     pub(super) past_incarnation: u32,
-    /// The node's incarnation when its current job was submitted.
-    pub(crate) incarnation_before_job: u32,
     /// The time of the last fault or disruptive command.
     pub(crate) disturbed: Instant,
     /// The time of the last crash or leave.
@@ -150,7 +148,6 @@ impl Host {
             disk: None,
             moved: false,
             past_incarnation: 0,
-            incarnation_before_job: 0,
             disturbed: Instant::ZERO,
             ended: Instant::ZERO,
             started: Instant::ZERO,
@@ -182,7 +179,7 @@ impl Host {
         self.queue_full_until == Some(Instant::FAR_FUTURE)
     }
 
-    /// Prefetches the memory that an event touches; see [`Node::prefetch`].
+    /// Prefetches the memory that an event touches; see [`Node::warm_cache`].
     #[inline]
     pub(crate) fn prefetch(&self) {
         // A word of each cache line.
@@ -256,7 +253,7 @@ impl Host {
         if let Some(cost) = self.cpu.filter(|_| ready) {
             self.working = true;
             let node = index as u32;
-            engine.push_after(cost, node, Occurrence::Work { node });
+            engine.push_after(cost, Occurrence::Work { node });
         }
     }
 

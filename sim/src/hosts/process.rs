@@ -183,9 +183,7 @@ impl Host {
 
     /// Returns the highest incarnation that the node has had under its current name.
     pub(crate) fn highest_incarnation(&self) -> u32 {
-        // A node that is out on a job may have raised it, but the world has not seen that yet.
-        let current = self.node.as_ref().map(|node| node.incarnation());
-        let current = current.unwrap_or(self.incarnation_before_job);
+        let current = self.node.as_ref().map_or(0, |node| node.incarnation());
         self.past_incarnation.max(current)
     }
 }

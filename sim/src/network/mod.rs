@@ -39,8 +39,8 @@ use crate::Faults;
 /// The default of [`Builder::stream_chunk`](crate::Builder::stream_chunk).
 pub(crate) const DEFAULT_STREAM_CHUNK: usize = 16_384;
 
-/// The longest lookahead. In a longer window, many nodes would have an earlier input.
-const MAX_LOOKAHEAD_NANOS: u64 = 1_000_000;
+/// The upper bound of [`Network::min_latency`].
+const MIN_LATENCY_CAP: u64 = 1_000_000;
 
 /// The network of a world.
 #[derive(Debug, Clone)]
@@ -252,9 +252,9 @@ impl Network {
         self.shortest = latencies.min().unwrap_or_default();
     }
 
-    /// Returns the nanoseconds by which nodes may run ahead of the world: no packet is faster.
-    pub(crate) fn lookahead(&self) -> u64 {
-        self.shortest.min(MAX_LOOKAHEAD_NANOS)
+    /// Returns a lower bound on the delay of any packet, in nanoseconds.
+    pub(crate) fn min_latency(&self) -> u64 {
+        self.shortest.min(MIN_LATENCY_CAP)
     }
 
     /// Returns `true` if this kind of traffic passes from one node to the other. `All` requires

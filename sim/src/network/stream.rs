@@ -169,15 +169,6 @@ impl Streams {
         lane.due
     }
 
-    /// Takes the head's payload ahead of its arrival, and leaves an empty one.
-    pub(crate) fn read_head(&mut self, id: ConnectionId, to: Side) -> Option<Vec<u8>> {
-        let lane = &mut self.get_mut(id)?.lanes[to as usize];
-        match lane.segments.front_mut() {
-            Some((_, Segment::Data(payload))) => Some(std::mem::take(payload)),
-            _ => None,
-        }
-    }
-
     /// Closes one end. Its segments in flight still arrive.
     pub(crate) fn close(&mut self, id: ConnectionId, side: Side) {
         if let Some(connection) = self.get_mut(id) {

@@ -24,7 +24,7 @@ impl Network {
             return self.transmit_with_faults(path, payload, nth, engine);
         };
         let (from, to) = (path.0 as u32, path.1 as u32);
-        engine.push_after(delay, to, Occurrence::Datagram { from, to, payload });
+        engine.push_after(delay, Occurrence::Datagram { from, to, payload });
         true
     }
 
@@ -38,7 +38,7 @@ impl Network {
     ) -> bool {
         let now = engine.nanos();
         if let Some((delay, (from, to, payload))) = self.replay(path, &payload, now, nth) {
-            engine.push_after(delay, to, Occurrence::Datagram { from, to, payload });
+            engine.push_after(delay, Occurrence::Datagram { from, to, payload });
         }
         let [Some(delay), duplicate] = self.datagram(path, &mut payload, now, nth) else {
             self.buffers.give(payload);
@@ -49,9 +49,9 @@ impl Network {
         if let Some(delay) = duplicate {
             let mut copy = self.buffers.take();
             copy.extend_from_slice(&payload);
-            engine.push_after(delay, to, arrival(copy));
+            engine.push_after(delay, arrival(copy));
         }
-        engine.push_after(delay, to, arrival(payload));
+        engine.push_after(delay, arrival(payload));
         true
     }
 

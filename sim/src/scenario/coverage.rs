@@ -150,10 +150,6 @@ impl Check for Coverage {
         Wants::STARTED | Wants::EVENTS | Wants::SENT | Wants::DEEDS | Wants::QUERIES
     }
 
-    fn is_local(&self) -> bool {
-        true
-    }
-
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         match seen.what {
             What::Started { params, .. } => {

@@ -38,10 +38,6 @@ impl Check for Reach {
         Wants::STARTED | Wants::SENT | Wants::EVENTS
     }
 
-    fn is_local(&self) -> bool {
-        true
-    }
-
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         match seen.what {
             What::Started { .. } => self.ledger.restart(seen.node, None),

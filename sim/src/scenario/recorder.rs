@@ -38,10 +38,6 @@ impl Check for Recorder {
         Wants::EVENTS
     }
 
-    fn is_local(&self) -> bool {
-        true
-    }
-
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let What::Event(Event::Member(change)) = seen.what else {
             return Ok(());

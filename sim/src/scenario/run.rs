@@ -53,15 +53,14 @@ impl Scenario {
         checks: Vec<Box<dyn Check>>,
         watch: &mut dyn FnMut(Progress) -> bool,
     ) -> (Report, World) {
-        Trial::from(self.clone()).run_on(1, seed, checks, watch)
+        Trial::from(self.clone()).run_observed(seed, checks, watch)
     }
 }
 
 impl Trial {
-    /// Runs the scenario on up to `cores` threads.
+    /// Runs the scenario.
     pub(super) fn simulate(
         &self,
-        cores: usize,
         seed: u64,
         checks: Vec<Box<dyn Check>>,
         watch: &mut dyn FnMut(Progress) -> bool,
@@ -79,7 +78,6 @@ impl Trial {
                 return (report, World::builder(seed).build());
             }
         };
-        world.use_threads(cores);
         let mut joining = Usage::default();
         let mut ended = self.play(&mut world, &mut report, &mut joining, watch);
         fill(&mut report, &world, joining);

@@ -1,4 +1,3 @@
-mod cores;
 mod effect;
 mod faults;
 mod required;

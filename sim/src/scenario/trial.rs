@@ -194,6 +194,18 @@ impl Trial {
         self.run_observed(seed, Vec::new(), watch).0
     }
 
+    /// Calls [`Trial::run_observed`]. A world runs on one thread, so `_cores` has no effect.
+    #[doc(hidden)]
+    pub fn run_on(
+        &self,
+        _cores: usize,
+        seed: u64,
+        checks: Vec<Box<dyn Check>>,
+        watch: &mut dyn FnMut(Progress) -> bool,
+    ) -> (Report, World) {
+        self.run_observed(seed, checks, watch)
+    }
+
     /// See [`Scenario::run_observed`].
     pub fn run_observed(
         &self,
@@ -201,19 +213,7 @@ impl Trial {
         checks: Vec<Box<dyn Check>>,
         watch: &mut dyn FnMut(Progress) -> bool,
     ) -> (Report, World) {
-        self.run_on(1, seed, checks, watch)
-    }
-
-    /// Like [`Trial::run_observed`], on several threads; see
-    /// [`Builder::threads`](crate::Builder::threads).
-    pub fn run_on(
-        &self,
-        cores: usize,
-        seed: u64,
-        checks: Vec<Box<dyn Check>>,
-        watch: &mut dyn FnMut(Progress) -> bool,
-    ) -> (Report, World) {
-        let (mut report, world) = self.simulate(cores, seed, checks, watch);
+        let (mut report, world) = self.simulate(seed, checks, watch);
         let taken = report.tally("running nodes taken for failed").unwrap_or(0);
         if let Some(most) = self.taken_for_failed
             && report.held()

@@ -21,7 +21,6 @@ pub struct Builder {
     params: Params,
     link: Link,
     stream_chunk: usize,
-    threads: usize,
     checks: Checks,
 }
 
@@ -38,7 +37,6 @@ impl Builder {
             params: Params::new(config).expect("the profile keeps its own bounds"),
             link: Link::lan(),
             stream_chunk: DEFAULT_STREAM_CHUNK,
-            threads: 1,
             checks: Checks::standard(),
         }
     }
@@ -94,12 +92,9 @@ impl Builder {
         self
     }
 
-    /// Sets the number of threads, including the caller's. Use at most one per core. Default: 1.
-    ///
-    /// Results do not depend on it. More threads help in large, busy clusters whose links have a
-    /// minimum latency.
-    pub fn threads(mut self, count: usize) -> Self {
-        self.threads = count;
+    /// Has no effect: a world runs on one thread. Use cores for more seeds.
+    #[doc(hidden)]
+    pub fn threads(self, _count: usize) -> Self {
         self
     }
 
@@ -131,7 +126,6 @@ impl Builder {
         let mut network = Network::new(self.seed, self.link);
         network.stream_chunk = self.stream_chunk;
         let mut world = World::new(self.seed, self.params, network, self.checks);
-        world.use_threads(self.threads);
         for _ in 0..self.nodes {
             world.add();
         }

@@ -4,80 +4,25 @@ use std::mem;
 use std::net::SocketAddr;
 
 use serf_core::{Action, CommandId, Event, Instant, Outcome};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::World;
 use crate::State;
 use crate::check::What;
 use crate::engine::event::{Occurrence, Planned};
-use crate::engine::job::Written;
-use crate::engine::lookahead::{Lookahead, ROUND_ENTRIES};
 use crate::engine::trace::Entry;
 use crate::hosts::Host;
 
 impl World {
     /// Processes all entries that are due by `stop`.
     pub(super) fn run_due(&mut self, stop: u64) {
-        let parallel = self.network.lookahead() > 0 && self.observers.are_local();
-        let Some(mut lookahead) = self.lookahead.take_if(|_| parallel) else {
-            self.run_sequential(stop, u64::MAX);
-            return;
-        };
-        let mut more = true;
-        while more {
-            let start = (self.now(), self.engine.progress());
-            more = if lookahead.is_worthwhile() {
-                self.run_parallel(&mut lookahead, stop)
-            } else {
-                self.run_sequential(stop, ROUND_ENTRIES)
-            };
-            lookahead.end_round(start, &self.engine, self.network.lookahead());
-        }
-        self.lookahead = Some(lookahead);
-    }
-
-    /// Processes up to `limit` entries. Returns `true` if more may be due.
-    fn run_sequential(&mut self, stop: u64, limit: u64) -> bool {
-        for _ in 0..limit {
-            let Some(occurrence) = self.engine.pop_until(stop) else {
-                return false;
-            };
+        while let Some(occurrence) = self.engine.pop_until(stop) {
             if let Some(Occurrence::Wake { node } | Occurrence::Datagram { to: node, .. }) =
-                self.engine.agenda.likely_next()
+                self.engine.queue.likely_next()
             {
                 self.hosts[*node as usize].prefetch();
             }
             self.dispatch(occurrence);
-        }
-        true
-    }
-
-    /// Processes one round of entries with lookahead. Returns `true` if more may be due.
-    fn run_parallel(&mut self, lookahead: &mut Lookahead, stop: u64) -> bool {
-        let mut entries = 0;
-        while let Some(soon) = lookahead.pop(&mut self.sockets(), stop, entries < ROUND_ENTRIES) {
-            entries += 1;
-            if soon.ahead {
-                self.apply_job(lookahead, &soon.occurrence);
-            } else {
-                self.dispatch(soon.occurrence);
-            }
-        }
-        entries >= ROUND_ENTRIES
-    }
-
-    /// Applies the actions of a node that has handled this entry early.
-    fn apply_job(&mut self, lookahead: &mut Lookahead, entry: &Occurrence) {
-        let (node, mut output) = lookahead.finish(&mut self.sockets(), entry);
-        let ticked = matches!(entry, Occurrence::Wake { .. });
-        let mut waits = None;
-        for (action, written) in output.actions.drain(..) {
-            waits = self.perform(node, ticked, action, Some(written));
-        }
-        lookahead.recycle(output);
-        match waits {
-            None => self.drain(node, ticked),
-            Some(true) => self.hosts[node].persist(self.engine.now()),
-            Some(false) => {}
         }
     }
 
@@ -190,55 +135,31 @@ impl World {
         assert!(self.network.buffers.next.is_empty());
         while let Some(running) = self.hosts[node].running() {
             let action = running.poll_action(&mut self.network.buffers.next);
-            match self.perform(node, ticked, action, None) {
-                Some(false) => return,
-                Some(true) => break,
-                None => {}
+            match action {
+                // These two own nothing, but the compiler would still call the drop glue.
+                Action::SendDatagram { to } => {
+                    mem::forget(action);
+                    self.send_datagram(node, to);
+                }
+                Action::Wait(until) => {
+                    mem::forget(action);
+                    if self.wait(node, until, ticked) {
+                        break;
+                    }
+                    return;
+                }
+                other => self.perform_rare(node, other),
             }
         }
         self.hosts[node].persist(self.engine.now());
     }
 
-    /// Applies one action. Once the node waits, returns whether it has anything to persist.
     #[inline(always)]
-    fn perform(
-        &mut self,
-        node: usize,
-        ticked: bool,
-        action: Action,
-        written: Option<Written>,
-    ) -> Option<bool> {
-        match action {
-            // These two own nothing, but the compiler would still call the drop glue.
-            Action::SendDatagram { to } => {
-                mem::forget(action);
-                let written = self.payload(written);
-                self.send_datagram(node, to, written);
-            }
-            Action::Wait(until) => {
-                mem::forget(action);
-                return Some(self.wait(node, until, ticked));
-            }
-            other => self.perform_rare(node, other, written),
-        }
-        None
-    }
-
-    /// Returns the payload of an action: a job's, or what the node has just written.
-    #[inline(always)]
-    fn payload(&mut self, written: Option<Written>) -> Written {
-        match written {
-            Some(written) => written,
-            None => Written::new(self.network.buffers.take_written()),
-        }
-    }
-
-    #[inline(always)]
-    fn send_datagram(&mut self, from: usize, to: SocketAddr, written: Written) {
-        let Written { bytes, hash } = written;
+    fn send_datagram(&mut self, from: usize, to: SocketAddr) {
+        let bytes = self.network.buffers.take_written();
         let len = bytes.len() as u64;
         self.engine.record(Entry::SendDatagram, from, len);
-        self.engine.trace.number(hash);
+        self.engine.trace.number(xxh3_64(&bytes));
         self.observe(from, What::Datagram { to, bytes: &bytes });
         self.sockets().send_datagram(from, to, bytes);
     }
@@ -250,7 +171,7 @@ impl World {
         self.engine.record(Entry::Wait, node, number);
         let host = &mut self.hosts[node];
         let until = until.map(|until| host.clock.world(until));
-        host.alarm.set(until, &mut self.engine.agenda, node as u32);
+        host.alarm.set(until, &mut self.engine.queue, node as u32);
         let persists = host.disk.is_some() || host.journal.is_some();
         self.observe(node, What::Waits { until, ticked });
         if until.is_none() {
@@ -260,7 +181,7 @@ impl World {
     }
 
     #[inline(never)]
-    fn perform_rare(&mut self, node: usize, action: Action, written: Option<Written>) {
+    fn perform_rare(&mut self, node: usize, action: Action) {
         match action {
             Action::SendDatagram { .. } | Action::Wait(_) => {}
             Action::OpenStream { id, to } => {
@@ -268,9 +189,9 @@ impl World {
                 self.sockets().open_stream(node, id, to);
             }
             Action::WriteStream { id } => {
-                let Written { bytes, hash } = self.payload(written);
+                let bytes = self.network.buffers.take_written();
                 self.engine.record(Entry::WriteStream, node, id.as_u64());
-                self.engine.trace.number(hash);
+                self.engine.trace.number(xxh3_64(&bytes));
                 if let Some(to) = self.sockets().count_write(node, id, bytes.len()) {
                     self.observe(node, What::Streamed { to, bytes: &bytes });
                 }

@@ -138,13 +138,13 @@ impl World {
     /// Returns the number of queue entries processed.
     #[must_use]
     pub fn occurrences(&self) -> u64 {
-        self.engine.progress().entries
+        self.engine.steps
     }
 
     /// Returns the numbers of pending queue entries and of open connections.
     #[must_use]
     pub fn pending(&self) -> (usize, usize) {
-        (self.engine.agenda.len(), self.network.streams.len())
+        (self.engine.queue.len(), self.network.streams.len())
     }
 
     /// Compares every node's view of the cluster with the truth.

@@ -85,7 +85,6 @@ impl World {
         self.hosts.prepare_crash(node, &self.directory);
         self.stop(node, State::Down);
         self.hosts[node].node = None;
-        self.hosts[node].incarnation_before_job = 0;
     }
 
     /// Ends the process of a node that has crashed or left.
@@ -103,8 +102,8 @@ impl World {
         self.directory.release_name(&self.hosts, node);
         self.observers.views_changed = true;
         if let (Some(replay), State::Left) = (self.hosts[node].rejoin.after_leave.take(), state) {
-            // Other nodes may have run ahead by this much.
-            let after = Duration::from_nanos(self.network.lookahead());
+            // The new process starts after the old one has ended.
+            let after = Duration::from_nanos(self.network.min_latency());
             self.schedule(after, Op::ComeBack { node, replay });
         }
     }

@@ -29,7 +29,6 @@ use observers::Observers;
 use crate::check::{Check, Checks, Deed, NetworkDeed, Observation, Tally, Truth, What};
 use crate::engine::Engine;
 use crate::engine::lasting::Lasting;
-use crate::engine::lookahead::Lookahead;
 use crate::engine::trace::Entry;
 use crate::hosts::{Directory, Hosts, Sockets};
 use crate::network::Network;
@@ -51,8 +50,6 @@ pub struct World {
     /// The settings of nodes that have none of their own.
     pub(crate) params: Params,
     engine: Engine,
-    /// `None` in a single-threaded world.
-    lookahead: Option<Lookahead>,
     lasting: Lasting,
     pub(crate) network: Network,
     pub(crate) hosts: Hosts,
@@ -71,18 +68,12 @@ impl World {
             seed,
             params,
             engine: Engine::new(seed),
-            lookahead: None,
             lasting: Lasting::default(),
             network,
             hosts: Hosts::new(),
             directory: Directory::default(),
             observers: Observers::new(checks),
         }
-    }
-
-    /// See [`Builder::threads`].
-    pub(crate) fn use_threads(&mut self, count: usize) {
-        self.lookahead = Lookahead::new(count);
     }
 
     #[inline(always)]
@@ -168,8 +159,7 @@ impl World {
             && self.observers.failure.is_none()
         {
             self.observers.failure = Some(self.failure(expected, found));
-            // Nodes may have run ahead. A single thread goes as far, so that results are equal.
-            self.engine.halt_within(self.network.lookahead());
+            self.engine.halted = true;
         }
     }
 
@@ -199,7 +189,7 @@ impl World {
     /// Advances the simulation by `time`.
     ///
     /// # Errors
-    /// Fails if a check fails. The world then stops within a millisecond and cannot continue.
+    /// Fails if a check fails. The world then stops and cannot continue.
     pub fn run_for(&mut self, time: Duration) -> Result<(), Failure> {
         self.run_to(self.engine.now() + time)
     }

@@ -59,11 +59,6 @@ impl Observers {
         self.checks.as_ref().is_some_and(|it| it.want(what)) || self.log.is_some()
     }
 
-    /// Returns `true` if no check inspects nodes that may be running ahead.
-    pub(super) fn are_local(&self) -> bool {
-        self.checks.as_ref().is_none_or(|it| it.are_local())
-    }
-
     pub(super) fn next_sample(&self) -> Instant {
         self.next_sample
     }

@@ -131,10 +131,6 @@ impl Check for Chronicle {
         Wants::STARTED | Wants::EVENTS | Wants::SENT | Wants::WAITS | Wants::DEEDS
     }
 
-    fn is_local(&self) -> bool {
-        true
-    }
-
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let (at, node, world) = (seen.at, seen.node, seen.world);
         self.verdicts.observe(seen);

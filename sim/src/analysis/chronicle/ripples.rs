@@ -99,10 +99,6 @@ impl Check for Ripples {
         Wants::STARTED | Wants::EVENTS | Wants::WAITS | Wants::DEEDS
     }
 
-    fn is_local(&self) -> bool {
-        true
-    }
-
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let (node, world) = (seen.node, seen.world);
         match seen.what {

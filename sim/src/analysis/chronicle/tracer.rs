@@ -31,10 +31,6 @@ impl<W: FnMut(&str) + Send + 'static> Check for Tracer<W> {
         Wants::EVENTS | Wants::SENT | Wants::DEEDS
     }
 
-    fn is_local(&self) -> bool {
-        true
-    }
-
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let world = seen.world;
         let (what, subject, why) = match seen.what {

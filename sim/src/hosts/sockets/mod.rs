@@ -119,7 +119,6 @@ impl Sockets<'_> {
     #[inline(always)]
     pub(crate) fn record_datagram(&mut self, from: usize, to: usize, len: usize) {
         self.engine.set_sender(Some(from));
-        self.engine.count_received(len);
         let usage = &mut self.hosts[to].usage;
         usage.datagrams_received += 1;
         usage.datagram_bytes_received += len as u64;

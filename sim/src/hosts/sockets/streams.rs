@@ -6,7 +6,6 @@ use serf_core::{StreamFailure, StreamId, StreamInput};
 
 use super::{Held, Sockets};
 use crate::engine::event::Occurrence;
-use crate::engine::job::Input;
 use crate::engine::trace::Entry;
 use crate::network::Passage;
 use crate::network::stream::{ConnectionId, Segment, Side};
@@ -54,9 +53,12 @@ impl Sockets<'_> {
         self.send_segment(connection, side.other(), last);
     }
 
-    /// Closes one end and discards what it has in flight, except within the lookahead window.
+    /// Closes one end and discards what it has in flight, except what is about to arrive.
     pub(super) fn abort_stream(&mut self, connection: ConnectionId, side: Side) {
-        let from = self.engine.nanos().saturating_add(self.network.lookahead());
+        let from = self
+            .engine
+            .nanos()
+            .saturating_add(self.network.min_latency());
         self.network.streams.abort(connection, side, from);
     }
 
@@ -99,11 +101,11 @@ impl Sockets<'_> {
     }
 
     fn expect_segment(&mut self, connection: ConnectionId, to: Side, at: u64) {
-        if let Some(node) = self.network.streams.node(connection, to) {
+        if self.network.streams.node(connection, to).is_some() {
             let next = Occurrence::Segment { connection, to };
             // A segment that was queued behind another may be overdue.
             let at = at.max(self.engine.nanos());
-            self.engine.agenda.push(at, node as u32, next);
+            self.engine.queue.push(at, next);
         }
     }
 
@@ -165,50 +167,6 @@ impl Sockets<'_> {
             self.expect_segment(connection, to, at);
         }
         self.network.streams.release_if_done(connection);
-    }
-
-    /// Returns the input that a lane will deliver at `at`, if nothing can change it before then.
-    pub(crate) fn early_input(
-        &mut self,
-        connection: ConnectionId,
-        to: Side,
-        at: u64,
-    ) -> Option<Input> {
-        let receiver = self.network.streams.node(connection, to)?;
-        let sender = self.network.streams.node(connection, to.other())?;
-        let id = self.network.streams.end(connection, to)?;
-        let (arrives, segment) = self.network.streams.head(connection, to)?;
-        let passes = self.network.stream(sender, receiver) == Passage::Passes;
-        match segment {
-            _ if arrives > at || !passes || self.hosts[receiver].off => None,
-            Segment::Accepted => Some(Input::Opened(id)),
-            Segment::Data(_) => {
-                let payload = self.network.streams.read_head(connection, to)?;
-                Some(Input::Data(id, payload, self.network.stream_chunk))
-            }
-            _ => None,
-        }
-    }
-
-    /// Accounts for an [early input](Self::early_input) whose time has come.
-    pub(crate) fn record_early_input(&mut self, connection: ConnectionId, to: Side, input: &Input) {
-        let Some(receiver) = self.network.streams.node(connection, to) else {
-            return;
-        };
-        let sender = self.network.streams.node(connection, to.other());
-        self.engine.set_sender(sender);
-        self.network.streams.take(connection, to);
-        match input {
-            Input::Opened(id) => self.record_input(receiver, *id, &StreamInput::Opened),
-            Input::Data(id, payload, read_size) => {
-                for chunk in payload.chunks(*read_size) {
-                    self.record_input(receiver, *id, &StreamInput::Data(chunk));
-                }
-                self.hosts[receiver].usage.stream_bytes_received += payload.len() as u64;
-            }
-            _ => {}
-        }
-        self.expect_next(connection, to);
     }
 
     /// Handles a segment at its destination. Returns `true` if the node got an input.
@@ -317,7 +275,6 @@ impl Sockets<'_> {
         match input {
             // The bytes were hashed when they were written.
             StreamInput::Data(bytes) => {
-                self.engine.count_received(bytes.len());
                 self.engine.trace.number(bytes.len() as u64);
             }
             StreamInput::Opened => self.engine.trace.bytes(b"Opened"),
