@@ -194,8 +194,8 @@ mod tests {
 
     #[test]
     fn shares_are_not_rounded_to_never_or_always() {
-        let said = [(0, 10), (1, 100_000), (99_999, 100_000), (10, 10), (1, 8)];
-        let said = said.map(|(seeds, of)| share(seeds, of));
-        assert_eq!(said, ["never", "0.1 %", "99.9 %", "100 %", "12.5 %"]);
+        let shares = [(0, 10), (1, 100_000), (99_999, 100_000), (10, 10), (1, 8)];
+        let shares = shares.map(|(seeds, of)| share(seeds, of));
+        assert_eq!(shares, ["never", "0.1 %", "99.9 %", "100 %", "12.5 %"]);
     }
 }

@@ -22,8 +22,8 @@ const PROFILE: &str = "Profile: ";
 /// does not reveal it.
 pub(crate) fn read(text: &str, otherwise: &str) -> Option<Witness> {
     let lines: Vec<(Duration, String)> = text.lines().filter_map(line).collect();
-    let told = |what| text.lines().find_map(|line| Some(line.split_once(what)?.1));
-    let name = told(NAME).and_then(|rest| rest.split('\'').next());
+    let after = |what| text.lines().find_map(|line| Some(line.split_once(what)?.1));
+    let name = after(NAME).and_then(|rest| rest.split('\'').next());
     // The first join that an agent logs is its own.
     let starts = lines
         .iter()
@@ -32,7 +32,7 @@ pub(crate) fn read(text: &str, otherwise: &str) -> Option<Witness> {
     let joined = joins.filter_map(|line| line.1.strip_prefix("EventMemberJoin: "));
     let joined = joined.filter_map(|rest| rest.rsplit_once(' ')).next();
     let name = name.or(joined.map(|it| it.0)).unwrap_or(otherwise);
-    let config = match told(PROFILE).map(str::trim) {
+    let config = match after(PROFILE).map(str::trim) {
         Some("wan") => Config::wan(),
         Some("local") => Config::local(),
         _ => Config::lan(),
@@ -69,14 +69,14 @@ mod tests {
 
     #[test]
     fn a_line_is_read_in_each_form() {
-        let said = "EventMemberFailed: web-1 10.0.0.1";
+        let message = "EventMemberFailed: web-1 10.0.0.1";
         let at = Duration::from_secs(1_798_001_433);
         for text in [
             "    2026/12/23 04:50:33 [INFO] serf: EventMemberFailed: web-1 10.0.0.1",
             "Dec 23 04:50:33 db-1 serf[77]:     2026/12/23 04:50:33 [INFO] serf: EventMemberFailed: web-1 10.0.0.1",
             r#"{"component":"serf","level":"INFO","message":"EventMemberFailed: web-1 10.0.0.1","time":"2026-12-23T04:50:33Z"}"#,
         ] {
-            assert_eq!(line(text), Some((at, said.to_owned())), "{text}");
+            assert_eq!(line(text), Some((at, message.to_owned())), "{text}");
         }
         for text in [
             "==> Serf agent running!",

@@ -102,10 +102,10 @@ impl Scenarios {
 
 /// Suggests, once, how to skip the slow joins of a large cluster.
 fn hint(cluster: &Cluster) {
-    static SAID: Once = Once::new();
+    static SHOWN: Once = Once::new();
     let joins = !cluster.knows_itself() && !cluster.cold && cluster.joined.is_none();
     if joins && cluster.nodes >= MANY {
-        SAID.call_once(|| {
+        SHOWN.call_once(|| {
             errln!(
                 "hint: {} nodes join one by one, which is slow; --set cluster.joined=true \
                  skips the joins, and =false hides this hint",
@@ -200,10 +200,13 @@ mod tests {
     fn text_is_read_as_editors_save_it_or_refused_with_the_cause() {
         assert_eq!(decoded("\u{feff}é".as_bytes()), Ok("é".to_owned()));
         for wide in [&b"\xff\xfea\0"[..], b"\xfe\xff\0a", b"a\0b\0", b"\0a\0b"] {
-            let said = decoded(wide).expect_err("it is no UTF-8");
-            assert!(said.starts_with("is UTF-16"), "{said}");
+            let message = decoded(wide).expect_err("it is no UTF-8");
+            assert!(message.starts_with("is UTF-16"), "{message}");
         }
-        let said = decoded(b"a\nb\xe9").expect_err("it is no UTF-8");
-        assert!(said.starts_with("has the byte 0xe9 at line 2"), "{said}");
+        let message = decoded(b"a\nb\xe9").expect_err("it is no UTF-8");
+        assert!(
+            message.starts_with("has the byte 0xe9 at line 2"),
+            "{message}"
+        );
     }
 }

@@ -114,13 +114,13 @@ fn line(nodes: usize, loss: f64, seeds: u64) -> Result<(), Failure> {
 }
 
 fn measure(nodes: usize, loss: f64, seed: u64) -> Result<Spread, Failure> {
-    let mut world = at_rest(nodes, loss, seed)?;
+    let mut world = idle(nodes, loss, seed)?;
     let (start, before) = (world.now(), world.total_usage());
     let payload = [b'x'; 100];
     world
         .user_event(nodes / 2, "deploy", &payload)
         .expect("it is small enough");
-    let heard = |world: &World| -> usize {
+    let delivered = |world: &World| -> usize {
         let running = world.running().filter_map(|node| world.node(node));
         running.filter(|it| it.counters().user_events > 0).count()
     };
@@ -128,7 +128,7 @@ fn measure(nodes: usize, loss: f64, seed: u64) -> Result<Spread, Failure> {
     let limit = start + LIMIT;
     while at.contains(&None) && world.now() < limit {
         world.run_for(Duration::from_millis(10))?;
-        let now = heard(&world);
+        let now = delivered(&world);
         for (when, share) in at.iter_mut().zip(SHARES) {
             if when.is_none() && now as f64 >= share * nodes as f64 {
                 *when = Some(world.now().since(start));
@@ -140,7 +140,7 @@ fn measure(nodes: usize, loss: f64, seed: u64) -> Result<Spread, Failure> {
         // Run until all copies are sent and both worlds have run equally long.
         world.run_for(limit.since(world.now()))?;
         let loud = difference(world.total_usage(), before);
-        let mut world = at_rest(nodes, loss, seed)?;
+        let mut world = idle(nodes, loss, seed)?;
         let before = world.total_usage();
         world.run_for(LIMIT)?;
         let quiet = difference(world.total_usage(), before);
@@ -156,7 +156,7 @@ fn measure(nodes: usize, loss: f64, seed: u64) -> Result<Spread, Failure> {
 }
 
 /// Returns an idle cluster.
-fn at_rest(nodes: usize, loss: f64, seed: u64) -> Result<World, Failure> {
+fn idle(nodes: usize, loss: f64, seed: u64) -> Result<World, Failure> {
     let builder = World::builder(seed).nodes(nodes).joined().unchecked();
     let mut world = builder.build();
     // Let every node complete a probe.

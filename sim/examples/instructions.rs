@@ -8,7 +8,7 @@
 //! the cost of the setup.
 #![expect(
     clippy::disallowed_methods,
-    reason = "a measurement of this program starts it anew under valgrind"
+    reason = "the program runs itself under valgrind"
 )]
 
 mod load;
@@ -56,7 +56,7 @@ fn main() -> ExitCode {
 fn run(load: Load, nodes: usize, seconds: u64) {
     let mut world = load.world(1).nodes(nodes).joined().build();
     let ran = world.run_for(Duration::from_secs(seconds));
-    ran.expect("nothing goes wrong in a cluster at rest");
+    ran.expect("an idle cluster passes all checks");
 }
 
 /// Returns the instruction count of one run.

@@ -19,16 +19,16 @@ const steps = {
   interval: [50, 100, 200, 300, 500, 1000, 2000],
 };
 
-async function wish(what) {
+async function request(what) {
   const asked = epoch;
   const reply = await fetch('/wish', {
     method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(what),
   });
   if (!reply.ok) return wrong(await reply.text());
-  const told = await reply.json();
-  if (told.wrong) wrong(told.wrong);
-  if (told.about) tell(told.about);
-  return asked === epoch ? told : {};
+  const body = await reply.json();
+  if (body.wrong) wrong(body.wrong);
+  if (body.about) showSettings(body.about);
+  return asked === epoch ? body : {};
 }
 
 function wrong(text) {
@@ -37,7 +37,7 @@ function wrong(text) {
   setTimeout(() => { $('wrong').hidden = true; }, 8000);
 }
 
-function tell(it) {
+function showSettings(it) {
   about = it;
   $('scenario').textContent = it.scenario;
   $('command').textContent = it.command;
@@ -49,18 +49,18 @@ function tell(it) {
 
 function label(slider) {
   const value = +slider.value;
-  const said = {
+  const labels = {
     loss: `${value} %`, latency: `${steps.latency[value]} ms`, nodes: steps.nodes[value],
     interval: `${steps.interval[value]} ms`, fanout: value,
   };
-  slider.previousElementSibling.textContent = said[slider.id];
+  slider.previousElementSibling.textContent = labels[slider.id];
 }
 
 // Starts a new cluster, or restarts this one.
 async function begin(what) {
   epoch += 1;
   frames = []; hops = []; waves = []; deaths.clear(); halves = null; shown = 0; playing = true;
-  await wish(what);
+  await request(what);
   arrange();
   if (picked !== null && picked >= about.nodes) pick(null);
 }
@@ -73,9 +73,9 @@ async function fetchAhead() {
   try {
     // If responses are slower than playback, fetch more per request.
     const asked = performance.now();
-    const told = await wish({ run: Math.max(stride * speed, 1) });
+    const body = await request({ run: Math.max(stride * speed, 1) });
     stride = Math.min(250, Math.max(60, 1.5 * (performance.now() - asked)));
-    if (told && told.frame) take(told.frame);
+    if (body && body.frame) take(body.frame);
   } catch { playing = false; wrong('serf-sim has ended.'); }
   asking = false;
 }
@@ -96,13 +96,13 @@ function take(frame) {
 // How many nodes know of an event or a failure.
 function follow(hop, running) {
   if (hop.news === 'event' && hop.from === null) {
-    waves.push({ news: 'event', about: hop.node, from: hop.at, all: running, told: [], doubt: [] });
+    waves.push({ news: 'event', about: hop.node, from: hop.at, all: running, reached: [], doubt: [] });
   } else if (hop.news === 'stopped') {
-    deaths.set(hop.node, { news: 'failed', about: hop.node, from: hop.at, all: running, told: [], doubt: [] });
+    deaths.set(hop.node, { news: 'failed', about: hop.node, from: hop.at, all: running, reached: [], doubt: [] });
     waves.push(deaths.get(hop.node));
   }
-  if (hop.news === 'event') waves.findLast(it => it.news === 'event')?.told.push(hop.at);
-  if (hop.news === 'failed') deaths.get(hop.about)?.told.push(hop.at);
+  if (hop.news === 'event') waves.findLast(it => it.news === 'event')?.reached.push(hop.at);
+  if (hop.news === 'failed') deaths.get(hop.about)?.reached.push(hop.at);
   if (hop.news === 'suspected') deaths.get(hop.about)?.doubt.push(hop.at);
   if (waves.length > 500) waves.shift();
 }
@@ -218,21 +218,21 @@ function drawSpread() {
     return;
   }
   const seen = times => times.filter(at => at <= shown).map(at => at - wave.from);
-  const told = seen(wave.told), doubt = seen(wave.doubt);
+  const reached = seen(wave.reached), doubt = seen(wave.doubt);
   const name = `node-${wave.about}`, event = wave.news === 'event';
   $('news').textContent = event ? `An event from ${name}` : `Failure of ${name}`;
-  const last = told.length ? told[told.length - 1] : 0;
+  const last = reached.length ? reached[reached.length - 1] : 0;
   const wide = Math.max(event ? 0.01 : 5, last * 1.15, Math.min(shown - wave.from, event ? 0.02 : 30));
   const x = at => at / wide * 300, y = count => 70 - Math.min(1, count / Math.max(1, wave.all)) * 64;
   const curve = times => times.map((at, nth) => `H${x(at).toFixed(1)}V${y(nth + 1).toFixed(1)}`).join('');
   const end = Math.min(300, x(shown - wave.from)).toFixed(1);
   const colour = event ? '--c' : '--d';
   $('spread').innerHTML = `<line class="grid" x2="300" y1="6" y2="6"/><line class="axis" x2="300" y1="70" y2="70"/>
-    <path class="doubt" d="M0 70${curve(doubt)}H${end}"/><path style="stroke:var(${colour})" d="M0 70${curve(told)}H${end}"/>
+    <path class="doubt" d="M0 70${curve(doubt)}H${end}"/><path style="stroke:var(${colour})" d="M0 70${curve(reached)}H${end}"/>
     <text x="0" y="84">0</text><text x="300" y="84" text-anchor="end">${wide.toFixed(event ? 3 : 1)} s</text>`;
-  const know = `${told.length} of ${wave.all} ${event ? 'received it' : 'marked it as failed'}`;
-  const nobody = doubt.length ? `${Math.min(doubt.length, wave.all)} of ${wave.all} suspect it, the first since ${doubt[0].toFixed(2)} s` : 'Not detected yet.';
-  $('spread-is').textContent = told.length ? `${know}, the last after ${last.toFixed(event ? 3 : 2)} s` : nobody;
+  const know = `${reached.length} of ${wave.all} ${event ? 'received it' : 'marked it as failed'}`;
+  const suspicion = doubt.length ? `${Math.min(doubt.length, wave.all)} of ${wave.all} suspect it, the first since ${doubt[0].toFixed(2)} s` : 'Not detected yet.';
+  $('spread-is').textContent = reached.length ? `${know}, the last after ${last.toFixed(event ? 3 : 2)} s` : suspicion;
 }
 
 function pick(node) {
@@ -243,9 +243,9 @@ function pick(node) {
 
 async function tellStory() {
   if (picked === null) return;
-  const told = await wish({ story: picked });
-  if (!told || !told.story) return;
-  const lines = told.story.slice(-200).reverse().map(([at, text]) => {
+  const body = await request({ story: picked });
+  if (!body || !body.story) return;
+  const lines = body.story.slice(-200).reverse().map(([at, text]) => {
     const line = document.createElement('li'), time = document.createElement('span');
     time.textContent = `${at.toFixed(2)} s`;
     line.append(time, text);
@@ -267,7 +267,7 @@ async function act(what) {
   while (asking) await new Promise(done => setTimeout(done, 5));
   if (latest()) shown = Math.max(shown, latest().at - 0.12 * speed);
   playing = true;
-  await wish(what);
+  await request(what);
   setTimeout(tellStory, 300);
 }
 
@@ -335,7 +335,7 @@ function tick(now) {
 }
 
 (async () => {
-  await wish({ about: null });
+  await request({ about: null });
   $('nodes').value = steps.nodes.findLastIndex(it => it <= about.nodes);
   $('interval').value = steps.interval.findLastIndex(it => it <= about.interval);
   $('fanout').value = about.fanout;

@@ -111,10 +111,11 @@ fn chain(out: &mut String, page: &Page<'_>, alike: &[&Incident]) {
     let by = name(it.declared_by);
     let mut declared = match it.heard.as_slice() {
         [] => format!("{by} declares it failed"),
-        heard => {
-            let heard: Vec<String> = heard.iter().map(|name| escaped(name.as_str())).collect();
-            let heard = heard.join(", ");
-            format!("{by} declares it failed after the suspicion by {heard} timed out")
+        accusers => {
+            let accusers: Vec<String> =
+                accusers.iter().map(|name| escaped(name.as_str())).collect();
+            let accusers = accusers.join(", ");
+            format!("{by} declares it failed after the suspicion by {accusers} timed out")
         }
     };
     if more > 0 {

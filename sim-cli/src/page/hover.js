@@ -19,14 +19,14 @@
     var left = +data.left, right = +data.right, low = +data.low, high = +data.high;
     svg.addEventListener("pointermove", function (event) {
       var at = new DOMPoint(event.clientX, event.clientY).matrixTransform(svg.getScreenCTM().inverse());
-      var said = at.x >= left && at.x <= right &&
+      var tooltip = at.x >= left && at.x <= right &&
         text(low + (at.x - left) / (right - left) * (high - low), at.y);
-      tip.hidden = !said;
-      cross.style.visibility = said ? "visible" : "hidden";
-      if (!said) { return; }
+      tip.hidden = !tooltip;
+      cross.style.visibility = tooltip ? "visible" : "hidden";
+      if (!tooltip) { return; }
       cross.setAttribute("x1", at.x);
       cross.setAttribute("x2", at.x);
-      show(event, said);
+      show(event, tooltip);
     });
     svg.addEventListener("pointerleave", function () {
       tip.hidden = true;
@@ -37,11 +37,11 @@
     var lines = JSON.parse(svg.dataset.lines), names = JSON.parse(svg.dataset.names);
     if (!lines.length) { return; }
     watch(svg, function (x) {
-      return lines.reduce(function (said, line) {
+      return lines.reduce(function (tooltip, line) {
         var points = line[3], nth = 0;
         while (nth + 1 < points.length && points[nth + 1][0] <= x) { nth += 1; }
         if (!line[2] && nth + 1 < points.length && points[nth + 1][0] - x < x - points[nth][0]) { nth += 1; }
-        return said + "\n" + line[0] + ": " + number(points[nth][1]) + line[1];
+        return tooltip + "\n" + line[0] + ": " + number(points[nth][1]) + line[1];
       }, names.length ? names[Math.round(x)] : number(x) + svg.dataset.unit);
     });
   });

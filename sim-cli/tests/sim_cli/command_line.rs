@@ -370,12 +370,12 @@ fn a_sweep_shows_what_changes_with_a_value_and_what_does_not() {
     assert_eq!(said.matches("2 of 2").count(), 2, "{said}");
     let (differ, alike) = said
         .split_once("the same with all values")
-        .expect("nobody joins, with any value");
+        .expect("the statistic is listed as constant");
     assert!(differ.contains("\nbytes per node and second\n"), "{said}");
     assert!(alike.contains("\njoined after [s]"), "{said}");
     let page = std::fs::read_to_string(place.path().join("p.html")).expect("it was written");
     assert!(page.contains("bytes per node and second"), "{page}");
-    assert_eq!(text(&sweep("").stdout), said, "it says the same each time");
+    assert_eq!(text(&sweep("").stdout), said, "the output is deterministic");
 
     let lost = text(&sweep("--json --show lost_datagrams").stdout);
     let lost: serde_json::Value = serde_json::from_str(&lost).expect("it is JSON");
@@ -383,6 +383,11 @@ fn a_sweep_shows_what_changes_with_a_value_and_what_does_not() {
     assert_eq!(most(0), Some(0.0), "{lost}");
     assert!(most(1) > Some(0.0), "{lost}");
     assert_eq!(lost[1]["values"]["network.loss"], "0.3");
+
+    for name in ["marked", "taken"] {
+        let shown = text(&sweep(&format!("--show {name}")).stdout);
+        assert!(shown.contains("running nodes marked as failed"), "{shown}");
+    }
 
     let unknown = sweep("--show nonsense");
     assert_eq!(unknown.status.code(), Some(2));
@@ -544,7 +549,7 @@ fn a_report_stands_alone_and_has_the_numbers_of_the_terminal() {
     let bytes = summary
         .lines()
         .find_map(|line| line.strip_prefix("bytes per node and second"))
-        .expect("the terminal says it");
+        .expect("the terminal shows it");
     assert!(page.contains(&format!("<dd>{}<", bytes.trim())), "{bytes}");
     for title in [
         "Agreement",

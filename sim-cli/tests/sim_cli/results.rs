@@ -75,7 +75,9 @@ fn a_successful_run_prints_requirements_and_latencies() {
     }
     let json = said(at, &["run", "busy.toml", "--json"]);
     let json: serde_json::Value = serde_json::from_str(&json).expect("it is JSON");
-    let required = json["required"].as_object().expect("it says so, too");
+    let required = json["required"]
+        .as_object()
+        .expect("the JSON lists the requirements");
     assert!(
         required
             .keys()

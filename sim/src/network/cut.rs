@@ -1,6 +1,6 @@
 //! Network partitions.
 
-use super::links::Way;
+use super::links::Paths;
 
 /// The kind of traffic that is blocked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub enum Traffic {
 /// Packets in flight still arrive. Open streams stall until the partition heals or they time out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cut {
-    pub(super) way: Way,
+    pub(super) paths: Paths,
     pub(super) traffic: Traffic,
     pub(super) refuse: bool,
 }
@@ -30,7 +30,7 @@ impl Cut {
         other: impl IntoIterator<Item = usize>,
     ) -> Self {
         Self {
-            way: Way {
+            paths: Paths {
                 from: one.into_iter().collect(),
                 to: other.into_iter().collect(),
                 both_ways: true,
@@ -46,7 +46,7 @@ impl Cut {
         to: impl IntoIterator<Item = usize>,
     ) -> Self {
         let mut cut = Self::between(from, to);
-        cut.way.both_ways = false;
+        cut.paths.both_ways = false;
         cut
     }
 
@@ -65,7 +65,7 @@ impl Cut {
     }
 
     pub(super) fn stops(&self, from: usize, to: usize, traffic: Traffic) -> bool {
-        (self.traffic == Traffic::All || self.traffic == traffic) && self.way.leads(from, to)
+        (self.traffic == Traffic::All || self.traffic == traffic) && self.paths.leads(from, to)
     }
 }
 

@@ -7,13 +7,13 @@ use crate::network::Link;
 
 /// The paths from one set of nodes to another, optionally in both directions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Way {
+pub(crate) struct Paths {
     pub(crate) from: NodeSet,
     pub(crate) to: NodeSet,
     pub(crate) both_ways: bool,
 }
 
-impl Way {
+impl Paths {
     pub(crate) fn leads(&self, from: usize, to: usize) -> bool {
         self.from.contains(from) && self.to.contains(to)
             || self.both_ways && self.from.contains(to) && self.to.contains(from)
@@ -23,7 +23,7 @@ impl Way {
 /// Link properties between two sets of nodes, for [`World::add_route`](crate::World::add_route).
 #[derive(Debug, Clone, PartialEq)]
 pub struct Route {
-    way: Way,
+    paths: Paths,
     link: Link,
 }
 
@@ -34,12 +34,12 @@ impl Route {
         other: impl IntoIterator<Item = usize>,
         link: Link,
     ) -> Self {
-        let way = Way {
+        let paths = Paths {
             from: one.into_iter().collect(),
             to: other.into_iter().collect(),
             both_ways: true,
         };
-        Self { way, link }
+        Self { paths, link }
     }
 
     /// Creates a route for one direction only.
@@ -49,7 +49,7 @@ impl Route {
         link: Link,
     ) -> Self {
         let mut route = Self::between(from, to, link);
-        route.way.both_ways = false;
+        route.paths.both_ways = false;
         route
     }
 }
@@ -106,7 +106,7 @@ impl Links {
         }
         let routes = self.routes.iter().rev().map(|(_, route)| route);
         let route = || {
-            let mut routes = routes.filter(|route| route.way.leads(from, to));
+            let mut routes = routes.filter(|route| route.paths.leads(from, to));
             routes.next().map(|route| &route.link)
         };
         let single = self.single.get(&(from, to));

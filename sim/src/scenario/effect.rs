@@ -9,7 +9,7 @@ use super::{Fault, Invalid, Nodes, Scenario, Span, Work};
 /// Validates all faults, work and groups.
 pub(super) fn validate(scenario: &Scenario) -> Result<(), Invalid> {
     for (nth, group) in scenario.groups.iter().enumerate() {
-        if group.says_nothing() {
+        if group.is_empty() {
             let accepted = "at least one of wires, protocol, gossip_protocol, label, keys, apart";
             return Err(Invalid::new(
                 &format!("group.{nth}"),
@@ -18,12 +18,12 @@ pub(super) fn validate(scenario: &Scenario) -> Result<(), Invalid> {
             ));
         }
     }
-    let lives = Lives { scenario };
+    let liveness = Liveness { scenario };
     for (nth, it) in scenario.faults.iter().enumerate() {
-        it.validate(&format!("fault.{nth}"), &lives)?;
+        it.validate(&format!("fault.{nth}"), &liveness)?;
     }
     for (nth, it) in scenario.work.iter().enumerate() {
-        work(&lives, &format!("work.{nth}"), it)?;
+        work(&liveness, &format!("work.{nth}"), it)?;
     }
     Ok(())
 }
@@ -32,10 +32,10 @@ pub(super) fn validate(scenario: &Scenario) -> Result<(), Invalid> {
 pub(super) fn leave_out_idle(scenario: &mut Scenario) {
     loop {
         let before = scenario.clone();
-        let lives = Lives { scenario: &before };
+        let liveness = Liveness { scenario: &before };
         let faults = &mut scenario.faults;
-        faults.retain(|it| it.validate("", &lives).is_ok());
-        scenario.work.retain(|it| work(&lives, "", it).is_ok());
+        faults.retain(|it| it.validate("", &liveness).is_ok());
+        scenario.work.retain(|it| work(&liveness, "", it).is_ok());
         if *scenario == before {
             return;
         }
@@ -43,8 +43,8 @@ pub(super) fn leave_out_idle(scenario: &mut Scenario) {
 }
 
 /// Rejects work that never starts.
-fn work(lives: &Lives<'_>, key: &str, it: &Work) -> Result<(), Invalid> {
-    let scenario = lives.scenario;
+fn work(liveness: &Liveness<'_>, key: &str, it: &Work) -> Result<(), Invalid> {
+    let scenario = liveness.scenario;
     let end = it.end(scenario.lasts.0);
     let over = scenario.lasts.0.max(scenario.calm_from());
     if it.from.0 >= end.min(over) {
@@ -58,19 +58,19 @@ fn work(lives: &Lives<'_>, key: &str, it: &Work) -> Result<(), Invalid> {
     for nodes in it.clone().nodes_mut() {
         let key = format!("{key}.{}", it.kind());
         match it.join.is_some() {
-            true => lives.can_join(&key, nodes, end)?,
-            false => lives.runs(&key, nodes, (it.from.0, end))?,
+            true => liveness.can_join(&key, nodes, end)?,
+            false => liveness.runs(&key, nodes, (it.from.0, end))?,
         }
     }
     Ok(())
 }
 
 /// Predicts which nodes may be running or down at a given time.
-pub(super) struct Lives<'a> {
+pub(super) struct Liveness<'a> {
     pub(super) scenario: &'a Scenario,
 }
 
-impl Lives<'_> {
+impl Liveness<'_> {
     pub(super) fn has_keys(&self) -> bool {
         let mut given = self.scenario.faults.iter().map(|it| it.keys.is_some());
         let mut groups = self.scenario.groups.iter().map(|it| it.keys.is_some());
@@ -92,7 +92,7 @@ impl Lives<'_> {
             let mut it = it.clone();
             it.nodes_mut().any(|nodes| nodes.may_include(node, count))
         };
-        faults.any(|it| (of.fault)(it) && it.may_befall(node, count))
+        faults.any(|it| (of.fault)(it) && it.may_affect(node, count))
             || work.any(|it| (of.work)(it) && worked_on(it))
     }
 

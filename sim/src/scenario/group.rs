@@ -57,10 +57,10 @@ pub struct Group {
 
 impl Group {
     /// Returns `true` if the group overrides nothing.
-    pub(super) fn says_nothing(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         let versions = self.protocol.is_some() || self.gossip_protocol.is_some();
-        let told = self.wires.is_some() || self.label.is_some() || self.keys.is_some();
-        !versions && !told && !self.apart
+        let overridden = self.wires.is_some() || self.label.is_some() || self.keys.is_some();
+        !versions && !overridden && !self.apart
     }
 
     pub(super) fn validate(&self, key: &str, count: usize) -> Result<(), Invalid> {

@@ -14,7 +14,7 @@ use crate::network::{Burst, Latency, Link};
 /// log-normal (`{ median = "5ms", sigma = 0.5 }`).
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 #[serde(untagged)]
-#[allow(missing_docs, reason = "the sentence above says it all")]
+#[allow(missing_docs, reason = "the type's documentation covers its variants")]
 pub enum Times {
     Constant(Span),
     Uniform { from: Span, to: Span },

@@ -46,7 +46,7 @@ impl From<usize> for Node {
 
 /// A count, such as `20`, or a percentage, such as `"50%"`.
 #[derive(Debug, Clone, Copy, PartialEq)]
-#[allow(missing_docs, reason = "the sentence above says it all")]
+#[allow(missing_docs, reason = "the type's documentation covers its variants")]
 pub enum Part {
     Count(usize),
     Percent(f64),
@@ -63,7 +63,7 @@ impl Part {
 
 /// A bound of a range: an index such as `5` or `-3`, or a position such as `50%`.
 #[derive(Debug, Clone, Copy, PartialEq)]
-#[allow(missing_docs, reason = "the sentence above says it all")]
+#[allow(missing_docs, reason = "the type's documentation covers its variants")]
 pub enum End {
     At(Node),
     Percent(f64),
@@ -152,7 +152,7 @@ impl Nodes {
         matches!(self, Self::Any(_) | Self::Percent(_))
     }
 
-    pub(super) fn is_everybody(&self) -> bool {
+    pub(super) fn is_all(&self) -> bool {
         matches!(self, Self::All)
     }
 
@@ -271,7 +271,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Nodes {
-        parse(text).unwrap_or_else(|| panic!("{text} says which nodes"))
+        parse(text).unwrap_or_else(|| panic!("{text} is not a node selection"))
     }
 
     fn picked(text: &str, count: usize) -> Vec<usize> {

@@ -80,7 +80,7 @@ fn candidates(from: &Scenario) -> Vec<Scenario> {
     offer(&|it| it.network = Default::default());
     offer(&|it| it.config = Default::default());
     offer(&|it| it.cluster.cold = false);
-    plainer(from, &mut offer);
+    offer_defaults(from, &mut offer);
     for nth in 0..faults {
         offer(&|it| it.faults[nth].at = half(it.faults[nth].at));
         offer(&|it| it.faults[nth].lasts = it.faults[nth].lasts.map(half));
@@ -99,7 +99,7 @@ fn candidates(from: &Scenario) -> Vec<Scenario> {
             *every = (*every * 2).min(Duration::from_secs(60)).max(*every);
         });
     });
-    out.retain(|it| can_hold(it, from));
+    out.retain(|it| keeps_preconditions(it, from));
     out
 }
 
@@ -107,7 +107,7 @@ fn candidates(from: &Scenario) -> Vec<Scenario> {
 const LEAVING: Duration = Duration::from_secs(10);
 
 /// Returns `false` if the reduction removes something that the expectations depend on.
-fn can_hold(smaller: &Scenario, from: &Scenario) -> bool {
+fn keeps_preconditions(smaller: &Scenario, from: &Scenario) -> bool {
     let leaves = |it: &Scenario| {
         let leaving = it.faults.iter().filter(|fault| fault.leave.is_some());
         leaving.filter_map(|fault| fault.lasts).min()
@@ -123,7 +123,7 @@ fn can_hold(smaller: &Scenario, from: &Scenario) -> bool {
 type Offer<'a> = dyn FnMut(&dyn Fn(&mut Scenario)) + 'a;
 
 /// Offers to reset each setting and each network property to its default.
-fn plainer(from: &Scenario, offer: &mut Offer<'_>) {
+fn offer_defaults(from: &Scenario, offer: &mut Offer<'_>) {
     for config in without_each(&from.config) {
         offer(&|it| it.config.clone_from(&config));
     }

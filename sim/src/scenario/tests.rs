@@ -407,7 +407,7 @@ fn key_operations_have_to_be_done_by_all() {
     };
     held(&rotate("use = \"b\""));
     let unknown = Scenario::parse(&rotate("use = \"c\"")).expect("it is valid");
-    let wrong = unknown.run(1).failure.expect("nobody has that key");
+    let wrong = unknown.run(1).failure.expect("no node has that key");
     assert_eq!(wrong.expected, "key operations are done by all members");
 }
 

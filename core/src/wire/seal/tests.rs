@@ -45,7 +45,7 @@ fn any_key_of_the_ring_opens_and_the_first_seals() {
     );
     assert_eq!(
         packet, before,
-        "whoever takes plain packets goes on with it"
+        "the packet is unchanged and can be read as plaintext"
     );
 }
 

@@ -306,10 +306,10 @@ impl Incidents {
             let text = "they were fully or partly partitioned";
             return (Excuse::Cut, text.to_owned());
         }
-        if let Some(what) = self.unwell(world, now, member) {
+        if let Some(what) = self.impairment(world, now, member) {
             return (Excuse::Itself, format!("{} {what}", world.name(member)));
         }
-        if let Some(what) = self.unwell(world, now, accuser) {
+        if let Some(what) = self.impairment(world, now, accuser) {
             return (Excuse::Accuser, format!("{} {what}", world.name(accuser)));
         }
         let forged = |at| super::seconds(now) - at <= AFTERMATH_SECS;
@@ -329,7 +329,7 @@ impl Incidents {
         }
     }
 
-    fn unwell(&self, world: &World, now: Instant, node: usize) -> Option<String> {
+    fn impairment(&self, world: &World, now: Instant, node: usize) -> Option<String> {
         let host = &world.hosts[node];
         if host.state == State::Paused {
             return Some("was paused".to_owned());

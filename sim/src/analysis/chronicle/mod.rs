@@ -3,13 +3,13 @@
 //! A [`Chronicle`] is a [`Check`] that never fails. It keeps a bounded number of samples, events
 //! and incidents, plus two bits per affected pair of nodes, so it scales to 10,000 nodes.
 
-mod beliefs;
 mod incidents;
 mod ripples;
 mod samples;
 mod spread;
 mod tracer;
 mod verdicts;
+mod views;
 
 use serf_core::{Event, Instant, MemberEvent, MemberEventKind};
 
@@ -137,7 +137,7 @@ impl Check for Chronicle {
         match seen.what {
             What::Sent { ltime, name, .. } => self.spreads.sent(world, node, ltime, name),
             What::Event(Event::User(event)) => {
-                self.spreads.told(at, node, event.ltime, &event.name);
+                self.spreads.delivered(at, node, event.ltime, &event.name);
             }
             What::Event(Event::Member(change)) if change.kind == MemberEventKind::Failed => {
                 self.noticed(seen, change);
@@ -150,7 +150,7 @@ impl Check for Chronicle {
 
     fn glance(&mut self, world: &World) {
         if self.samples.due(world.now()) {
-            self.samples.take(world, &mut self.verdicts.beliefs);
+            self.samples.take(world, &mut self.verdicts.views);
         }
     }
 

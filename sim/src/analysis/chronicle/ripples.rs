@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use serde::Serialize;
 use serf_core::{Event, MemberEventKind};
 
-use super::beliefs::Beliefs;
+use super::views::FailureViews;
 use crate::check::{Check, Deed, Observation, Tally, Wants, What};
 
 /// A node's first receipt of an update.
@@ -53,7 +53,7 @@ const KEPT: usize = 200_000;
 pub struct Ripples {
     hops: VecDeque<Hop>,
     all: u64,
-    beliefs: Beliefs,
+    views: FailureViews,
 }
 
 impl Ripples {
@@ -72,7 +72,7 @@ impl Ripples {
     /// Returns how many nodes list the member as failed.
     #[must_use]
     pub fn doubters(&self, member: usize) -> usize {
-        self.beliefs.about(member) as usize
+        self.views.about(member) as usize
     }
 
     fn note(&mut self, seen: &Observation<'_>, news: News, about: usize) {
@@ -102,10 +102,10 @@ impl Check for Ripples {
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let (node, world) = (seen.node, seen.world);
         match seen.what {
-            What::Started { .. } => self.beliefs.start(node, world.name(node)),
-            What::Waits { until: None, .. } => self.beliefs.forget(node),
+            What::Started { .. } => self.views.start(node, world.name(node)),
+            What::Waits { until: None, .. } => self.views.forget(node),
             What::Done(Deed::Crash) => {
-                self.beliefs.forget(node);
+                self.views.forget(node);
                 self.note(seen, News::Stopped, node);
             }
             What::Done(Deed::Start) => self.note(seen, News::Started, node),
@@ -121,7 +121,7 @@ impl Check for Ripples {
                     return Ok(());
                 };
                 let failed = change.kind == MemberEventKind::Failed;
-                self.beliefs.set(node, about, failed);
+                self.views.set(node, about, failed);
                 let news = match change.kind {
                     MemberEventKind::Failed => News::Failed,
                     MemberEventKind::Join => News::Joined,

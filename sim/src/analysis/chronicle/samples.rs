@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serf_core::Instant;
 
-use super::beliefs::Beliefs;
+use super::views::FailureViews;
 use crate::check::Truth;
 use crate::hosts::State;
 use crate::world::World;
@@ -78,7 +78,7 @@ impl Samples {
         now >= self.next
     }
 
-    pub(super) fn take(&mut self, world: &World, beliefs: &mut Beliefs) {
+    pub(super) fn take(&mut self, world: &World, views: &mut FailureViews) {
         let now = world.now();
         let passed = now.since(self.last).as_secs_f64();
         let (running, agreeing) = Truth::of(world).matching(world);
@@ -89,7 +89,7 @@ impl Samples {
             ..Sample::default()
         };
         self.traffic(world, passed, &mut sample);
-        cells(world, beliefs, running, &mut sample);
+        cells(world, views, running, &mut sample);
         self.all.push(sample);
         if self.all.len() > MAX_SAMPLES {
             self.step *= 2;
@@ -121,7 +121,7 @@ impl Samples {
     }
 }
 
-fn cells(world: &World, beliefs: &mut Beliefs, running: usize, sample: &mut Sample) {
+fn cells(world: &World, views: &mut FailureViews, running: usize, sample: &mut Sample) {
     let (nodes, count) = (world.len(), world.len().min(CELLS));
     let observers = running.max(1) as f32;
     for cell in 0..count {
@@ -130,9 +130,9 @@ fn cells(world: &World, beliefs: &mut Beliefs, running: usize, sample: &mut Samp
         let (mut value, mut of) = (Cell::default(), 0.0);
         for node in range {
             if matches!(world.state(node), State::Down | State::Left) {
-                beliefs.forget(node);
+                views.forget(node);
             }
-            let (about, held) = beliefs.take_most(node);
+            let (about, held) = views.take_most(node);
             let share = (about as f32 / observers).min(1.0) / size;
             match world.state(node) {
                 State::Running => value.wrongly += share,

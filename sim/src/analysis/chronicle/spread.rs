@@ -51,7 +51,7 @@ impl Spreads {
         }
     }
 
-    pub(super) fn told(&mut self, at: Instant, node: usize, ltime: LamportTime, name: &str) {
+    pub(super) fn delivered(&mut self, at: Instant, node: usize, ltime: LamportTime, name: &str) {
         let mut known = self.all.iter_mut().rev();
         let Some(spread) = known.find(|it| it.ltime == ltime && it.name == name) else {
             return;

@@ -2,14 +2,14 @@
 
 use serf_core::{Event, MemberEvent, MemberEventKind};
 
-use super::beliefs::Beliefs;
 use super::incidents::{Excuse, Incidents};
+use super::views::FailureViews;
 use crate::check::{Deed, NetworkDeed, Observation, What};
 
 /// Tracks failure verdicts. The counts depend only on the observations.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Verdicts {
-    pub(super) beliefs: Beliefs,
+    pub(super) views: FailureViews,
     pub(super) incidents: Incidents,
 }
 
@@ -19,7 +19,7 @@ impl Verdicts {
     pub(crate) fn observe(&mut self, seen: &Observation<'_>) -> Option<Excuse> {
         let (at, node, world) = (seen.at, seen.node, seen.world);
         match seen.what {
-            What::Started { .. } => self.beliefs.start(node, world.name(node)),
+            What::Started { .. } => self.views.start(node, world.name(node)),
             What::Event(Event::Member(change)) => return self.member_event(seen, change),
             // Other nodes' suspicions are observed at those nodes.
             What::Event(Event::Suspected { member, by }) if by == world.name(node) => {
@@ -33,12 +33,12 @@ impl Verdicts {
                 self.incidents.waits(ticked);
                 if until.is_none() {
                     // A node that has left has no view.
-                    self.beliefs.forget(node);
+                    self.views.forget(node);
                 }
             }
             What::Done(deed) => {
                 if deed == Deed::Crash {
-                    self.beliefs.forget(node);
+                    self.views.forget(node);
                 }
                 self.incidents.done(seen, deed);
             }
@@ -51,12 +51,12 @@ impl Verdicts {
     fn member_event(&mut self, seen: &Observation<'_>, change: &MemberEvent) -> Option<Excuse> {
         let failed = change.kind == MemberEventKind::Failed;
         // Fast path: most events are joins while no member is marked as failed.
-        if !failed && self.beliefs.of(seen.node) == 0 && self.incidents.none_is_open() {
+        if !failed && self.views.of(seen.node) == 0 && self.incidents.none_is_open() {
             return None;
         }
         let member = seen.world.index_of(change.member.name())?;
-        self.beliefs.set(seen.node, member, failed);
-        let believers = self.beliefs.about(member);
+        self.views.set(seen.node, member, failed);
+        let believers = self.views.about(member);
         if !failed {
             if believers == 0 {
                 self.incidents.over(seen.at, member);

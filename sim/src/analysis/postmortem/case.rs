@@ -80,15 +80,15 @@ pub(super) fn all(witnesses: &[Witness], clocks: &Clocks) -> Vec<Case> {
     let mut cases = Vec::new();
     for (member, mut entries) in about {
         entries.sort_by_key(|it| (it.at, it.witness));
-        let mut inquiry = Inquiry {
+        let mut builder = CaseBuilder {
             witnesses,
             clocks,
             member,
             open: None,
             cases: &mut cases,
         };
-        entries.iter().for_each(|it| inquiry.add(it));
-        inquiry.close(None);
+        entries.iter().for_each(|it| builder.add(it));
+        builder.close(None);
     }
     cases.sort_by(|one, other| one.accused_at.total_cmp(&other.accused_at));
     cases
@@ -103,7 +103,7 @@ struct Entry<'a> {
 }
 
 /// Builds one member's cases from its events, in order.
-struct Inquiry<'a> {
+struct CaseBuilder<'a> {
     witnesses: &'a [Witness],
     clocks: &'a Clocks,
     member: &'a Name,
@@ -128,7 +128,7 @@ struct Open {
     steps: Vec<(Nanos, String)>,
 }
 
-impl Inquiry<'_> {
+impl CaseBuilder<'_> {
     fn add(&mut self, entry: &Entry<'_>) {
         let idle = |open: &Open| open.failed_at.is_none() && entry.at - open.last > FORGOTTEN;
         self.open.take_if(|open| idle(open));
@@ -316,8 +316,8 @@ impl Inquiry<'_> {
         by: &BTreeSet<Name>,
     ) -> Condition {
         let seconds = |at| self.clocks.seconds_of(at);
-        let goes_on = log.goes_on(accused - self.clocks.common(nth, 0));
-        let goes_on = goes_on.map(|at| self.clocks.common(nth, at));
+        let next_line = log.next_line(accused - self.clocks.common(nth, 0));
+        let next_line = next_line.map(|at| self.clocks.common(nth, at));
         let until = over.unwrap_or(Nanos::MAX);
         let about_accusers = self.witnesses[nth]
             .events
@@ -338,12 +338,12 @@ impl Inquiry<'_> {
             .clone()
             .rfind(|it| it.0 <= accused)
             .is_some_and(|it| it.1);
-        let silent = goes_on.is_none_or(|at| at > failed);
+        let silent = next_line.is_none_or(|at| at > failed);
         if has_marked || marks_since(if silent { accused } else { accused - BEFORE }) {
             let until = over.unwrap_or(self.clocks.common(nth, self.witnesses[nth].ended));
             Condition::CutOff(seconds(accused), seconds(until.max(failed)))
         } else if silent {
-            Condition::Silent(seconds(accused), goes_on.map(seconds))
+            Condition::Silent(seconds(accused), next_line.map(seconds))
         } else {
             Condition::Well
         }

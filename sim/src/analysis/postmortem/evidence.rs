@@ -132,7 +132,7 @@ impl Evidence {
     }
 
     /// Returns `true` if a verdict's witness received a datagram from its member in `from..until`.
-    pub(super) fn heard(&self, verdict: &Verdict, from: f64, until: f64) -> bool {
+    pub(super) fn received(&self, verdict: &Verdict, from: f64, until: f64) -> bool {
         let wanted = (verdict.member, verdict.by, Outcome::Received);
         let mut contacts = self.contacts(from, until).iter();
         contacts.any(|it| (it.from, it.to, it.result) == wanted)
@@ -217,7 +217,7 @@ impl Evidence {
         let peers: BTreeMap<&SocketAddr, usize> = names
             .filter_map(|(addr, name)| Some((addr, self.node(name)?)))
             .collect();
-        let received = witness.heard.iter();
+        let received = witness.received.iter();
         let received =
             received.filter_map(|(_, from, at)| Some((*at, (*from)?, Outcome::Received)));
         let late = witness.late_acks.iter();

@@ -22,7 +22,7 @@ pub(super) struct Log {
 impl Log {
     /// Returns the time of the first line after `from`, or `None` if there is none or it is a
     /// restart.
-    pub(super) fn goes_on(&self, from: Nanos) -> Option<Nanos> {
+    pub(super) fn next_line(&self, from: Nanos) -> Option<Nanos> {
         let next = self.lines.iter().find(|line| line.0 >= from);
         next.filter(|(_, starts)| !starts).map(|line| line.0)
     }
@@ -62,7 +62,7 @@ impl Witness {
             ended,
             events,
             sent: Vec::new(),
-            heard: Vec::new(),
+            received: Vec::new(),
             still: Vec::new(),
             deaf: Vec::new(),
             names: BTreeMap::new(),
@@ -84,10 +84,10 @@ struct Reader {
 impl Reader {
     /// Parses a message into an event, and whether this node detected it itself.
     fn read(&mut self, message: &str) -> Option<(bool, Event)> {
-        if let Some((kind, whom)) = message.split_once(": ")
+        if let Some((kind, subject)) = message.split_once(": ")
             && let Some(kind) = kind.strip_prefix("EventMember")
         {
-            return self.changed(kind.trim_end_matches(" (forced)"), whom);
+            return self.changed(kind.trim_end_matches(" (forced)"), subject);
         }
         if let Some(rest) = message.strip_prefix("Suspect ") {
             let (suspect, rest) = rest.split_once(" has failed, no acks received")?;
@@ -114,7 +114,7 @@ impl Reader {
         Some((false, refuted))
     }
 
-    fn changed(&mut self, kind: &str, whom: &str) -> Option<(bool, Event)> {
+    fn changed(&mut self, kind: &str, subject: &str) -> Option<(bool, Event)> {
         let kind = match kind {
             "Join" => MemberEventKind::Join,
             "Leave" => MemberEventKind::Leave,
@@ -122,9 +122,9 @@ impl Reader {
             "Reap" => MemberEventKind::Reap,
             _ => return None,
         };
-        let (name, ip) = match whom.rsplit_once(' ') {
+        let (name, ip) = match subject.rsplit_once(' ') {
             Some((name, ip)) => (name, ip.parse().ok()),
-            None => (whom, None),
+            None => (subject, None),
         };
         let member = self.member(name, ip)?;
         if *member.name() == self.name {

@@ -31,7 +31,7 @@ impl Sides {
         let mut verdicts = same_onset(evidence, first, later);
         // Witnesses that receive from their suspects are on the sending side of a one-way partition.
         let still_heard =
-            |it: &&Verdict| evidence.heard(it, it.suspected, it.failed - evidence.probe);
+            |it: &&Verdict| evidence.received(it, it.suspected, it.failed - evidence.probe);
         let unheard: BTreeSet<usize> = verdicts
             .iter()
             .filter(still_heard)
@@ -39,7 +39,7 @@ impl Sides {
             .collect();
         if unheard.is_empty() {
             // A member that was reachable after the first failure has a fault of its own.
-            let reached = |it: &&Verdict| evidence.heard(it, first.suspected, it.suspected);
+            let reached = |it: &&Verdict| evidence.received(it, first.suspected, it.suspected);
             let reached: BTreeSet<usize> = verdicts
                 .iter()
                 .filter(reached)

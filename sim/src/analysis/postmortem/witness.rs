@@ -41,7 +41,7 @@ pub struct Witness {
     pub(super) sent: Vec<(u64, SocketAddr, Nanos)>,
     /// The hash, source and time of each datagram that it received, sorted. The source is `None`
     /// if no member has that address, as happens behind a NAT.
-    pub(super) heard: Vec<(u64, Option<SocketAddr>, Nanos)>,
+    pub(super) received: Vec<(u64, Option<SocketAddr>, Nanos)>,
     /// The intervals in which it was stalled.
     pub(super) still: Vec<(Nanos, Nanos)>,
     /// The intervals in which it ran but received no datagram.
@@ -83,7 +83,7 @@ impl Witness {
             ended: began,
             events: Vec::new(),
             sent: Vec::new(),
-            heard: Vec::new(),
+            received: Vec::new(),
             still: Vec::new(),
             deaf: Vec::new(),
             names: BTreeMap::new(),
@@ -92,7 +92,7 @@ impl Witness {
             log: None,
         };
         it.know(&replay);
-        let (mut wakes, mut heard, mut ticked) = (None, began, false);
+        let (mut wakes, mut last_received, mut ticked) = (None, began, false);
         // The index in `dials` of each stream that is still connecting.
         let mut dialling = BTreeMap::<u64, usize>::new();
         let stop = loop {
@@ -109,13 +109,13 @@ impl Witness {
                     if let Some(due) = wakes.take().filter(|due| now - due > LATE) {
                         it.still.push((due, now));
                         // A stall does not count as isolation.
-                        heard = heard.max(now);
+                        last_received = last_received.max(now);
                     }
                     ticked = matches!(input, Input::Tick);
                     if let Input::Datagram { from, bytes } = input {
-                        it.silence(heard, now);
-                        heard = now;
-                        it.heard.push((mark(bytes), Some(from), now));
+                        it.silence(last_received, now);
+                        last_received = now;
+                        it.received.push((mark(bytes), Some(from), now));
                         if replay.node().counters().dropped_stale_acks > stale_acks {
                             it.late_acks.push((now, from));
                         }
@@ -153,12 +153,12 @@ impl Witness {
                 }
             }
         };
-        it.silence(heard, it.ended);
+        it.silence(last_received, it.ended);
         it.know(&replay);
-        for (_, from, _) in &mut it.heard {
+        for (_, from, _) in &mut it.received {
             *from = from.filter(|from| it.names.contains_key(from));
         }
-        it.heard.sort_unstable();
+        it.received.sort_unstable();
         Ok((it, stop))
     }
 
@@ -181,8 +181,10 @@ impl Witness {
     /// matters because different nodes gossip identical bytes.
     pub(super) fn got(&self, mark: u64, from: SocketAddr) -> impl Iterator<Item = Nanos> {
         [Some(from), None].into_iter().flat_map(move |from| {
-            let first = self.heard.partition_point(|it| (it.0, it.1) < (mark, from));
-            let rest = self.heard[first..].iter();
+            let first = self
+                .received
+                .partition_point(|it| (it.0, it.1) < (mark, from));
+            let rest = self.received[first..].iter();
             rest.map_while(move |it| ((it.0, it.1) == (mark, from)).then_some(it.2))
         })
     }

@@ -35,10 +35,10 @@ impl Kind for Join {
 
     fn accept(&self, case: &Case<'_>) -> Result<(), Invalid> {
         // Joining through another cluster's node is a valid test of whether the two merge.
-        if self.through.is_some() && !case.lives.scenario.groups.is_empty() {
+        if self.through.is_some() && !case.liveness.scenario.groups.is_empty() {
             return Ok(());
         }
-        case.lives.can_join(&case.key, &self.nodes, case.time.0)
+        case.liveness.can_join(&case.key, &self.nodes, case.time.0)
     }
 
     fn plan(&self, plan: &mut Plan<'_>) {

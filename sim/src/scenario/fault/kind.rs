@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Fault;
-use crate::scenario::effect::Lives;
+use crate::scenario::effect::Liveness;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Node, Nodes, Span};
 
@@ -100,7 +100,7 @@ pub(in crate::scenario) struct Case<'a> {
     /// The fault's key, such as `fault.0.drift`.
     pub(super) key: String,
     pub(super) fault: &'a Fault,
-    pub(super) lives: &'a Lives<'a>,
+    pub(super) liveness: &'a Liveness<'a>,
     /// Its start and end.
     pub(super) time: (Duration, Duration),
 }
@@ -108,7 +108,7 @@ pub(in crate::scenario) struct Case<'a> {
 impl Case<'_> {
     /// Returns the cluster size.
     pub(super) fn count(&self) -> usize {
-        self.lives.scenario.cluster.nodes
+        self.liveness.scenario.cluster.nodes
     }
 
     /// Returns its duration, if it has one.
@@ -138,6 +138,6 @@ impl Case<'_> {
 
     /// Rejects a selection in which no node runs during the fault.
     pub(super) fn runs(&self, nodes: &Nodes) -> Result<(), Invalid> {
-        self.lives.runs(&self.key, nodes, self.time)
+        self.liveness.runs(&self.key, nodes, self.time)
     }
 }

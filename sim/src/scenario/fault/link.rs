@@ -95,7 +95,7 @@ impl Kind for Links {
     }
 
     fn accept(&self, case: &Case<'_>) -> Result<(), Invalid> {
-        let base = &case.lives.scenario.network;
+        let base = &case.liveness.scenario.network;
         let network = self.within(base);
         network.validate(&case.key)?;
         if let Some(Flap { down, up }) = self.flap {

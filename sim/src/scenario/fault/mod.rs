@@ -35,7 +35,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::effect::Lives;
+use super::effect::Liveness;
 use super::plan::Plan;
 use super::value::only_one;
 use super::{Invalid, Network, Node, Nodes, Query, Span};
@@ -77,7 +77,7 @@ pub struct Whom {
 /// Defines [`Fault`]. Each line has the key in a scenario, the field, its type, and the `Of` of the
 /// [`Kind`] that this type implements: itself, unless several faults share it.
 macro_rules! faults {
-    ($($(#[$doc:meta])* $name:literal $field:ident: $said:ty as $kind:ty,)*) => {
+    ($($(#[$doc:meta])* $name:literal $field:ident: $keys:ty as $kind:ty,)*) => {
         /// A scheduled fault. Exactly one kind must be set.
         #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
@@ -91,7 +91,7 @@ macro_rules! faults {
             $(
                 $(#[$doc])*
                 #[serde(rename = $name, skip_serializing_if = "Option::is_none")]
-                pub $field: Option<$said>,
+                pub $field: Option<$keys>,
             )*
         }
 
@@ -100,49 +100,49 @@ macro_rules! faults {
             fn kinds(&self) -> Vec<(&'static str, Option<About>)> {
                 vec![$((
                     $name,
-                    self.$field.as_ref().map(|_| About::new::<$kind, $said>()),
+                    self.$field.as_ref().map(|_| About::new::<$kind, $keys>()),
                 )),*]
             }
 
             /// Returns its node selections.
             pub(super) fn nodes_mut(&mut self) -> Vec<&mut Nodes> {
                 let mut all = Vec::new();
-                $(all.extend(self.$field.iter_mut().flat_map(<$said as Kind<$kind>>::nodes_mut));)*
+                $(all.extend(self.$field.iter_mut().flat_map(<$keys as Kind<$kind>>::nodes_mut));)*
                 all
             }
 
             /// Returns its single nodes, with their scenario keys.
             pub(super) fn singles_mut(&mut self) -> Vec<(&'static str, &mut Node)> {
                 let mut all = Vec::new();
-                $(all.extend(self.$field.iter_mut().flat_map(<$said as Kind<$kind>>::singles_mut));)*
+                $(all.extend(self.$field.iter_mut().flat_map(<$keys as Kind<$kind>>::singles_mut));)*
                 all
             }
 
             /// Returns the nodes that need a snapshot for this fault.
             pub(super) fn keepers(&self) -> Option<&Nodes> {
                 let found = None;
-                $(let found = found.or(self.$field.as_ref().and_then(<$said as Kind<$kind>>::keepers));)*
+                $(let found = found.or(self.$field.as_ref().and_then(<$keys as Kind<$kind>>::keepers));)*
                 found
             }
 
             /// Returns its duration in a cluster of this size, if its kind determines that.
             fn takes(&self, count: usize) -> Option<Duration> {
                 $(if let Some(it) = &self.$field {
-                    return <$said as Kind<$kind>>::takes(it, count);
+                    return <$keys as Kind<$kind>>::takes(it, count);
                 })*
                 None
             }
 
             fn details(&self) -> Option<String> {
                 $(if let Some(it) = &self.$field {
-                    return <$said as Kind<$kind>>::details(it);
+                    return <$keys as Kind<$kind>>::details(it);
                 })*
                 None
             }
 
             fn accept(&self, case: &Case<'_>) -> Result<(), Invalid> {
                 $(if let Some(it) = &self.$field {
-                    <$said as Kind<$kind>>::accept(it, case)?;
+                    <$keys as Kind<$kind>>::accept(it, case)?;
                 })*
                 Ok(())
             }
@@ -150,7 +150,7 @@ macro_rules! faults {
             /// Schedules the fault.
             pub(super) fn plan(&self, plan: &mut Plan<'_>) {
                 $(if let Some(it) = &self.$field {
-                    <$said as Kind<$kind>>::plan(it, plan);
+                    <$keys as Kind<$kind>>::plan(it, plan);
                 })*
             }
         }
@@ -265,7 +265,7 @@ impl Fault {
     }
 
     /// Returns `true` if it may affect `node` in a cluster of `count` nodes.
-    pub(super) fn may_befall(&self, node: usize, count: usize) -> bool {
+    pub(super) fn may_affect(&self, node: usize, count: usize) -> bool {
         let mut it = self.clone();
         let mut sets = it.nodes_mut().into_iter();
         let reused = self.reuse_address.iter().flat_map(|it| [it.by, it.of]);
@@ -274,8 +274,8 @@ impl Fault {
     }
 
     /// Checks that exactly one kind is set, and that its nodes and values are in range.
-    pub(super) fn validate(&self, key: &str, lives: &Lives<'_>) -> Result<(), Invalid> {
-        let (scenario, count) = (lives.scenario, lives.scenario.cluster.nodes);
+    pub(super) fn validate(&self, key: &str, liveness: &Liveness<'_>) -> Result<(), Invalid> {
+        let (scenario, count) = (liveness.scenario, liveness.scenario.cluster.nodes);
         let kinds = self.kinds().into_iter();
         let kinds: Vec<_> = kinds.map(|(name, it)| (name, it.is_some())).collect();
         let kind = only_one(key, &kinds)?;
@@ -295,7 +295,7 @@ impl Fault {
         self.accept(&Case {
             key,
             fault: self,
-            lives,
+            liveness,
             time: (self.at.0, self.end(count).unwrap_or(until)),
         })
     }

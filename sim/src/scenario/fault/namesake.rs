@@ -36,7 +36,7 @@ impl Kind for Namesake {
     }
 
     fn accept(&self, case: &Case<'_>) -> Result<(), Invalid> {
-        case.lives.can_start(&case.key, &self.nodes, case.time.0)
+        case.liveness.can_start(&case.key, &self.nodes, case.time.0)
     }
 
     fn plan(&self, plan: &mut Plan<'_>) {

@@ -16,7 +16,7 @@ impl Kind for Network {
 
     fn accept(&self, case: &Case<'_>) -> Result<(), Invalid> {
         self.validate(&case.key)?;
-        match *self == case.lives.scenario.network {
+        match *self == case.liveness.scenario.network {
             true => case.refuse(
                 "",
                 "identical to the scenario's network",

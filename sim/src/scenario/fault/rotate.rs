@@ -56,7 +56,7 @@ impl Kind for RotateKey {
             return case.refuse("", value, "one of install, use, remove");
         }
         let accepted = "`cluster.keys` to be set";
-        match case.lives.has_keys() {
+        match case.liveness.has_keys() {
             true => Ok(()),
             false => case.refuse("", "a key operation in an unencrypted cluster", accepted),
         }
@@ -75,10 +75,10 @@ impl Kind for RotateKey {
             ("use", &self.use_key),
             ("remove", &self.remove),
         ];
-        let said = done.iter().filter_map(|(what, key)| {
+        let labels = done.iter().filter_map(|(what, key)| {
             let key = key.as_ref()?;
             Some(format!("{what} {key}"))
         });
-        Some(said.collect::<Vec<_>>().join(", "))
+        Some(labels.collect::<Vec<_>>().join(", "))
     }
 }

@@ -20,7 +20,7 @@ impl Sides<'_> {
                 false => case.refuse(".side", side, "some of the nodes, or an `other` side"),
             };
         };
-        if side.is_everybody() || other.is_everybody() || side == other && !other.is_drawn() {
+        if side.is_all() || other.is_all() || side == other && !other.is_drawn() {
             return Ok(());
         }
         let accepted = "sides without a node in common";
@@ -46,7 +46,7 @@ impl Sides<'_> {
             let others = others.collect();
             return (side, others);
         };
-        if side.is_everybody() || other.is_everybody() {
+        if side.is_all() || other.is_all() {
             return (plan.pick(side), plan.pick(other));
         }
         if side.is_drawn() && !other.is_drawn() {

@@ -77,8 +77,8 @@ fn faults_that_cannot_happen_are_refused_with_the_reason() {
             "fault.0.rotate is a key operation in an unencrypted cluster, expected `cluster.keys`",
         ),
     ] {
-        let said = fault(what);
-        assert!(said.starts_with(wanted), "{what}: {said}");
+        let message = fault(what);
+        assert!(message.starts_with(wanted), "{what}: {message}");
     }
     let late = refused("[[fault]]\nat = \"2m\"\ncrash.nodes = 3");
     assert_eq!(
@@ -152,10 +152,10 @@ fn work_that_never_begins_is_refused() {
 
 #[test]
 fn a_group_that_is_like_the_others_is_refused() {
-    let said = refused("[[group]]\nnodes = 3");
+    let message = refused("[[group]]\nnodes = 3");
     assert!(
-        said.starts_with("group.0 is only a list of nodes, expected at least one of wires"),
-        "{said}"
+        message.starts_with("group.0 is only a list of nodes, expected at least one of wires"),
+        "{message}"
     );
 }
 
@@ -176,10 +176,10 @@ fn drawn_sides_of_a_partition_have_no_node_in_common() {
 
 #[test]
 fn invalid_toml_is_rejected_with_the_cause() {
-    let said = |text: &str| Scenario::parse(text).map_err(|error| error.to_string());
-    let marked = said("\u{feff}lasts = \"1m\"\ncluster.nodes = 3");
+    let message = |text: &str| Scenario::parse(text).map_err(|error| error.to_string());
+    let marked = message("\u{feff}lasts = \"1m\"\ncluster.nodes = 3");
     assert_eq!(marked.map(|it| it.cluster.nodes), Ok(3));
-    let wrong = |text: &str| said(text).expect_err("it is no scenario");
+    let wrong = |text: &str| message(text).expect_err("it is no scenario");
     assert!(wrong(" \n").starts_with("the scenario is empty, expected TOML"));
     let fenced = wrong("Look:\n```toml\nlasts = \"1m\"\n```\n");
     let typeset = wrong("lasts = “1m”\ncluster.nodes = 3");

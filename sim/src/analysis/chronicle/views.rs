@@ -6,7 +6,7 @@ use serf_core::Name;
 
 /// The set of (observer, member) pairs in which the observer lists the member as failed.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Beliefs {
+pub(super) struct FailureViews {
     /// A sparse bitset of members per observer. Zero words are omitted, so that one crash is cheap
     /// in a large cluster.
     rows: Vec<BTreeMap<u32, u64>>,
@@ -20,7 +20,7 @@ pub(super) struct Beliefs {
     names: Vec<Option<Name>>,
 }
 
-impl Beliefs {
+impl FailureViews {
     pub(super) fn set(&mut self, observer: usize, member: usize, failed: bool) {
         let known = self.rows.get(observer);
         let (index, bit) = ((member / 64) as u32, 1 << (member % 64));
@@ -113,41 +113,41 @@ mod tests {
 
     #[test]
     fn counts_follow_the_pairs_and_end_with_the_observer() {
-        let mut beliefs = Beliefs::default();
-        beliefs.set(1, 70, true);
-        beliefs.set(1, 70, true);
-        beliefs.set(2, 70, true);
-        beliefs.set(2, 3, true);
-        assert_eq!((beliefs.about(70), beliefs.of(2)), (2, 2));
-        beliefs.set(2, 70, false);
-        assert_eq!((beliefs.about(70), beliefs.of(2)), (1, 1));
-        beliefs.forget(1);
-        beliefs.forget(9);
-        assert_eq!((beliefs.about(70), beliefs.of(1)), (0, 0));
-        assert_eq!(beliefs.about(3), 1);
+        let mut views = FailureViews::default();
+        views.set(1, 70, true);
+        views.set(1, 70, true);
+        views.set(2, 70, true);
+        views.set(2, 3, true);
+        assert_eq!((views.about(70), views.of(2)), (2, 2));
+        views.set(2, 70, false);
+        assert_eq!((views.about(70), views.of(2)), (1, 1));
+        views.forget(1);
+        views.forget(9);
+        assert_eq!((views.about(70), views.of(1)), (0, 0));
+        assert_eq!(views.about(3), 1);
     }
 
     #[test]
     fn a_sample_includes_failures_that_have_ended() {
-        let mut beliefs = Beliefs::default();
-        beliefs.set(1, 3, true);
-        beliefs.set(2, 3, true);
-        beliefs.set(1, 3, false);
-        assert_eq!(beliefs.take_most(3), (2, 0));
-        assert_eq!(beliefs.take_most(1), (0, 1));
-        assert_eq!(beliefs.take_most(3), (1, 0));
-        assert_eq!(beliefs.take_most(1), (0, 0));
+        let mut views = FailureViews::default();
+        views.set(1, 3, true);
+        views.set(2, 3, true);
+        views.set(1, 3, false);
+        assert_eq!(views.take_most(3), (2, 0));
+        assert_eq!(views.take_most(1), (0, 1));
+        assert_eq!(views.take_most(3), (1, 0));
+        assert_eq!(views.take_most(1), (0, 0));
     }
 
     #[test]
     fn a_new_name_starts_without_failures() {
         let name = |text| Name::new(text).expect("short enough");
-        let mut beliefs = Beliefs::default();
-        beliefs.start(3, &name("a"));
-        beliefs.set(2, 3, true);
-        beliefs.start(3, &name("a"));
-        assert_eq!(beliefs.about(3), 1);
-        beliefs.start(3, &name("b"));
-        assert_eq!(beliefs.about(3), 0);
+        let mut views = FailureViews::default();
+        views.start(3, &name("a"));
+        views.set(2, 3, true);
+        views.start(3, &name("a"));
+        assert_eq!(views.about(3), 1);
+        views.start(3, &name("b"));
+        assert_eq!(views.about(3), 0);
     }
 }
