@@ -200,7 +200,8 @@ pub struct Config {
     /// At most 1 MiB, and never more than half of `max_stream_message`. With zero, the node has no
     /// state and receives none.
     pub state_size_limit: usize,
-    /// The maximum total size of all members' state in bytes. The excess is dropped and counted.
+    /// The maximum total size of all members' state in bytes, and separately that of the cluster's
+    /// keys after partitions merge (at least 4 MiB). The excess is dropped and counted.
     pub state_total_limit: usize,
     /// Whether to hold a vote when another node claims this node's name, and to stop after losing
     /// it. If disabled, both nodes keep running.

@@ -278,10 +278,12 @@ impl Driver {
             }
             Kind::StateDefaults(defaults, reply) => {
                 let set = self.node.set_state_defaults(&defaults, self.now);
+                self.states.publish_own(&self.node);
                 reply.send(set.map_err(CallError::Refused));
             }
             Kind::RemoveState(key, reply) => {
                 let removed = self.node.remove_state(&key, self.now);
+                self.states.publish_own(&self.node);
                 reply.send(removed.map_err(CallError::Refused));
             }
             Kind::State(member, reply) => reply.send(self.node.state(&member)),

@@ -10,6 +10,7 @@ use serf_core::{
     ClusterState, ClusterValue, Event, Member, MemberEventKind, Name, Node, NodeState, StateValue,
     Status,
 };
+use tracing::warn;
 
 pub use self::changes::{StateChange, StateChanges};
 use crate::error::Stopped;
@@ -61,7 +62,7 @@ impl States {
     ) -> Option<(&'a Name, &'a StateValue)> {
         let values = states.iter();
         let values = values.filter_map(|(name, state)| Some((name, state.value(key)?)));
-        // Of two with the same version, it is that of the last name, for everybody.
+        // On every node, the last name wins a tie.
         values.max_by_key(|(_, value)| value.version())
     }
 
@@ -140,6 +141,16 @@ impl StateSnapshot {
         newest
     }
 
+    /// Returns true if a departed member's value is older than a deletion of the cluster's key. Such a
+    /// member cannot remove its copy, so listings should omit it.
+    #[must_use]
+    pub fn is_deleted(&self, member: &str, key: &str) -> bool {
+        let value = self.member(member).and_then(|state| state.value(key));
+        self.departed.contains(member)
+            && self.cluster.get(key).is_none()
+            && value.is_some_and(|value| self.cluster.supersedes(key, value))
+    }
+
     fn live(&self) -> impl Iterator<Item = (&Name, &Arc<NodeState>)> {
         self.members
             .iter()
@@ -163,11 +174,15 @@ impl StateSnapshot {
 
 /// The driver's side, which keeps nothing while there are no views.
 #[derive(Debug, Default)]
-pub(crate) struct StateViews(Option<watch::Sender<StateSnapshot>>);
+pub(crate) struct StateViews {
+    sender: Option<watch::Sender<StateSnapshot>>,
+    /// Whether the cluster's keys exceeded their limit after the last change.
+    oversized: bool,
+}
 
 impl StateViews {
     pub(crate) fn open(&mut self, node: &Node) -> States {
-        let sender = self.0.get_or_insert_with(|| {
+        let sender = self.sender.get_or_insert_with(|| {
             let mut snapshot = StateSnapshot {
                 cluster: node.cluster_state().unwrap_or_default(),
                 ..StateSnapshot::default()
@@ -184,15 +199,41 @@ impl StateViews {
             Event::StateChanged { member } => Some(member),
             Event::Member(change)
                 if change.kind == MemberEventKind::Reap
-                    || self.0.is_some() && node.state(change.member.name()).is_some() =>
+                    || self.sender.is_some() && node.state(change.member.name()).is_some() =>
             {
                 Some(change.member.name())
             }
-            Event::ClusterStateChanged => None,
+            Event::ClusterStateChanged => {
+                self.check_size(node);
+                None
+            }
             _ => return,
         };
-        let _ = self.0.take_if(|sender| !sender.has_receivers());
-        if let Some(sender) = &self.0 {
+        self.publish(member, node);
+    }
+
+    /// Publishes this node's own keys ahead of their event, so that a caller reads its own write.
+    pub(crate) fn publish_own(&mut self, node: &Node) {
+        self.publish(Some(node.local().name()), node);
+    }
+
+    fn check_size(&mut self, node: &Node) {
+        let size = node.cluster_state().map_or(0, |it| it.size());
+        let limit = ClusterState::SIZE_LIMIT;
+        if size > limit && !self.oversized {
+            warn!(
+                size,
+                limit,
+                "the cluster keys exceed their limit after a merge: writes that add to them are refused until keys are deleted"
+            );
+        }
+        self.oversized = size > limit;
+    }
+
+    /// Publishes the keys of a member, or those of the cluster for `None`.
+    fn publish(&mut self, member: Option<&Name>, node: &Node) {
+        let _ = self.sender.take_if(|sender| !sender.has_receivers());
+        if let Some(sender) = &self.sender {
             sender.modify(|snapshot| match member {
                 Some(member) => snapshot.refresh(member, node),
                 None => snapshot.cluster = node.cluster_state().unwrap_or_default(),

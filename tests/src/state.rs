@@ -1,4 +1,4 @@
-//! What nodes say beyond their tags, on every adapter.
+//! Key-value state, on every adapter.
 
 #![allow(missing_docs, reason = "the names of the tests say it")]
 

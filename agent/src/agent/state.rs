@@ -5,9 +5,15 @@ use std::time::Duration;
 
 use serf_tokio::{Handle, StateBatch, StateChanges, StateScope, StateValue, States, Stopped};
 
-use crate::refusal;
+use crate::catalogue::RECORD_PREFIX;
+use crate::{bans, refusal};
 
-/// A key of a member with its value, for people and programs.
+/// Returns true for the keys in which agents publish their own records.
+pub(crate) fn is_internal(key: &str) -> bool {
+    key.starts_with(RECORD_PREFIX) || key == bans::STATE_KEY
+}
+
+/// A key with its value, and the member that owns or wrote it.
 #[derive(Debug, Clone, PartialEq, serde::Serialize)]
 pub(crate) struct Entry {
     pub(crate) node: String,
@@ -17,21 +23,21 @@ pub(crate) struct Entry {
     pub(crate) version: u64,
 }
 
-/// Which entries somebody wants.
+/// A selection of entries.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Wanted {
-    /// Whose; of all members if none is named.
+    /// The members; empty selects all.
     pub(crate) nodes: Vec<String>,
-    /// What the keys begin with.
+    /// The prefix of the keys.
     pub(crate) prefix: String,
-    /// The whole key, of which only the newest value is wanted.
+    /// Selects only the newest value of this key.
     pub(crate) newest: Option<String>,
     /// Lists the cluster's keys instead of the members'. `nodes` then selects their writers.
     pub(crate) cluster: bool,
 }
 
 impl Wanted {
-    /// By member and key. There may be many.
+    /// Returns the entries, sorted by member and key; the cluster's by key.
     pub(crate) fn find(&self, states: &States) -> Vec<Entry> {
         let entry = |node: &str, key: &str, value: &StateValue| Entry {
             node: node.to_owned(),
@@ -47,19 +53,19 @@ impl Wanted {
         if self.cluster {
             let cluster = states.cluster();
             let wanted = cluster
-                .iter()
-                .filter(|(key, (node, _))| key.starts_with(&self.prefix) && selected(node));
+                .with_prefix(&self.prefix)
+                .filter(|(_, (node, _))| selected(node));
             return wanted
                 .map(|(key, (node, value))| entry(node, key, value))
                 .collect();
         }
-        let all = states.all();
+        let (all, snapshot) = (states.all(), states.snapshot());
         let mut found = Vec::new();
         for (node, state) in &*all {
             if selected(node) {
-                let wanted = state
-                    .iter()
-                    .filter(|(key, _)| key.starts_with(&self.prefix));
+                let wanted = state.iter().filter(|(key, _)| {
+                    key.starts_with(&self.prefix) && !snapshot.is_deleted(node, key)
+                });
                 found.extend(wanted.map(|(key, value)| entry(node, key, value)));
             }
         }

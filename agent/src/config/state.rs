@@ -1,4 +1,4 @@
-//! The keys for what a node says beyond its tags.
+//! The configuration keys for key-value state.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,13 @@ use serf_core::{LamportTime, NodeState};
 
 use super::object::take;
 
-/// The most bytes that the state of a node can be allowed to have.
-const MOST: i64 = 1 << 20;
+/// The highest `state_size_limit`, in bytes.
+const MAX_LIMIT: i64 = 1 << 20;
 
-/// The bytes that it may have, unless something else is said.
-const USUAL: i64 = 65_536;
+/// The default `state_size_limit`.
+const DEFAULT_LIMIT: i64 = 65_536;
 
-/// What one source of configuration says about the state of the node. An absent limit is zero, which
-/// counts as not set.
+/// The state settings of one configuration source. A limit of zero is not set.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawState {
@@ -32,7 +31,7 @@ impl RawState {
         take(given, &["state", "state_size_limit"], Self::merge)
     }
 
-    /// What comes later wins, key by key.
+    /// Merges a later source, which wins key by key.
     pub(super) fn merge(mut self, later: Self) -> Self {
         self.state.extend(later.state);
         if later.state_size_limit != 0 {
@@ -43,22 +42,22 @@ impl RawState {
 
     /// With the defaults filled in, as the effective configuration shows it.
     pub(super) fn with_defaults(self) -> Self {
-        let usual = Self {
-            state_size_limit: USUAL,
+        let defaults = Self {
+            state_size_limit: DEFAULT_LIMIT,
             ..Self::default()
         };
-        usual.merge(self)
+        defaults.merge(self)
     }
 
-    /// Checks it, and answers how many bytes the state of a node may have.
+    /// Validates the settings, and returns the size limit in bytes.
     ///
     /// # Errors
-    /// In words for the operator.
+    /// Fails with a message for the operator.
     pub(crate) fn limit(&self) -> Result<usize, String> {
         let limit = self.clone().with_defaults().state_size_limit;
-        if !(1..=MOST).contains(&limit) {
+        if !(1..=MAX_LIMIT).contains(&limit) {
             return Err(format!(
-                "Invalid state_size_limit: {limit} (expected 1 to {MOST} bytes)"
+                "Invalid state_size_limit: {limit} (expected 1 to {MAX_LIMIT} bytes)"
             ));
         }
         if let Some(key) = self

@@ -1,6 +1,7 @@
 //! The variables of a template. Fields are computed when read, and every lookup is indexed.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use minijinja::value::{Enumerator, Object, Value, from_args};
@@ -8,8 +9,8 @@ use minijinja::{Error, ErrorKind, State};
 use serf_core::{NodeState, StateValue, Tags};
 
 use super::remote::{mask, unmask};
-use crate::bans;
-use crate::catalogue::{AllStates, Endpoint, Host, LastEvent, RECORD_PREFIX, Snapshot};
+use crate::agent::state::is_internal;
+use crate::catalogue::{AllStates, Endpoint, Host, LastEvent, Snapshot};
 
 /// Returns the variables for `snapshot`. A field that a [`Record`] does not have reads as `fallback`.
 pub(super) fn variables(snapshot: &Arc<Snapshot>, fallback: Option<&'static str>) -> Value {
@@ -39,6 +40,7 @@ pub(super) fn variables(snapshot: &Arc<Snapshot>, fallback: Option<&'static str>
     let state = NewestState {
         states: Arc::clone(&snapshot.states),
         values: OnceLock::new(),
+        lookups: AtomicUsize::new(0),
     };
     Value::from_pairs([
         (
@@ -156,7 +158,7 @@ fn tags(tags: &Tags) -> Value {
 
 /// Agents keep their own records in the state. A template that lists keys must not write them.
 fn is_visible(key: &str) -> bool {
-    !key.starts_with(RECORD_PREFIX) && key != bans::STATE_KEY
+    !is_internal(key)
 }
 
 /// The key-value state of one member.
@@ -180,6 +182,7 @@ impl Object for MemberState {
 struct NewestState {
     states: AllStates,
     values: OnceLock<BTreeMap<String, StateValue>>,
+    lookups: AtomicUsize,
 }
 
 impl NewestState {
@@ -197,7 +200,12 @@ impl NewestState {
 impl Object for NewestState {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
         let key = unmask(key.as_str()?);
-        Some(mask(self.values().get(&key)?.text()).into())
+        // A lookup visits every member, and building the table visits every key.
+        let value = match self.lookups.fetch_add(1, Ordering::Relaxed) {
+            ..1024 => self.states.newest(&key).filter(|_| is_visible(&key))?.1,
+            _ => self.values().get(&key)?,
+        };
+        Some(mask(value.text()).into())
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {

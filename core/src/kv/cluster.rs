@@ -1,34 +1,36 @@
 //! Writing, merging and repairing the cluster's keys.
 
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::data::{
-    self, ClusterChange, ClusterState, HybridClock, MAX_CLOCK_SKEW, StateBatch, StateScope,
-};
+use super::data::{self, ClusterChange, ClusterState, MAX_CLOCK_SKEW, StateBatch, StateScope};
 use super::{States, state_limit};
 use crate::clock::LamportTime;
 use crate::context::Cx;
 use crate::error::CommandError;
 use crate::event::Event;
 use crate::member::Name;
+use crate::membership::Members;
 use crate::message::RawName;
 use crate::repair::reconcile::{Delta, Entry, Request};
 use crate::time::Instant;
 use crate::wire::native::{Items, append_item};
 
-/// Bytes up to which peers' writes are merged. Both sides of a partition may have reached the limit.
-const MERGE_LIMIT: usize = 2 * ClusterState::SIZE_LIMIT;
+/// Tombstones do not expire, so no absence is too long. Only their number is limited.
+const MAX_TOMBSTONES: usize = 10_000;
 
 const SKEW_REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct ClusterKeys {
-    state: Arc<ClusterState>,
-    clock: HybridClock,
+    pub(super) state: Arc<ClusterState>,
+    /// The latest deletions by version, and by time. A tombstone stays while it is in either set: a
+    /// wrong clock misplaces it only in the second, and a partition only in the first.
+    tombstones: [BTreeSet<(u64, Arc<str>)>; 2],
     next_skew_report: Instant,
 }
 
@@ -54,9 +56,7 @@ impl ClusterKeys {
             let previous = self.state.latest(key).map(|it| it.stamp);
             changes.push(ClusterChange {
                 key,
-                stamp: self
-                    .clock
-                    .stamp(previous.unwrap_or_default(), cx.wall_micros()),
+                stamp: previous.unwrap_or_default().next(cx.wall_micros()),
                 value: text.map(|text| (cx.name.as_str(), text)),
                 version,
             });
@@ -64,7 +64,7 @@ impl ClusterKeys {
         self.check_size(&changes, cx)?;
         let mut list = Vec::new();
         for change in &changes {
-            Arc::make_mut(&mut self.state).merge(change);
+            self.apply(change, cx);
             let _ = append_item(&mut list, usize::MAX, change);
         }
         if !list.is_empty() {
@@ -96,17 +96,38 @@ impl ClusterKeys {
     }
 
     fn merge(&mut self, change: &ClusterChange<'_>, sender: Option<RawName<'_>>, cx: &mut Cx) {
-        if self.size_with(&[*change]) > MERGE_LIMIT {
+        // Each side of a partition may have reached the limit for writes.
+        let limit = (cx.params.state_total_limit).max(2 * ClusterState::SIZE_LIMIT);
+        if self.size_with(&[*change]) > limit {
             cx.counters.dropped_state += 1;
-            return;
-        }
-        let before = self.state.checksum();
-        Arc::make_mut(&mut self.state).merge(change);
-        if self.state.checksum() != before {
+        } else if self.apply(change, cx) {
             cx.counters.state_changes += 1;
-            self.clock.witness(change.stamp, cx.wall_micros());
             self.report_skew(change, sender, cx);
         }
+    }
+
+    /// Merges a write, and forgets the deletions that it displaces. Returns false if nothing changes.
+    fn apply(&mut self, change: &ClusterChange<'_>, cx: &Cx) -> bool {
+        let state = Arc::make_mut(&mut self.state);
+        let (checksum, before) = (state.checksum(), tombstone(state, change.key));
+        state.merge(change, cx.wall_micros());
+        let after = tombstone(state, change.key);
+        for (order, latest) in self.tombstones.iter_mut().enumerate() {
+            if let Some(before) = &before {
+                latest.remove(&before[order]);
+            }
+            latest.extend(after.as_ref().map(|it| it[order].clone()));
+        }
+        for (order, other) in [(0, 1), (1, 0)] {
+            if self.tombstones[order].len() > MAX_TOMBSTONES
+                && let Some((_, key)) = self.tombstones[order].pop_first()
+                && tombstone(state, &key)
+                    .is_some_and(|it| !self.tombstones[other].contains(&it[other]))
+            {
+                state.forget(&key);
+            }
+        }
+        state.checksum() != checksum
     }
 
     fn report_skew(
@@ -118,9 +139,9 @@ impl ClusterKeys {
         let Some(wall) = cx.wall_micros() else {
             return;
         };
-        let seconds = ((i128::from(change.stamp.micros) - i128::from(wall)) / 1_000_000) as i64;
+        let micros = change.stamp.micros;
         // A write that was repaired or restored can be of any age.
-        if seconds.unsigned_abs() <= MAX_CLOCK_SKEW.as_secs() || seconds < 0 && sender.is_none() {
+        if micros.abs_diff(wall) <= MAX_CLOCK_SKEW || micros < wall && sender.is_none() {
             return;
         }
         cx.counters.skewed_writes += 1;
@@ -129,9 +150,19 @@ impl ClusterKeys {
             && let Some(Ok(member)) = writer.map(Name::try_from)
         {
             self.next_skew_report = cx.now + SKEW_REPORT_INTERVAL;
+            let seconds = ((i128::from(micros) - i128::from(wall)) / 1_000_000) as i64;
             cx.event(Event::ClockSkew { member, seconds });
         }
     }
+}
+
+/// Returns a deleted key's entries in [`ClusterKeys::tombstones`].
+fn tombstone(state: &ClusterState, key: &str) -> Option<[(u64, Arc<str>); 2]> {
+    let (it, key) = (
+        state.latest(key).filter(|it| it.value.is_none())?,
+        Arc::from(key),
+    );
+    Some([it.version.get(), it.stamp.micros].map(|rank| (rank, Arc::clone(&key))))
 }
 
 impl States {
@@ -141,8 +172,29 @@ impl States {
     }
 
     /// Merges encoded changes. `sender` is their writer if they come from its broadcast.
-    pub(crate) fn apply_cluster(&mut self, list: &[u8], sender: Option<RawName<'_>>, cx: &mut Cx) {
+    pub(crate) fn apply_cluster(
+        &mut self,
+        list: &[u8],
+        sender: Option<RawName<'_>>,
+        members: &Members,
+        cx: &mut Cx,
+    ) {
         self.merge_cluster(Items::new(list).flatten(), sender, cx);
+        self.remove_orphans(list, members, cx);
+    }
+
+    /// Removes this node's own copies of the cluster keys that encoded changes have deleted.
+    pub(super) fn remove_orphans(&mut self, list: &[u8], members: &Members, cx: &mut Cx) {
+        let Some((own, cluster)) = self.state_of(cx.me).zip(self.cluster()) else {
+            return;
+        };
+        let changes = Items::<ClusterChange<'_>>::new(list).flatten();
+        let orphans = changes.filter(|it| own.is_orphan(it.key, cluster));
+        let batch = orphans.fold(StateBatch::new(), |batch, it| batch.remove(it.key));
+        if batch != StateBatch::new() {
+            // Fails only while the node is leaving. A restore removes them then.
+            let _ = self.write(StateScope::Local, &batch, members, cx);
+        }
     }
 
     pub(crate) fn restore_cluster(&mut self, saved: &ClusterState, cx: &mut Cx) {

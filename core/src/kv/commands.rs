@@ -1,4 +1,4 @@
-//! What the application sets and asks for.
+//! Reads and writes of the application.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -23,8 +23,9 @@ impl States {
     ) -> Result<(), CommandError> {
         cx.check_running()?;
         saved.iter().try_for_each(|(key, _)| check_key(key))?;
-        check_state_size(saved, cx)?;
         let store = self.store.get_or_insert_default();
+        let saved = &saved.without_orphans(&store.cluster.state);
+        check_state_size(saved, cx)?;
         let _ = store.clock.adopt(saved.upto());
         let before = store.get(cx.me).generation();
         let state = saved.begin(before, run_number(cx), store.clock.tick());
@@ -59,7 +60,7 @@ impl States {
         batch.iter().try_for_each(|(key, ..)| check_key(key))?;
         let store = self.store.get_or_insert_default();
         let (own, version) = (store.get(cx.me), store.clock.time());
-        let next = (scope != StateScope::Cluster).then(|| own.write(batch, version, cx.now));
+        let next = (scope != StateScope::Cluster).then(|| own.write(scope, batch, version, cx.now));
         if let Some(next) = next.as_ref().filter(|it| it.size() > own.size()) {
             check_state_size(next, cx)?;
         }
@@ -72,6 +73,7 @@ impl States {
             store.unsent.get_or_insert(own.upto());
             self.put_state(cx.me, next, members, cx);
         }
+        self.remove_orphans(&changes, members, cx);
         Ok((version, changes))
     }
 
@@ -89,11 +91,11 @@ impl States {
 
     /// Returns the state of a member, if any is known.
     pub(crate) fn state_of(&self, slot: Slot) -> Option<&Arc<NodeState>> {
-        self.store.as_ref()?.of.get(&slot)
+        self.store.as_ref()?.states.get(&slot)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Slot, &Arc<NodeState>)> {
-        self.store.iter().flat_map(|store| &store.of)
+        self.store.iter().flat_map(|store| &store.states)
     }
 }
 

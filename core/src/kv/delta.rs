@@ -140,9 +140,9 @@ impl States {
             watch_gaps(cx);
             return None;
         }
-        store.make_room(slot, members, cx);
-        let room = store.room(slot, cx);
-        let mut state = merge(&before, delta, room, cx.now, cx)?;
+        store.evict_departed(slot, members, cx);
+        let capacity = store.capacity(slot, cx);
+        let mut state = merge(&before, delta, capacity, cx.now, cx)?;
         while let Some((generation, since, held)) = store.held.pop(slot, &state) {
             let next = StateDelta {
                 generation,
@@ -151,7 +151,7 @@ impl States {
                 changes: &held.encoded,
                 ..*delta
             };
-            state = merge(&state, &next, room, held.received, cx).unwrap_or(state);
+            state = merge(&state, &next, capacity, held.received, cx).unwrap_or(state);
         }
         let since = state.missing(before.generation(), before.upto())?;
         self.put_state(slot, state, members, cx);
@@ -260,11 +260,11 @@ fn entry(slot: Slot, state: &NodeState, members: &Members) -> Option<Entry> {
 fn merge(
     state: &NodeState,
     delta: &StateDelta<'_>,
-    room: usize,
+    capacity: usize,
     received: Instant,
     cx: &mut Cx,
 ) -> Option<NodeState> {
-    match state.merge(delta, room, received) {
+    match state.merge(delta, capacity, received) {
         Merged::Changed(state) => {
             cx.counters.state_changes += 1;
             return Some(state);

@@ -1,6 +1,7 @@
-//! The [state](crate::kv::data) of all nodes: what this one has set, and what it knows of the others.
+//! Key-value state: this node's keys, its copies of the other members', and the cluster's keys.
 //!
-//! - `commands`: setting and reading
+//! - `data`: the data structures
+//! - `commands`: reads and writes of the application
 //! - `delta`: encoding and applying changes, for broadcast and repair
 //! - `cluster`: writing and merging the cluster's keys
 //! - `sync`: what a push/pull carries
@@ -38,15 +39,14 @@ pub(crate) struct States {
     store: Option<Box<Store>>,
 }
 
-/// The states of all nodes that have one.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Store {
-    of: BTreeMap<Slot, Arc<NodeState>>,
-    /// The versions of all changes are times on it.
+    states: BTreeMap<Slot, Arc<NodeState>>,
+    /// The source of all versions.
     clock: LamportClock,
-    /// What all of them count for.
+    /// The total size of `states`.
     size: usize,
-    /// What this node holds in one number, and with which live members that is right.
+    /// The digest of the live members, and the checksum of their states that was cached for it.
     digest: Option<(u64, u32)>,
     held: Held,
     /// The version after which this node's own changes are yet to be broadcast.
@@ -65,7 +65,7 @@ impl Default for Store {
         let mut clock = LamportClock::new();
         let _ = clock.witness(DEFAULT_VERSION);
         Self {
-            of: BTreeMap::new(),
+            states: BTreeMap::new(),
             clock,
             size: 0,
             digest: None,
@@ -80,27 +80,27 @@ impl Default for Store {
 }
 
 impl Store {
-    /// The state of a member; an empty one if nothing is known of it.
+    /// Returns the state of a member; an empty one if it is unknown.
     fn get(&self, slot: Slot) -> Arc<NodeState> {
-        self.of.get(&slot).cloned().unwrap_or_default()
+        self.states.get(&slot).cloned().unwrap_or_default()
     }
 
-    /// How much the state of a member may count for.
-    fn room(&self, slot: Slot, cx: &Cx) -> usize {
-        let held = self.of.get(&slot).map_or(0, |it| it.size());
+    /// Returns the size that a member's state may reach.
+    fn capacity(&self, slot: Slot, cx: &Cx) -> usize {
+        let held = self.states.get(&slot).map_or(0, |it| it.size());
         let others = self.size - held;
-        let room = cx.params.state_total_limit.saturating_sub(others);
-        room.min(state_limit(cx))
+        let left = cx.params.state_total_limit.saturating_sub(others);
+        left.min(state_limit(cx))
     }
 
-    /// Drops the states of departed members until a live member has room for a full state.
-    fn make_room(&mut self, slot: Slot, members: &Members, cx: &mut Cx) {
+    /// Drops the states of departed members until a live member has capacity for a full state.
+    fn evict_departed(&mut self, slot: Slot, members: &Members, cx: &mut Cx) {
         let departed =
             |slot: Slot| Some((slot, members.get(slot).filter(|it| !it.state().is_live())?));
-        while self.room(slot, cx) < state_limit(cx)
+        while self.capacity(slot, cx) < state_limit(cx)
             && departed(slot).is_none()
             && let Some((victim, record)) = self
-                .of
+                .states
                 .keys()
                 .filter(|it| **it != cx.me)
                 .find_map(|it| departed(*it))
@@ -118,36 +118,36 @@ impl Store {
         }
         self.size += state.size();
         self.digest = None;
-        if let Some(before) = self.of.insert(slot, Arc::new(state)) {
+        if let Some(before) = self.states.insert(slot, Arc::new(state)) {
             self.size -= before.size();
         }
     }
 
     fn forget(&mut self, slot: Slot) {
         self.held.retain(|held, _| held != slot);
-        if let Some(state) = self.of.remove(&slot) {
+        if let Some(state) = self.states.remove(&slot) {
             self.size -= state.size();
             self.digest = None;
         }
     }
 
-    /// What is held of live members, in one number: zero if that is nothing. Newcomers do not hear of
-    /// those who are gone.
+    /// Returns a checksum of the states; zero if there are none. It leaves out departed members, whose
+    /// states new nodes never receive.
     fn digest(&mut self, members: &Members) -> u32 {
         let table = members.table();
         let live = table.live_digest();
-        if let Some((of, digest)) = self.digest
-            && of == live
+        if let Some((cached_for, digest)) = self.digest
+            && cached_for == live
         {
             return digest;
         }
-        let states = self.of.iter().filter_map(|(slot, state)| {
+        let states = self.states.iter().filter_map(|(slot, state)| {
             let record = table.get(*slot).filter(|it| it.state().is_live())?;
             let version = state.generation() ^ state.upto().get().rotate_left(32);
             Some(xxh3_64_with_seed(record.profile.name.as_bytes(), version))
         });
         let sum = states.fold(0, u64::wrapping_add);
-        // The lower half is meant. Only nothing is zero.
+        // Zero is reserved for the empty set.
         let digest = (sum as u32).max(u32::from(sum != 0));
         self.digest = Some((live, digest));
         digest
@@ -155,31 +155,23 @@ impl Store {
 }
 
 impl States {
-    /// The state of a member is another one now: tells the application.
+    /// Replaces the state of a member and notifies the application.
     fn put_state(&mut self, slot: Slot, state: NodeState, members: &Members, cx: &mut Cx) {
         let Some(record) = members.get(slot) else {
             return;
         };
         let member = record.profile.name.clone();
-        let states = self.store.get_or_insert_default();
-        states.put(slot, state, cx);
+        self.store.get_or_insert_default().put(slot, state, cx);
         cx.event(Event::StateChanged { member });
     }
 
-    /// Forgets values whose time is over. Everybody does so by himself, and tells nobody.
+    /// Removes expired values. Expiry is local and not broadcast.
     pub(crate) fn expire_states(&mut self, members: &Members, cx: &mut Cx) {
-        let Some(states) = &self.store else {
-            return;
-        };
-        let now = cx.now;
-        let expired = states.of.iter();
-        let expired = expired.filter_map(|(slot, it)| Some((*slot, it.expire(now)?)));
-        let expired: Vec<_> = expired.collect();
-        for (slot, state) in expired {
+        let expire = |(slot, it): (&Slot, &Arc<NodeState>)| Some((*slot, it.expire(cx.now)?));
+        for (slot, state) in self.iter().filter_map(expire).collect::<Vec<_>>() {
             self.put_state(slot, state, members, cx);
         }
-        let states = self.store.iter().flat_map(|states| states.of.values());
-        let next = states.filter_map(|it| it.next_expiry()).min();
+        let next = self.iter().filter_map(|(_, it)| it.next_expiry()).min();
         cx.timers.set_first(Timer::State, next);
     }
 
@@ -189,7 +181,7 @@ impl States {
         self.store.as_mut().map_or(0, |it| it.digest(members))
     }
 
-    /// Returns false if no state has been set or heard of.
+    /// Returns false if no state has been written or received.
     #[inline]
     pub(crate) fn is_in_use(&self) -> bool {
         self.store.is_some()
@@ -203,13 +195,13 @@ impl States {
     }
 }
 
-/// Bytes that one state may count for. So all of it fits in one message on a stream.
+/// Returns the maximum size of one state, which must fit in one stream message.
 fn state_limit(cx: &Cx) -> usize {
     let params = &cx.params;
     params.state_size_limit.min(params.max_stream_message / 2)
 }
 
-/// Returns a number that tells this run's generation from another's, even with the same seed.
+/// Returns a number that distinguishes this run's generation from another's, even with the same seed.
 fn run_number(cx: &mut Cx) -> u32 {
     let time = cx.wall_micros().unwrap_or(cx.now.as_nanos());
     cx.take_seq().wrapping_add(time as u32)

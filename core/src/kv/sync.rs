@@ -80,11 +80,11 @@ impl States {
             cx.counters.dropped_implausible += 1;
             return;
         }
-        // The peer's cluster already has these changes, so they are not passed on.
+        // The peer's cluster already has these changes, so they are not forwarded.
         for delta in Items::new(section.states).flatten() {
             let _ = self.apply(&delta, members, cx);
         }
-        self.apply_cluster(section.cluster, None, cx);
+        self.apply_cluster(section.cluster, None, members, cx);
 
         let id = members.own(cx).profile.id;
         let remembered = section.versions.iter().find(|it| it.key == id);

@@ -81,7 +81,8 @@ impl Node {
             Some(Payload::State(delta)) => self.on_state(&delta, false),
             Some(Payload::ClusterKeys { from, changes }) => {
                 if self.admission.is_none() || members.named(from).is_some() {
-                    self.states.apply_cluster(changes, Some(from), cx);
+                    self.states.apply_cluster(changes, Some(from), members, cx);
+                    self.flush_state();
                 }
             }
             Some(Payload::Tags(alive)) => self.on_tags(&alive),
@@ -394,7 +395,11 @@ impl Node {
                 }
             }
             Topic::GossipedEvents => self.events.apply_gossiped(delta, &mut self.cx),
-            Topic::ClusterKeys => self.states.apply_cluster(delta, None, &mut self.cx),
+            Topic::ClusterKeys => {
+                self.states
+                    .apply_cluster(delta, None, &self.members, &mut self.cx);
+                self.flush_state();
+            }
             Topic::Updates => self.on_batch(delta),
         }
     }

@@ -14,6 +14,9 @@ use crate::wire::native::{self, append_item};
 /// Buckets in a summary, so that it fits in one packet.
 const MAX_BUCKETS: usize = 512;
 
+/// Entries that a request lists, roughly, so that it fits in a link's queue.
+const MAX_LISTED: usize = 32_768;
+
 /// The version of an entry. Its meaning is up to the data set; an absent entry has `(0, 0)`.
 pub(crate) type Version = (u64, u64);
 
@@ -101,9 +104,13 @@ impl Request {
             return None;
         }
         let mut buckets = vec![0; theirs.len() / 8];
-        let own = bucket_hashes(&entries, theirs.len(), u32::from_le_bytes(*salt));
-        for (index, (own, theirs)) in own.zip(theirs).enumerate() {
-            buckets[index / 8] |= u8::from(own != *theirs) << (index % 8);
+        let (count, salt) = (theirs.len(), u32::from_le_bytes(*salt));
+        let own: Vec<_> = bucket_hashes(&entries, count, salt).collect();
+        // A large set is repaired piece by piece. The salt gives every bucket its turn.
+        let order = (0..count).map(|index| (index + salt as usize % count) % count);
+        let differing = order.filter(|&index| own[index] != theirs[index]);
+        for index in differing.take(1 + count * MAX_LISTED / entries.len().max(1)) {
+            buckets[index / 8] |= 1 << (index % 8);
         }
         let request = Self {
             buckets,
@@ -187,6 +194,16 @@ mod tests {
             let summary = summarize(&entries(count), 7);
             assert_eq!(Request::comparing(entries(count), &summary), None);
         }
+    }
+
+    #[test]
+    fn a_request_for_a_large_set_is_bounded_and_covers_other_buckets_with_another_salt() {
+        let [first, second] = [0, 256].map(|salt| {
+            let summary = summarize(&entries(30_000), salt);
+            Request::comparing(entries(150_000), &summary).unwrap()
+        });
+        assert!(first.entries.len() < MAX_LISTED * 11 / 10);
+        assert!(first.entries.iter().all(|it| !second.covers(it.key)));
     }
 
     #[test]

@@ -31,8 +31,8 @@ pub struct StateChanges {
     states: States,
     scope: StateScope,
     prefix: String,
-    /// What has been told so far.
-    told: Arc<StateSnapshot>,
+    /// The snapshot that the yielded and the waiting changes add up to.
+    seen: Arc<StateSnapshot>,
     waiting: VecDeque<StateChange>,
 }
 
@@ -42,10 +42,10 @@ impl StateChanges {
             states,
             scope,
             prefix,
-            told: Arc::default(),
+            seen: Arc::default(),
             waiting: VecDeque::new(),
         };
-        changes.look();
+        changes.refresh();
         changes
     }
 
@@ -60,31 +60,30 @@ impl StateChanges {
         StreamExt::next(self).await.ok_or(Stopped)
     }
 
-    /// Compares what there is with what has been told.
-    fn look(&mut self) {
+    /// Queues the changes since the last snapshot.
+    fn refresh(&mut self) {
         let now = self.states.snapshot();
-        let before = std::mem::replace(&mut self.told, Arc::clone(&now));
+        let before = std::mem::replace(&mut self.seen, Arc::clone(&now));
         if self.scope == StateScope::Local {
             self.compare_members(&before.members, &now.members);
-        } else if !Arc::ptr_eq(&before.cluster, &now.cluster) {
+        } else {
             self.compare_cluster(&before.cluster, &now.cluster);
         }
     }
 
     fn compare_cluster(&mut self, old: &ClusterState, new: &ClusterState) {
-        let set = new
-            .iter()
-            .filter(|(key, (_, value))| old.get(key) != Some(value.text()));
-        let deleted = old.iter().filter(|(key, _)| new.get(key).is_none());
-        let watched = set
-            .chain(deleted)
-            .filter(|(key, _)| key.starts_with(&self.prefix));
-        self.waiting
-            .extend(watched.map(|(key, (writer, _))| StateChange {
-                member: writer.clone(),
-                key: key.to_owned(),
-                value: new.get(key).map(str::to_owned),
-            }));
+        for key in new.changed_since(old) {
+            if key.starts_with(&self.prefix)
+                && old.get(key) != new.get(key)
+                && let Some((writer, _)) = new.value(key).or(old.value(key))
+            {
+                self.waiting.push_back(StateChange {
+                    member: writer.clone(),
+                    key: key.to_owned(),
+                    value: new.get(key).map(str::to_owned),
+                });
+            }
+        }
     }
 
     fn compare_members(&mut self, before: &All, now: &All) {
@@ -122,7 +121,7 @@ impl Stream for StateChanges {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<StateChange>> {
         while self.waiting.is_empty() && ready!(self.states.0.poll_changed(cx)).is_ok() {
-            self.look();
+            self.refresh();
         }
         Poll::Ready(self.waiting.pop_front())
     }

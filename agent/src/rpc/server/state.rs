@@ -1,4 +1,4 @@
-//! What members say beyond their tags.
+//! The RPC commands for key-value state.
 
 use std::io;
 use std::time::Duration;
@@ -38,7 +38,7 @@ impl From<StateRequest> for Wanted {
 }
 
 impl SetStateRequest {
-    /// For how long the values are good, unless for good.
+    /// Returns the values' time to live, if they have one.
     pub(super) fn ttl(&self) -> Result<Option<Duration>, String> {
         match u64::try_from(self.ttl) {
             Ok(0) => Ok(None),
@@ -48,7 +48,7 @@ impl SetStateRequest {
     }
 }
 
-/// Sends each change until told to stop, first the values that there are.
+/// Sends the current values, then each change, until `stop` fires.
 pub(super) async fn watch(
     seq: u64,
     mut changes: StateChanges,

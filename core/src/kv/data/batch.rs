@@ -16,7 +16,8 @@ pub enum StateScope {
     Local,
     /// The cluster's. They outlive this node and have no TTL. Each key replicates independently.
     Cluster,
-    /// Both, except that a value with a TTL is only local.
+    /// Both, except that a value with a TTL is only local. When any node deletes the cluster's key,
+    /// this node removes its own copy.
     Both,
 }
 

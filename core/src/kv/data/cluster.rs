@@ -1,27 +1,29 @@
 //! The keys that belong to the cluster: a map of last-writer-wins registers.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Bound;
 
+use rpds::{ListSync, RedBlackTreeMapSync};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::hybrid_clock::Stamp;
-use super::{MAX_KEY, StateValue};
+use super::{MAX_KEY, Stamp, StateValue};
 use crate::clock::{LamportTime, MAX_LEAP};
 use crate::member::Name;
 use crate::repair::reconcile::Entry;
 use crate::wire::native::{self, Items, append_item};
 
-/// Tombstones do not expire, so no absence is too long. Only their number is limited.
-const MAX_TOMBSTONES: usize = 10_000;
+/// The length at which the list of recent changes starts over. Comparing with an older snapshot
+/// visits all keys.
+const MAX_RECENT: usize = 4096;
 
 /// The start of the saved form. A checksum and a list of changes follow.
 const FILE_HEADER: &[u8] = b"serf cluster keys 1\n";
 
 /// The latest write to a key, as it is sent and saved.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ClusterChange<'a> {
     pub(crate) key: &'a str,
     pub(crate) stamp: Stamp,
@@ -43,9 +45,11 @@ impl ClusterChange<'_> {
 /// A value with the name of the member that wrote it.
 pub type ClusterValue<'a> = (&'a Name, &'a StateValue);
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Register {
     stamp: Stamp,
+    /// Whether the stamp was ahead of this node's clock when it arrived.
+    was_ahead: bool,
     /// `None` in a tombstone.
     writer: Option<Name>,
     value: StateValue,
@@ -73,14 +77,25 @@ impl Register {
 /// An immutable snapshot of the cluster's keys; see [`Node::cluster_state`](crate::Node::cluster_state).
 ///
 /// The last writer wins, and concurrent writes all succeed. A key cannot serve as a lock.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+///
+/// Snapshots share their memory: cloning one takes constant time, and holding one does not slow writes.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct ClusterState {
-    registers: BTreeMap<Arc<str>, Register>,
-    /// The deleted keys, by the time of their deletion.
-    tombstones: BTreeSet<(u64, Arc<str>)>,
+    registers: RedBlackTreeMapSync<Arc<str>, Register>,
+    /// The keys that changed last, newest first, each with the checksum before its change.
+    #[serde(skip)]
+    recent: ListSync<(u64, Arc<str>)>,
     size: usize,
     checksum: u64,
 }
+
+impl PartialEq for ClusterState {
+    fn eq(&self, other: &Self) -> bool {
+        self.changed_since(other).is_empty()
+    }
+}
+
+impl Eq for ClusterState {}
 
 impl ClusterState {
     /// The [size](Self::size) above which a node refuses writes that add to it.
@@ -100,9 +115,35 @@ impl ClusterState {
 
     /// Returns all keys with their writers and values, sorted by key.
     pub fn iter(&self) -> impl Iterator<Item = (&str, ClusterValue<'_>)> {
-        self.registers
-            .iter()
-            .filter_map(|(key, it)| Some((&**key, it.get()?)))
+        self.with_prefix("")
+    }
+
+    /// Returns the keys that start with `prefix`, sorted, without visiting the others.
+    pub fn with_prefix(&self, prefix: &str) -> impl Iterator<Item = (&str, ClusterValue<'_>)> {
+        let from = (Bound::Included(prefix), Bound::Unbounded);
+        let registers = self.registers.range::<str, _>(from);
+        let registers = registers.take_while(move |(key, _)| key.starts_with(prefix));
+        registers.filter_map(|(key, it)| Some((&**key, it.get()?)))
+    }
+
+    /// Returns the keys whose [entry](Self::entry) differs from that in `earlier`.
+    ///
+    /// If `earlier` is a recent snapshot of the same node, the cost is proportional to the changes.
+    #[must_use]
+    pub fn changed_since<'a>(&'a self, earlier: &'a Self) -> BTreeSet<&'a str> {
+        let mut keys = BTreeSet::new();
+        let (mut recent, mut checksum) = (self.recent.iter(), self.checksum);
+        while checksum != earlier.checksum {
+            let Some((before, key)) = recent.next() else {
+                let all = self.registers.keys().chain(earlier.registers.keys());
+                keys = all.map(|key| &**key).collect();
+                break;
+            };
+            keys.insert(&**key);
+            checksum = *before;
+        }
+        keys.retain(|key| self.latest(key) != earlier.latest(key));
+        keys
     }
 
     /// Returns true if the key was set or deleted for the cluster since a member's own `value`.
@@ -119,13 +160,29 @@ impl ClusterState {
         self.size
     }
 
-    /// Encodes the keys and deletions in a stable format, to be saved for a restart.
+    /// Encodes a key with its value or deletion in a stable format, to be saved for a restart.
+    /// Returns `None` if the key was never written, or its deletion has been forgotten.
+    #[must_use]
+    pub fn entry(&self, key: &str) -> Option<Vec<u8>> {
+        let mut entry = Vec::new();
+        append_item(&mut entry, usize::MAX, &self.latest(key)?).then_some(entry)
+    }
+
+    /// Decodes the concatenation of [entries](Self::entry), skipping any that is invalid.
+    #[must_use]
+    pub fn from_entries(entries: &[u8]) -> Self {
+        let mut state = Self::default();
+        for change in Items::new(entries).flatten() {
+            state.merge(&change, None);
+        }
+        state
+    }
+
+    /// Encodes all keys and deletions in a stable format, with a checksum.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mut list = Vec::new();
-        for (_, change) in self.changes() {
-            let _ = append_item(&mut list, usize::MAX, &change);
-        }
+        let entries = self.registers.keys().filter_map(|key| self.entry(key));
+        let list: Vec<u8> = entries.flatten().collect();
         [FILE_HEADER, &xxh3_64(&list).to_le_bytes(), &list].concat()
     }
 
@@ -133,11 +190,7 @@ impl ClusterState {
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (checksum, list) = bytes.strip_prefix(FILE_HEADER)?.split_first_chunk()?;
-        let mut state = Self::default();
-        for change in Items::new(list) {
-            state.merge(&change.ok()?);
-        }
-        (xxh3_64(list) == u64::from_le_bytes(*checksum)).then_some(state)
+        (xxh3_64(list) == u64::from_le_bytes(*checksum)).then(|| Self::from_entries(list))
     }
 
     pub(crate) const fn checksum(&self) -> u64 {
@@ -159,53 +212,62 @@ impl ClusterState {
         })
     }
 
-    /// Merges a write, unless it is invalid. The result does not depend on the order of the writes.
-    pub(crate) fn merge(&mut self, change: &ClusterChange<'_>) {
-        let Some(register) = self.merged(change) else {
-            return;
-        };
-        self.remove(change.key);
-        let key = Arc::<str>::from(change.key);
-        self.size += register.change(&key).size();
-        self.checksum ^= register.hash;
-        if register.writer.is_none() {
-            self.tombstones
-                .insert((register.stamp.micros, Arc::clone(&key)));
-        }
-        self.registers.insert(key, register);
-        if self.tombstones.len() > MAX_TOMBSTONES
-            && let Some((_, oldest)) = self.tombstones.pop_first()
-        {
-            self.remove(&oldest);
+    /// Merges a write, unless it is invalid.
+    pub(crate) fn merge(&mut self, change: &ClusterChange<'_>, wall: Option<u64>) {
+        if let Some(register) = self.merged(change, wall) {
+            self.put(change.key, Some(register));
         }
     }
 
-    fn merged(&self, change: &ClusterChange<'_>) -> Option<Register> {
-        let known = self.latest(change.key);
+    /// Removes a key without leaving a tombstone.
+    pub(crate) fn forget(&mut self, key: &str) {
+        self.put(key, None);
+    }
+
+    fn merged(&self, change: &ClusterChange<'_>, wall: Option<u64>) -> Option<Register> {
+        let register = self.registers.get(change.key);
         // An epoch near the end of the numbers would leave no room for later writes.
-        let epoch_limit = known
-            .map_or(0, |it| it.stamp.epoch)
-            .saturating_add(MAX_LEAP);
-        if !(1..=MAX_KEY).contains(&change.key.len()) || change.stamp.epoch > epoch_limit {
+        let leap = (change.stamp.epoch).saturating_sub(register.map_or(0, |it| it.stamp.epoch));
+        if !(1..=MAX_KEY).contains(&change.key.len()) || leap > MAX_LEAP {
             return None;
         }
-        let known = known.unwrap_or(*change);
-        let mut winner = core::cmp::max_by_key(known, *change, |it| (it.stamp, it.value));
+        let known = register.map_or(*change, |it| it.change(change.key));
+        let trusted_wall = wall.filter(|_| register.is_some_and(|it| !it.was_ahead));
+        let mut winner = if known.stamp.outlasts(change.stamp, trusted_wall) {
+            known
+        } else if change.stamp.outlasts(known.stamp, None) {
+            *change
+        } else {
+            core::cmp::max_by_key(known, *change, |it| (it.stamp, it.value))
+        };
+        winner.stamp.epoch = known.stamp.epoch.max(change.stamp.epoch);
         winner.version = known.version.max(change.version);
         let (writer, text) = winner.value.unzip();
-        Some(Register {
+        (register.is_none() || winner != known).then_some(Register {
             stamp: winner.stamp,
+            was_ahead: winner.stamp.is_ahead_of(wall),
             writer: writer.map(Name::new).transpose().ok()?,
             value: StateValue::new(text, winner.version, None),
             hash: xxh3_64(&native::encode(&winner)),
         })
     }
 
-    fn remove(&mut self, key: &str) {
-        if let Some((key, register)) = self.registers.remove_entry(key) {
-            self.size -= register.change(&key).size();
+    fn put(&mut self, key: &str, register: Option<Register>) {
+        if self.recent.len() >= MAX_RECENT {
+            self.recent = ListSync::default();
+        }
+        let key = Arc::<str>::from(key);
+        self.recent.push_front_mut((self.checksum, key.clone()));
+        if let Some(old) = self.registers.get(&key) {
+            self.size -= old.change(&key).size();
+            self.checksum ^= old.hash;
+        }
+        if let Some(register) = register {
+            self.size += register.change(&key).size();
             self.checksum ^= register.hash;
-            self.tombstones.remove(&(register.stamp.micros, key));
+            self.registers.insert_mut(key, register);
+        } else {
+            self.registers.remove_mut(&key);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Taking over what has changed in the state of another node.
+//! Applies a peer's changes to a copy of a member's state.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -10,31 +10,30 @@ use crate::message::{StateChange, StateDelta};
 use crate::time::Instant;
 use crate::wire::native::Items;
 
-/// How many generations ahead one may be. One forged number near the end of them would leave no room for
-/// those to come.
+/// How far ahead a generation may be. A forged number near the end of the range would block later ones.
 const MAX_LEAP: u64 = 1 << 20;
 
-/// What became of changes.
+/// The result of a merge.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Merged {
-    /// The state is another one now.
+    /// The new state.
     Changed(NodeState),
-    /// They are known, or cannot be used before others have come.
+    /// The changes are already known, or their predecessors are missing.
     Unused,
-    /// They take more than there is room for.
+    /// The result would exceed the capacity.
     TooLarge,
-    /// They are damaged, or forged.
+    /// The changes are malformed or implausible.
     Invalid,
 }
 
 impl NodeState {
-    /// Applies changes that continue this state, if the result has at most `room` bytes.
-    pub(crate) fn merge(&self, delta: &StateDelta<'_>, room: usize, now: Instant) -> Merged {
+    /// Applies changes that continue this state, if the result has at most `capacity` bytes.
+    pub(crate) fn merge(&self, delta: &StateDelta<'_>, capacity: usize, now: Instant) -> Merged {
         if self.knows(delta.generation, delta.upto) || self.has_gap_before(delta) {
             return Merged::Unused;
         }
-        // No encoded change takes more than it counts for.
-        if delta.changes.len() > room {
+        // An encoded change is never larger than its counted size.
+        if delta.changes.len() > capacity {
             return Merged::TooLarge;
         }
         let Some(changes) = read(delta) else {
@@ -51,7 +50,7 @@ impl NodeState {
         let known = next.upto;
         (next.generation, next.upto) = (delta.generation, delta.upto);
         for change in changes.iter().filter(|it| it.version > known) {
-            next.take(change, now);
+            next.insert(change, now);
         }
         if delta.since == LamportTime::ZERO {
             // A whole state comes without tombstones.
@@ -59,14 +58,14 @@ impl NodeState {
             next.entries.retain(|key, _| named.contains(&**key));
             next.floor = delta.upto;
         }
-        next.settle();
-        match next.size > room {
+        let next = next.settle();
+        match next.size > capacity {
             true => Merged::TooLarge,
             false => Merged::Changed(next),
         }
     }
 
-    /// Whether all up to this version is known, or a later generation.
+    /// Returns true if this copy includes that version, or is of a later generation.
     pub(crate) fn knows(&self, generation: u64, upto: LamportTime) -> bool {
         (generation, upto) <= (self.generation, self.upto)
     }
@@ -76,7 +75,7 @@ impl NodeState {
         delta.since != LamportTime::ZERO && !self.knows(delta.generation, delta.since)
     }
 
-    fn take(&mut self, change: &StateChange<'_>, now: Instant) {
+    fn insert(&mut self, change: &StateChange<'_>, now: Instant) {
         let has_ttl = change.ttl > 0 && change.value.is_some();
         let expires = has_ttl.then(|| now + Duration::from_millis(change.ttl));
         let value = StateValue::new(change.value, change.version, expires);
@@ -84,12 +83,12 @@ impl NodeState {
     }
 }
 
-/// Whether a generation may follow one that is known.
+/// Returns true if `generation` may follow `known`.
 pub(crate) const fn is_plausible(known: u64, generation: u64) -> bool {
     generation >> 32 <= (known >> 32) + MAX_LEAP
 }
 
-/// The changes, if all of them can be ones.
+/// Decodes the changes; `None` if any is invalid.
 fn read<'a>(delta: &StateDelta<'a>) -> Option<Vec<StateChange<'a>>> {
     let valid = |it: &StateChange<'_>| {
         (1..=MAX_KEY).contains(&it.key.len())

@@ -6,15 +6,15 @@
 //! is later. A removed key leaves a tombstone; a peer that is behind the oldest one gets the whole state.
 //! A restarted node begins a generation above all that its peers remember.
 //!
-//! - this file: one member's state. `node/state` holds those of all members and replicates them
+//! - this file: one member's state. The parent module holds those of all members and replicates them
 //! - `value`, `batch`: what the application reads and writes
 //! - `merge`: applying a peer's changes
-//! - `cluster`, `hybrid_clock`: the cluster's keys, and the clock that orders their writes
+//! - `cluster`, `stamp`: the cluster's keys, and the order of their writes
 
 mod batch;
 mod cluster;
-mod hybrid_clock;
 mod merge;
+mod stamp;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -29,21 +29,21 @@ use serde::{Deserialize, Serialize};
 pub use self::batch::{StateBatch, StateScope};
 pub(crate) use self::cluster::ClusterChange;
 pub use self::cluster::{ClusterState, ClusterValue};
-pub(crate) use self::hybrid_clock::{HybridClock, MAX_CLOCK_SKEW};
 pub(crate) use self::merge::{Merged, is_plausible};
+pub(crate) use self::stamp::{MAX_CLOCK_SKEW, Stamp};
 pub use self::value::StateValue;
 use crate::clock::LamportTime;
 use crate::message::StateChange;
 use crate::time::Instant;
 
-/// Bytes that a key may have.
+/// The maximum length of a key, in bytes.
 pub(crate) const MAX_KEY: usize = 256;
 
-/// What a key and its value count for besides their bytes. No encoded change needs more.
+/// Bytes that each entry counts for besides its key and value. No encoded change needs more.
 const OVERHEAD: usize = 32;
 
-/// How many removed keys are remembered.
-const MAX_MARKS: usize = 64;
+/// The number of tombstones that a member's state keeps.
+const MAX_TOMBSTONES: usize = 64;
 
 /// The version of default values. Every write has a higher one.
 pub(crate) const DEFAULT_VERSION: LamportTime = LamportTime::new(1);
@@ -51,13 +51,13 @@ pub(crate) const DEFAULT_VERSION: LamportTime = LamportTime::new(1);
 /// An immutable snapshot of one member's key-value state; see [`Node::state`](crate::Node::state).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeState {
-    /// Removed keys are among them, until their marks are dropped.
+    /// Includes tombstones.
     entries: BTreeMap<Arc<str>, StateValue>,
-    /// Zero if nothing was ever heard of it.
+    /// Zero if no state has been written or received.
     generation: u64,
-    /// All changes up to here are known.
+    /// All changes up to this version are included.
     upto: LamportTime,
-    /// Marks of up to this version may have been dropped.
+    /// Tombstones up to this version may have been dropped.
     floor: LamportTime,
     size: usize,
 }
@@ -93,8 +93,8 @@ impl NodeState {
             .filter(|(_, it)| it.expires.is_none() && !it.is_default)
     }
 
-    /// A state that begins a generation above `remembered`, which is the highest that others know. `run`
-    /// tells it from others that begin there.
+    /// Returns the state in a generation above `remembered`, the highest that peers know. `run`
+    /// distinguishes runs that start from the same generation.
     pub(crate) fn begin(&self, remembered: u64, run: u32, upto: LamportTime) -> Self {
         Self {
             generation: ((remembered >> 32) + 1) << 32 | u64::from(run),
@@ -104,19 +104,39 @@ impl NodeState {
     }
 
     /// Returns the state after its owner has written a batch.
-    pub(crate) fn write(&self, batch: &StateBatch, version: LamportTime, now: Instant) -> Self {
+    pub(crate) fn write(
+        &self,
+        scope: StateScope,
+        batch: &StateBatch,
+        version: LamportTime,
+        now: Instant,
+    ) -> Self {
         let mut next = self.clone();
         for (key, text, ttl) in batch.iter() {
             // A value that has expired here can still be live at a peer that received it late.
             if text.is_some() || self.entries.contains_key(key) {
-                let expires = ttl.map(|ttl| now + ttl);
-                next.entries
-                    .insert(key.into(), StateValue::new(text, version, expires));
+                let mut value = StateValue::new(text, version, ttl.map(|ttl| now + ttl));
+                value.is_copy = scope == StateScope::Both && ttl.is_none();
+                next.entries.insert(key.into(), value);
                 next.upto = version;
             }
         }
-        next.settle();
-        next
+        next.settle()
+    }
+
+    /// Returns true if the value was written together with a cluster key that no longer exists.
+    pub(crate) fn is_orphan(&self, key: &str, cluster: &ClusterState) -> bool {
+        self.value(key).is_some_and(|it| it.is_copy) && cluster.get(key).is_none()
+    }
+
+    /// Returns a saved state without the copies of deleted cluster keys.
+    pub(crate) fn without_orphans(&self, cluster: &ClusterState) -> Self {
+        let mut next = self.clone();
+        next.entries.retain(|key, value| {
+            value.is_copy &= cluster.supersedes(key, value);
+            !value.is_copy || cluster.get(key).is_some()
+        });
+        next.settle()
     }
 
     /// Returns the state with its defaults replaced. It needs a new generation to replicate.
@@ -132,25 +152,23 @@ impl NodeState {
                 next.entries.insert(key.as_str().into(), value);
             }
         }
-        next.settle();
-        next
+        next.settle()
     }
 
-    /// The state without what has expired by now; `None` if nothing has.
+    /// Returns the state without its expired values; `None` if there are none.
     pub(crate) fn expire(&self, now: Instant) -> Option<Self> {
         self.next_expiry().filter(|at| *at <= now)?;
         let mut next = self.clone();
         for value in next.entries.values_mut() {
             if value.expires.is_some_and(|at| at <= now) {
-                // Everybody does so by himself, so that it is no change.
+                // Expiry is local, so the version stays.
                 (value.text, value.expires) = (None, None);
             }
         }
-        next.settle();
-        Some(next)
+        Some(next.settle())
     }
 
-    /// When the next value expires.
+    /// Returns when the next value expires.
     pub(crate) fn next_expiry(&self) -> Option<Instant> {
         self.entries.values().filter_map(|it| it.expires).min()
     }
@@ -163,8 +181,8 @@ impl NodeState {
         self.upto
     }
 
-    /// After which version somebody misses changes who knows the state up to this; `None` if he misses
-    /// none.
+    /// Returns the version after which a copy at `generation` and `upto` lacks changes; `None` if it
+    /// is up to date.
     pub(crate) fn missing(&self, generation: u64, upto: LamportTime) -> Option<LamportTime> {
         if generation != self.generation {
             return (generation < self.generation).then_some(LamportTime::ZERO);
@@ -175,7 +193,7 @@ impl NodeState {
         })
     }
 
-    /// What has changed after a version; after zero, all there is.
+    /// Returns the changes after a version. Zero selects the full state, without tombstones.
     pub(crate) fn changes(
         &self,
         since: LamportTime,
@@ -188,40 +206,48 @@ impl NodeState {
         later.map(move |(key, value)| value.change(key, now))
     }
 
-    /// After a change: drops the oldest marks, and counts what is left.
-    fn settle(&mut self) {
-        let marks = self.entries.values().filter(|it| it.text.is_none());
-        let mut marks: Vec<_> = marks.map(|it| it.version).collect();
-        if marks.len() > MAX_MARKS {
-            marks.sort_unstable();
-            let newest_dropped = marks[marks.len() - MAX_MARKS - 1].min(self.upto);
+    /// Drops the oldest tombstones and updates the size. Call it after every change.
+    fn settle(mut self) -> Self {
+        let removed = self.entries.values().filter(|it| it.text.is_none());
+        let mut removed: Vec<_> = removed.map(|it| it.version).collect();
+        if let Some(excess) = removed.len().checked_sub(MAX_TOMBSTONES + 1) {
+            let newest_dropped = self.upto.min(*removed.select_nth_unstable(excess).1);
             self.floor = self.floor.max(newest_dropped);
             self.entries
                 .retain(|_, it| it.text.is_some() || it.version > newest_dropped);
         }
-        let sizes = self
-            .entries
-            .iter()
-            .map(|(key, it)| size(key, it.text.as_deref()));
-        self.size = sizes.sum();
+        let entries = self.entries.iter();
+        self.size = entries.map(|(key, it)| size(key, it.text.as_deref())).sum();
+        self
+    }
+}
+
+impl FromIterator<(String, StateValue)> for NodeState {
+    /// Collects saved [values](Self::durable), for [`Node::restore_state`](crate::Node::restore_state).
+    fn from_iter<T: IntoIterator<Item = (String, StateValue)>>(values: T) -> Self {
+        let mut state = Self::default();
+        for (key, value) in values {
+            state.upto = state.upto.max(value.version);
+            state.entries.insert(key.into(), value);
+        }
+        state.settle()
     }
 }
 
 impl FromIterator<(String, String, LamportTime)> for NodeState {
-    /// A state of keys, values and versions, for [`Node::restore_state`](crate::Node::restore_state).
+    /// Collects keys, values and versions. The scope of their writes is unknown, so on a restore, a
+    /// value that a cluster key supersedes counts as written with [`StateScope::Both`].
     fn from_iter<T: IntoIterator<Item = (String, String, LamportTime)>>(values: T) -> Self {
-        let mut state = Self::default();
-        for (key, text, version) in values {
-            let value = StateValue::new(Some(&text), version, None);
-            state.entries.insert(key.into(), value);
-            state.upto = state.upto.max(version);
-        }
-        state.settle();
-        state
+        let values = values.into_iter().map(|(key, text, version)| {
+            let mut value = StateValue::new(Some(&text), version, None);
+            value.is_copy = true;
+            (key, value)
+        });
+        values.collect()
     }
 }
 
-/// What a key and its value count for.
+/// Returns the bytes that an entry counts for.
 pub(crate) fn size(key: &str, text: Option<&str>) -> usize {
     key.len() + text.map_or(0, str::len) + OVERHEAD
 }

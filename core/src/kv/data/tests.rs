@@ -78,7 +78,7 @@ proptest! {
                     let (key, value) = (format!("key-{key}"), format!("{nth}"));
                     let batch = StateBatch::new().set("last", &value);
                     let batch = if set { batch.set(key, value) } else { batch.remove(key) };
-                    owner = owner.write(&batch, version, Instant::ZERO);
+                    owner = owner.write(StateScope::Local, &batch, version, Instant::ZERO);
                     let changes: Vec<_> = owner.changes(since, Instant::ZERO).collect();
                     parcels.push(Parcel::new(&owner, since, &changes));
                 }
@@ -114,7 +114,7 @@ proptest! {
 fn cluster_change(key: &str, micros: u64, set: bool, version: u64) -> ClusterChange<'_> {
     ClusterChange {
         key,
-        stamp: hybrid_clock::Stamp { epoch: 0, micros },
+        stamp: Stamp { epoch: 0, micros },
         value: set.then_some(("a", "on")),
         version: LamportTime::new(version),
     }
@@ -127,8 +127,8 @@ proptest! {
     ) {
         let changes = writes.iter().map(|it| cluster_change(&it.0, it.1, it.2, it.3));
         let (mut forward, mut backward) = (ClusterState::default(), ClusterState::default());
-        changes.clone().for_each(|it| forward.merge(&it));
-        changes.rev().for_each(|it| backward.merge(&it));
+        changes.clone().for_each(|it| forward.merge(&it, None));
+        changes.rev().for_each(|it| backward.merge(&it, None));
         prop_assert_eq!(&forward, &backward);
         let saved = forward.to_bytes();
         prop_assert_eq!(ClusterState::from_bytes(&saved[..saved.len() - 1]), None);
@@ -136,16 +136,56 @@ proptest! {
     }
 }
 
+proptest! {
+    #[test]
+    fn saving_only_the_changed_keys_keeps_all_entries(
+        steps in prop::collection::vec(("[a-e]", 0..4_u8), 1..40)
+    ) {
+        let (mut state, mut saved) = (ClusterState::default(), ClusterState::default());
+        let mut entries = BTreeMap::new();
+        for (time, (key, step)) in (1..).zip(&steps) {
+            match step {
+                0 | 1 => state.merge(&cluster_change(key, time, *step == 0, time), None),
+                2 => state.forget(key),
+                _ => {
+                    for key in state.changed_since(&saved) {
+                        entries.insert(key.to_string(), state.entry(key).unwrap_or_default());
+                    }
+                    saved = state.clone();
+                    let bytes: Vec<u8> = entries.values().flatten().copied().collect();
+                    prop_assert_eq!(ClusterState::from_entries(&bytes).to_bytes(), state.to_bytes());
+                }
+            }
+        }
+    }
+}
+
 #[test]
-fn only_the_oldest_deletions_are_forgotten() {
+fn changes_are_found_however_old_the_earlier_snapshot_is() {
     let mut state = ClusterState::default();
-    for n in 0..10_002 {
-        state.merge(&cluster_change(&n.to_string(), n, n == 0, n));
+    for key in ["forgotten", "kept", "rewritten"] {
+        state.merge(&cluster_change(key, 1, true, 1), None);
+    }
+    let earlier = state.clone();
+    state.forget("forgotten");
+    for time in 2..5_000 {
+        state.merge(&cluster_change("rewritten", time, true, time), None);
     }
     assert_eq!(
-        ["0", "1", "2"].map(|key| state.latest(key).is_some()),
-        [true, false, true]
+        state.changed_since(&earlier),
+        ["forgotten", "rewritten"].into()
     );
+    assert_eq!(
+        state.with_prefix("k").map(|it| it.0).collect::<Vec<_>>(),
+        ["kept"]
+    );
+}
+
+#[test]
+fn a_snapshot_of_cluster_keys_has_all_auto_traits() {
+    use core::panic::{RefUnwindSafe, UnwindSafe};
+    fn has<T: Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
+    has::<ClusterState>();
 }
 
 #[test]

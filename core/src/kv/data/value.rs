@@ -26,6 +26,9 @@ pub struct StateValue {
     /// Known only to the owner.
     #[serde(default)]
     pub(super) is_default: bool,
+    /// Whether it was written together with the cluster's key. Known only to the owner.
+    #[serde(default)]
+    pub(super) is_copy: bool,
 }
 
 impl StateValue {
@@ -35,6 +38,7 @@ impl StateValue {
             version,
             expires,
             is_default: false,
+            is_copy: false,
         }
     }
 

@@ -1,20 +1,56 @@
 //! The keys that belong to the cluster.
 
-use alloc::string::ToString;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
 
 use super::*;
-use crate::{CommandError, StateBatch, StateScope};
+use crate::{ClusterState, CommandError, LamportTime, NodeState, StateBatch, StateScope};
 
+const MINUTE: Duration = Duration::from_secs(60);
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
 impl Cluster {
-    /// Returns separate nodes whose wall clocks show these years since 1970.
-    fn with_years(years: &[u32]) -> Self {
-        let mut cluster = Self::new(years.len(), Config::lan());
-        for (node, years) in cluster.nodes.iter_mut().zip(years) {
-            node.set_wall_time(YEAR * *years, cluster.now);
+    /// Returns separate nodes whose wall clocks show these times since 1970.
+    fn with_clocks(clocks: &[Duration]) -> Self {
+        let mut cluster = Self::new(clocks.len(), Config::lan());
+        for (node, clock) in cluster.nodes.iter_mut().zip(clocks) {
+            node.set_wall_time(*clock, cluster.now);
         }
         cluster
+    }
+
+    fn with_years(years: &[u32]) -> Self {
+        Self::with_clocks(&years.iter().map(|it| YEAR * *it).collect::<Vec<_>>())
+    }
+
+    fn join_to(&mut self, n: usize, seed: usize) {
+        self.nodes[n]
+            .join(&[addr(seed)], self.now)
+            .expect("accepted");
+        self.run(5 * SECOND);
+    }
+
+    /// Sets or deletes `count` keys, a thousand at a time.
+    fn write_many(&mut self, n: usize, prefix: &str, count: usize, value: Option<&str>) {
+        for first in (0..count).step_by(1_000) {
+            let keys = (first..first + 1_000).map(|key| format!("{prefix}{key}"));
+            let batch = keys.fold(StateBatch::new(), |batch, key| match value {
+                Some(value) => batch.set(key, value),
+                None => batch.remove(key),
+            });
+            assert_eq!(self.try_write(n, &batch), Ok(()));
+            self.run(SECOND / 10);
+        }
+    }
+
+    fn keys(&self, n: usize) -> Arc<ClusterState> {
+        self.nodes[n].cluster_state().unwrap_or_default()
+    }
+
+    /// Returns the keys of node `of`, as node `at` has them.
+    fn local_keys(&self, at: usize, of: usize) -> Vec<String> {
+        let state = self.nodes[at].state(&name(of)).unwrap_or_default();
+        state.iter().map(|(key, _)| key.into()).collect()
     }
 
     fn join_first(&mut self) {
@@ -80,6 +116,144 @@ fn a_wrong_clock_is_reported_and_does_not_outlast_the_next_write() {
         cluster.run(5 * SECOND);
         cluster.assert_max("later");
     }
+}
+
+#[test]
+fn a_wrong_clock_gives_later_writes_no_advantage_over_a_node_that_never_saw_it() {
+    let now = YEAR * 56;
+    for wrong in [
+        Duration::ZERO,
+        now - 2 * MINUTE,
+        now + 2 * MINUTE,
+        YEAR * 90,
+        YEAR * 900,
+    ] {
+        for (writers, joiner, seed) in [([0, 2], 2, 0), ([0, 2], 0, 2), ([2, 0], 2, 0)] {
+            let mut cluster = Cluster::with_clocks(&[now, wrong, now]);
+            cluster.join_to(1, 0);
+            cluster.write_max(0, "first");
+            cluster.write_max(1, "skewed");
+            assert_eq!(cluster.keys(0).get("max"), Some("skewed"));
+            for (writer, value) in writers.into_iter().zip(["earlier", "later"]) {
+                cluster.run(2 * SECOND);
+                cluster.write_max(writer, value);
+            }
+            cluster.join_to(joiner, seed);
+            cluster.assert_max("later");
+        }
+    }
+}
+
+#[test]
+fn an_overruled_value_does_not_return_when_its_time_has_come() {
+    let now = YEAR * 56;
+    let mut cluster = Cluster::with_clocks(&[now, now + 2 * MINUTE, now]);
+    cluster.join_first();
+    cluster.write_max(1, "skewed");
+    cluster.down.insert(2);
+    cluster.run(MINUTE);
+    cluster.write_max(1, "skewed again");
+    cluster.write_max(0, "corrected");
+    cluster.run(MINUTE + 10 * SECOND);
+    cluster.down.clear();
+    cluster.join_to(2, 0);
+    cluster.assert_max("corrected");
+}
+
+#[test]
+fn a_deletion_is_remembered_whatever_the_clocks_of_the_writers() {
+    for years in [[56, 55], [57, 56]] {
+        let mut cluster = Cluster::with_years(&years);
+        cluster.join_first();
+        cluster.write_max(0, "stale");
+        let saved = cluster.keys(0);
+        cluster.write_many(0, "job/", 11_000, None);
+        assert_eq!(
+            cluster.try_write(1, &StateBatch::new().remove("max")),
+            Ok(())
+        );
+        cluster.run(SECOND);
+        cluster.nodes[0].restore_cluster_state(&saved, cluster.now);
+        let keys = cluster.keys(0);
+        assert_eq!(keys.get("max"), None);
+        assert_eq!(keys.changes().count(), 10_001);
+        assert!(keys.entry("job/999").is_none() && keys == cluster.keys(1));
+    }
+}
+
+#[test]
+fn a_deletion_on_a_quiet_island_outlasts_the_older_ones_of_a_busy_island() {
+    let mut cluster = Cluster::with_years(&[56; 2]);
+    cluster.write_max(0, "stale");
+    cluster.write_many(0, "job/", 10_000, None);
+    assert_eq!(
+        cluster.try_write(1, &StateBatch::new().remove("max")),
+        Ok(())
+    );
+    cluster.join_first();
+    for n in 0..2 {
+        assert!(cluster.keys(n).get("max").is_none() && cluster.keys(n).entry("max").is_some());
+    }
+}
+
+#[test]
+fn a_deletion_removes_every_writers_copy_but_no_local_key() {
+    let mut cluster = Cluster::with_years(&[56; 3]);
+    cluster.join_first();
+    let mut write = |n: usize, scope, batch: StateBatch| {
+        let written = cluster.nodes[n].write_state(scope, &batch, cluster.now);
+        written.expect("within the limits");
+        cluster.run(SECOND / 10);
+    };
+    write(0, StateScope::Local, StateBatch::new().set("load", "1"));
+    for n in 0..3 {
+        write(
+            n,
+            StateScope::Both,
+            StateBatch::new().set("job", "1").set("kept", "1"),
+        );
+    }
+    write(
+        2,
+        StateScope::Cluster,
+        StateBatch::new().remove("job").remove("load"),
+    );
+    for at in 0..3 {
+        assert_eq!(cluster.local_keys(at, 0), ["kept", "load"]);
+        assert_eq!(cluster.local_keys(at, 1), ["kept"]);
+        assert_eq!(cluster.local_keys(at, 2), ["kept"]);
+    }
+}
+
+#[test]
+fn a_restore_drops_the_copies_of_deleted_keys_from_files_without_scopes() {
+    let mut cluster = Cluster::with_years(&[56]);
+    assert_eq!(
+        cluster.try_write(0, &StateBatch::new().remove("deleted")),
+        Ok(())
+    );
+    let saved = ["deleted", "local"].map(|key| (key.into(), "1".into(), LamportTime::new(2)));
+    let restored = cluster.nodes[0].restore_state(&NodeState::from_iter(saved), cluster.now);
+    assert_eq!(restored, Ok(()));
+    assert_eq!(
+        cluster.try_write(0, &StateBatch::new().remove("local")),
+        Ok(())
+    );
+    assert_eq!(cluster.local_keys(0, 0), ["local"]);
+}
+
+#[test]
+fn three_full_islands_converge() {
+    let mut cluster = Cluster::with_years(&[56; 3]);
+    for n in 0..3 {
+        for key in 0..34 {
+            let page = StateBatch::new().set(format!("{n}/{key}"), "x".repeat(60_000));
+            assert_eq!(cluster.try_write(n, &page), Ok(()));
+        }
+    }
+    cluster.join_first();
+    cluster.run(20 * SECOND);
+    assert_eq!([0, 1, 2].map(|n| cluster.keys(n).iter().count()), [102; 3]);
 }
 
 #[test]

@@ -1,0 +1,64 @@
+//! Orders the writes to one cluster key: a hybrid logical clock (Kulkarni et al., "Logical Physical
+//! Clocks") per key, which contains wrong clocks.
+//!
+//! A write follows its predecessor's time up to [`MAX_CLOCK_SKEW`] past the wall clock. If the
+//! predecessor is further ahead, one of the two clocks is wrong. The write then keeps its own time and
+//! wins by starting an epoch, which is numbered by the time that it overrules.
+//!
+//! An epoch must not beat a later write of a node that never saw it. Such a write is
+//! [promoted](Stamp::outlasts) into the epoch when the two meet.
+
+use core::ops::RangeInclusive;
+
+use serde::{Deserialize, Serialize};
+
+use crate::clock::MAX_LEAP;
+
+/// How far two wall clocks may differ before one of them counts as wrong, in microseconds.
+pub(crate) const MAX_CLOCK_SKEW: u64 = 60_000_000;
+
+/// The epochs that stand for a time, in seconds since 1970. Release da044f1 counts epochs from one,
+/// and rejects those above [`MAX_LEAP`].
+const TIMED_EPOCHS: RangeInclusive<u64> = 1 << 24..=MAX_LEAP - (1 << 24);
+
+/// The position of a write among those to its key.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Stamp {
+    pub(crate) epoch: u64,
+    /// Microseconds since 1970.
+    pub(crate) micros: u64,
+}
+
+impl Stamp {
+    /// Returns true if the time is too far ahead of `wall` for both clocks to be right.
+    pub(crate) fn is_ahead_of(self, wall: Option<u64>) -> bool {
+        self.micros.saturating_sub(wall.unwrap_or(u64::MAX / 2)) > MAX_CLOCK_SKEW
+    }
+
+    /// Returns the stamp of a write that replaces this one. Without a wall time, it is a Lamport clock.
+    pub(crate) fn next(self, wall: Option<u64>) -> Self {
+        let (mut epoch, mut micros) = (self.epoch, wall.unwrap_or(0));
+        if self.is_ahead_of(wall) || (1..*TIMED_EPOCHS.start()).contains(&epoch) {
+            epoch = epoch_after(self.micros).max(epoch.saturating_add(1));
+        } else {
+            micros = micros.max(self.micros.saturating_add(1));
+        }
+        Self { epoch, micros }
+    }
+
+    /// Returns true if this write is later than one of a higher epoch, and is not what that epoch
+    /// overruled: either the epoch overruled an earlier time, or one that is still in the future.
+    ///
+    /// The second test needs `wall`. Pass it only if this write was not ahead when it arrived.
+    pub(crate) fn outlasts(self, higher: Self, wall: Option<u64>) -> bool {
+        let is_future = |now| self.micros <= now && epoch_after(now) < higher.epoch;
+        // An epoch that was merely incremented does not tell what it overruled.
+        higher.epoch > self.epoch.max(*TIMED_EPOCHS.start()).saturating_add(1)
+            && self.micros > higher.micros
+            && (epoch_after(self.micros) > higher.epoch || wall.is_some_and(is_future))
+    }
+}
+
+fn epoch_after(micros: u64) -> u64 {
+    (micros / 1_000_000 + 1).clamp(*TIMED_EPOCHS.start(), *TIMED_EPOCHS.end())
+}
