@@ -1,15 +1,15 @@
 //! `serf state`
 
+mod write;
+
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use serde::Serialize;
-use serf_core::StateScope;
 
 use super::command::{Failure, Run};
 use super::output::{Format, complain_lines, say, say_bytes, say_json};
 use super::remote::{Remote, failed_unless_known};
-use crate::duration::GoDuration;
 use crate::rpc::codec::Decode;
 use crate::rpc::protocol::{StateEntry, StateRequest};
 use crate::text;
@@ -22,12 +22,24 @@ pub(super) struct State {
     /// Key to set; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
+    /// Key to set to the exact contents of a file, or of standard input for -; repeatable
+    #[arg(long, value_name = "KEY=FILE")]
+    set_file: Vec<String>,
     /// Time to live of the keys being set, such as 30s
     #[arg(long, value_name = "TIME")]
     ttl: Option<String>,
     /// Key to delete; repeatable
     #[arg(long, value_name = "KEY")]
     delete: Vec<String>,
+    /// Delete all keys with this prefix
+    #[arg(long, value_name = "PREFIX")]
+    delete_prefix: Option<String>,
+    /// Print the cluster's keys as a JSON object
+    #[arg(long)]
+    export: bool,
+    /// Set the cluster keys of a file that -export wrote, or of standard input for -
+    #[arg(long, value_name = "FILE")]
+    import: Option<String>,
     /// Print only the newest value of this key
     #[arg(long, value_name = "KEY")]
     get: Option<String>,
@@ -37,7 +49,7 @@ pub(super) struct State {
     /// List, watch or write only the cluster's keys, which outlive their writer
     #[arg(long)]
     cluster: bool,
-    /// Write only the agent's own keys, which go when it does
+    /// Write only the agent's own keys, which last as long as it does
     #[arg(long)]
     local: bool,
     /// Only the state of this member; repeatable
@@ -56,7 +68,7 @@ pub(super) struct State {
 struct Shown {
     node: String,
     key: String,
-    /// None if the key is gone.
+    /// `None` if the key was removed.
     value: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     version: Option<u64>,
@@ -74,7 +86,7 @@ impl From<StateEntry> for Shown {
 }
 
 impl Shown {
-    /// Fields with a tab between them, each on its line whatever is in it.
+    /// Returns one line of tab-separated, escaped fields.
     fn row(&self) -> String {
         let fields = [&self.node, &self.key].into_iter().chain(&self.value);
         let fields: Vec<_> = fields.map(|field| text::line(field)).collect();
@@ -86,7 +98,7 @@ impl Run for State {
     const FLAGS_ANYWHERE: bool = true;
 
     async fn run(self) -> Result<ExitCode, Failure> {
-        let prints_value = self.get.is_some();
+        let prints_value = self.get.is_some() || self.export;
         match self.execute().await {
             // A script would take anything on standard output for the value.
             Err(Failure::Message(text) | Failure::Usage(text)) if prints_value => {
@@ -99,26 +111,41 @@ impl Run for State {
 }
 
 impl State {
+    fn check_usage(&self) -> Result<(), &'static str> {
+        let sets = !self.set.is_empty() || !self.set_file.is_empty();
+        let changes = sets || !self.delete.is_empty();
+        let forms = [changes, self.delete_prefix.is_some(), self.import.is_some()];
+        let writes = forms.iter().filter(|it| **it).count();
+        let single = self.watch || self.get.is_some();
+        let reads = single || self.export || !self.prefix.is_empty() || !self.node.is_empty();
+        Err(if writes > 1 {
+            "-import and -delete-prefix cannot be combined with other writes"
+        } else if writes > 0 && reads {
+            "-set, -delete and -import cannot be combined with options that read state"
+        } else if self.local && (self.cluster || writes == 0 || self.import.is_some()) {
+            "-local requires -set or -delete, and cannot be combined with -cluster"
+        } else if self.ttl.is_some() && !sets {
+            "-ttl requires -set"
+        } else if self.export && single {
+            "-export cannot be combined with -get or -watch"
+        } else if self.prefix.len() > 1
+            || self.get.is_some() && (self.watch || !self.prefix.is_empty())
+        {
+            "Too many arguments"
+        } else {
+            return Ok(());
+        })
+    }
+
     async fn execute(self) -> Result<ExitCode, Failure> {
         let format = Format::parse(&self.format)?;
-        let changes = !self.set.is_empty() || !self.delete.is_empty();
-        let reads = self.watch || self.get.is_some() || !self.prefix.is_empty();
-        if changes && (reads || !self.node.is_empty()) {
-            let text = "-set and -delete cannot be combined with options that read state";
-            return Err(Failure::Usage(text.to_owned()));
-        }
-        if self.local && (self.cluster || !changes) {
-            let text = "-local requires -set or -delete, and cannot be combined with -cluster";
-            return Err(Failure::Usage(text.to_owned()));
-        }
-        if self.ttl.is_some() && self.set.is_empty() {
-            return Err(Failure::Usage("-ttl requires -set".to_owned()));
-        }
-        if self.prefix.len() > 1 || (self.get.is_some() && (self.watch || !self.prefix.is_empty()))
-        {
-            return Err(Failure::Usage("Too many arguments".to_owned()));
-        }
-        if changes {
+        self.check_usage()
+            .map_err(|text| Failure::Usage(text.to_owned()))?;
+        if let Some(path) = &self.import {
+            return self.import(path).await;
+        } else if let Some(prefix) = &self.delete_prefix {
+            return self.delete_prefix(prefix).await;
+        } else if self.set.len() + self.set_file.len() + self.delete.len() > 0 {
             return self.change().await;
         }
         let client = self.remote.connect().await?;
@@ -151,7 +178,7 @@ impl State {
             }
             return Err(Failure::Message("The agent has exited".to_owned()));
         }
-        let entries = if self.cluster {
+        let entries = if self.cluster || self.export {
             client.cluster_state(&request).await
         } else {
             client.state(&request).await
@@ -165,49 +192,22 @@ impl State {
             say_bytes("", value.as_bytes());
             return Ok(ExitCode::SUCCESS);
         }
+        let prefix = &request.prefix;
+        if entries.is_empty() && prefix.contains('=') {
+            Err(format!(
+                "No key starts with '{prefix}'. To set a key, use -set {prefix}"
+            ))?;
+        }
+        if self.export {
+            let values = entries.into_iter().map(|it| (it.key, it.value));
+            say_json(&values.collect::<BTreeMap<_, _>>());
+            return Ok(ExitCode::SUCCESS);
+        }
         let entries: Vec<Shown> = entries.into_iter().map(Shown::from).collect();
         match format {
             Format::Json => say_json(&entries),
             Format::Text => entries.iter().for_each(|entry| say(entry.row())),
         }
-        Ok(ExitCode::SUCCESS)
-    }
-}
-
-/// Reads keys in the form `KEY=VALUE`, split at the first equals sign.
-fn pairs(texts: &[String]) -> Result<BTreeMap<String, String>, Failure> {
-    let pair = |text: &String| match text.split_once('=') {
-        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => {
-            let text = format!("Error: Invalid -set '{text}' (expected KEY=VALUE)");
-            Err(Failure::Message(text))
-        }
-    };
-    texts.iter().map(pair).collect()
-}
-
-impl State {
-    async fn change(self) -> Result<ExitCode, Failure> {
-        let ttl = match self.ttl.as_deref().map(str::parse::<GoDuration>) {
-            None => None,
-            Some(Ok(GoDuration(ttl))) if !ttl.is_zero() => Some(ttl),
-            Some(_) => {
-                let text = "Error: Invalid -ttl (expected a duration, such as 30s)";
-                return Err(Failure::Message(text.to_owned()));
-            }
-        };
-        let set = pairs(&self.set)?;
-        let client = self.remote.connect().await?;
-        let scope = if self.cluster {
-            StateScope::Cluster
-        } else if self.local {
-            StateScope::Local
-        } else {
-            StateScope::Both
-        };
-        let changed = client.change_state_in(scope, set, self.delete, ttl).await;
-        changed.map_err(failed_unless_known("Error changing state"))?;
-        say("Successfully updated the state of the agent");
         Ok(ExitCode::SUCCESS)
     }
 }

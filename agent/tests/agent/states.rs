@@ -1,11 +1,11 @@
-//! What members say beyond their tags.
+//! Key-value state through `serf state`, HTTP and templates.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip, stdout};
+use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip, stderr, stdout};
 use serde_json::json;
 
 fn state(agent: &Agent, args: &[&str]) -> String {
@@ -158,6 +158,100 @@ fn cluster_keys_outlive_their_writer_and_beat_defaults() {
     state(&agent, &["-delete", "z"]);
     assert!(lines.any(|line| line.contains(r#""value":null"#)));
     renders("a=set m=default");
+}
+
+#[test]
+fn a_deleted_key_is_gone_from_its_writer_also_if_that_has_left() {
+    let other = Agent::start(Which::Ours, "other", &["-profile=local"]);
+    let join = other.ip.to_string();
+    let writer = Agent::start(Which::Ours, "writer", &["-profile=local", "-join", &join]);
+    state(&writer, &["-set", "job/1=a", "-set", "job/2=b"]);
+    wait_for_state(&other, &[], "writer\tjob/1\ta\nwriter\tjob/2\tb\n");
+    state(&other, &["-delete", "job/1"]);
+    for agent in [&writer, &other] {
+        wait_for_state(agent, &[], "writer\tjob/2\tb\n");
+    }
+    writer.run(Which::Ours, "leave", &[]);
+    state(&other, &["-delete", "job/2"]);
+    wait_for_state(&other, &[], "");
+}
+
+#[test]
+fn an_export_of_several_batches_is_imported_whole_and_deleted_by_prefix() {
+    let scratch = Scratch::new("state-export");
+    let source = Agent::start(Which::Ours, "source", &[]);
+    let keys = (0..3_000).map(|n| (format!("job/{n}"), json!(format!("\"{n}\"\n"))));
+    let file = format!("\u{feff}{}", serde_json::Value::Object(keys.collect()));
+    let imported = state(&source, &["-import", &scratch.write("in.json", &file)]);
+    assert_eq!(imported, "Imported 3000 keys\n");
+    std::fs::write(scratch.path("binary"), b"\xff\0").unwrap();
+    let binary = format!("ring={}", scratch.path("binary"));
+    state(&source, &["-set-file", &binary, "-set-file", "empty=-"]);
+    assert_eq!(state(&source, &["-get", "ring"]), "data:;base64,/wA=\n");
+    let export = state(&source, &["-export"]);
+
+    let config = scratch.write("small.json", r#"{"state_size_limit": 4096}"#);
+    let target = Agent::start(Which::Ours, "target", &["-config-file", &config]);
+    let imported = state(&target, &["-import", &scratch.write("out.json", &export)]);
+    assert_eq!(imported, "Imported 3002 keys\n");
+    assert_eq!(state(&target, &["-export"]), export);
+    state(&target, &["-local", "-set", "job/own=1"]);
+    assert_eq!(
+        state(&target, &["-delete-prefix", "job/"]),
+        "Deleted 3001 keys\n"
+    );
+    assert_eq!(state(&target, &[]), "");
+    assert_eq!(state(&target, &["-cluster"]).lines().count(), 2);
+}
+
+#[test]
+fn a_command_without_effect_does_not_look_like_success() {
+    let scratch = Scratch::new("state-refusals");
+    let agent = Agent::start(Which::Ours, "a", &[]);
+    let pages = (0..40).map(|n| (n.to_string(), json!("x".repeat(60_000))));
+    let large = serde_json::Value::Object(pages.collect()).to_string();
+    let large = scratch.write("large.json", &large);
+    let number = scratch.write("number.json", r#"{"a": "1", "max": 10}"#);
+    let comment = scratch.write("comment.json", "{\n// keys\n}");
+    for (args, cause) in [
+        (&["config/max=10"][..], "use -set config/max=10"),
+        (&["-delete-prefix", "job/"], "no key starts with 'job/'"),
+        (&["-delete-prefix", ""], "would delete every key"),
+        (&["-set-file", "a=/nowhere"], "Cannot read /nowhere"),
+        (&["-import", &large], "the limit is 2097152"),
+        (&["-import", &number], "'max' is not a string"),
+        (&["-import", &comment], "comment"),
+        (&["-import", "-"], "empty"),
+    ] {
+        let output = agent.run(Which::Ours, "state", args);
+        let error = stderr(&output);
+        assert!(
+            !output.status.success() && error.contains(cause),
+            "{args:?}: {error}"
+        );
+    }
+    let output = agent.run(Which::Ours, "state", &["-delete", "none"]);
+    assert!(output.status.success() && output.stdout.is_empty());
+    assert_eq!(stderr(&output), "Nothing to delete: 'none' was not set\n");
+    assert_eq!(state(&agent, &["-export"]), "{}\n");
+}
+
+#[test]
+fn a_merge_past_the_limit_is_logged() {
+    let scratch = Scratch::new("state-merge");
+    let agents = ["a", "b"].map(|name| {
+        let agent = Agent::start(Which::Ours, name, &[]);
+        let pages = (0..20).map(|n| (format!("{name}/{n}"), json!("x".repeat(60_000))));
+        let file = serde_json::Value::Object(pages.collect()).to_string();
+        state(&agent, &["-import", &scratch.write(name, &file)]);
+        agent
+    });
+    agents[0].run(Which::Ours, "join", &[&agents[1].ip.to_string()]);
+    for agent in &agents {
+        agent
+            .process
+            .wait_for("the cluster keys exceed their limit");
+    }
 }
 
 #[test]
