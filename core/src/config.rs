@@ -95,7 +95,8 @@ pub struct Config {
     /// slow members longer to refute and delays detection.
     pub suspicion_mult: u32,
     /// The longest suspicion timeout, as a multiple of the shortest. Raising it protects healthy
-    /// members better from accusers that are themselves slow.
+    /// members better from accusers that are themselves slow. Zero fixes the timeout at
+    /// `suspicion_mult * probe_interval`, whatever the size of the cluster.
     pub suspicion_max_mult: u32,
     /// How long a suspect has to restart if its host refuses connections, or if another node has
     /// declared it dead. It applies only to an isolated failure, and is at least twice
@@ -386,7 +387,7 @@ impl Params {
         within("reap_interval", c.reap_interval, MS, DAY)?;
         within("indirect_checks", c.indirect_checks, 0, 32)?;
         within("suspicion_mult", c.suspicion_mult, 1, 1000)?;
-        within("suspicion_max_mult", c.suspicion_max_mult, 1, 1000)?;
+        within("suspicion_max_mult", c.suspicion_max_mult, 0, 1000)?;
         within("awareness_max", c.awareness_max, 1, 64)?;
         within("gossip_nodes", c.gossip_nodes, 1, 64)?;
         within("retransmit_mult", c.retransmit_mult, 1, 36)?;

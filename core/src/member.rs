@@ -353,6 +353,13 @@ impl Member {
         self.wire
     }
 
+    /// Returns `true` if the member does not advertise the broadcast tree: it runs HashiCorp's Serf
+    /// or an early release, or is restricted to memberlist's wire format.
+    #[must_use]
+    pub fn is_legacy(&self) -> bool {
+        !self.profile.tree
+    }
+
     /// Returns `true` if the member is suspected of having failed.
     #[must_use]
     pub fn suspected(&self) -> bool {

@@ -13,12 +13,13 @@ use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::catalogue::{Instance, RECORD_PREFIX};
+use super::applied::{self, Applied, WaitError};
+use crate::catalogue::{Instance, RECORD_PREFIX, State};
 use crate::config::Settings;
 use crate::refusal;
 use crate::service::{
-    self, Announcement, ENTRY_OVERHEAD_BYTES, Service, ServiceError, Services, check_capacity,
-    widest_tags,
+    self, Announcement, ENTRY_OVERHEAD_BYTES, Service, ServiceError, Services, WHOLE_HOST,
+    check_capacity, widest_tags,
 };
 
 /// How long an operator's change of tags waits for its broadcast. The tags are set either way.
@@ -58,6 +59,7 @@ pub(crate) struct Announcer {
     services: Arc<Services>,
     state_size_limit: usize,
     protocol_version: u8,
+    probe_timeout: Duration,
     /// Locked while publishing.
     tags: Mutex<OwnTags>,
 }
@@ -74,6 +76,7 @@ impl Announcer {
             services,
             state_size_limit: settings.protocol.state_size_limit,
             protocol_version: settings.protocol_version,
+            probe_timeout: settings.protocol.probe_timeout,
             tags: Mutex::new(tags),
         }
     }
@@ -103,7 +106,11 @@ impl Announcer {
 
     /// Returns the tags that the node would have with these tags of the operator.
     pub(crate) fn with_services(&self, tags: &Tags) -> Tags {
-        Announcement::new(&self.instances(), tags).tags
+        self.announcement(tags).tags
+    }
+
+    fn announcement(&self, own_tags: &Tags) -> Announcement {
+        Announcement::new(&self.instances(), &self.services.own_tags(own_tags))
     }
 
     /// Removes and then sets tags.
@@ -163,7 +170,7 @@ impl Announcer {
         if self.protocol_version < 3 {
             return Err(ServiceError::Protocol);
         }
-        let (services, warnings) = service::parse(json)?;
+        let (services, mut warnings) = service::parse(json)?;
         let ids: BTreeSet<_> = services.iter().map(|it| it.instance.id.clone()).collect();
         let own = self.tags.lock().await;
         let mut instances = self.instances();
@@ -176,6 +183,16 @@ impl Announcer {
             tracing::info!(target: "agent", "Service '{id}' is registered");
         }
         self.sync().await?;
+        let drained = self
+            .instances()
+            .into_iter()
+            .filter(|it| it.state == State::Out && ids.contains(&it.id));
+        warnings.extend(drained.map(|it| {
+            format!(
+                "Warning: '{}' stays out of service until its drain is undone",
+                it.id
+            )
+        }));
         let ids = ids.into_iter().collect();
         Ok(Registered { ids, warnings })
     }
@@ -187,12 +204,33 @@ impl Announcer {
         self.sync().await
     }
 
-    /// Drains or restores an instance, or all instances of a service.
-    pub(crate) async fn set_out(&self, name: &str, out: bool) -> Result<(), ServiceError> {
-        self.services.set_out(name, out)?;
-        let word = if out { "out of" } else { "back in" };
-        tracing::info!(target: "agent", "Service '{name}' is taken {word} service");
+    /// Drains with a reason, or else restores, an instance, a service or the [`WHOLE_HOST`].
+    pub(crate) async fn set_drain(
+        &self,
+        name: &str,
+        reason: Option<&str>,
+    ) -> Result<(), ServiceError> {
+        self.services.set_drain(name, reason)?;
+        let word = if reason.is_some() {
+            "out of"
+        } else {
+            "back in"
+        };
+        match name {
+            WHOLE_HOST => tracing::info!(target: "agent", "This host is taken {word} service"),
+            _ => tracing::info!(target: "agent", "Service '{name}' is taken {word} service"),
+        }
         self.sync().await
+    }
+
+    /// Waits until every live member has applied what this agent has published. A `limit` of zero
+    /// does not wait.
+    pub(crate) async fn wait_until_applied(&self, limit: Duration) -> Result<Applied, WaitError> {
+        if limit.is_zero() {
+            return Ok(Applied::default());
+        }
+        let round = (4 * self.probe_timeout).max(Duration::from_secs(2));
+        applied::wait(&self.handle, round, limit).await
     }
 
     /// Reports success, or a failure with its reason, to the TTL checks of an instance.
@@ -262,7 +300,7 @@ impl Announcer {
     /// Sends the node what differs. Records are added before the tags change and removed after, because
     /// a tag without records is read as an instance of its own.
     async fn publish(&self, own_tags: &Tags, wait: Duration) -> Result<(), CallError> {
-        let Announcement { tags, records, .. } = Announcement::new(&self.instances(), own_tags);
+        let Announcement { tags, records, .. } = self.announcement(own_tags);
         let state = self
             .handle
             .state(self.handle.name())

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use serf_core::{Event, NoAnswer};
 
-use super::Agent;
 use super::accepted::AcceptedEvents;
+use super::{Agent, applied};
 use crate::signing::{Kind, Message, Signed};
 
 /// Sends the events of RPC and HTTP clients, unless this agent would refuse them itself.
@@ -57,8 +57,18 @@ impl Agent {
         }
     }
 
-    /// Returns the event with its plain payload and signer, or logs and counts its refusal.
-    pub(super) async fn verify(&self, mut event: Event) -> Option<(Event, Option<Signed>)> {
+    /// Returns the event with its plain payload and signer, or logs and counts its refusal. The agents'
+    /// own query ends here.
+    pub(super) async fn verify(
+        self: &Arc<Self>,
+        mut event: Event,
+    ) -> Option<(Event, Option<Signed>)> {
+        if let Event::Query(query) = &event
+            && *query.name == *applied::QUERY_NAME
+        {
+            applied::respond(Arc::clone(self), query.clone());
+            return None;
+        }
         let signed = match self.verifier.verify(&mut event).await {
             Ok(signed) => signed,
             Err(refusal) => {

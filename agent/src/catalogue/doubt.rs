@@ -5,11 +5,14 @@
 //! connections to their services decide instead. An instance that was dropped is listed again only when
 //! it accepts a connection or its member returns.
 //!
+//! A restarted node may at first meet only a part of its cluster. So it treats the members that it knew
+//! before as missing, until it meets them again or the cluster has had time to reunite.
+//!
 //! The caller passes the members to [`Doubt::observe`], connects to [`Doubt::targets`] and passes the
 //! results to [`Doubt::record`]. Times count from any epoch that is the same after a restart.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +29,9 @@ const FAILURE_WINDOW_PER_MEMBER: Duration = Duration::from_secs(10);
 
 /// How long doubt outlasts its cause: after a partition, members do not all return at once.
 const RECOVERY_GRACE: Duration = Duration::from_secs(30);
+
+/// The precision of saved times. Evidence is renewed far more often.
+const SAVED_SECONDS: u64 = 30;
 
 /// The local health score from which this node suspects that it is isolated.
 const ISOLATED_SCORE: u8 = 4;
@@ -52,8 +58,8 @@ pub(super) enum Dialled {
     Silent,
 }
 
-/// A member that this node saw fail.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+/// A member that this node saw fail, or has not met since its restart.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Missing {
     /// As it was when last alive.
     pub(super) host: Arc<Host>,
@@ -61,6 +67,9 @@ pub(super) struct Missing {
     last_evidence: Duration,
     /// The ids of the instances that stay listed; `None` if the whole member is dropped.
     kept: Option<BTreeSet<String>>,
+    /// It was alive when this node stopped.
+    #[serde(default)]
+    remembered: bool,
 }
 
 impl Missing {
@@ -70,6 +79,7 @@ impl Missing {
             host: Arc::clone(host),
             failed_at: now,
             last_evidence: now,
+            remembered: false,
         }
     }
 
@@ -79,7 +89,7 @@ impl Missing {
         if let Some(kept) = &self.kept {
             host.present = true;
             for (listed, announced) in host.instances.iter_mut().zip(&self.host.instances) {
-                if kept.contains(&announced.id) || !is_healthy(announced) {
+                if (kept.contains(&announced.id) && announced.preserve) || !is_healthy(announced) {
                     *listed = Arc::clone(announced);
                 }
             }
@@ -92,8 +102,11 @@ fn is_healthy(instance: &Instance) -> bool {
     instance.state == State::Up || instance.damped
 }
 
+/// Returns the instances that may stay listed.
 fn healthy(host: &Host) -> impl Iterator<Item = &Arc<Instance>> {
-    host.instances.iter().filter(|it| is_healthy(it))
+    host.instances
+        .iter()
+        .filter(|it| is_healthy(it) && it.preserve)
 }
 
 /// Decides which failed members stay listed.
@@ -114,27 +127,48 @@ pub(super) struct Doubt {
 impl Doubt {
     /// Starts with what [`save`](Self::save) returned before a restart.
     pub(super) fn new(policy: Policy, local: &str, saved: Vec<Missing>, now: Duration) -> Self {
-        let saved = saved.into_iter().filter(|_| policy.below > 0.0);
+        let saved: Vec<_> = saved.into_iter().filter(|_| policy.below > 0.0).collect();
         Self {
             policy,
             local: local.to_owned(),
-            informed: false,
+            informed: saved.iter().any(|it| !it.remembered),
             alive: Vec::new(),
-            missing: saved.map(|it| (it.host.name.clone(), it)).collect(),
+            missing: saved
+                .into_iter()
+                .map(|it| (it.host.name.clone(), it))
+                .collect(),
             until: Some(now + RECOVERY_GRACE),
             tcp_services: BTreeSet::new(),
         }
     }
 
-    /// Returns what a restarted node needs. It will miss the members that are alive now, too.
-    pub(super) fn save(&self, now: Duration) -> Vec<Missing> {
-        let alive = self.peers().map(|host| Missing::new(host, now));
-        alive.chain(self.missing.values().cloned()).collect()
+    /// Returns what a restarted node needs. The result changes only with the members and their services.
+    pub(super) fn save(&self) -> Vec<Missing> {
+        let remember = |host| Missing {
+            remembered: true,
+            ..Missing::new(host, Duration::ZERO)
+        };
+        let round = |it: &Missing| Missing {
+            last_evidence: Duration::from_secs(
+                it.last_evidence.as_secs().next_multiple_of(SAVED_SECONDS),
+            ),
+            ..it.clone()
+        };
+        let missing = self.missing.values().filter(|_| self.until.is_some());
+        let missing = missing.map(|it| {
+            if it.remembered {
+                remember(&it.host)
+            } else {
+                round(it)
+            }
+        });
+        let all = self.peers().map(remember).chain(missing);
+        all.filter(|_| self.policy.below > 0.0).collect()
     }
 
     /// Returns whether services are to be probed, and time alone may change the listing.
     pub(super) fn is_active(&self) -> bool {
-        self.until.is_some()
+        self.informed && self.until.is_some()
     }
 
     fn peers(&self) -> impl Iterator<Item = &Arc<Host>> {
@@ -149,32 +183,66 @@ impl Doubt {
         score: u8,
         now: Duration,
     ) -> (Vec<Arc<Host>>, Trust) {
+        // The timeouts of remembered members start when this node meets its cluster.
+        let unstarted =
+            |it: &&mut Missing| it.remembered && (!self.informed || it.failed_at.is_zero());
+        for it in self.missing.values_mut().filter(unstarted) {
+            (it.failed_at, it.last_evidence) = (now, now);
+        }
         self.expire(now);
+        let mut newcomers = BTreeSet::new();
         for host in hosts {
-            if host.status != Status::Failed {
-                self.missing.remove(&host.name);
-            } else if self
+            let was_alive = self
                 .alive
                 .binary_search_by(|it| it.name.cmp(&host.name))
-                .is_ok()
-            {
+                .is_ok();
+            if host.status != Status::Failed {
+                let known = self.missing.remove(&host.name).is_some() || was_alive;
+                if !known && host.status == Status::Alive && host.name != self.local {
+                    newcomers.insert(host.addr.ip());
+                }
+            } else if was_alive {
                 self.missing
                     .insert(host.name.clone(), Missing::new(host, now));
             }
         }
         let alive = hosts.iter().filter(|host| host.status == Status::Alive);
         self.alive = alive.cloned().collect();
+        self.release_addresses(&newcomers);
         let trust = self.decide(score, now);
 
         let others = hosts
             .iter()
-            .filter(|it| !self.missing.contains_key(&it.name));
+            .filter(|it| !self.informed || !self.missing.contains_key(&it.name));
         let others = others.map(|host| match host.status {
             Status::Alive => Arc::clone(host),
             _ => Arc::new(host.absent()),
         });
-        let missing = self.missing.values().map(|it| Arc::new(it.listed()));
+        let missing = self.missing.values().filter(|_| self.informed);
+        let missing = missing.map(|it| Arc::new(it.listed()));
         (others.chain(missing).collect(), trust)
+    }
+
+    /// Gives up what is missing at an address that a live member has taken: a connection there reaches
+    /// that member. Members that have shared an IP address before do not replace each other.
+    fn release_addresses(&mut self, newcomers: &BTreeSet<IpAddr>) {
+        if self.missing.is_empty() {
+            return;
+        }
+        let mut taken = BTreeSet::new();
+        for host in &self.alive {
+            taken.insert(host.addr);
+            taken.extend(host.instances.iter().map(|it| host.addr_of(it)));
+        }
+        self.missing.retain(|_, Missing { host, .. }| {
+            for index in 0..host.instances.len() {
+                let instance = &host.instances[index];
+                if instance.preserve && taken.contains(&host.addr_of(instance)) {
+                    Arc::make_mut(&mut Arc::make_mut(host).instances[index]).preserve = false;
+                }
+            }
+            !taken.contains(&host.addr) && !newcomers.contains(&host.addr.ip())
+        });
     }
 
     /// Forgets a member that the node has removed.
@@ -198,9 +266,14 @@ impl Doubt {
         let Policy { below, .. } = self.policy;
         let of = self.peers().count() + self.missing.len();
         let answering = self.peers().filter(|host| !host.suspected).count();
+        // A node without services and without members to join is a seed that waits to be joined.
+        let has_services = self.alive.iter().any(|host| !host.instances.is_empty());
+        let standalone = !self.policy.expects_peers && (has_services || below == 0.0);
+        self.informed |= self.peers().next().is_some() || standalone;
+        let cut_off = (answering as f64) < below * of as f64 || score >= ISOLATED_SCORE;
         if self.missing.is_empty() || below == 0.0 {
             self.until = None;
-        } else if (answering as f64) < below * of as f64 || score >= ISOLATED_SCORE {
+        } else if cut_off {
             self.until = Some(now + RECOVERY_GRACE);
         }
         self.until.take_if(|until| *until <= now);
@@ -208,17 +281,16 @@ impl Doubt {
             self.missing.values_mut().for_each(|it| it.kept = None);
             self.tcp_services.clear();
         }
-        // A node without services and without members to join is a seed that waits to be joined.
-        let has_services = self.alive.iter().any(|host| !host.instances.is_empty());
-        let standalone = !self.policy.expects_peers && (has_services || below == 0.0);
-        self.informed |= of > 0 || standalone;
-        if self.missing.values().any(|it| it.kept.is_some()) {
+        self.missing
+            .retain(|_, it| !it.remembered || it.kept.is_some());
+        let in_doubt = |it: &Missing| it.kept.is_some() && (cut_off || !it.remembered);
+        if !self.informed {
+            Trust::Alone
+        } else if self.missing.values().any(in_doubt) {
             let missing = of - answering;
             Trust::Doubt { missing, of }
-        } else if self.informed {
-            Trust::Sure
         } else {
-            Trust::Alone
+            Trust::Sure
         }
     }
 
@@ -251,6 +323,11 @@ impl Doubt {
         for missing in self.missing.values_mut() {
             let host = &missing.host;
             let agent_gone = result(host.addr) == Some(Dialled::Refused);
+            // It has left or crashed while this node was stopped.
+            if agent_gone && missing.remembered {
+                missing.kept = None;
+                continue;
+            }
             let mut any_dead = agent_gone;
             for instance in healthy(host) {
                 let dead = match result(host.addr_of(instance)) {
@@ -259,7 +336,10 @@ impl Doubt {
                             .kept
                             .get_or_insert_default()
                             .insert(instance.id.clone());
-                        missing.last_evidence = now;
+                        // A remembered member may belong to a cluster that this node has left.
+                        if !missing.remembered {
+                            missing.last_evidence = now;
+                        }
                         false
                     }
                     // A healthy UDP service refuses TCP connections, too.

@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, oneshot, watch};
 
 use super::damping::Flaps;
 use super::events::LastEvents;
@@ -23,6 +23,8 @@ pub(super) struct Inputs {
     pub(super) health_score: u8,
     pub(super) flaps: Flaps,
     pub(super) events: LastEvents,
+    /// For each tracked reader, the version of the last snapshot that it has acted on.
+    pub(super) readers: Vec<watch::Receiver<u64>>,
     /// Dropped when the next snapshot is published.
     pub(super) waiters: Vec<oneshot::Sender<()>>,
 }

@@ -55,13 +55,16 @@ impl From<String> for State {
 /// One instance of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Instance {
-    /// The name of the service: a DNS label in lower case.
+    /// The name of the service; see [`is_name`].
     pub(crate) service: String,
     /// Unique on its member. The name of the service by default.
     pub(crate) id: String,
     /// Its own address, if it is not that of the member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<IpAddr>,
+    /// The name from which its member resolves `address`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) hostname: Option<String>,
     pub(crate) port: u16,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) tags: Vec<String>,
@@ -76,6 +79,13 @@ pub(crate) struct Instance {
     /// It is healthy, and down only because of flap damping.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) damped: bool,
+    /// Whether self-preservation may list it after its member has failed.
+    #[serde(default = "yes", skip_serializing_if = "bool::clone")]
+    pub(crate) preserve: bool,
+}
+
+const fn yes() -> bool {
+    true
 }
 
 impl Instance {
@@ -85,6 +95,7 @@ impl Instance {
             service: service.to_owned(),
             id: service.to_owned(),
             address: None,
+            hostname: None,
             port,
             tags: Vec::new(),
             meta: Tags::new(),
@@ -92,6 +103,7 @@ impl Instance {
             state: State::Up,
             reason: String::new(),
             damped: false,
+            preserve: true,
         }
     }
 
@@ -147,6 +159,7 @@ impl Instance {
         let id = key.strip_prefix(RECORD_PREFIX).filter(|id| is_id(id))?;
         let mut it: Self = serde_json::from_str(value).ok()?;
         it.damped &= it.state == State::Down;
+        it.hostname.take_if(|name| !is_hostname(name));
         (it.id == id && is_name(&it.service) && it.port > 0 && it.weight > 0).then_some(it)
     }
 }
@@ -185,18 +198,23 @@ pub(crate) fn take_instances<'a>(
     services.into_values().flatten().collect()
 }
 
-/// Returns whether `text` is a valid service name: a DNS label in lower case.
+/// Returns whether `text` is a valid service name. Without a dot it is a DNS label.
 pub(crate) fn is_name(text: &str) -> bool {
-    let allowed = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
+    let allowed = |c: u8| c.is_ascii_alphanumeric() || b"._-".contains(&c);
     (1..=MAX_NAME_BYTES).contains(&text.len())
         && text.bytes().all(allowed)
-        && !text.starts_with('-')
-        && !text.ends_with('-')
+        && text.trim_matches(['.', '_', '-']) == text
+}
+
+/// Returns whether `text` is a host name, and not a mistyped IP address.
+pub(crate) fn is_hostname(text: &str) -> bool {
+    let mut labels = text.strip_suffix('.').unwrap_or(text).split('.');
+    text.len() <= 253 && labels.all(is_name) && text.contains(char::is_alphabetic)
 }
 
 /// Returns whether `text` is a valid instance id.
 pub(crate) fn is_id(text: &str) -> bool {
-    let allowed = |c: u8| c.is_ascii_alphanumeric() || b"._:-".contains(&c);
+    let allowed = |c: u8| c.is_ascii_alphanumeric() || b"._:/@-".contains(&c);
     (1..=MAX_ID_BYTES).contains(&text.len()) && text.bytes().all(allowed)
 }
 

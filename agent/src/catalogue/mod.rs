@@ -26,7 +26,9 @@ pub(crate) use damping::STABLE_AFTER;
 pub(crate) use doubt::Policy;
 pub(crate) use events::LastEvent;
 use inbox::Inbox;
-pub(crate) use instance::{Instance, RECORD_PREFIX, State, is_id, is_name, take_instances};
+pub(crate) use instance::{
+    Instance, RECORD_PREFIX, State, is_hostname, is_id, is_name, take_instances,
+};
 pub(crate) use snapshot::{AllStates, Directory, Endpoint, Host, Snapshot, Trust};
 
 /// Receives snapshots. The initial one has no hosts and is [`Trust::Alone`].
@@ -85,6 +87,33 @@ impl Catalogue {
         tokio::select! {
             _ = published => Ok(Arc::clone(&snapshots.borrow())),
             () = self.handle.stopped() => Err(Stopped),
+        }
+    }
+
+    /// Registers a reader for [`applied`](Self::applied). It reports the version of each snapshot that
+    /// it has acted on.
+    pub(crate) fn track_reader(&self) -> watch::Sender<u64> {
+        let (progress, reader) = watch::channel(0);
+        let readers = &mut self.inbox.lock().readers;
+        readers.retain(|it| it.has_changed().is_ok());
+        readers.push(reader);
+        progress
+    }
+
+    /// Waits until snapshots and tracked readers reflect everything the node did before this call.
+    pub(crate) async fn applied(&self) -> Result<(), Stopped> {
+        if self.snapshots.get().is_none() {
+            return Ok(());
+        }
+        let version = self.fresh().await?.version;
+        // A reload replaces readers, so look again after each wait.
+        loop {
+            let is_behind =
+                |it: &&watch::Receiver<u64>| it.has_changed().is_ok() && *it.borrow() < version;
+            let Some(mut reader) = self.inbox.lock().readers.iter().find(is_behind).cloned() else {
+                return Ok(());
+            };
+            let _ = reader.wait_for(|it| *it >= version).await;
         }
     }
 

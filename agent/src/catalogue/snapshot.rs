@@ -1,6 +1,6 @@
 //! An immutable, indexed picture of the cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -17,6 +17,8 @@ pub(crate) type AllStates = Arc<serf_tokio::StateSnapshot>;
 /// [`Arc::ptr_eq`] tells a reader whether what it derived from them is still valid.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Snapshot {
+    /// Increases with each snapshot that is published.
+    pub(crate) version: u64,
     /// The name of this node.
     pub(crate) local: String,
     pub(crate) directory: Arc<Directory>,
@@ -138,8 +140,8 @@ impl Endpoint {
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Service {
     pub(crate) usable: Vec<Endpoint>,
-    /// The same by instance tag, in lower case. A tag of unusable instances only has an empty list.
-    pub(crate) by_tag: BTreeMap<String, Vec<Endpoint>>,
+    /// The tags of all its instances, in lower case.
+    pub(crate) tags: BTreeSet<String>,
 }
 
 /// Members and services.
@@ -163,16 +165,9 @@ impl Directory {
                     host: Arc::clone(host),
                     instance: Arc::clone(instance),
                 });
-                for tag in &instance.tags {
-                    let tagged = service.by_tag.entry(tag.to_ascii_lowercase()).or_default();
-                    // Two tags of an instance may differ in case only.
-                    if tagged
-                        .last()
-                        .is_none_or(|it| !Arc::ptr_eq(&it.instance, instance))
-                    {
-                        tagged.extend(usable.clone());
-                    }
-                }
+                service
+                    .tags
+                    .extend(instance.tags.iter().map(|it| it.to_ascii_lowercase()));
                 service.usable.extend(usable);
             }
         }

@@ -1,5 +1,6 @@
 //! Self-preservation and flap damping, fed by the real failure detector in simulated clusters.
 
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use serf_core::{Instant, Status};
 use serf_sim::{Cut, World};
 
 use super::damping::{Flaps, damp};
-use super::doubt::{Dialled, Doubt};
+use super::doubt::{Dialled, Doubt, Missing};
 use super::*;
 
 const SEEDS: Range<u64> = 0..10;
@@ -155,7 +156,7 @@ fn doubt_survives_a_restart_and_ends_on_time() {
         cluster.isolate(0);
         cluster.run(150);
         let now = cluster.now();
-        let saved = serde_json::to_string(&cluster.doubt.save(now)).unwrap();
+        let saved = serde_json::to_string(&cluster.doubt.save()).unwrap();
         let saved = serde_json::from_str(&saved).unwrap();
         cluster.world.restart(0);
         cluster.doubt = Doubt::new(POLICY, cluster.world.name(0), saved, now);
@@ -163,6 +164,107 @@ fn doubt_survives_a_restart_and_ends_on_time() {
         assert_eq!(cluster.history, [5]);
         assert_eq!((cluster.run(100), cluster.trust), (0, Trust::Sure));
     }
+}
+
+/// Drives [`Doubt`] for the node `lb` without a failure detector.
+struct Balancer(Doubt);
+
+impl Balancer {
+    fn new(saved: Vec<Missing>) -> Self {
+        Self(Doubt::new(POLICY, "lb", saved, Duration::ZERO))
+    }
+
+    /// Returns the members whose `web` is listed, once `refused` have refused and all others accepted.
+    fn listed(&mut self, second: u64, peers: &[Host], refused: &[&str]) -> (String, Trust) {
+        let lb = fixture::host("lb", "10.0.0.100", Status::Alive, &[]);
+        let mut hosts: Vec<_> = peers.iter().cloned().chain([lb]).map(Arc::new).collect();
+        hosts.sort_by(|a, b| a.name.cmp(&b.name));
+        let now = Duration::from_secs(second);
+        self.0.observe(&hosts, 0, now);
+        let dial = |addr: SocketAddr| match refused.contains(&&*addr.to_string()) {
+            true => (addr, Dialled::Refused),
+            false => (addr, Dialled::Accepted),
+        };
+        self.0
+            .record(&self.0.targets().into_iter().map(dial).collect(), now);
+        let (hosts, trust) = self.0.observe(&hosts, 0, now);
+        let web = Directory::new(hosts)
+            .services
+            .remove("web")
+            .unwrap_or_default();
+        let names: Vec<_> = web.usable.iter().map(|it| &*it.host.name).collect();
+        (names.join(" "), trust)
+    }
+}
+
+fn backend(n: u8, status: Status) -> Host {
+    let (name, ip) = (format!("w{n}"), format!("10.0.0.{n}"));
+    let mut host = fixture::host(&name, &ip, Status::Alive, &[("svc:web", "80")]);
+    host.status = status;
+    host
+}
+
+#[test]
+fn an_address_that_another_member_takes_is_no_evidence() {
+    let same = fixture::host("x", "10.0.0.1", Status::Alive, &[]);
+    let mut other_port = same.clone();
+    other_port.addr.set_port(1);
+    let mut instance_only = fixture::host("x", "10.0.0.9", Status::Alive, &[("svc:admin", "80")]);
+    Arc::make_mut(&mut instance_only.instances[0]).address = Some([10, 0, 0, 1].into());
+    for newcomer in [same, other_port, instance_only] {
+        let mut lb = Balancer::new(Vec::new());
+        lb.listed(1, &[1, 2, 3].map(|n| backend(n, Status::Alive)), &[]);
+        let failed = [1, 2, 3].map(|n| backend(n, Status::Failed));
+        assert_eq!(lb.listed(2, &failed, &["10.0.0.1:80"]).0, "w2 w3");
+        assert_eq!(
+            lb.listed(3, &[&failed[..], &[newcomer]].concat(), &[]).0,
+            "w2 w3"
+        );
+        assert_eq!(lb.listed(4, &failed, &[]).0, "w2 w3");
+    }
+}
+
+#[test]
+fn an_instance_can_opt_out_of_self_preservation() {
+    let mut lb = Balancer::new(Vec::new());
+    let mut hosts = [1, 2].map(|n| backend(n, Status::Alive));
+    Arc::make_mut(&mut hosts[0].instances[0]).preserve = false;
+    assert_eq!(lb.listed(1, &hosts, &[]).0, "w1 w2");
+    assert_eq!(
+        lb.listed(2, &[1, 2].map(|n| backend(n, Status::Failed)), &[])
+            .0,
+        "w2"
+    );
+}
+
+#[test]
+fn a_restarted_node_keeps_the_members_that_it_has_yet_to_meet() {
+    let hosts = [1, 2, 3].map(|n| backend(n, Status::Alive));
+    let restarted = || {
+        let mut before = Balancer::new(Vec::new());
+        before.listed(1, &hosts, &[]);
+        let mut lb = Balancer::new(before.0.save());
+        assert_eq!(lb.listed(1000, &[], &[]), (String::new(), Trust::Alone));
+        assert_eq!(lb.0.save(), before.0.save());
+        lb
+    };
+    let mut lb = restarted();
+    assert_eq!(
+        lb.listed(1001, &hosts[..2], &[]),
+        ("w1 w2 w3".to_owned(), Trust::Sure)
+    );
+    assert_eq!(lb.listed(1031, &hosts[..2], &[]).0, "w1 w2");
+
+    let mut lb = restarted();
+    assert_eq!(lb.listed(1001, &hosts[..1], &[]).0, "w1 w2 w3");
+    assert_eq!(lb.listed(1190, &hosts[..1], &[]).0, "w1 w2 w3");
+    assert_eq!(
+        lb.listed(1202, &hosts[..1], &[]),
+        ("w1".to_owned(), Trust::Sure)
+    );
+
+    let left = ["10.0.0.2:7946", "10.0.0.3:7946"];
+    assert_eq!(restarted().listed(1001, &hosts[..1], &left).0, "w1");
 }
 
 #[test]

@@ -105,7 +105,10 @@ fn publish(sender: &watch::Sender<Arc<Snapshot>>, new: &Snapshot) {
         && Arc::ptr_eq(&old.events, &new.events)
         && Arc::ptr_eq(&old.states, &new.states);
     if !unchanged {
-        sender.send_replace(Arc::new(new.clone()));
+        sender.send_replace(Arc::new(Snapshot {
+            version: old.version + 1,
+            ..new.clone()
+        }));
     }
 }
 
@@ -168,7 +171,14 @@ impl Builder {
         self.parsed.reserve(members.len());
         for member in members {
             let name = member.name().clone();
-            let state = self.snapshot.states.member(&name).cloned();
+            // The records of a legacy member are left over from an earlier run with another program.
+            let has_records = !member.is_legacy() || name.as_str() == self.snapshot.local;
+            let state = self
+                .snapshot
+                .states
+                .member(&name)
+                .filter(|_| has_records)
+                .cloned();
             let host = match previous.remove(&name) {
                 Some(it) if it.member == member && it.state == state => it.host,
                 _ => Arc::new(Host::new(&member, state.as_deref())),
@@ -198,7 +208,7 @@ impl Builder {
             }
         } else if changed || self.saved_at.is_none_or(|at| at + SAVE_INTERVAL <= now) {
             self.saved_at = Some(now);
-            save(path, &self.doubt.save(now));
+            save(path, &self.doubt.save());
         }
     }
 }

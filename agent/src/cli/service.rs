@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::net::SocketAddr;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use serde_json::json;
 use serf_tokio::files::json_text;
@@ -12,11 +13,14 @@ use super::command::{Failure, Run};
 use super::output::{Format, complain, say, say_json, say_table};
 use super::remote::{Remote, failed, failed_unless_known};
 use crate::catalogue::take_instances;
-use crate::rpc::protocol::{ServiceInstance, error};
+use crate::duration::GoDuration;
+use crate::rpc::protocol::{DrainRequest, ServiceInstance, error};
 use crate::rpc::{Client, ClientError};
+use crate::service::WHOLE_HOST;
 use crate::text;
 
 const MAX_FILE_BYTES: u64 = 512 << 10;
+const DEFAULT_WAIT: Duration = Duration::from_secs(60);
 
 /// Lists the service instances of all members, or registers, removes or drains those of one agent.
 #[derive(Debug, clap::Parser)]
@@ -28,6 +32,18 @@ pub(super) struct Service {
     /// Undo -out
     #[arg(long, value_name = "ID")]
     r#in: Option<String>,
+    /// Drain the whole host, including instances that are registered later
+    #[arg(long)]
+    out_all: bool,
+    /// Undo -out-all
+    #[arg(long)]
+    in_all: bool,
+    /// With a drain or its undoing: fail unless every live member applies it
+    #[arg(long)]
+    wait: bool,
+    /// With -wait: how long to wait; 1m by default
+    #[arg(long, value_name = "DURATION")]
+    timeout: Option<GoDuration>,
     /// Register the services defined in this JSON file; - reads standard input
     #[arg(long, value_name = "FILE")]
     register: Option<String>,
@@ -45,7 +61,7 @@ pub(super) struct Service {
     /// Report to the TTL check of this instance that it is unhealthy
     #[arg(long, value_name = "ID")]
     fail: Option<String>,
-    /// With -fail: the reason that all agents show
+    /// With -fail, -out or -out-all: the reason that all agents show
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     /// Also list ids, weights, tags and why instances are down
@@ -68,8 +84,8 @@ struct InstanceFlags {
     /// With -add: its id; the name of the service by default
     #[arg(long)]
     id: Option<String>,
-    /// With -add: its IP address; that of the agent by default
-    #[arg(long, value_name = "IP")]
+    /// With -add: its IP address or host name; that of the agent by default
+    #[arg(long, value_name = "HOST")]
     address: Option<String>,
     /// With -add: a tag; can be repeated
     #[arg(long)]
@@ -138,11 +154,8 @@ impl Run for Service {
                 .service_heartbeat(id, failure)
                 .await
                 .map_err(refused)?;
-        } else if let Some(name) = self.out.as_ref().or(self.r#in.as_ref()) {
-            let out = self.out.is_some();
-            client.set_service(name, out).await.map_err(refused)?;
-            let word = if out { "out of" } else { "back in" };
-            say(format_args!("Service '{name}' is taken {word} service"));
+        } else if let Some(name) = self.drained() {
+            self.drain(&client, name).await?;
         } else {
             self.list(&client, format).await?;
         }
@@ -151,6 +164,45 @@ impl Run for Service {
 }
 
 impl Service {
+    /// Returns what is to be drained or restored.
+    fn drained(&self) -> Option<&str> {
+        let host = (self.out_all || self.in_all).then_some(WHOLE_HOST);
+        self.out.as_deref().or(self.r#in.as_deref()).or(host)
+    }
+
+    async fn drain(&self, client: &Client, name: &str) -> Result<(), Failure> {
+        let refused = failed_unless_known("Error changing service");
+        let out = self.out.is_some() || self.out_all;
+        let wait = self
+            .timeout
+            .map_or(DEFAULT_WAIT, |it| it.0)
+            .as_millis()
+            .max(1) as u64;
+        let request = DrainRequest {
+            name: name.to_owned(),
+            undo: !out,
+            reason: self.reason.clone().unwrap_or_default(),
+            wait_ms: if self.wait { wait } else { 0 },
+        };
+        let done = if self.wait || self.reason.is_some() {
+            client.drain(&request).await.map_err(refused)?
+        } else {
+            // Agents of earlier releases have only this command.
+            client.set_service(name, out).await.map_err(refused)?;
+            Default::default()
+        };
+        let word = if out { "out of" } else { "back in" };
+        match name {
+            WHOLE_HOST => say(format_args!("This host is taken {word} service")),
+            _ => say(format_args!("Service '{name}' is taken {word} service")),
+        }
+        done.warnings.iter().for_each(complain);
+        if self.wait {
+            say(format_args!("Applied by {} live member(s)", done.members));
+        }
+        Ok(())
+    }
+
     fn misuse(&self) -> Option<&'static str> {
         let actions = [
             &self.out,
@@ -161,14 +213,23 @@ impl Service {
             &self.pass,
             &self.fail,
         ];
-        if actions.into_iter().flatten().count() > 1 {
+        let of_host = usize::from(self.out_all) + usize::from(self.in_all);
+        if actions.into_iter().flatten().count() + of_host > 1 {
             Some(
-                "Only one of -out, -in, -register, -add, -deregister, -pass and -fail can be given",
+                "Only one of -out, -in, -out-all, -in-all, -register, -add, -deregister, -pass and -fail can be given",
             )
         } else if self.add.is_none() && self.instance != InstanceFlags::default() {
             Some("-port, -id, -address, -tag, -weight, -ttl, -http and -tcp need -add")
-        } else if self.fail.is_none() && self.reason.is_some() {
-            Some("-reason needs -fail")
+        } else if self.reason.is_some()
+            && self.fail.is_none()
+            && self.out.is_none()
+            && !self.out_all
+        {
+            Some("-reason needs -fail, -out or -out-all")
+        } else if self.wait && self.drained().is_none() {
+            Some("-wait needs -out, -in, -out-all or -in-all")
+        } else if self.timeout.is_some() && !self.wait {
+            Some("-timeout needs -wait")
         } else {
             None
         }

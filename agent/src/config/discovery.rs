@@ -24,6 +24,7 @@ pub(crate) struct RawDiscovery {
     templates: Vec<RawTemplate>,
     doubt_below: Option<f64>,
     doubt_timeout: GoDuration,
+    detection_time: GoDuration,
     dns_addr: String,
     dns_domain: String,
     http_auth: String,
@@ -36,6 +37,7 @@ const KEYS: &[&str] = &[
     "templates",
     "doubt_below",
     "doubt_timeout",
+    "detection_time",
     "dns_addr",
     "dns_domain",
     "http_auth",
@@ -113,7 +115,18 @@ impl RawDiscovery {
         if !later.doubt_timeout.0.is_zero() {
             self.doubt_timeout = later.doubt_timeout;
         }
+        if !later.detection_time.0.is_zero() {
+            self.detection_time = later.detection_time;
+        }
         self
+    }
+
+    /// Applies `detection_time`, if it is set.
+    pub(crate) fn tune(&self, protocol: &mut serf_core::Config) -> Result<(), String> {
+        match self.detection_time.0 {
+            Duration::ZERO => Ok(()),
+            time => super::detection::tune(protocol, time),
+        }
     }
 
     /// With the defaults filled in, as the effective configuration shows it.
@@ -308,12 +321,12 @@ mod tests {
             format!(r#"{{"services": [{{"name": "{name}", "port": {port}}}]}}"#)
         };
         for (text, words) in [
-            (service("Web", 80), "invalid name 'Web'"),
+            (service("a b", 80), "invalid name 'a b'"),
             (
                 service("web", 0),
                 "'web': port is missing or 0: expected 1 to 65535",
             ),
-            (check("{}"), "one of http, tcp, command"),
+            (check(r#"{"interval": "1s"}"#), "one of http, tcp, command"),
             (
                 check(r#"{"http": "x", "tcp": "y"}"#),
                 "one of http, tcp, command",

@@ -18,6 +18,8 @@ use super::state::RawState;
 use super::{ConfigFileError, RawConfig};
 use crate::service;
 
+const NO_HCL: &str = "HCL is not supported; convert the file to JSON";
+
 /// All that a configuration file may have.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub(crate) struct Document {
@@ -101,9 +103,22 @@ impl Document {
     /// As [`ConfigFileError`].
     pub(crate) fn from_path(path: &Path) -> Result<Self, ConfigFileError> {
         let mut all = Self::default();
+        let is_hcl = |path: &Path| path.extension().is_some_and(|it| it == "hcl");
+        let entries = path.read_dir().into_iter().flatten().flatten();
+        for file in entries.map(|it| it.path()).filter(|it| is_hcl(it)) {
+            all.passed_over
+                .push(format!("Warning: ignoring '{}': {NO_HCL}", file.display()));
+        }
         for path in files(path)? {
             let shown = path.display().to_string();
             let document = Self::from_json(&read(&path)?);
+            let document = document.map_err(|it| {
+                if is_hcl(&path) {
+                    serde_json::Error::custom(NO_HCL)
+                } else {
+                    it
+                }
+            });
             let document = document.map_err(|source| ConfigFileError::Decode { path, source });
             let mut document = document?;
             for text in &mut document.passed_over {

@@ -2,6 +2,7 @@
 //! the agent runs on ([`Settings`]).
 
 mod address;
+mod detection;
 mod discovery;
 mod document;
 mod effective;

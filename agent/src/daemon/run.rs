@@ -101,7 +101,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     let offered = discovery.services.clone();
     let services = Services::start(offered, discovery.services_file.clone()).await;
     let services = services.map_err(|error| error.to_string())?;
-    let tags = Announcement::new(&services.instances(), &settings.tags).tags;
+    let tags = Announcement::new(&services.instances(), &services.own_tags(&settings.tags)).tags;
     let mut options = Options::new(&settings.node_name)
         .bind(&bind)
         .config(settings.protocol.clone())

@@ -128,6 +128,7 @@ impl Source {
             .warnings
             .splice(..0, document.passed_over.iter().cloned());
         settings.protocol.packet_budget = document.packets.size();
+        document.discovery.tune(&mut settings.protocol)?;
         let limit = document.state.limit();
         settings.protocol.state_size_limit = limit.map_err(|why| setup(&why))?;
         let configured_tags = settings.tags.clone();

@@ -75,7 +75,25 @@ pub(super) fn stopping() {
 }
 
 fn tell(state: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(state) {
+    if let Err(error) = notify(state) {
         tracing::warn!(target: "agent", "Cannot notify the supervisor: {error}");
     }
+}
+
+fn notify(state: &[NotifyState<'_>]) -> std::io::Result<()> {
+    // `sd_notify` takes the name of an abstract socket for a path.
+    #[cfg(target_os = "linux")]
+    if let Some(name) = std::env::var("NOTIFY_SOCKET")
+        .unwrap_or_default()
+        .strip_prefix('@')
+    {
+        use std::os::linux::net::SocketAddrExt as _;
+        use std::os::unix::net::{SocketAddr, UnixDatagram};
+        let lines: String = state.iter().map(|it| it.to_string() + "\n").collect();
+        let addr = SocketAddr::from_abstract_name(name)?;
+        return UnixDatagram::unbound()?
+            .send_to_addr(lines.as_bytes(), &addr)
+            .map(drop);
+    }
+    sd_notify::notify(state)
 }

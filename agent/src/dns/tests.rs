@@ -11,7 +11,7 @@ use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, ResourceRecor
 
 use super::{Arc, Transport, Zone, answer};
 use crate::catalogue::fixture::{host, snapshot};
-use crate::catalogue::{Host, Instance};
+use crate::catalogue::{Host, Instance, State};
 
 const WEB: &[(&str, &str)] = &[("svc:web", "80")];
 
@@ -170,6 +170,44 @@ fn instances_are_selected_by_tag_or_id_and_no_record_repeats() {
     }
     assert_eq!(find("v1.2.web", TYPE::SRV).len(), 1);
     assert!(find("2.web", TYPE::SRV).is_empty());
+}
+
+#[test]
+fn without_a_usable_instance_only_the_names_of_rfc_2782_disappear() {
+    let mut host = host("a", "10.0.0.1", Alive, &[]);
+    let mut instance = Instance::new("web", 80).with_state(State::Out, "");
+    (instance.id, instance.tags) = ("blue".to_owned(), vec!["v1".to_owned()]);
+    host.instances.push(Arc::new(instance));
+    let zone = zone_of(vec![host], &[]);
+    let find = |name| lookup(&zone, &format!("{name}.service.serf"), TYPE::SRV);
+    for name in ["web", "blue.web", "v1.web"] {
+        assert_eq!(find(name), Ok(Vec::new()), "{name}");
+    }
+    for name in ["_web._tcp", "_web._blue", "_web._v1"] {
+        assert_eq!(find(name), Err(RCODE::NameError), "{name}");
+    }
+}
+
+#[test]
+fn service_names_may_have_capitals_and_underscores() {
+    let tags = [
+        "svc:Node_Exporter",
+        "svc:node_exporter",
+        "svc:a.node_exporter",
+    ];
+    let hosts = tags.iter().zip(1..).map(|(tag, n)| {
+        host(
+            &format!("m{n}"),
+            &format!("10.0.0.{n}"),
+            Alive,
+            &[(tag, "80")],
+        )
+    });
+    let zone = zone_of(hosts.collect(), &[]);
+    let count = |name| lookup(&zone, &format!("{name}.service.serf"), TYPE::SRV).map(|it| it.len());
+    assert_eq!(count("NODE_exporter"), Ok(2));
+    assert_eq!(count("_node_exporter._tcp"), Ok(2));
+    assert_eq!(count("a.node_exporter"), Err(RCODE::NameError));
 }
 
 #[test]

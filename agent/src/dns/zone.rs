@@ -1,6 +1,6 @@
 //! An index of the names in a catalogue snapshot.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use serf_core::Status;
 
 use super::message::encode_name;
-use crate::catalogue::{Directory, Endpoint, Snapshot, is_name};
+use crate::catalogue::{Directory, Endpoint, Snapshot, State, is_name};
 use crate::near::Distances;
 
 /// Instances whose round-trip times differ by less than this take turns.
@@ -129,27 +129,42 @@ impl Zone {
             zone.insert(name.to_owned(), Entry::Empty);
         }
         zone.insert("ns".to_owned(), Entry::Address(zone.server_ip));
-        let mut offered = HashSet::new();
+        let mut offered: BTreeMap<(String, Option<String>), Vec<Endpoint>> = BTreeMap::new();
         for host in directory.hosts.iter().filter(|host| host.present) {
-            offered.extend(host.instances.iter().map(|it| &it.service));
             zone.insert(node_name(&host.name), Entry::Address(host.addr.ip()));
         }
-        for (name, service) in &directory.services {
-            if service.usable.is_empty() && !offered.contains(name) {
-                continue;
+        let instances = directory
+            .hosts
+            .iter()
+            .flat_map(|host| host.instances.iter().map(move |it| (host, it)));
+        for (host, instance) in
+            instances.filter(|(host, it)| host.present && !it.service.contains('.'))
+        {
+            let name = instance.service.to_ascii_lowercase();
+            // An id selects instances only if no instance has it as a tag.
+            let id = instance.id.to_ascii_lowercase();
+            let is_tag = directory.services[&instance.service].tags.contains(&id);
+            let tags = instance.tags.iter().map(|it| it.to_ascii_lowercase());
+            let labels: HashSet<_> = tags.chain((id != name && !is_tag).then_some(id)).collect();
+            for label in labels.into_iter().map(Some).chain([None]) {
+                let endpoints = offered.entry((name.clone(), label)).or_default();
+                endpoints.extend((instance.state == State::Up).then(|| Endpoint {
+                    host: Arc::clone(host),
+                    instance: Arc::clone(instance),
+                }));
             }
-            let entry =
-                |endpoints: &[Endpoint]| Entry::Service(endpoints.to_vec(), OnceLock::new());
-            zone.insert(format!("{name}.service"), entry(&service.usable));
-            zone.insert(format!("_{name}._tcp.service"), entry(&service.usable));
-            let mut by_id: HashMap<String, Vec<Endpoint>> = HashMap::new();
-            for endpoint in service.usable.iter().filter(|it| it.instance.id != *name) {
-                let id = endpoint.instance.id.to_ascii_lowercase();
-                by_id.entry(id).or_default().push(endpoint.clone());
-            }
-            for (label, endpoints) in service.by_tag.iter().chain(&by_id) {
-                zone.insert(format!("{label}.{name}.service"), entry(endpoints));
-                zone.insert(format!("_{name}._{label}.service"), entry(endpoints));
+        }
+        for ((name, label), endpoints) in offered {
+            let entry = || Entry::Service(endpoints.clone(), OnceLock::new());
+            let prefix = label
+                .as_ref()
+                .map(|it| format!("{it}."))
+                .unwrap_or_default();
+            zone.insert(format!("{prefix}{name}.service"), entry());
+            // HAProxy cannot tell an empty answer from SERVFAIL, and must keep its backends on that.
+            if !endpoints.is_empty() {
+                let protocol = label.as_deref().unwrap_or("tcp");
+                zone.insert(format!("_{name}._{protocol}.service"), entry());
             }
         }
         zone
@@ -258,5 +273,6 @@ fn parse_address_name(name: &str) -> Option<IpAddr> {
 
 /// Returns whether `text` can be the domain: labels of lower-case letters, digits and dashes.
 pub(crate) fn is_domain(text: &str) -> bool {
-    text.len() <= MAX_DOMAIN && text.split('.').all(is_name)
+    let plain = !text.contains(|c: char| c == '_' || c.is_ascii_uppercase());
+    plain && text.len() <= MAX_DOMAIN && text.split('.').all(is_name)
 }

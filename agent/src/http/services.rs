@@ -1,5 +1,7 @@
 //! Routes that change this agent's services. All need the token.
 
+use std::time::Duration;
+
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
 use serde_json::{Value, json};
@@ -8,9 +10,13 @@ use super::answer::{Reply, failed, json};
 use super::params::Params;
 use super::send::body_of;
 use crate::agent::announcer::Announcer;
+use crate::duration::GoDuration;
 use crate::service::ServiceError;
 
 const MAX_BODY_BYTES: usize = 512 << 10;
+
+/// Below the time after which the server gives up a request.
+const MAX_WAIT: Duration = Duration::from_secs(100);
 
 struct Refusal(StatusCode, String);
 
@@ -62,14 +68,29 @@ async fn apply(announcer: &Announcer, request: Request<Incoming>) -> Result<Valu
                 .await?;
         }
         _ => {
-            let params = params(&["name", "id", "state"])?.only("state", &["out", "in"])?;
+            let params = params(&["name", "id", "state", "reason", "wait"])?
+                .only("state", &["out", "in"])?;
             let name = params.needed("id").or_else(|_| params.needed("name"))?;
             let out = params.needed("state")? == "out";
+            let reason = out.then(|| params.last("reason").unwrap_or_default());
+            let wait = match params.last("wait").map(str::parse) {
+                None => None,
+                Some(Ok(GoDuration(wait))) if wait <= MAX_WAIT => Some(wait),
+                Some(_) => Err(format!(
+                    "invalid wait: expected a duration of at most {MAX_WAIT:?}"
+                ))?,
+            };
             // Existing clients expect status 400 for every error of this route.
             announcer
-                .set_out(name, out)
+                .set_drain(name, reason)
                 .await
                 .map_err(|it| it.to_string())?;
+            if let Some(wait) = wait {
+                let late = |error| Refusal(StatusCode::GATEWAY_TIMEOUT, format!("{error}"));
+                return Ok(json!(
+                    announcer.wait_until_applied(wait).await.map_err(late)?
+                ));
+            }
         }
     }
     Ok(json!({}))

@@ -1,13 +1,17 @@
 //! Health checks.
 
 use std::io;
+use std::net::IpAddr;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
-use super::http::{HttpError, HttpProbe};
+use super::http::HttpProbe;
+use super::tls;
 use crate::shell;
+
+const RESOLVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A validated health check.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,6 +39,8 @@ pub(super) enum Kind {
     Probe(Probe),
     /// The service sends a heartbeat at least this often.
     Ttl(Duration),
+    /// The agent resolves the host name that is the instance's address.
+    Resolve(String),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,38 +48,114 @@ pub(super) enum Probe {
     Http(Box<HttpProbe>),
     /// A `host:port` that must accept a connection.
     Tcp(String),
-    /// A shell command that must exit with 0.
-    Command(String),
+    /// A shell command that must exit with 0 or, with `pass_on_warning`, with 1.
+    Command {
+        line: String,
+        pass_on_warning: bool,
+    },
 }
 
-/// Why a probe failed.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum ProbeError {
-    #[error("no answer within {0:?}")]
-    Timeout(Duration),
-    #[error(transparent)]
-    Tcp(#[from] io::Error),
-    #[error(transparent)]
-    Http(#[from] HttpError),
-    #[error("{0}")]
-    Command(String),
+impl Check {
+    /// Returns the check that resolves the address of an instance.
+    pub(super) fn resolve(hostname: &str) -> Self {
+        Self {
+            name: String::new(),
+            kind: Kind::Resolve(hostname.to_owned()),
+            interval: RESOLVE_INTERVAL,
+            retry: RESOLVE_INTERVAL,
+            timeout: RESOLVE_INTERVAL,
+            rise: 1,
+            fall: 1,
+            initially_passing: false,
+            deregister_after: None,
+        }
+    }
 }
 
 impl Probe {
-    /// Probes once, for at most `limit`.
-    pub(super) async fn run(&self, limit: Duration) -> Result<(), ProbeError> {
-        let late = |_| ProbeError::Timeout(limit);
+    /// Probes once, for at most `limit`. The error is the reason that operators see.
+    pub(super) async fn run(&self, limit: Duration) -> Result<(), String> {
         match self {
-            Self::Http(http) => timeout(limit, Box::pin(http.run())).await.map_err(late)??,
-            Self::Tcp(addr) => drop(
-                timeout(limit, TcpStream::connect(addr))
-                    .await
-                    .map_err(late)??,
-            ),
-            Self::Command(command) => shell::run(command, limit)
-                .await
-                .map_err(ProbeError::Command)?,
+            Self::Http(http) => Box::pin(http.run(limit)).await,
+            Self::Tcp(addr) => {
+                let connected = within(limit, TcpStream::connect(addr)).await;
+                connected.map(drop).map_err(|failure| failure.at(addr))
+            }
+            Self::Command {
+                line,
+                pass_on_warning,
+            } => match shell::run(line, limit).await {
+                Err(reason)
+                    if *pass_on_warning && reason.split(": ").take(2).eq(["exit status", "1"]) =>
+                {
+                    Ok(())
+                }
+                result => result,
+            },
         }
-        Ok(())
     }
+}
+
+/// Returns the addresses of a host, IPv4 first.
+pub(super) async fn resolve(hostname: &str, limit: Duration) -> Result<Vec<IpAddr>, String> {
+    let found = timeout(limit, lookup_host((hostname, 0))).await;
+    let found = found.ok().and_then(Result::ok);
+    let found = found.ok_or_else(|| format!("the address '{hostname}' does not resolve"))?;
+    let mut addresses: Vec<_> = found.map(|it| it.ip()).collect();
+    addresses.sort_by_key(IpAddr::is_ipv6);
+    // Debian maps the machine's own name to a loopback address. Without one, the agent's is used.
+    let machine = gethostname::gethostname().to_string_lossy().to_lowercase();
+    if hostname.to_lowercase().split('.').next() == machine.split('.').next() {
+        addresses.retain(|ip| !ip.is_loopback());
+    }
+    Ok(addresses)
+}
+
+/// Why a network probe failed.
+#[derive(Debug)]
+pub(super) struct Failure {
+    cause: String,
+    /// Names the setting that would change the result; may be empty.
+    remedy: &'static str,
+}
+
+impl Failure {
+    pub(super) fn new(cause: &str, remedy: &'static str) -> Self {
+        let cause = cause.to_owned();
+        Self { cause, remedy }
+    }
+
+    /// Returns the reason. A long `target` is shortened, so that the remedy is not cut off.
+    pub(super) fn at(&self, target: &str) -> String {
+        let Self { cause, remedy } = self;
+        let separator = if remedy.is_empty() { "" } else { "; " };
+        format!("{cause} at {target:.68}{separator}{remedy}")
+    }
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        match error.get_ref().and_then(|it| it.downcast_ref()) {
+            Some(error) => tls::explain(error),
+            None if error.kind() == io::ErrorKind::UnexpectedEof => {
+                Self::new("the connection closed without a response", "")
+            }
+            None => Self::new(
+                error.to_string().split(" (os error").next().unwrap_or(""),
+                "",
+            ),
+        }
+    }
+}
+
+/// Runs a network probe for at most `limit`.
+pub(super) async fn within<T>(
+    limit: Duration,
+    probe: impl Future<Output = Result<T, impl Into<Failure>>>,
+) -> Result<T, Failure> {
+    let late = |_| Failure::new(&format!("no answer within {limit:?}"), "raise timeout");
+    timeout(limit, probe)
+        .await
+        .map_err(late)?
+        .map_err(Into::into)
 }

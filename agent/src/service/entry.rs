@@ -1,5 +1,6 @@
 //! A registered instance and the state of its checks.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,17 +17,20 @@ pub(super) struct Entry {
     pub(super) service: Arc<Service>,
     /// One for each check.
     pub(super) health: Vec<Health>,
-    pub(super) out: bool,
+    /// The address, which changes if it is given as a host name.
+    address: Option<IpAddr>,
     /// Restarts the timers of TTL checks. Dropping it ends the tasks of all checks.
     pub(super) heartbeats: watch::Sender<()>,
 }
 
 impl Entry {
-    /// Creates an entry. It inherits the drain of the one it replaces and, at the same address, its
-    /// health, so that editing a definition interrupts no traffic.
+    /// Creates an entry. At the same address it inherits the health of the one it replaces, so
+    /// that editing a definition interrupts no traffic.
     pub(super) fn new(service: Service, replaced: Option<&Self>) -> Self {
-        let address = |it: &Service| (it.instance.address, it.instance.port);
-        let same = replaced.filter(|old| address(&old.service) == address(&service));
+        let same = replaced.filter(|old| {
+            let (old, new) = (&old.service.instance, &service.instance);
+            (old.address, &old.hostname, old.port) == (new.address, &new.hostname, new.port)
+        });
         let passing = same.is_some_and(|old| old.health.iter().all(|it| it.failure.is_none()));
         let initial =
             |check: &Check| Health::new(check, passing || check.initially_passing, Instant::now());
@@ -35,8 +39,8 @@ impl Entry {
                 Some(old) if old.service.checks == service.checks => old.health.clone(),
                 _ => service.checks.iter().map(initial).collect(),
             },
+            address: same.map_or(service.instance.address, |old| old.address),
             service: Arc::new(service),
-            out: replaced.is_some_and(|old| old.out),
             heartbeats: watch::Sender::new(()),
         }
     }
@@ -45,33 +49,60 @@ impl Entry {
         &self.service.instance.id
     }
 
-    /// Returns the instance in its current state.
+    /// Returns the instance in the state that its checks give it.
     pub(super) fn instance(&self) -> Instance {
-        let instance = &self.service.instance;
-        if self.out {
-            instance.with_state(State::Out, "")
-        } else if let Some(reason) = self.health.iter().find_map(|it| it.failure.as_ref()) {
+        let mut instance = self.service.instance.clone();
+        instance.address = self.address;
+        if let Some(reason) = self.health.iter().find_map(|it| it.failure.as_ref()) {
             instance.with_state(State::Down, reason)
         } else if let Some(Health { hold, .. }) = self.health.iter().find(|it| it.damped) {
             instance.withheld(&format!("flapping: its check must pass for {hold:?}"))
         } else {
-            instance.clone()
+            instance
         }
     }
 
     /// Returns whether a probe has no result yet.
     pub(super) fn is_pending(&self) -> bool {
         let mut checks = self.service.checks.iter().zip(&self.health);
-        checks.any(|(check, health)| health.pending && matches!(check.kind, Kind::Probe(_)))
+        checks.any(|(check, health)| health.pending && !matches!(check.kind, Kind::Ttl(_)))
     }
 
     /// Records a result of the check at `index`. Returns whether it was the first, or changed the instance.
     pub(super) fn record(&mut self, index: usize, failure: Option<&str>) -> bool {
-        let (before, first) = (self.instance(), self.health[index].pending);
-        self.health[index].record(&self.service.checks[index], failure, Instant::now());
-        let after = self.instance();
+        self.update(index, |health, check| {
+            health.record(check, failure, Instant::now())
+        })
+    }
+
+    /// As [`record`](Self::record), for a lookup of the host name. An address is kept while it is valid,
+    /// and while lookups fail.
+    pub(super) fn record_lookup(
+        &mut self,
+        index: usize,
+        found: Result<Vec<IpAddr>, String>,
+    ) -> bool {
+        let before = self.address;
+        if let Ok(found) = &found {
+            self.address = before
+                .filter(|ip| found.contains(ip))
+                .or(found.first().copied());
+        }
+        let failure = found.err().filter(|_| self.health[index].failure.is_some());
+        self.record(index, failure.as_deref()) || self.address != before
+    }
+
+    /// As [`record`](Self::record), for any change to the state of a check.
+    pub(super) fn update(
+        &mut self,
+        index: usize,
+        change: impl FnOnce(&mut Health, &Check),
+    ) -> bool {
+        let (before, pending) = (self.instance(), self.health[index].pending);
+        change(&mut self.health[index], &self.service.checks[index]);
+        let (after, first) = (self.instance(), pending && !self.health[index].pending);
         let Instance { id, reason, .. } = &after;
-        if after.state != before.state || (first && failure.is_some()) {
+        if after.state != before.state || (first && self.health[index].failure.is_some()) {
             match (after.state, self.health[index].hold) {
                 (State::Up, _) => tracing::info!(target: "agent", "Service '{id}' is up"),
                 (State::Down, Duration::ZERO) => {

@@ -25,6 +25,8 @@ pub(crate) enum ServiceError {
     Unknown { name: String, known: String },
     #[error("'{0}' is defined in the configuration: change it there, or drain it")]
     Configured(String),
+    #[error("the whole host is out of service: undo that first, with -in-all")]
+    HostDrained,
     #[error("'{0}' has no TTL check")]
     NoTtl(String),
     #[error("protocol 2 cannot announce services")]

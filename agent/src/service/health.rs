@@ -30,6 +30,8 @@ pub(super) struct Health {
     pub(super) pending: bool,
     /// When it started to pass or to fail.
     pub(super) since: Instant,
+    /// When it had its last result or, without one, when it was created.
+    pub(super) updated: Instant,
     /// Consecutive results that contradict the verdict.
     streak: u32,
     last_fall: Option<Instant>,
@@ -40,6 +42,7 @@ impl Health {
     pub(super) fn new(check: &Check, passing: bool, now: Instant) -> Self {
         let reason = match check.kind {
             Kind::Probe(_) => "the first check has not finished",
+            Kind::Resolve(_) => "its address is not resolved yet",
             Kind::Ttl(_) => "no heartbeat yet",
         };
         Self {
@@ -48,6 +51,7 @@ impl Health {
             hold: Duration::ZERO,
             pending: true,
             since: now,
+            updated: now,
             streak: 0,
             last_fall: None,
             reason_at: now,
@@ -77,16 +81,32 @@ impl Health {
             self.failure = failure.map(|why| reason(&check.name, why));
             self.reason_at = now;
         }
+        self.updated = now;
         self.damped = self.failure.is_none() && now - self.since < self.hold;
     }
 
-    /// Returns the time until the next probe.
-    pub(super) fn pause(&self, check: &Check) -> Duration {
-        if self.failure.is_none() && self.streak > 0 {
-            check.retry
-        } else {
-            check.interval
+    /// Lets time pass for a TTL check: it expires, or its hold ends.
+    pub(super) fn advance(&mut self, check: &Check, ttl: Duration, now: Instant) {
+        if now >= self.updated + ttl {
+            self.record(check, Some(&format!("no heartbeat within {ttl:?}")), now);
         }
+        self.damped &= now - self.since < self.hold;
+    }
+
+    /// Returns when the check is due: after its interval or TTL, or earlier if its hold ends or its
+    /// instance is to be deregistered.
+    pub(super) fn due(&self, check: &Check) -> Instant {
+        let period = match check.kind {
+            Kind::Ttl(ttl) => ttl,
+            _ if self.failure.is_none() && self.streak > 0 => check.retry,
+            _ => check.interval,
+        };
+        let limit = match self.failure {
+            Some(_) => check.deregister_after,
+            None => self.damped.then_some(self.hold),
+        };
+        let regular = self.updated + period;
+        limit.map_or(regular, |limit| regular.min(self.since + limit))
     }
 
     /// Forgets past falls.
@@ -96,7 +116,7 @@ impl Health {
 }
 
 /// Returns one line that takes at most [`MAX_REASON_BYTES`] in a JSON string.
-fn reason(check: &str, why: &str) -> String {
+pub(super) fn reason(check: &str, why: &str) -> String {
     let separator = if check.is_empty() { "" } else { ": " };
     let whole = format!("{check}{separator}{why}");
     let mut bytes = 0;

@@ -2,12 +2,14 @@
 //!
 //! - `definition`: what operators write
 //! - `check`, `http`, `tls`: probes; `health`, `entry`: what their results mean
-//! - `registry`: all instances, the tasks that check them, and the services file
+//! - `registry`: all instances, the tasks that check them, and the services file; `drains`: those that
+//!   are out of service
 //! - `announcement`: the tags and records that other members see
 
 mod announcement;
 mod check;
 mod definition;
+mod drains;
 mod entry;
 mod error;
 mod health;
@@ -17,5 +19,6 @@ mod tls;
 
 pub(crate) use announcement::{Announcement, ENTRY_OVERHEAD_BYTES, check_capacity, widest_tags};
 pub(crate) use definition::{Definition, Origin, Service, normalize, parse, validate};
+pub(crate) use drains::WHOLE_HOST;
 pub(crate) use error::ServiceError;
 pub(crate) use registry::Services;

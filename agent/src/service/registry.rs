@@ -8,25 +8,29 @@ use serf_core::Tags;
 use serf_tokio::files::{FileError, load_tags, save_tags};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
-use super::check::Kind;
+use super::check::{Kind, resolve};
 use super::definition::{Origin, Service, parse};
+use super::drains::{Drains, WHOLE_HOST};
 use super::entry::Entry;
 use super::error::ServiceError;
-use crate::catalogue::{Instance, State};
+use super::health;
+use crate::catalogue::Instance;
 
 /// How long the agent's start waits for first results. A slower check continues in the background.
 const STARTUP_WAIT: Duration = Duration::from_secs(5);
 
-/// The services file maps the id of a drained instance to `out`, and this prefix followed by an id to the
-/// definition that a client registered.
+/// Beside the drains, the services file maps this prefix followed by an id to the definition that a
+/// client registered.
 const DEFINITION_PREFIX: &str = "definition/";
 
 /// The instances of this agent, in the order of their registration.
 #[derive(Debug, Default)]
 pub(crate) struct Services {
     entries: Mutex<Vec<Entry>>,
+    /// Locked after `entries`.
+    drains: Mutex<Drains>,
     changes: watch::Sender<()>,
     file: Option<PathBuf>,
     /// The content of the file. Locked while it is written.
@@ -46,6 +50,7 @@ impl Services {
             .unwrap_or_default();
         let services = Arc::new(Self {
             file,
+            drains: Mutex::new(Drains::load(&saved)),
             ..Self::default()
         });
         services.configure(configured);
@@ -56,9 +61,6 @@ impl Services {
             if let Err(error) = parse(text.as_bytes()).and_then(|(it, _)| services.register(it)) {
                 tracing::warn!(target: "agent", "Ignoring '{key}' in the services file: {error}");
             }
-        }
-        for entry in services.lock().iter_mut() {
-            entry.out = saved.contains_key(entry.id());
         }
         *services.saved.lock().await = saved;
         let mut changes = services.changes();
@@ -75,6 +77,10 @@ impl Services {
         self.entries.lock().expect("nothing panics with this lock")
     }
 
+    fn drains(&self) -> MutexGuard<'_, Drains> {
+        self.drains.lock().expect("nothing panics with this lock")
+    }
+
     /// Returns a receiver that is notified when a check or a client changes an instance.
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
@@ -82,7 +88,16 @@ impl Services {
 
     /// Returns the instances in their current states.
     pub(crate) fn instances(&self) -> Vec<Instance> {
-        self.lock().iter().map(Entry::instance).collect()
+        let (entries, drains) = (self.lock(), self.drains());
+        entries
+            .iter()
+            .map(|it| drains.apply(it.instance()))
+            .collect()
+    }
+
+    /// Returns the operator's tags as they are announced: a drain of the host covers `svc:` tags too.
+    pub(crate) fn own_tags(&self, tags: &Tags) -> Tags {
+        self.drains().apply_to_tags(tags)
     }
 
     /// Replaces the configured instances. Those of clients stay, unless their id is now configured.
@@ -134,18 +149,32 @@ impl Services {
         Ok(())
     }
 
-    /// Drains or restores the instance with the id `name` or, if there is none, all of that service.
-    pub(crate) fn set_out(&self, name: &str, out: bool) -> Result<(), ServiceError> {
-        let mut entries = self.lock();
-        let of_service = |index: &usize| entries[*index].service.instance.service == name;
-        let of_service: Vec<_> = (0..entries.len()).filter(of_service).collect();
-        let chosen = match position(&entries, name) {
-            Err(_) if !of_service.is_empty() => of_service,
-            by_id => vec![by_id?],
-        };
-        for index in chosen {
-            let entry = &mut entries[index];
-            entry.out = out;
+    /// Drains with a reason, or else restores, the instance with the id `name`; if there is none, all of
+    /// that service; or the [`WHOLE_HOST`].
+    pub(crate) fn set_drain(&self, name: &str, reason: Option<&str>) -> Result<(), ServiceError> {
+        let (mut entries, mut drains) = (self.lock(), self.drains());
+        let (by_id, host) = (position(&entries, name), name == WHOLE_HOST);
+        let by_service = by_id.is_err();
+        let is_chosen =
+            |it: &Entry| it.id() == name || (by_service && it.service.instance.service == name);
+        let chosen = entries.iter().filter(|it| is_chosen(it));
+        let chosen = chosen.map(|it| (it.id(), &*it.service.instance.service));
+        let chosen: Vec<_> = chosen.chain(host.then_some((name, name))).collect();
+        if reason.is_none() && !host && drains.covers_host() {
+            return Err(ServiceError::HostDrained);
+        }
+        let lifted = reason.is_none() && drains.remove(name, by_service);
+        if chosen.is_empty() && !lifted {
+            by_id?;
+        }
+        let registered = |id: &str| entries.iter().any(|it| it.id() == id);
+        for (id, service) in chosen {
+            match reason {
+                Some(text) => drains.insert(id, service, &health::reason("", text), registered),
+                None => drop(drains.remove(id, false)),
+            }
+        }
+        for entry in entries.iter_mut().filter(|it| host || is_chosen(it)) {
             entry.health.iter_mut().for_each(|it| it.reset_damping());
         }
         self.changes.send_replace(());
@@ -177,42 +206,45 @@ impl Services {
     ) -> Option<()> {
         let check = &service.checks[index];
         loop {
-            match &check.kind {
+            let due = match &check.kind {
                 Kind::Probe(probe) => {
-                    let failure = probe
-                        .run(check.timeout)
-                        .await
-                        .err()
-                        .map(|it| it.to_string());
-                    let pause = self.record(&service, index, failure.as_deref())?;
-                    let dropped = async { while heartbeats.changed().await.is_ok() {} };
-                    timeout(pause, dropped).await.err()?;
+                    let failure = probe.run(check.timeout).await.err();
+                    self.update(&service, index, |it| it.record(index, failure.as_deref()))?
                 }
-                Kind::Ttl(ttl) => match timeout(*ttl, heartbeats.changed()).await {
-                    Ok(heartbeat) => heartbeat.ok()?,
-                    Err(_) => {
-                        let failure = format!("no heartbeat within {ttl:?}");
-                        self.record(&service, index, Some(&failure))?;
-                    }
-                },
+                Kind::Resolve(hostname) => {
+                    let found = resolve(hostname, check.timeout).await;
+                    self.update(&service, index, |it| it.record_lookup(index, found))?
+                }
+                Kind::Ttl(ttl) => self.update(&service, index, |it| {
+                    it.update(index, |health, check| {
+                        health.advance(check, *ttl, Instant::now())
+                    })
+                })?,
+            };
+            while let Ok(heartbeat) = timeout_at(due, heartbeats.changed()).await {
+                heartbeat.ok()?;
+                if matches!(check.kind, Kind::Ttl(_)) {
+                    break;
+                }
             }
         }
     }
 
-    /// Returns the time until the next probe, or `None` if the entry is gone.
-    fn record(
+    /// Applies `change`, which returns whether it had an effect. Returns when the check at `index` is due
+    /// again, or `None` if the entry is gone.
+    fn update(
         &self,
         service: &Arc<Service>,
         index: usize,
-        failure: Option<&str>,
-    ) -> Option<Duration> {
+        change: impl FnOnce(&mut Entry) -> bool,
+    ) -> Option<Instant> {
         let mut entries = self.lock();
         let position = entries
             .iter()
             .position(|it| Arc::ptr_eq(&it.service, service))?;
         let entry = &mut entries[position];
-        let (changed, abandoned) = (entry.record(index, failure), entry.is_abandoned(index));
-        let pause = entry.health[index].pause(&service.checks[index]);
+        let (changed, abandoned) = (change(entry), entry.is_abandoned(index));
+        let due = entry.health[index].due(&service.checks[index]);
         if abandoned {
             let id = entry.id();
             tracing::warn!(target: "agent", "Service '{id}' is deregistered: it was down too long");
@@ -221,7 +253,20 @@ impl Services {
         if changed || abandoned {
             self.changes.send_replace(());
         }
-        Some(pause)
+        (!abandoned).then_some(due)
+    }
+
+    fn file_content(&self) -> serde_json::Result<Tags> {
+        let entries = self.lock();
+        let mut content = self.drains().save(entries.iter().map(Entry::id));
+        for entry in entries
+            .iter()
+            .filter(|it| it.service.origin == Origin::Client)
+        {
+            let definition = serde_json::to_string(&entry.service.definition)?;
+            content.insert(format!("{DEFINITION_PREFIX}{}", entry.id()), definition);
+        }
+        Ok(content)
     }
 
     /// Writes drains and registrations to the services file, if there is one and they have changed.
@@ -230,16 +275,7 @@ impl Services {
             return Ok(());
         };
         let mut saved = self.saved.lock().await;
-        let mut content = Tags::new();
-        for entry in self.lock().iter() {
-            if entry.out {
-                content.insert(entry.id().to_owned(), State::Out.as_str().to_owned());
-            }
-            if entry.service.origin == Origin::Client {
-                let definition = serde_json::to_string(&entry.service.definition)?;
-                content.insert(format!("{DEFINITION_PREFIX}{}", entry.id()), definition);
-            }
-        }
+        let content = self.file_content()?;
         if content != *saved
             && let Ok(written) =
                 spawn_blocking(move || save_tags(&path, &content).map(|()| content)).await
@@ -280,3 +316,6 @@ fn refuse_configured(entries: &[Entry], id: &str) -> Result<(), ServiceError> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests;

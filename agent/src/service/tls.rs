@@ -11,59 +11,60 @@ use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use tokio_rustls::rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{
-    ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
 };
 
-static SYSTEM_ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    Arc::new(roots)
-});
+use super::check::Failure;
+
+static SYSTEM_ROOTS: LazyLock<Arc<Roots>> =
+    LazyLock::new(|| Roots::new(rustls_native_certs::load_native_certs().certs));
+
+/// The DER encoding of the attribute type `commonName`.
+const COMMON_NAME: [u8; 5] = [6, 3, 0x55, 4, 3];
 
 /// How a server is authenticated.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Tls {
-    server_name: ServerName<'static>,
+    /// Replaces the host of the URL.
+    pub(super) server_name: Option<ServerName<'static>>,
     /// Replaces the system's roots. It is read for each probe, so it can be rotated.
     pub(super) ca_file: Option<PathBuf>,
     pub(super) skip_verify: bool,
 }
 
 impl Tls {
-    /// Returns `None` if `server_name` is neither a DNS name nor an IP address.
-    pub(super) fn new(server_name: &str) -> Option<Self> {
-        Some(Self {
-            server_name: server_name.to_owned().try_into().ok()?,
-            ca_file: None,
-            skip_verify: false,
-        })
-    }
-
-    pub(super) async fn connect(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
-        let tls = self.clone();
+    pub(super) async fn connect(
+        &self,
+        host: &str,
+        stream: TcpStream,
+    ) -> io::Result<TlsStream<TcpStream>> {
+        let (tls, host) = (self.clone(), host.to_owned().try_into());
+        let name = self.server_name.clone().map_or(host, Ok);
         let config = spawn_blocking(move || tls.config()).await??;
         let connector = TlsConnector::from(Arc::new(config));
-        connector.connect(self.server_name.clone(), stream).await
+        connector
+            .connect(name.map_err(io::Error::other)?, stream)
+            .await
     }
 
     fn config(&self) -> io::Result<ClientConfig> {
-        let builder = ClientConfig::builder_with_provider(Arc::new(provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(io::Error::other)?;
-        let builder = if self.skip_verify {
-            builder
-                .dangerous()
-                .with_custom_certificate_verifier(Arc::new(SkipVerify))
-        } else if let Some(path) = &self.ca_file {
-            builder.with_root_certificates(read_roots(path)?)
-        } else {
-            builder.with_root_certificates(Arc::clone(&SYSTEM_ROOTS))
+        let roots = match &self.ca_file {
+            _ if self.skip_verify => None,
+            Some(path) => Some(read_roots(path)?),
+            None => Some(Arc::clone(&SYSTEM_ROOTS)),
         };
-        Ok(builder.with_no_client_auth())
+        let algorithms = provider().signature_verification_algorithms;
+        Ok(ClientConfig::builder_with_provider(Arc::new(provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(Verifier { roots, algorithms }))
+            .with_no_client_auth())
     }
 }
 
@@ -75,14 +76,35 @@ fn provider() -> CryptoProvider {
     ring::default_provider()
 }
 
+/// Trusted certificates: those of authorities, and those of servers.
+#[derive(Debug)]
+pub(super) struct Roots {
+    store: RootCertStore,
+    certificates: Vec<CertificateDer<'static>>,
+}
+
+impl Roots {
+    fn new(certificates: Vec<CertificateDer<'static>>) -> Arc<Self> {
+        let mut store = RootCertStore::empty();
+        store.add_parsable_certificates(certificates.iter().cloned());
+        Arc::new(Self {
+            store,
+            certificates,
+        })
+    }
+}
+
 /// Reads the certificates of a PEM file.
-pub(super) fn read_roots(path: &Path) -> io::Result<RootCertStore> {
+pub(super) fn read_roots(path: &Path) -> io::Result<Arc<Roots>> {
     let invalid = |why: &str| io::Error::other(format!("tls_ca_file '{}': {why}", path.display()));
     let bytes = std::fs::read(path).map_err(|error| invalid(&error.to_string()))?;
     let pem = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem).map_while(Result::ok));
-    if roots.is_empty() {
+    let roots = Roots::new(
+        CertificateDer::pem_slice_iter(pem)
+            .map_while(Result::ok)
+            .collect(),
+    );
+    if roots.store.is_empty() {
         return Err(invalid(
             "no certificate found (expected PEM in UTF-8, not DER or UTF-16)",
         ));
@@ -90,43 +112,128 @@ pub(super) fn read_roots(path: &Path) -> io::Result<RootCertStore> {
     Ok(roots)
 }
 
-/// Accepts any server, for `tls_skip_verify`.
+/// Verifies like rustls, with two rules of curl: a certificate is trusted if it is itself among the
+/// roots, and its common name counts if it has no alternative names.
 #[derive(Debug)]
-struct SkipVerify;
+struct Verifier {
+    /// `None` accepts any server.
+    roots: Option<Arc<Roots>>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
 
-impl ServerCertVerifier for SkipVerify {
+impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
+        certificate: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
         _: &[u8],
-        _: UnixTime,
+        now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        let Some(roots) = &self.roots else {
+            return Ok(ServerCertVerified::assertion());
+        };
+        let (parsed, algorithms) = (certificate.try_into()?, self.algorithms.all);
+        // The period of validity is checked before the issuer.
+        verify_server_cert_signed_by_trust_anchor(&parsed, &roots.store, chain, now, algorithms)
+            .or_else(|error| {
+                let trusted = is_untrusted(&error) && roots.certificates.contains(certificate);
+                trusted.then_some(()).ok_or(error)
+            })?;
+        match verify_server_name(&parsed, name) {
+            Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext {
+                presented,
+                ..
+            })) if presented.is_empty() && has_common_name(certificate, &name.to_str()) => {}
+            verified => verified?,
+        }
         Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
         &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Ok(HandshakeSignatureValid::assertion())
+        match self.roots {
+            Some(_) => {
+                crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
+            }
+            None => Ok(HandshakeSignatureValid::assertion()),
+        }
     }
 
     fn verify_tls13_signature(
         &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Ok(HandshakeSignatureValid::assertion())
+        match self.roots {
+            Some(_) => {
+                crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
+            }
+            None => Ok(HandshakeSignatureValid::assertion()),
+        }
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        provider()
-            .signature_verification_algorithms
-            .supported_schemes()
+        self.algorithms.supported_schemes()
     }
+}
+
+/// Returns whether the only known fault of a certificate is that no trusted authority issued it.
+fn is_untrusted(error: &Error) -> bool {
+    match error {
+        Error::InvalidCertificate(CertificateError::Other(other)) => {
+            other.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity)
+        }
+        error => *error == CertificateError::UnknownIssuer.into(),
+    }
+}
+
+fn has_common_name(certificate: &CertificateDer<'_>, name: &str) -> bool {
+    // The type of an attribute is followed by the tag, length and text of its value.
+    let is_match = |attribute: &[u8]| match attribute.strip_prefix(&COMMON_NAME) {
+        Some([_, length, text @ ..]) => {
+            usize::from(*length) == text.len() && text.eq_ignore_ascii_case(name.as_bytes())
+        }
+        _ => false,
+    };
+    let size = COMMON_NAME.len() + 2 + name.len();
+    webpki::EndEntityCert::try_from(certificate)
+        .is_ok_and(|it| it.subject().windows(size).any(is_match))
+}
+
+/// Describes an error of the handshake.
+pub(super) fn explain(error: &Error) -> Failure {
+    use CertificateError::{ExpiredContext, NotValidForNameContext, NotValidYetContext};
+    let (cause, remedy) = match error {
+        _ if is_untrusted(error) => (
+            "the certificate is not trusted",
+            "add it or its issuer to tls_ca_file",
+        ),
+        Error::InvalidCertificate(NotValidForNameContext { expected, .. }) => {
+            let cause = format!(
+                "the certificate is not valid for name {}",
+                expected.to_str()
+            );
+            return Failure::new(&cause, "set tls_server_name");
+        }
+        Error::InvalidCertificate(ExpiredContext { .. } | NotValidYetContext { .. }) => (
+            "the certificate has expired or is not valid yet",
+            "renew it or set tls_skip_verify",
+        ),
+        Error::InvalidCertificate(_) => (
+            "the certificate is invalid, weak or not X.509 v3",
+            "reissue it or set tls_skip_verify",
+        ),
+        Error::InvalidMessage(_) => ("the server does not speak TLS", "use http://"),
+        _ => (
+            "the server needs an old cipher or a client certificate",
+            "use a command check with curl",
+        ),
+    };
+    Failure::new(cause, remedy)
 }

@@ -83,6 +83,7 @@ impl Record {
                 "node",
                 "address",
                 "ip",
+                "hostname",
                 "port",
                 "tags",
                 "id",
@@ -111,6 +112,12 @@ impl Record {
             (Instance(it), "node") => mask(&it.host.name).into(),
             (Instance(it), "address") => it.addr().to_string().into(),
             (Instance(it), "ip") => it.ip().to_string().into(),
+            (Instance(it), "hostname") => it
+                .instance
+                .hostname
+                .clone()
+                .unwrap_or_else(|| it.ip().to_string())
+                .into(),
             (Instance(it), "port") => it.instance.port.into(),
             (Instance(it), "tags") => tags(&it.host.tags),
             (Instance(it), "id") => mask(&it.instance.id).into(),

@@ -94,6 +94,7 @@ impl Templates {
                 },
                 template,
                 snapshots: catalogue.snapshots(),
+                progress: catalogue.track_reader(),
                 running: self.running.subscribe(),
                 turn: Arc::clone(&self.turn),
                 telemetry: Arc::clone(&self.telemetry),

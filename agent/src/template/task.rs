@@ -66,6 +66,8 @@ pub(super) struct Task {
     pub(super) source: Option<Arc<str>>,
     pub(super) destination: Destination,
     pub(super) snapshots: Snapshots,
+    /// The version of the last snapshot that the destination reflects.
+    pub(super) progress: watch::Sender<u64>,
     pub(super) running: watch::Receiver<()>,
     pub(super) turn: Arc<Mutex<()>>,
     pub(super) telemetry: Arc<Telemetry>,
@@ -85,10 +87,12 @@ impl Task {
                 _ = running.changed() => None,
                 rendered = self.next_text(text.take(), backoff) => rendered,
             };
+            let Some((rendered, version)) = rendered else {
+                return;
+            };
             let result = match rendered {
-                None => return,
-                Some(Ok(new)) => self.install_in_turn(Arc::clone(text.insert(new))).await,
-                Some(Err(error)) => Err(error),
+                Ok(new) => self.install_in_turn(Arc::clone(text.insert(new))).await,
+                Err(error) => Err(error),
             };
             if running.has_changed().is_ok() {
                 self.telemetry.set_template(&name, result.is_err());
@@ -100,6 +104,7 @@ impl Task {
                     } else if backoff.is_some() {
                         tracing::info!(target: "agent", "Template: {name} is up to date");
                     }
+                    self.progress.send_replace(version);
                     backoff = None;
                     logged.clear();
                 }
@@ -116,13 +121,14 @@ impl Task {
         }
     }
 
-    /// Renders each new snapshot, and returns the result when it is due. Only a change from the
-    /// `last` text restarts the wait. Returns `None` if the node has stopped.
+    /// Renders each new snapshot, and returns the result and the snapshot's version when it is due. Only a
+    /// change from the `last` text restarts the wait. Returns `None` if the node has stopped.
     async fn next_text(
         &mut self,
         mut last: Option<Arc<str>>,
         backoff: Option<Duration>,
-    ) -> Option<Rendered> {
+    ) -> Option<(Rendered, u64)> {
+        let installed = last.clone().filter(|_| backoff.is_none());
         let Wait { quiet, most } = self.template.wait;
         let mut due = backoff.map(|it| Instant::now() + it);
         let (mut first_change, mut rested) = (None, Instant::now());
@@ -138,8 +144,14 @@ impl Task {
             // An agent that has not joined yet knows less than the existing file.
             let joined = self.snapshots.wait_for(|it| it.trust != Trust::Alone);
             let snapshot = Arc::clone(&*joined.await.ok()?);
-            let began = Instant::now();
+            let (began, version) = (Instant::now(), snapshot.version);
             let rendered = self.render(snapshot).await;
+            if rendered
+                .as_ref()
+                .is_ok_and(|it| Some(it) == installed.as_ref())
+            {
+                self.progress.send_replace(version);
+            }
             // In a busy cluster, rendering may use a fifth of the time.
             rested = began + began.elapsed() * 5;
             if rendered.as_ref().ok() != last.as_ref() {
@@ -148,7 +160,7 @@ impl Task {
             }
             // Unchanged text is also compared with the file, which may have been edited or removed.
             if *due.get_or_insert(began + quiet) <= Instant::now() {
-                return Some(rendered);
+                return Some((rendered, version));
             }
         }
     }

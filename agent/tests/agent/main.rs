@@ -6,6 +6,7 @@
 
 mod cluster;
 mod command_line;
+mod drains;
 mod event_bursts;
 mod eviction;
 mod files;

@@ -10,13 +10,13 @@ use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use crate::support::{Agent, Scratch, Which, eventually, fresh_ip, stdout};
 
-fn service(agent: &Agent, args: &str) -> String {
+pub(crate) fn service(agent: &Agent, args: &str) -> String {
     let args: Vec<_> = args.split(' ').collect();
     stdout(&agent.run(Which::Ours, "service", &args))
 }
 
 /// Waits until the instances that `agent` lists satisfy `condition`.
-fn wait_until(agent: &Agent, condition: impl Fn(&[Value]) -> bool) -> Vec<Value> {
+pub(crate) fn wait_until(agent: &Agent, condition: impl Fn(&[Value]) -> bool) -> Vec<Value> {
     eventually("the instances", || {
         let text = service(agent, "-format=json");
         let listed: Vec<Value> = serde_json::from_str(&text).unwrap();
@@ -24,14 +24,14 @@ fn wait_until(agent: &Agent, condition: impl Fn(&[Value]) -> bool) -> Vec<Value>
     })
 }
 
-fn wait_for(agent: &Agent, id: &str, state: &str, reason: &str) {
+pub(crate) fn wait_for(agent: &Agent, id: &str, state: &str, reason: &str) {
     let matches = |it: &Value| {
         it["id"] == id && it["state"] == state && it["reason"].as_str().unwrap().contains(reason)
     };
     wait_until(agent, |all| all.iter().any(matches));
 }
 
-fn start(scratch: &Scratch, ip: Ipv4Addr, config: &Value) -> Agent {
+pub(crate) fn start(scratch: &Scratch, ip: Ipv4Addr, config: &Value) -> Agent {
     let config = scratch.write("agent.json", &config.to_string());
     Agent::start_at(Which::Ours, ip, "a", &["-config-file", &config])
 }
@@ -138,7 +138,7 @@ fn https_server(ip: Ipv4Addr) -> Vec<u8> {
             let mut stream = StreamOwned::new(session, stream.unwrap());
             let lines = BufReader::new(&mut stream).lines().map_while(Result::ok);
             let head: String = lines.take_while(|line| !line.is_empty()).collect();
-            let admitted = head.contains("Basic dTpw") && head.contains("x-key: 1");
+            let admitted = head.contains("Basic dTpw") && head.contains("X-Key: 1");
             let status = if admitted { 200 } else { 401 };
             let _ = write!(stream, "HTTP/1.1 {status} x\r\ncontent-length: 0\r\n\r\n");
         }
@@ -172,7 +172,7 @@ fn https_checks_verify_the_server_and_send_credentials() {
     wait_for(&agent, "trusted", "up", "");
     wait_for(&agent, "unverified", "up", "");
     wait_for(&agent, "misnamed", "down", "not valid for name");
-    wait_for(&agent, "untrusted", "down", "UnknownIssuer");
+    wait_for(&agent, "untrusted", "down", "tls_ca_file");
 }
 
 #[test]

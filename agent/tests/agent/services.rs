@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use crate::support::{Agent, Scratch, Which, eventually, fresh_ip, run, stdout};
+use crate::support::{Agent, Scratch, Which, eventually, fresh_ip, run, stderr, stdout};
 use serde_json::json;
 
 /// A web server that answers every request with a status of the test's choice.
@@ -147,11 +147,48 @@ fn hashicorps_agents_show_services_and_can_offer_them() {
 }
 
 #[test]
+fn a_member_that_returns_without_records_keeps_none_of_its_instances() {
+    let scratch = Scratch::new("rollback");
+    let config = json!({ "services": [{ "name": "api", "port": 81, "tags": ["v1"] }] });
+    let config = scratch.write("agent.json", &config.to_string());
+    let (lb, ip) = (Agent::start(Which::Ours, "lb", &[]), fresh_ip());
+    let join = format!("-join={}", lb.ip);
+    for more in ["-wire=memberlist", "-wire=auto"] {
+        let before = Agent::start_at(Which::Ours, ip, "w", &[&join, "-config-file", &config]);
+        eventually("the record", || {
+            let listed = stdout(&lb.run(Which::Ours, "service", &["-detailed"]));
+            listed.contains("tags=v1").then_some(()).ok_or(listed)
+        });
+        drop(before);
+        let _after = Agent::start_at(Which::Ours, ip, "w", &[&join, "-tag=svc:web=80", more]);
+        wait_for_services(&lb, &[&format!("web {ip}:80 up w")]);
+    }
+}
+
+#[test]
+fn a_file_in_hcl_is_named() {
+    let scratch = Scratch::new("hcl");
+    let file = scratch.write("web.hcl", "service {\n}\n");
+    for (path, code) in [(scratch.path(""), 0), (file, 1)] {
+        let output = run(
+            Which::Ours,
+            &["agent", "-check-config", "-config-file", &path],
+        );
+        let text = stdout(&output) + &stderr(&output);
+        assert!(
+            text.contains("web.hcl") && text.contains("HCL is not supported"),
+            "{text}"
+        );
+        assert_eq!(output.status.code(), Some(code));
+    }
+}
+
+#[test]
 fn mistakes_in_services_keep_an_agent_from_starting() {
     let scratch = Scratch::new("mistakes");
     for (config, words) in [
         (
-            json!({ "services": [{ "name": "web", "port": 80, "check": {} }] }),
+            json!({ "services": [{ "name": "web", "port": 80, "check": { "interval": "1s" } }] }),
             "Invalid services: 'web': check needs exactly one of http, tcp, command, args and ttl",
         ),
         (

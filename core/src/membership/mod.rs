@@ -271,7 +271,13 @@ impl Members {
     /// A suspicion that begins now. How long it lasts says [`suspicion`](crate::membership::suspicion).
     fn suspicion(&self, by: Accuser, cx: &Cx) -> Suspicion {
         let members = self.table.live();
-        let wanted = cx.params.suspicion_mult.saturating_sub(2);
+        // Confirmations do not shorten a fixed timeout. Two show that the suspicion has spread.
+        let limit = if cx.params.suspicion_max_mult == 0 {
+            2
+        } else {
+            u32::MAX
+        };
+        let wanted = cx.params.suspicion_mult.saturating_sub(2).min(limit);
         // Without enough others to confirm there is no point in waiting for them.
         let others = members.saturating_sub(2);
         let enough = cx.params.lifeguard.suspicion && others >= wanted as usize;

@@ -30,6 +30,10 @@ impl Scale {
 
 /// Shortest and longest suspicion timeout.
 pub(crate) fn suspicion_timeouts(config: &Config, scale: Scale) -> (Duration, Duration) {
+    if config.suspicion_max_mult == 0 {
+        let fixed = config.probe_interval.saturating_mul(config.suspicion_mult);
+        return (fixed, fixed);
+    }
     let min = u128::from(config.suspicion_mult)
         * u128::from(scale.0)
         * u128::from(nanos(config.probe_interval))

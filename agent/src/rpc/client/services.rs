@@ -12,6 +12,21 @@ impl Client {
         Ok(msg::ServicesResponse::decode(body)?.instances)
     }
 
+    /// Drains or restores an instance, a service or the whole host, and optionally waits for the cluster.
+    ///
+    /// # Errors
+    /// Fails if the agent has no such instance. Also fails, with the change in effect, if it cannot be
+    /// saved or a live member does not apply it in time.
+    pub async fn drain(
+        &self,
+        request: &msg::DrainRequest,
+    ) -> Result<msg::DrainResponse, ClientError> {
+        let body = self
+            .call(command::DRAIN, Some(request), Body::OnSuccess)
+            .await?;
+        Ok(msg::DrainResponse::decode(body)?)
+    }
+
     /// Registers the instances that `definition` describes in JSON, replacing those with the same ids.
     ///
     /// # Errors

@@ -50,6 +50,8 @@ pub const GET_COORDINATE: &str = "get-coordinate";
 pub const WHY: &str = "why";
 /// Drains or restores a local service. Not supported by HashiCorp's agents.
 pub const SERVICE: &str = "service";
+/// As [`SERVICE`], with a reason and a wait for the cluster. Not supported by HashiCorp's agents.
+pub const DRAIN: &str = "drain";
 /// Lists all service instances. Not supported by HashiCorp's agents.
 pub const SERVICES: &str = "services";
 /// Registers service instances. Not supported by HashiCorp's agents.

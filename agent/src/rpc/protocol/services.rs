@@ -37,6 +37,28 @@ records! {
         "Instances" => instances: Vec<ServiceInstance>,
     }
 
+    /// Body of `drain`.
+    #[non_exhaustive]
+    pub struct DrainRequest {
+        /// The id of an instance, the name of a service, or `*` for the whole host.
+        "Name" => name: String,
+        /// Whether to undo the drain.
+        "Undo" => undo: bool,
+        /// Why it is drained; cut to 160 bytes.
+        "Reason" => reason: String,
+        /// How long to wait for every live member to apply the change, up to an hour; 0 does not wait.
+        "WaitMillis" => wait_ms: u64,
+    }
+
+    /// Response to `drain`.
+    #[non_exhaustive]
+    pub struct DrainResponse {
+        /// The number of members that have confirmed the change; 0 without a wait.
+        "Members" => members: u64,
+        /// Names the members that cannot confirm it, if there are any.
+        "Warnings" => warnings: Vec<String>,
+    }
+
     /// Body of `register-service`.
     #[non_exhaustive]
     pub struct RegisterServiceRequest {

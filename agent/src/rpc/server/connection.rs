@@ -253,6 +253,7 @@ impl Connection {
             command::EVENT => self.user_event().await,
             command::WHY => self.why().await,
             command::SERVICE => self.service().await,
+            command::DRAIN => self.drain().await,
             command::SERVICES => self.services().await,
             command::REGISTER_SERVICE => self.register_service().await,
             command::DEREGISTER_SERVICE => self.deregister_service().await,

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hyper::header::HeaderName;
+use hyper::header::{HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 
 use super::{Origin, is_default};
 use crate::duration::GoDuration;
 use crate::service::check::{Check, Kind, Probe};
 use crate::service::error::Problem;
-use crate::service::http::HttpProbe;
+use crate::service::http::{HttpProbe, Url};
 use crate::service::tls::{Tls, read_roots};
 use crate::shell;
 
@@ -64,6 +64,10 @@ pub(super) struct CheckDefinition {
     tls_ca_file: String,
     #[serde(skip_serializing_if = "is_default")]
     tls_skip_verify: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    follow_redirects: Option<bool>,
+    #[serde(skip_serializing_if = "is_default")]
+    pass_on_warning: Option<bool>,
 }
 
 impl CheckDefinition {
@@ -129,6 +133,11 @@ impl CheckDefinition {
 
     fn kind(&self) -> Result<Kind, Problem> {
         let ttl = Some(self.ttl.0).filter(|ttl| !ttl.is_zero());
+        let pass_on_warning = self.pass_on_warning == Some(true);
+        let run = |line| Probe::Command {
+            line,
+            pass_on_warning,
+        };
         let probe = match (&*self.http, &*self.tcp, &*self.command, &*self.args, ttl) {
             ("", "", "", [], None) => return Err(Problem::CheckKind),
             ("", "", "", [], Some(ttl)) if (SECOND..=168 * HOUR).contains(&ttl) => {
@@ -143,10 +152,10 @@ impl CheckDefinition {
                 Some((_, port)) if port.parse::<u16>().is_ok() => Probe::Tcp(addr.to_owned()),
                 _ => return Err(Problem::value("tcp", addr, "host:port")),
             },
-            ("", "", command, [], None) => Probe::Command(command.to_owned()),
+            ("", "", command, [], None) => run(command.to_owned()),
             ("", "", "", args, None) => {
                 let words: Vec<_> = args.iter().map(|arg| shell::quote(arg)).collect();
-                Probe::Command(words.join(" "))
+                run(words.join(" "))
             }
             _ => return Err(Problem::CheckKind),
         };
@@ -154,32 +163,37 @@ impl CheckDefinition {
     }
 
     fn http_probe(&self) -> Result<HttpProbe, Problem> {
-        let mut probe = HttpProbe::new(&self.http).ok_or_else(|| {
+        let url = Url::parse(&self.http).ok_or_else(|| {
             let expected = "http[s]://host[:port]/path, with a port from 1 to 65535";
             Problem::value("http", hide_credentials(&self.http, "***"), expected)
         })?;
+        let mut probe = HttpProbe {
+            url,
+            method: hyper::Method::GET,
+            headers: Vec::new(),
+            body: self.body.clone(),
+            tls: Tls::default(),
+            follow_redirects: self.follow_redirects == Some(true),
+            pass_on_warning: self.pass_on_warning == Some(true),
+        };
         if !self.method.is_empty() {
             let invalid = |_| Problem::value("method", &self.method, "an HTTP method");
             probe.method = self.method.to_uppercase().parse().map_err(invalid)?;
         }
         for (key, values) in &self.header {
             let invalid = || Problem::value("header", key, "a valid HTTP header name and value");
-            let name: HeaderName = key.parse().map_err(|_| invalid())?;
-            probe.headers.remove(&name);
+            key.parse::<HeaderName>().map_err(|_| invalid())?;
             for value in values {
-                let value = value.parse().map_err(|_| invalid())?;
-                probe
-                    .headers
-                    .try_append(&name, value)
-                    .map_err(|_| invalid())?;
+                value.parse::<HeaderValue>().map_err(|_| invalid())?;
+                probe.headers.push((key.clone(), value.clone()));
             }
         }
-        probe.body = self.body.clone().into();
-        if let Some(tls) = &mut probe.tls {
+        if probe.url.https || probe.follow_redirects {
+            let tls = &mut probe.tls;
             let name = &self.tls_server_name;
             if !name.is_empty() {
-                let invalid = || Problem::value("tls_server_name", name, "a host name");
-                *tls = Tls::new(name).ok_or_else(invalid)?;
+                let invalid = |_| Problem::value("tls_server_name", name, "a host name");
+                tls.server_name = Some(name.clone().try_into().map_err(invalid)?);
             }
             if !self.tls_ca_file.is_empty() {
                 read_roots(tls.ca_file.insert(self.tls_ca_file.clone().into()))?;

@@ -13,7 +13,7 @@ use serf_tokio::files::{explain, json_text};
 
 use super::check::Check;
 use super::error::{Problem, ServiceError};
-use crate::catalogue::{Instance, is_id, is_name};
+use crate::catalogue::{Instance, is_hostname, is_id, is_name};
 use check::CheckDefinition;
 pub(crate) use spelling::normalize;
 
@@ -39,6 +39,8 @@ pub(crate) struct Definition {
     meta: Tags,
     #[serde(skip_serializing_if = "is_default")]
     weight: Option<u16>,
+    #[serde(skip_serializing_if = "is_default")]
+    preserve: Option<bool>,
     #[serde(skip_serializing_if = "is_default")]
     check: Option<CheckDefinition>,
     #[serde(skip_serializing_if = "is_default")]
@@ -82,14 +84,14 @@ impl Definition {
     fn validate(mut self, id: &str, origin: Origin) -> Result<Service, Problem> {
         self.fill_defaults();
         if !is_name(&self.name) {
-            let expected = "1 to 63 lower-case letters, digits and inner dashes";
+            let expected = "1 to 63 letters, digits and inner . _ -";
             return Err(Problem::value("name", self.name, expected));
         }
         if !is_id(id) {
             return Err(Problem::value(
                 "id",
                 id,
-                "1 to 128 letters, digits and . _ : -",
+                "1 to 128 letters, digits and . _ : / @ -",
             ));
         }
         if self.port == 0 {
@@ -99,11 +101,13 @@ impl Definition {
             return Err(Problem::value("weight", 0, "1 to 65535"));
         }
         let address = self.address.trim_matches(['[', ']']).parse::<IpAddr>().ok();
-        if !self.address.is_empty() && address.is_none_or(|ip| ip.is_unspecified()) {
+        let hostname = Some(self.address.clone()).filter(|it| is_hostname(it));
+        let reachable = hostname.is_some() || address.is_some_and(|ip| !ip.is_unspecified());
+        if !self.address.is_empty() && !reachable {
             return Err(Problem::value(
                 "address",
                 self.address,
-                "an IP address that clients can reach",
+                "a host name or IP address that clients can reach",
             ));
         }
         let checks = self.check.iter().chain(&self.checks);
@@ -115,6 +119,8 @@ impl Definition {
             instance: Instance {
                 id: id.to_owned(),
                 address,
+                hostname: hostname.clone(),
+                preserve: self.preserve != Some(false),
                 tags: self.tags.clone(),
                 meta: self.meta.clone(),
                 weight: self.weight.unwrap_or(1),
@@ -122,6 +128,7 @@ impl Definition {
             },
             checks: checks
                 .map(|it| it.validate(origin))
+                .chain(hostname.map(|it| Ok(Check::resolve(&it))))
                 .collect::<Result<_, _>>()?,
             origin,
             definition: self,
@@ -179,10 +186,8 @@ mod tests {
             "HTTP": "https://a/", "Header": {"X_Key": "1"}, "TLSSkipVerify": true, "fall": 3}]}"#;
         let (services, warnings) = parse(file).unwrap();
         assert_eq!(services, parse(body).unwrap().0);
-        assert_eq!(
-            warnings,
-            ["Warning: the service key 'enable_tag_override' is not supported and is ignored"]
-        );
+        let ignored = "the service key 'enable_tag_override' is not supported and is ignored";
+        assert!(warnings.contains(&format!("Warning: {ignored}")));
         let Service {
             instance,
             checks,
@@ -197,11 +202,71 @@ mod tests {
         assert_eq!(parse(&stored).unwrap().0, services);
     }
 
+    fn with(keys: &str) -> (Service, String) {
+        let text = format!(r#"{{"service": {{"name": "web", "port": 80, {keys}}}}}"#);
+        let (mut services, warnings) = parse(text.as_bytes()).unwrap();
+        (services.remove(0), warnings.join("\n"))
+    }
+
+    #[test]
+    fn other_spellings_of_consul_mean_the_same() {
+        for (consul, ours) in [
+            (
+                r#""check": {}, "checks": [{}], "Kind": """#,
+                r#""tags": []"#,
+            ),
+            (
+                r#""check": [{"ttl": "1s"}]"#,
+                r#""checks": [{"ttl": "1s"}]"#,
+            ),
+            (r#""weights": [{"passing": 2}]"#, r#""weight": 2"#),
+            (
+                r#""meta": [{"a": "1"}, {"B": ""}]"#,
+                r#""meta": {"a": "1", "B": ""}"#,
+            ),
+            (
+                r#""check": {"http": "http://a", "disable_redirects": false, "GRPCUseTLS": false,
+                    "header": [{"A": "1"}], "failures_before_critical": 0, "status": "warning"}"#,
+                r#""check": {"http": "http://a", "follow_redirects": true, "header": {"A": ["1"]},
+                    "fall": 1, "status": "passing"}"#,
+            ),
+            (
+                r#""check": {"tcp": "a:1", "deregister_critical_service_after": "5s", "interval": "1ms"}"#,
+                r#""check": {"tcp": "a:1", "deregister_after": "1m", "interval": "1s"}"#,
+            ),
+        ] {
+            assert_eq!(with(consul).0, with(ours).0, "{consul}");
+        }
+    }
+
+    #[test]
+    fn a_warning_names_each_difference_from_consul_until_it_is_set() {
+        let warnings = with(r#""address": "db.example", "check": {"http": "http://a"}"#).1;
+        for words in [
+            "timeout",
+            "follow_redirects",
+            "pass_on_warning",
+            "db.example",
+        ] {
+            assert!(warnings.contains(words), "{warnings}");
+        }
+        let explicit = r#""check": {"http": "http://a", "timeout": "1s", "follow_redirects": false,
+            "pass_on_warning": false}"#;
+        assert_eq!(with(explicit).1, "");
+        let native =
+            br#"{"services": [{"name": "web", "port": 1, "check": {"http": "http://a"}}]}"#;
+        assert!(parse(native).unwrap().1.is_empty());
+    }
+
     #[test]
     fn invalid_definitions_are_refused_by_key() {
         for (more, words) in [
             (r#""id": "a b""#, "invalid id 'a b'"),
-            (r#""address": "db.example""#, "expected an IP address"),
+            (
+                r#""address": "db.example:80""#,
+                "expected a host name or IP",
+            ),
+            (r#""address": "10.0.0.300""#, "expected a host name or IP"),
             (r#""weight": 0"#, "invalid weight"),
             (r#""kind": "connect-proxy""#, "unknown field `kind`"),
             (r#""check": {"grpc": "a:1"}"#, "unknown field `grpc`"),

@@ -1,12 +1,17 @@
 //! Commands that list and change services.
 
+use std::time::Duration;
+
 use serf_core::Status;
 use tokio::task::spawn_blocking;
 
 use super::{Closed, Connection, Then};
 use crate::agent::announcer::Registered;
+use crate::agent::applied::Applied;
 use crate::catalogue::{Snapshot, State};
 use crate::rpc::protocol as msg;
+
+const MAX_WAIT: Duration = Duration::from_secs(3600);
 
 impl Connection {
     pub(super) async fn services(&self) -> Result<Then, Closed> {
@@ -22,8 +27,33 @@ impl Connection {
 
     pub(super) async fn service(&mut self) -> Result<Then, Closed> {
         let msg::ServiceRequest { name, out } = self.body().await?;
-        let done = self.agent.announcer.set_out(&name, out).await;
+        let done = self
+            .agent
+            .announcer
+            .set_drain(&name, out.then_some(""))
+            .await;
         self.reply_result(done).await
+    }
+
+    pub(super) async fn drain(&mut self) -> Result<Then, Closed> {
+        let request: msg::DrainRequest = self.body().await?;
+        let (announcer, reason) = (
+            &self.agent.announcer,
+            (!request.undo).then_some(&*request.reason),
+        );
+        if let Err(error) = announcer.set_drain(&request.name, reason).await {
+            return self.reply(&error.to_string()).await;
+        }
+        match announcer
+            .wait_until_applied(Duration::from_millis(request.wait_ms).min(MAX_WAIT))
+            .await
+        {
+            Ok(Applied { members, warnings }) => {
+                self.reply_with("", &msg::DrainResponse { members, warnings })
+                    .await
+            }
+            Err(error) => self.reply(&error.to_string()).await,
+        }
     }
 
     pub(super) async fn register_service(&mut self) -> Result<Then, Closed> {

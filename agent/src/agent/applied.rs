@@ -1,0 +1,203 @@
+//! Waits until every live member has applied this agent's tags and services.
+//!
+//! The agent sends its version in a query, in rounds. An agent responds once its catalogue has that
+//! version and its templates are up to date, or shortly before the round ends. Other nodes only
+//! acknowledge the query.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serf_core::{Member, Name, Query, QueryParams, Status, Wire};
+use serf_tokio::{Answer, CallError, Handle, Stopped};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+
+use super::Agent;
+use crate::catalogue::RECORD_PREFIX;
+
+pub(super) const QUERY_NAME: &str = "serf:applied";
+const APPLIED: &[u8] = b"applied";
+const BEHIND: &[u8] = b"behind";
+
+/// A member that only acknowledges this many rounds does not support the query.
+const SILENT_ROUNDS: u8 = 2;
+
+/// As many names as always fit in a query.
+const MAX_ADDRESSED: usize = 3;
+const MAX_LISTED: usize = 10;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(10);
+
+/// Bounds the queries that wait for a response.
+static RESPONDERS: Semaphore = Semaphore::const_new(1024);
+
+/// How recent a member's tags and service records are.
+#[derive(Debug, Serialize, Deserialize)]
+struct Version {
+    incarnation: u32,
+    /// `None` if its records are not replicated to this node.
+    records: Option<u64>,
+}
+
+impl Version {
+    async fn of(member: &Member, handle: &Handle) -> Result<Self, Stopped> {
+        let state = handle.state(member.name()).await?.unwrap_or_default();
+        let records = state
+            .iter()
+            .filter(|(key, _)| key.starts_with(RECORD_PREFIX));
+        let newest = records.map(|(_, value)| value.version().get()).max();
+        let replicated = member.wire() == Wire::Native && !member.is_legacy();
+        Ok(Self {
+            incarnation: member.incarnation(),
+            records: replicated.then_some(newest.unwrap_or(0)),
+        })
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Progress {
+    /// It has acknowledged this many rounds, and responded to none.
+    Acknowledged(u8),
+    Behind,
+    Applied,
+}
+
+/// The result of a wait.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Applied {
+    /// The live members that have confirmed the change, including this one.
+    pub(crate) members: u64,
+    pub(crate) warnings: Vec<String>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WaitError {
+    #[error("the change is in effect, but after {0:?} these members have not applied it: {1}")]
+    Timeout(Duration, String),
+    #[error("the change is in effect, but the members cannot be asked: {0}")]
+    Node(#[from] CallError),
+}
+
+/// Queries the members once per `round`, for at most `limit`.
+pub(super) async fn wait(
+    handle: &Handle,
+    round: Duration,
+    limit: Duration,
+) -> Result<Applied, WaitError> {
+    let (deadline, mut round_end) = (Instant::now() + limit, Instant::now());
+    let mut progress = BTreeMap::new();
+    loop {
+        let (mut pending, mut unsupported, mut members) = (Vec::new(), Vec::new(), 0);
+        let all = handle.members().await.map_err(CallError::from)?;
+        for name in all
+            .iter()
+            .filter(|it| it.status() == Status::Alive)
+            .map(Member::name)
+        {
+            match progress.get(name) {
+                Some(Progress::Applied) => members += 1,
+                Some(Progress::Acknowledged(SILENT_ROUNDS..)) => unsupported.push(name.clone()),
+                _ => pending.push(name.clone()),
+            }
+        }
+        if pending.is_empty() {
+            let warning = format!(
+                "Warning: these members are reachable, but cannot confirm the change, because they \
+                 run an earlier release or another program: {}",
+                list(&unsupported)
+            );
+            let warnings = Vec::from_iter((!unsupported.is_empty()).then_some(warning));
+            return Ok(Applied { members, warnings });
+        }
+        sleep_until(round_end).await;
+        if Instant::now() >= deadline {
+            return Err(WaitError::Timeout(limit, list(&pending)));
+        }
+        round_end = deadline.min(Instant::now() + round);
+        let params = QueryParams {
+            filter_nodes: if pending.len() <= MAX_ADDRESSED {
+                pending
+            } else {
+                Vec::new()
+            },
+            request_ack: true,
+            timeout: Some(round),
+            ..QueryParams::default()
+        };
+        if let Ok(asked) = timeout_at(round_end, ask(handle, params, &mut progress)).await {
+            asked?;
+        }
+    }
+}
+
+async fn ask(
+    handle: &Handle,
+    params: QueryParams,
+    progress: &mut BTreeMap<Name, Progress>,
+) -> Result<(), CallError> {
+    let version = Version::of(&handle.local().await?, handle).await?;
+    let payload = serde_json::to_vec(&version).expect("plain data has a JSON form");
+    let mut answers = handle.query(QUERY_NAME, &payload, params).await?;
+    while let Some(answer) = answers.next().await {
+        match answer {
+            Answer::Ack { from } => {
+                if let Progress::Acknowledged(rounds) =
+                    progress.entry(from).or_insert(Progress::Acknowledged(0))
+                {
+                    *rounds = rounds.saturating_add(1);
+                }
+            }
+            Answer::Response { from, payload } if *payload == *APPLIED => {
+                progress.insert(from, Progress::Applied);
+            }
+            Answer::Response { from, payload } if *payload == *BEHIND => {
+                progress.insert(from, Progress::Behind);
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn list(names: &[Name]) -> String {
+    let shown: Vec<_> = names.iter().take(MAX_LISTED).map(Name::as_str).collect();
+    let text = crate::text::line(&shown.join(", ")).into_owned();
+    match names.len() - shown.len() {
+        0 => text,
+        more => format!("{text} and {more} more"),
+    }
+}
+
+/// Responds to a query named [`QUERY_NAME`] in the background. It changes nothing, so it needs no
+/// signature.
+pub(super) fn respond(agent: Arc<Agent>, query: Query) {
+    tokio::spawn(async move {
+        let delay = (query.timeout / 2).min(MAX_RESPONSE_DELAY);
+        let permit = RESPONDERS.try_acquire();
+        let applied =
+            permit.is_ok() && timeout(delay, catch_up(&agent, &query)).await == Ok(Some(()));
+        // Fails only if the requester has stopped waiting.
+        let _ = agent
+            .handle
+            .respond(query.key, if applied { APPLIED } else { BEHIND })
+            .await;
+    });
+}
+
+async fn catch_up(agent: &Agent, query: &Query) -> Option<()> {
+    let wanted: Version = serde_json::from_slice(&query.payload).ok()?;
+    loop {
+        let mut members = agent.handle.members().await.ok()?.into_iter();
+        let member = members.find(|it| Some(it.name()) == query.source_name.as_ref())?;
+        let known = Version::of(&member, &agent.handle).await.ok()?;
+        if known.incarnation >= wanted.incarnation
+            && known.records.is_none_or(|it| Some(it) >= wanted.records)
+        {
+            return agent.catalogue.applied().await.ok();
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
