@@ -9,8 +9,8 @@ pub(crate) mod join;
 pub(crate) mod key_age;
 mod lossy;
 pub(crate) mod pings;
-pub(crate) mod snapshot;
 pub(crate) mod state;
+pub(crate) mod storage;
 pub(crate) mod story;
 pub(crate) mod verified;
 
@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use serf_core::{Event, MemberEvent, UserEvent};
+use serf_tokio::files::Store;
 use serf_tokio::{CallError, Handle, JoinError, Joined, Stats, Stopped};
 use tokio::sync::{Notify, broadcast};
 
@@ -60,6 +61,8 @@ pub(crate) struct Agent {
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) announcer: Arc<Announcer>,
     catalogue: Catalogue,
+    /// Beside the snapshot, or else beside the services file.
+    pub(crate) store: Option<Store>,
     signs: Signs,
     key_age: KeyAge,
     losses: lossy::LossMonitor,
@@ -76,21 +79,25 @@ impl Agent {
         settings: &Settings,
         announcer: Announcer,
         catalogue: Catalogue,
+        store: Option<Store>,
     ) -> Self {
+        let has_snapshot = settings.snapshot.as_ref().is_some_and(|it| it.is_file());
+        let node_store = store.clone().filter(|_| has_snapshot);
         Self {
             losses: lossy::LossMonitor::new(handle.name().clone(), &settings.protocol),
-            bans: Bans::new(handle.clone(), snapshot::sibling(settings, ".bans")),
+            bans: Bans::new(handle.clone(), node_store.clone()),
             handle,
             log,
             events: broadcast::Sender::new(EVENTS_KEPT),
             handlers: Arc::new(handlers),
-            verifier: Verifier::new(snapshot::sibling(settings, ".replay")),
+            verifier: Verifier::new(node_store),
             accepted: broadcast::Sender::new(EVENTS_KEPT),
             rpc_auth: settings.rpc_auth.clone(),
             stories: Arc::default(),
             telemetry: Arc::default(),
             announcer: Arc::new(announcer),
             catalogue,
+            store,
             signs: Signs::default(),
             key_age: KeyAge::new(settings),
             leaving: AtomicBool::new(false),
@@ -171,7 +178,11 @@ impl Agent {
             let warning = format!("template: updating {destination} fails; the log has the cause");
             health = health.warning(Some(warning));
         }
+        let store = self.store.as_ref().and_then(|it| it.status().trouble);
+        let snapshot = stats.snapshot.as_ref().and_then(|it| it.trouble.as_ref());
         health
+            .warning(store.map(|trouble| format!("store: {trouble}")))
+            .warning(snapshot.map(|trouble| format!("snapshot: {trouble}")))
             .warning(key_age::warning(self.key_age.used(stats)))
             .warning(self.verifier.health_warning())
     }
@@ -184,6 +195,7 @@ impl Agent {
     /// All numbers, those of its node being these.
     pub(crate) fn read(&self, node: &Stats) -> Vec<Reading> {
         let mut readings = self.telemetry.read(node, self.key_age.used(node));
+        readings.extend(self.store.iter().flat_map(crate::telemetry::of_store));
         readings.extend(crate::telemetry::of_lossy(&self.losses.members()));
         readings.extend(of_services(
             &self.announcer.instances(),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serf_core::Name;
+use serf_tokio::files::Entries;
 
 /// Names in the list. Lifted bans count, and make room for new ones, oldest first.
 const MAX_NAMES: usize = 512;
@@ -65,6 +66,23 @@ impl BanList {
             all.sort_by_key(|(_, decision)| (!decision.lifted, decision.time));
             self.0 = all.into_iter().skip(excess).collect();
         }
+    }
+
+    /// Returns an entry of the store for each name.
+    pub(super) fn to_entries(&self) -> Entries {
+        let json = |decision| serde_json::to_vec(decision).expect("plain data has a JSON form");
+        let entries = self.0.iter();
+        entries
+            .map(|(name, decision)| (name.as_str().into(), json(decision)))
+            .collect()
+    }
+
+    pub(super) fn from_entries(entries: &Entries) -> Self {
+        let decisions = entries.iter().filter_map(|(name, decision)| {
+            let name = Name::new(str::from_utf8(name).ok()?).ok()?;
+            Some((name, serde_json::from_slice(decision).ok()?))
+        });
+        Self(decisions.collect())
     }
 
     /// Returns a text that is equal for equal lists.

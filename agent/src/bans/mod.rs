@@ -6,22 +6,22 @@
 mod list;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serf_core::{Name, Status};
-use serf_tokio::files::{FileError, load_json, save_json};
+use serf_tokio::files::{Batch, Entries, Store};
 use serf_tokio::{CallError, Handle, States, Stopped};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::agent::storage::flush_unless_failing;
 use list::BanList;
 
 pub(crate) const STATE_KEY: &str = "_serf/bans";
 
-const FILE_KIND: &str = "ban list";
+const TABLE: &str = "bans";
 
 /// Live agents that should publish the list.
 const PUBLISHERS: usize = 2;
@@ -35,28 +35,32 @@ const MAX_CHECK_SECONDS: usize = 60;
 #[derive(Debug)]
 pub(crate) struct Bans {
     node: Handle,
-    file: Option<PathBuf>,
+    store: Option<Store>,
     list: Mutex<BanList>,
 }
 
 impl Bans {
-    pub(crate) fn new(node: Handle, file: Option<PathBuf>) -> Arc<Self> {
+    pub(crate) fn new(node: Handle, store: Option<Store>) -> Arc<Self> {
         Arc::new(Self {
             node,
-            file,
+            store,
             list: Mutex::default(),
         })
     }
 
     /// Enforces the stored bans, then follows the cluster in the background.
-    pub(crate) async fn start(self: &Arc<Self>) -> Result<(), FileError> {
-        if let Some(path) = &self.file
-            && let Some(stored) = load_json(FILE_KIND, path)?
-        {
+    pub(crate) async fn start(self: &Arc<Self>) {
+        if let Some(store) = &self.store {
+            store.import(".bans", |bytes| {
+                let list: BanList = serde_json::from_slice(bytes).ok()?;
+                let mut batch = Batch::new();
+                batch.update(TABLE, &mut Entries::new(), list.to_entries());
+                Some(batch)
+            });
+            let stored = BanList::from_entries(&store.load(TABLE));
             self.adopt(&mut *self.list.lock().await, stored).await;
         }
         tokio::spawn(Arc::clone(self).follow());
-        Ok(())
     }
 
     /// Returns the banned names, each with the time of its ban in milliseconds since 1970.
@@ -97,15 +101,15 @@ impl Bans {
         for (name, _) in list.banned().filter(|(name, _)| !new.is_banned(name)) {
             tracing::info!(target: "agent", "The ban of '{name}' is lifted");
         }
-        list.clone_from(&new);
+        let before = std::mem::replace(list, new);
         let names = list.banned().map(|(name, _)| name.clone()).collect();
         // A node that has stopped needs no bans.
         let _ = self.node.set_bans(names).await;
-        if let Some(path) = self.file.clone() {
-            let save = move || save_json(FILE_KIND, &path, &new);
-            if let Ok(Err(error)) = tokio::task::spawn_blocking(save).await {
-                tracing::error!(target: "agent", "Bans may not survive a restart: {error}");
-            }
+        if let Some(store) = &self.store {
+            let mut batch = Batch::new();
+            batch.update(TABLE, &mut before.to_entries(), list.to_entries());
+            store.write(batch);
+            flush_unless_failing(store).await;
         }
     }
 

@@ -16,7 +16,7 @@ use super::source::{Loaded, Source, host_name};
 use super::{catalogue, http, network, node, reaper, supervisor};
 use crate::agent::announcer::Announcer;
 use crate::agent::state::configure_state;
-use crate::agent::{Agent, NODE_EVENTS_KEPT, events, join, key_age, pings, snapshot};
+use crate::agent::{Agent, NODE_EVENTS_KEPT, events, join, key_age, pings, storage};
 use crate::config::{Join, Settings, interfaces};
 use crate::demo::Demo;
 use crate::handler::Handlers;
@@ -34,6 +34,9 @@ const LEAVE_LIMIT: Duration = Duration::from_secs(3);
 
 /// How long the handlers may take for what happened last, when all else has ended.
 const HANDLERS_LIMIT: Duration = Duration::from_secs(1);
+
+/// How long shutdown waits for the last commit.
+const STORE_LIMIT: Duration = Duration::from_secs(2);
 
 /// How many rounds of gossip the end waits for what was accepted right before it.
 const LAST_ROUNDS: u32 = 3;
@@ -98,6 +101,11 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     log.install();
 
     console.status("Starting Serf agent...");
+    let store = storage::open(
+        settings.snapshot.as_deref(),
+        discovery.services_file.as_deref(),
+    );
+    let store = store.map_err(|error| format!("Failed to start the Serf agent: {error}"))?;
     let offered = discovery.services.clone();
     let services = Services::start(offered, discovery.services_file.clone()).await;
     let services = services.map_err(|error| error.to_string())?;
@@ -142,12 +150,11 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     let handlers = Handlers::new(scripts, loaded.patience, name, announced.tags());
     let announcer = Announcer::new(handle.clone(), services, loaded.own_tags(), settings);
     let catalogue = catalogue::start(handle.clone(), settings, discovery);
-    let agent = Agent::new(handle, log, handlers, settings, announcer, catalogue);
+    let agent = Agent::new(handle, log, handlers, settings, announcer, catalogue, store);
     configure_state(&agent.handle, &BTreeMap::new(), &loaded.state)
         .await
         .map_err(|error| format!("Failed to start the Serf agent: state: {error}"))?;
-    let bans = agent.bans.start().await;
-    bans.map_err(|error| format!("Failed to start the Serf agent: {error}"))?;
+    agent.bans.start().await;
     agent.verifier.set_policy(loaded.signing.clone()).await;
     let agent = Arc::new(agent);
     let events = tokio::spawn(events::follow(Arc::clone(&agent), node_events));
@@ -156,7 +163,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     templates.follow(agent.catalogue(), discovery.templates.clone());
     tokio::spawn(pings::watch(Arc::clone(&agent)));
     if settings.snapshot.is_some() {
-        tokio::spawn(snapshot::watch(Arc::clone(&agent)));
+        tokio::spawn(storage::watch(Arc::clone(&agent)));
     }
     if settings.keyring.is_some() || settings.keyring_file.is_some() {
         tokio::spawn(key_age::watch(Arc::clone(&agent)));
@@ -330,6 +337,10 @@ impl Started {
         let _ = (&mut self.events).await;
         self.agent.handlers.close();
         let _ = tokio::time::timeout(HANDLERS_LIMIT, &mut self.handlers).await;
+        if let Some(store) = &self.agent.store {
+            // The store logs a failure.
+            let _ = tokio::time::timeout(STORE_LIMIT, store.flush()).await;
+        }
         tracing::info!(target: "agent", "shutdown complete");
         code
     }

@@ -2,13 +2,16 @@
 //!
 //! Recent stamps are remembered, and everything up to a floor is refused. Forgetting a stamp raises
 //! the floor to its time. A restart forgets all of them, so only the latest time has to be stored.
+//!
+//! If the store is lost, the floor is the time of the restart. That must cover stamps from a fast clock,
+//! so they are either delayed until their time, or also recorded in `SNAPSHOT.replay`.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serf_tokio::files::{load_json, save_json};
+use serf_tokio::files::{Batch, Store, load_json, save_json};
 
 use super::Refusal;
 use super::message::Stamp;
@@ -16,17 +19,21 @@ use super::message::Stamp;
 /// Stamps remembered individually.
 const MAX_STAMPS: usize = 4096;
 
-/// How far a signer's clock may be ahead of an agent that has no replay file.
-const MAX_LEAD_WITHOUT_FILE: Duration = Duration::from_secs(1);
+/// The longest delay of a stamp from a fast clock. Without a store, a later one is refused.
+const MAX_DELAY: Duration = Duration::from_secs(1);
 
 const FILE_KIND: &str = "replay file";
+const TABLE: &str = "signatures";
+const LATEST: &[u8] = b"latest";
 
 /// The signatures that can no longer be used. Times are microseconds since 1970.
 #[derive(Debug)]
 pub(super) struct ReplayGuard {
     floor: i64,
     accepted: BTreeSet<Stamp>,
-    file: Option<PathBuf>,
+    store: Option<Store>,
+    /// Whether the replay file is in use. While it exists, it has the latest time, as in release da044f1.
+    has_file: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -35,22 +42,36 @@ struct Stored {
 }
 
 impl ReplayGuard {
-    /// Continues from `file`. With nothing stored, refuses all that was signed up to `now`.
-    pub(super) async fn open(file: Option<PathBuf>, now: i64) -> Self {
-        let stored = file.as_ref().and_then(|path| {
-            load_json::<Stored>(FILE_KIND, path).unwrap_or_else(|error| {
-                tracing::warn!(target: "agent", "{error}; refusing all signatures made until now");
-                None
-            })
-        });
-        let guard = Self {
-            floor: stored.map_or(now, |stored| stored.latest_micros),
+    /// Continues from `store`. With nothing stored, refuses all that was signed up to `now`.
+    pub(super) async fn open(store: Option<Store>, now: i64) -> Self {
+        let mut guard = Self {
+            floor: now,
             accepted: BTreeSet::new(),
-            file,
+            store,
+            has_file: false,
         };
-        if let Err(error) = guard.store(guard.floor).await {
-            tracing::error!(target: "agent", "Signed messages will be refused: {error}");
+        let Some(store) = &guard.store else {
+            return guard;
+        };
+        let stored = store.load(TABLE).remove(LATEST);
+        let stored = stored.and_then(|bytes| Some(i64::from_le_bytes(bytes.try_into().ok()?)));
+        let file = replay_file(store);
+        let in_file = match load_json::<Stored>(FILE_KIND, &file) {
+            Ok(in_file) => in_file.map(|it| it.latest_micros),
+            Err(error) => {
+                tracing::warn!(target: "agent", "{error}; refusing all signatures made until now");
+                Some(now)
+            }
+        };
+        guard.floor = stored.max(in_file).unwrap_or(now);
+        match guard.save(guard.floor).await {
+            Ok(()) if guard.floor <= now => drop(std::fs::remove_file(&file)),
+            Ok(()) => {}
+            Err(error) => {
+                tracing::error!(target: "agent", "Signed messages will be refused: {error}")
+            }
         }
+        guard.has_file = file.exists();
         guard
     }
 
@@ -63,10 +84,10 @@ impl ReplayGuard {
     ) -> Result<(), Refusal> {
         let offset = Duration::from_micros(stamp.time.abs_diff(now));
         let ahead = stamp.time > now;
-        let max_lead = if self.file.is_some() {
+        let max_lead = if self.store.is_some() {
             max_age
         } else {
-            MAX_LEAD_WITHOUT_FILE
+            MAX_DELAY
         };
         if ahead && offset > max_lead {
             return Err(Refusal::Future(offset));
@@ -80,15 +101,13 @@ impl ReplayGuard {
         if self.accepted.contains(&stamp) {
             return Err(Refusal::Replayed);
         }
-        if self
-            .accepted
-            .last()
-            .is_none_or(|latest| latest.time < stamp.time)
-        {
-            self.store(stamp.time).await?;
+        let needs_file = ahead && offset > MAX_DELAY;
+        self.has_file |= needs_file;
+        let latest = self.accepted.last().map_or(self.floor, |it| it.time);
+        if latest < stamp.time || needs_file {
+            self.save(latest.max(stamp.time)).await?;
         }
-        if ahead && self.file.is_none() {
-            // The next run's floor is its start time, which must not precede this stamp.
+        if ahead && !needs_file {
             tokio::time::sleep(offset).await;
         }
         self.accepted.insert(stamp);
@@ -100,15 +119,30 @@ impl ReplayGuard {
         Ok(())
     }
 
-    async fn store(&self, latest_micros: i64) -> Result<(), Refusal> {
-        let Some(path) = self.file.clone() else {
+    async fn save(&self, latest_micros: i64) -> Result<(), Refusal> {
+        let Some(store) = &self.store else {
             return Ok(());
         };
-        let save = move || save_json(FILE_KIND, &path, &Stored { latest_micros });
-        let saved = tokio::task::spawn_blocking(save).await;
-        let saved = saved.map_err(|error| Refusal::Unavailable(error.to_string()))?;
-        saved.map_err(|error| Refusal::Unavailable(error.to_string()))
+        let mut batch = Batch::new();
+        batch.put(TABLE, LATEST, latest_micros.to_le_bytes());
+        store.write(batch);
+        store.flush().await.map_err(unavailable)?;
+        if self.has_file {
+            let path = replay_file(store);
+            let save = move || save_json(FILE_KIND, &path, &Stored { latest_micros });
+            let saved = tokio::task::spawn_blocking(save).await;
+            saved.map_err(unavailable)?.map_err(unavailable)?;
+        }
+        Ok(())
     }
+}
+
+fn replay_file(store: &Store) -> PathBuf {
+    store.path().with_extension("replay")
+}
+
+fn unavailable(error: impl ToString) -> Refusal {
+    Refusal::Unavailable(error.to_string())
 }
 
 #[cfg(test)]
@@ -155,9 +189,27 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_damaged_store_allows_no_replay() {
+        for time in [NOW - SECOND, NOW + 30 * SECOND] {
+            let directory = tempfile::tempdir().unwrap();
+            let open = |now| {
+                let store = Store::open(&directory.path().join("s")).unwrap();
+                ReplayGuard::open(store, now)
+            };
+            assert_eq!(accept(&mut open(0).await, time).await, Ok(()));
+            drop(open(NOW).await);
+            std::fs::write(directory.path().join("s.store"), [0; 64]).unwrap();
+            let guard = &mut open(NOW).await;
+            assert_eq!(accept(guard, time).await, Err(Refusal::Untracked));
+            assert_eq!(accept(guard, NOW + 31 * SECOND).await, Ok(()));
+        }
+    }
+
+    #[tokio::test]
     async fn a_restart_accepts_what_was_missed_and_nothing_twice() {
         let directory = tempfile::tempdir().unwrap();
-        let open = |now| ReplayGuard::open(Some(directory.path().join("replay")), now);
+        let store = Store::open(&directory.path().join("snapshot")).unwrap();
+        let open = |now| ReplayGuard::open(store.clone(), now);
         open(0).await;
         let guard = &mut open(NOW).await;
         let times = [NOW + 30 * SECOND, NOW - SECOND];

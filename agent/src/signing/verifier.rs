@@ -1,12 +1,13 @@
 //! Decides which events and queries the agent acts on.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serf_core::{Event, Name};
+use serf_tokio::files::Store;
 use ssh_key::{Algorithm, Signature, SshSig};
 use tokio::sync::{Mutex, watch};
 
@@ -125,7 +126,7 @@ impl Policy {
 #[derive(Debug)]
 pub(crate) struct Verifier {
     policy: watch::Sender<Option<Arc<Policy>>>,
-    replay_file: Option<PathBuf>,
+    store: Option<Store>,
     /// Opened with the first policy and kept across reloads.
     replays: Mutex<Option<ReplayGuard>>,
     /// The stamps of admitted events that the node has not delivered yet.
@@ -133,10 +134,10 @@ pub(crate) struct Verifier {
 }
 
 impl Verifier {
-    pub(crate) fn new(replay_file: Option<PathBuf>) -> Self {
+    pub(crate) fn new(store: Option<Store>) -> Self {
         Self {
             policy: watch::Sender::new(None),
-            replay_file,
+            store,
             replays: Mutex::new(None),
             admitted: Mutex::default(),
         }
@@ -150,7 +151,7 @@ impl Verifier {
         let mut replays = self.replays.lock().await;
         if policy.is_some() && replays.is_none() {
             let now = Timestamp::now().as_microsecond();
-            *replays = Some(ReplayGuard::open(self.replay_file.clone(), now).await);
+            *replays = Some(ReplayGuard::open(self.store.clone(), now).await);
         }
         self.policy.send_replace(policy);
         if let Some(warning) = self.health_warning() {

@@ -52,7 +52,9 @@ pub(super) fn help(name: &str) -> &'static str {
         "send_errors" => "Datagrams that the system refused to send.",
         "snapshot_compactions" => "Snapshot compactions.",
         "snapshot_dropped" => "Snapshot records dropped because the disk was too slow.",
-        "snapshot_failures" => "Failures to write the snapshot.",
+        "snapshot_failures" => "Failures to write the snapshot or the store beside it.",
+        "store_failing" => "Whether changes are not reaching the store (1).",
+        "store_failures" => "Failures to write the store.",
         "streams_accepted" => "Inbound streams accepted.",
         "streams_dialled" => "Outbound streams opened.",
         "overflowed_streams" => {

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use serf_core::Status;
 use serf_tokio::Stats;
+use serf_tokio::files::Store;
 
 use crate::catalogue::Host;
 pub(crate) use prometheus::render;
@@ -170,9 +171,10 @@ impl Telemetry {
             add(name, Value::Counter(count));
         }
         if let Some(snapshot) = &node.snapshot {
+            let store_failures = node.store.as_ref().map_or(0, |store| store.failures);
             for (name, count) in [
                 ("snapshot_dropped", snapshot.dropped),
-                ("snapshot_failures", snapshot.failures),
+                ("snapshot_failures", snapshot.failures + store_failures),
                 ("snapshot_compactions", snapshot.compactions),
             ] {
                 add(name, Value::Counter(count));
@@ -269,6 +271,20 @@ pub(crate) fn dump(readings: &[Reading]) -> String {
         };
     }
     text
+}
+
+/// Returns the metrics of a store.
+pub(crate) fn of_store(store: &Store) -> [Reading; 2] {
+    let status = store.status();
+    let failing = f64::from(u8::from(status.trouble.is_some()));
+    [
+        ("store_failures", Value::Counter(status.failures)),
+        ("store_failing", Value::Gauge(failing)),
+    ]
+    .map(|(name, value)| {
+        let key = Key { name, label: None };
+        Reading { key, value }
+    })
 }
 
 #[cfg(test)]

@@ -44,5 +44,6 @@ mod rpc_transcripts;
 mod services;
 mod signing;
 mod states;
+mod storage;
 mod support;
 mod templates;
