@@ -299,7 +299,7 @@ impl Network {
                 let sides: Vec<(bool, bool)> = self
                     .cuts
                     .iter()
-                    .map(|(_, cut)| (cut.way.from.contains(node), cut.way.to.contains(node)))
+                    .map(|(_, cut)| (cut.paths.from.contains(node), cut.paths.to.contains(node)))
                     .collect();
                 let next = seen.len();
                 *seen.entry(sides).or_insert(next)
