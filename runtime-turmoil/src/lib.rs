@@ -21,8 +21,8 @@
 //! sim.run().unwrap();
 //! ```
 //!
-//! [`builder`] configures a simulation, and [`bind`] starts a node on one of its hosts. The rest of
-//! the API is re-exported from `serf-runtime` and is the same on every runtime. A node opens no
+//! [`builder`] configures a simulation, and [`bind`] starts a node on one of its hosts. [`Faults`]
+//! injects random faults, and [`sweep()`] runs a test with many seeds. The rest of the API is re-exported from `serf-runtime` and is the same on every runtime. A node opens no
 //! socket and starts no thread.
 //!
 //! # Determinism
@@ -39,14 +39,18 @@
 
 #![forbid(unsafe_code)]
 
+mod faults;
 mod host;
 mod simulation;
 mod sockets;
+mod sweep;
 
+pub use faults::Faults;
 use serf_runtime::adapter::start_simulated;
 pub use serf_runtime::*;
 pub use simulation::{builder, run_for};
 use sockets::Turmoil;
+pub use sweep::{SeedError, sweep};
 pub use turmoil;
 
 /// Starts a node on the current turmoil host. This takes one tick of virtual time.

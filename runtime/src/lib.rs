@@ -64,7 +64,8 @@ pub use error::{
     Stopped,
 };
 pub use events::{EventFilter, Events, Lagged};
-pub use files::JournalLimits;
+pub use files::{FileError, JournalLimits, SnapshotStatus};
+pub use getrandom::Error as EntropyError;
 pub use handle::{Handle, Left, Spread};
 pub use join::Joined;
 pub use options::{DEFAULT_PORT, Options};

@@ -97,6 +97,9 @@ pub use hosts::{State, Usage};
 pub use network::{
     Burst, Cut, CutId, Forgery, Latency, Link, Ratio, Regions, Route, RouteId, Traffic, Uplink,
 };
+pub use serf_core::keyring::{Key, Keyring};
+pub use serf_core::wire::label::Label;
+pub use serf_core::{self, *};
 pub use world::{Builder, Failure, Logged, MAX_COORDINATES, World};
 
 /// The program that README.md shows.

@@ -87,6 +87,8 @@ macro_rules! conformance {
             a_message_of_any_size_reaches_one_member_or_ends_with_the_reason
             tasks_that_change_tags_do_not_undo_each_others_changes
             a_view_follows_the_members
+            a_panic_in_the_admission_rule_refuses_only_that_newcomer
+            every_source_is_a_stream_that_ends_with_the_node
         );
         $crate::conformance!(@each $runtime, $needs, state:
             what_a_node_says_is_read_and_watched_by_the_others

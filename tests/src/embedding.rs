@@ -1,5 +1,4 @@
-//! What spares a service code of its own, on every adapter: joins that go on, views, single tags, events
-//! in bursts, and why a node ended.
+//! The conveniences for services, on every adapter: retried joins, admission, views, streams and tags.
 
 #![allow(missing_docs, reason = "the names of the tests say it")]
 
@@ -7,10 +6,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_lite::future;
+use futures_lite::{StreamExt as _, future};
 use serf_runtime::{
-    EndError, Event, Events, JoinError, Key, Keyring, Name, SeedFailureReason, Status, Stopped,
-    StreamFailure,
+    Answer, EndError, Event, EventFilter, Events, JoinError, Key, Keyring, Name, QueryParams,
+    SeedFailureReason, Status, Stopped, StreamFailure,
 };
 
 use crate::harness::{
@@ -238,4 +237,60 @@ pub async fn a_view_follows_the_members<R: Runtime>() {
     while view.changed().await.is_ok() {}
     assert_eq!(second.changed().await, Err(Stopped));
     assert_eq!(view.members().len(), 1);
+}
+
+pub async fn a_panic_in_the_admission_rule_refuses_only_that_newcomer<R: Runtime>() {
+    let careless = options("a").admit(|newcomer| {
+        newcomer.tag("env").expect("all nodes have this tag");
+        Ok(())
+    });
+    let a = R::bind(careless).await.unwrap();
+    let refused = start::<R>("b").await.join_addrs(&[a.bind_addr()]).await;
+    let refused = refused.unwrap_err().to_string();
+    assert!(refused.contains("the admission rule panicked"), "{refused}");
+    let c = R::bind(options("c").tag("env", "test")).await.unwrap();
+    join::<R>(&c, &a).await;
+    sees::<R>(&a, "c", Status::Alive).await;
+}
+
+pub async fn every_source_is_a_stream_that_ends_with_the_node<R: Runtime>() {
+    let node = R::bind(unhurried("a")).await.unwrap();
+    let events = node.subscribe([EventFilter::user_event("deploy")]);
+    let mut queries = node.subscribe([EventFilter::query("load")]);
+    let changes = node.watch_state("config/").await.unwrap();
+    let mut members = node.view().await.unwrap().snapshots();
+    let states = node.states().await.unwrap().snapshots();
+    assert_eq!(members.next().await.unwrap().len(), 1);
+
+    let answers = node
+        .query("load", b"", QueryParams::default())
+        .await
+        .unwrap();
+    let Some(Ok(Event::Query(query))) = queries.next().await else {
+        panic!("only queries are selected");
+    };
+    node.respond(query.key, b"1").await.unwrap();
+    let answers: Vec<_> = answers.collect().await;
+    assert!(
+        matches!(answers[..], [Answer::Response { .. }]),
+        "{answers:?}"
+    );
+
+    node.user_event("other", b"", false).await.unwrap();
+    node.user_event("deploy", b"", false).await.unwrap();
+    node.set_state("config/max", "1").await.unwrap();
+    node.set_tag("zone", "a").await.unwrap();
+    node.shutdown().await;
+    let events: Vec<_> = events.collect().await;
+    let is_own = |from: &Option<Name>| from.as_ref() == Some(node.name());
+    assert!(
+        matches!(&events[..], [Ok(Event::User(it))] if is_own(&it.from)),
+        "{events:?}"
+    );
+    assert_eq!(
+        changes.map(|it| it.key).collect::<Vec<_>>().await,
+        ["config/max"]
+    );
+    assert!(states.last().await.unwrap().newest("config/max").is_some());
+    assert!(members.last().await.unwrap()["a"].tag("zone").is_some());
 }

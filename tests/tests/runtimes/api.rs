@@ -40,11 +40,13 @@ fn an_adapter_adds_to_what_all_share_only_what_its_runtime_asks_for() {
     let turmoil = public_items(include_str!("../../../runtime-turmoil/src/lib.rs"));
     let own = [
         "pub use simulation::{builder, run_for};",
+        "pub use sweep::{SeedError, sweep};",
         "pub use turmoil;",
     ];
+    let faults = "pub use faults::Faults;";
     assert_eq!(
         turmoil,
-        [&[SHARED], &own[..], &[BIND, WITH_EVENTS]].concat()
+        [&[faults, SHARED], &own[..], &[BIND, WITH_EVENTS]].concat()
     );
 }
 
@@ -59,6 +61,7 @@ macro_rules! same_types {
                     Lagged LamportTime Left Member MemberEvent Name Options Query QueryParams
                     QuerySummary RespondError SeedFailure SeedFailureReason Spread Stats Status
                     Stopped StreamFailure Tags UserEvent
+                    EventFilter FileError QueryFilters SnapshotStatus Wire Wires
                 );
             };
         )*

@@ -1,36 +1,41 @@
 //! The first test that docs/testing.md shows.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
-use serf_turmoil::{Handle, Options, bind, run_for, turmoil};
+use serf_turmoil::{Faults, Options, SeedError, sweep};
 
-/// Your service. In production, its node comes from `serf_tokio::bind`.
-async fn service(node: Handle) -> turmoil::Result {
-    let pause = Duration::from_secs(1);
-    node.join_retrying(&["web-0", "web-1"], pause).await?;
-    Ok(node.ended().await?)
-}
+const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 
 #[test]
-fn twenty_nodes_recover_from_loss_a_crash_and_a_broken_link() -> turmoil::Result {
-    let mut sim = serf_turmoil::builder(42).fail_rate(0.01).build();
-    for n in 0..20 {
-        sim.host(format!("web-{n}"), move || async move {
-            service(bind(Options::new(format!("web-{n}"))).await?).await
-        });
-    }
-    run_for(&mut sim, Duration::from_secs(60))?;
-    sim.crash("web-7");
-    sim.partition("web-2", "web-3");
-    run_for(&mut sim, Duration::from_secs(240))?;
-    sim.bounce("web-7");
-    run_for(&mut sim, Duration::from_secs(300))?;
+fn all_instances_agree_on_the_owners_after_any_faults() -> Result<(), SeedError> {
+    sweep(0..5, |seed| {
+        let views = Rc::new(RefCell::new(BTreeMap::new()));
+        let mut sim = serf_turmoil::builder(seed).build();
+        for name in HOSTS {
+            let views = views.clone();
+            sim.host(name, move || {
+                let views = views.clone();
+                async move {
+                    // In production, this is `serf_tokio::bind`.
+                    let node = serf_turmoil::bind(Options::new(name)).await?;
+                    let view = node.view().await?;
+                    views.borrow_mut().insert(name, view);
+                    node.join_retrying(&HOSTS, Duration::from_secs(1)).await?;
+                    Ok(node.ended().await?)
+                }
+            });
+        }
+        Faults::new(seed, HOSTS).run(&mut sim)?;
 
-    sim.client("observer", async {
-        let node = bind(Options::new("observer")).await?;
-        node.join_retrying(&["web-2"], Duration::ZERO).await?;
-        assert_eq!(node.stats().await?.alive, 21);
+        let owners = |host| {
+            let owners = views.borrow()[host].owners("user:42", 4);
+            Vec::from_iter(owners.iter().map(|it| it.name().clone()))
+        };
+        assert_eq!(owners("a").len(), 4);
+        assert_eq!(HOSTS.map(owners), ["a"; 4].map(owners));
         Ok(())
-    });
-    sim.run()
+    })
 }

@@ -1,7 +1,9 @@
 //! The conformance suite on turmoil, and what only a simulation does.
 
+mod by_hand;
 mod determinism;
 mod example;
+mod faults;
 mod hosts;
 mod planted_bug;
 

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use serf_turmoil::{Event, Handle, LamportTime, Options, bind, run_for, turmoil};
+use serf_turmoil::{Event, Handle, LamportTime, Options, bind, run_for, sweep, turmoil};
 
 type Setting = (LamportTime, String);
 type Merge = fn(Setting, Setting) -> Setting;
@@ -48,19 +48,18 @@ fn nodes_agree(seed: u64, merge: Merge) -> turmoil::Result {
     run_for(&mut sim, Duration::from_secs(5))?;
     let values = settings.each_ref().map(|it| it.take().1);
     if values.iter().any(|it| it.is_empty() || *it != values[0]) {
-        return Err(format!("seed {seed}: the nodes ended with {values:?}").into());
+        return Err(format!("the nodes ended with {values:?}").into());
     }
     Ok(())
 }
 
 #[test]
 fn a_sweep_finds_the_bug_and_its_seed_replays_it() -> turmoil::Result {
-    let failure = |seed| Some((seed, nodes_agree(seed, LAST_ARRIVAL_WINS).err()?));
-    let (seed, found) = (0..100).find_map(failure).ok_or("no seed fails")?;
+    let found = sweep(0..100, |seed| nodes_agree(seed, LAST_ARRIVAL_WINS)).unwrap_err();
     println!("{found}");
 
-    let replayed = nodes_agree(seed, LAST_ARRIVAL_WINS).unwrap_err();
-    assert_eq!(replayed.to_string(), found.to_string());
+    let replayed = nodes_agree(found.seed, LAST_ARRIVAL_WINS).unwrap_err();
+    assert_eq!(replayed.to_string(), found.reason);
 
-    (0..100).try_for_each(|seed| nodes_agree(seed, HIGHEST_TIME_WINS))
+    Ok(sweep(0..100, |seed| nodes_agree(seed, HIGHEST_TIME_WINS))?)
 }
