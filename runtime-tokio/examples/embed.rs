@@ -1,5 +1,4 @@
-//! A program that is a member of a cluster: joins the seeds given as arguments, prints who comes
-//! and goes, and leaves in good order on ctrl-c.
+//! Joins the seeds given as arguments, prints membership changes, and leaves on Ctrl-C.
 //!
 //! ```text
 //! cargo run -p serf-tokio --example embed -- one 127.0.0.1:7946
@@ -35,7 +34,7 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
                 Some(Ok(Event::Member(it))) => println!("{} {}", it.kind, it.member.name()),
                 Some(Ok(_)) => {}
                 Some(Err(lagged)) => println!("{lagged}"),
-                // It has left, or could not stay: then this says why.
+                // The node has stopped. This is an error unless it left.
                 None => return Ok(node.ended().await?),
             },
             pressed = tokio::signal::ctrl_c() => {

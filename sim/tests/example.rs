@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use serf_core::Status;
-use serf_sim::{Failure, World};
+use serf_sim::{Failure, Status, World};
 
 #[test]
-fn a_crash_is_noticed_by_all_although_packets_get_lost() -> Result<(), Failure> {
+fn all_nodes_detect_a_crash_despite_packet_loss() -> Result<(), Failure> {
     let mut world = World::builder(42).nodes(100).loss(0.05).build();
     world.join_all_through(0);
     world.run_until_converged(Duration::from_secs(60))?;

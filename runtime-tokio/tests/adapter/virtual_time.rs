@@ -21,7 +21,7 @@ async fn a_crash_is_noticed_within_ten_minutes_that_take_no_time() {
     for node in nodes {
         let stats = node.stats().await.unwrap();
         assert_eq!((stats.alive, stats.failed), (9, 1));
-        // A node that went by another clock than its timers would spin.
+        // A node would spin if its clock differed from its timers'.
         assert!(stats.sockets.wakes < 60_000, "{}", stats.sockets.wakes);
     }
 }
