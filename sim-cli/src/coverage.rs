@@ -24,6 +24,8 @@ pub(crate) struct Coverage {
     operations: BTreeMap<&'static str, Judged>,
     features_never_exercised: Vec<String>,
     faults_never_exercised: Vec<String>,
+    /// The core's counters that no node raised. Only runs with `audit` record them.
+    marks_never_reached: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -47,14 +49,15 @@ impl Coverage {
             let (judged, total) = (sum(judged), sum(total));
             (name, Judged { judged, total })
         });
-        let features = checks.get(Report::FEATURES)?.iter();
+        let never = |tally: &BTreeMap<String, u64>| {
+            let unused = tally.iter().filter(|(_, seeds)| **seeds == 0);
+            unused.map(|(name, _)| name.clone()).collect()
+        };
         let all_faults = Faults::default();
         Some(Self {
             operations: operations.filter(|(_, it)| it.total > 0).collect(),
-            features_never_exercised: features
-                .filter(|(_, seeds)| **seeds == 0)
-                .map(|(name, _)| name.clone())
-                .collect(),
+            features_never_exercised: never(checks.get(Report::FEATURES)?),
+            marks_never_reached: checks.get(Report::MARKS).map(never).unwrap_or_default(),
             faults_never_exercised: all_faults
                 .iter()
                 .filter(|(name, _)| !faults.contains_key(*name))
@@ -79,6 +82,12 @@ impl Coverage {
             } else {
                 sayln!("  {kind} never exercised: {}", names.join(", "));
             }
+        }
+        if !self.marks_never_reached.is_empty() {
+            sayln!(
+                "  marks never reached: {}",
+                self.marks_never_reached.join(", ")
+            );
         }
     }
 }

@@ -85,6 +85,7 @@ mod engine;
 mod faults;
 mod hosts;
 mod network;
+mod node_set;
 pub mod scenario;
 mod world;
 

@@ -1,12 +1,10 @@
-//! Every live, connected node holds the same live set: the true one.
+//! Compares member lists with the ground truth.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::time::Duration;
 
 use serf_core::{Member, Node, Status};
 
-use crate::hosts::State;
 use crate::world::World;
 
 /// How many nodes, and how many members of each, a message names.
@@ -53,185 +51,167 @@ impl Views {
 
 impl fmt::Display for Views {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (wrong, all) = (self.wrong.len(), self.looked_at);
         if self.agree() {
-            return write!(f, "all {} running nodes hold the true view", self.looked_at);
+            return write!(f, "all {all} running nodes hold the true view");
         }
-        write!(
-            f,
-            "{} of {} running nodes hold a wrong view",
-            self.wrong.len(),
-            self.looked_at
-        )?;
-        for Wrong {
-            node,
-            missing,
-            surplus,
-        } in self.wrong.iter().take(NAMED)
-        {
-            write!(f, "; node {node}")?;
-            if !missing.is_empty() {
-                write!(f, " misses {}", some(missing.iter()))?;
-            }
-            if !surplus.is_empty() {
-                write!(f, " still holds {}", some(surplus.iter().map(Member::name)))?;
-            }
+        write!(f, "{wrong} of {all} running nodes hold a wrong view")?;
+        for view in self.wrong.iter().take(NAMED) {
+            write!(f, "; node {}", view.node)?;
+            list(f, "misses", view.missing.iter())?;
+            list(f, "still holds", view.surplus.iter().map(Member::name))?;
         }
-        if self.wrong.len() > NAMED {
-            f.write_str("; ...")?;
-        }
-        Ok(())
+        f.write_str(if wrong > NAMED { "; ..." } else { "" })
     }
 }
 
-fn some<T: fmt::Display>(items: impl ExactSizeIterator<Item = T>) -> String {
-    let more = items.len().saturating_sub(NAMED);
-    let mut text: Vec<String> = items.take(NAMED).map(|item| item.to_string()).collect();
-    if more > 0 {
-        text.push(format!("and {more} more"));
+fn list<T: fmt::Display>(
+    f: &mut fmt::Formatter<'_>,
+    verb: &str,
+    items: impl Iterator<Item = T>,
+) -> fmt::Result {
+    let mut items = items.enumerate();
+    for (nth, item) in items.by_ref().take(NAMED) {
+        match nth {
+            0 => write!(f, " {verb} {item}")?,
+            _ => write!(f, ", {item}")?,
+        }
     }
-    text.join(", ")
+    match items.count() {
+        0 => Ok(()),
+        more => write!(f, ", and {more} more"),
+    }
 }
 
-/// Who runs, and who is connected with whom.
+/// Which nodes run, and which of them belong in one view.
 #[derive(Debug)]
 pub(crate) struct Truth {
-    /// The connected part that a node belongs to.
+    /// By node: the first node of its part.
     parts: Vec<usize>,
-    /// How many nodes of each part are running for certain.
-    running: Vec<usize>,
-    roles: Vec<Role>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Role {
-    /// Has to be alive in the view of its part.
-    Running,
-    /// May be seen either way.
-    Unsettled,
-    /// Must not be alive in any view.
-    Gone,
+    /// By part: the number of nodes that must be listed.
+    sizes: Vec<usize>,
+    /// By node: whether it must be listed as alive, must not, or may have any status.
+    alive: Vec<Option<bool>>,
 }
 
 impl Truth {
+    /// Divides the nodes by the network's partitions.
     pub(crate) fn of(world: &World) -> Self {
-        let roles: Vec<Role> = (0..world.len())
-            .map(|node| match world.state(node) {
-                State::Running if world.is_leaving(node) || world.is_blocked(node) => {
-                    Role::Unsettled
+        // No partition separates the nodes of a group, so its first node stands for all.
+        let (groups, mut sets) = (world.network.groups(world.len()), Sets::new(world.len()));
+        let mut firsts = BTreeMap::new();
+        for (node, &group) in groups.iter().enumerate() {
+            firsts
+                .entry((world.hosts[node].apart, group))
+                .or_insert(node);
+        }
+        for node in 0..world.len() {
+            for &first in firsts.values().filter(|&&it| world.is_together(node, it)) {
+                if world.network.connects(node, first) {
+                    sets.join(node, first);
                 }
-                State::Running if world.hosts[node].refused => Role::Unsettled,
-                State::Running => Role::Running,
-                State::Paused => Role::Unsettled,
-                State::Down | State::Left => Role::Gone,
-            })
-            .collect();
-        let parts = parts(world);
-        let mut running = vec![0; world.len()];
-        for (part, role) in parts.iter().zip(&roles) {
-            running[*part] += usize::from(*role == Role::Running);
+            }
+        }
+        Self::with_parts(world, sets)
+    }
+
+    /// Divides the nodes by which of them can find each other: `finds` decides that for a node and a
+    /// running member of its list. Takes quadratic time.
+    pub(crate) fn by_knowledge(world: &World, finds: impl Fn(usize, usize) -> bool) -> Self {
+        let (reachable, mut sets) = (Self::of(world), Sets::new(world.len()));
+        let label = |node: usize| &world.hosts[node].identity.label;
+        for (index, node) in world.nodes() {
+            let members = node.members().filter(|it| it.status() != Status::Left);
+            let known = members.filter_map(|it| world.host_of(&it));
+            for other in known.filter(|&it| finds(index, it)) {
+                let connected = reachable.parts[index] == reachable.parts[other];
+                if connected && world.hosts[other].is_up() && label(index) == label(other) {
+                    sets.join(index, other);
+                }
+            }
+        }
+        Self::with_parts(world, sets)
+    }
+
+    fn with_parts(world: &World, mut sets: Sets) -> Self {
+        let parts: Vec<usize> = (0..world.len()).map(|node| sets.first(node)).collect();
+        let (mut sizes, mut alive) = (vec![0; parts.len()], Vec::new());
+        for (host, &part) in world.hosts.iter().zip(&parts) {
+            let listed = host.is_reading() && !host.leaving && !host.refused;
+            sizes[part] += usize::from(listed);
+            alive.push((listed || !host.is_up()).then_some(listed));
         }
         Self {
             parts,
-            running,
-            roles,
+            sizes,
+            alive,
         }
     }
 
-    /// A cheap look: each node knows the right number of live members. No more than a hint.
-    pub(crate) fn numbers_match(&self, world: &World) -> bool {
-        self.roles.contains(&Role::Unsettled)
-            || (0..world.len())
-                .filter(|node| self.roles[*node] == Role::Running)
-                .all(|node| {
-                    world
-                        .node(node)
-                        .is_some_and(|it| it.alive_count() == self.running[self.parts[node]])
-                })
+    fn listed(&self) -> impl Iterator<Item = usize> {
+        (0..self.alive.len()).filter(|&node| self.alive[node] == Some(true))
     }
 
-    /// How many nodes run, and how many of them know the right number of live members, or cannot
-    /// be expected to as somebody is about to leave or stands still.
+    /// Returns the nodes of each part, largest part first.
+    pub(crate) fn clusters(&self) -> Vec<Vec<usize>> {
+        let mut clusters = vec![Vec::new(); self.parts.len()];
+        self.listed()
+            .for_each(|it| clusters[self.parts[it]].push(it));
+        clusters.retain(|it| !it.is_empty());
+        clusters.sort_by_key(|it| std::cmp::Reverse(it.len()));
+        clusters
+    }
+
+    /// Returns `true` if two nodes are in one part.
+    pub(crate) fn connects(&self, one: usize, other: usize) -> bool {
+        self.parts[one] == self.parts[other]
+    }
+
+    /// Returns `false` if some view is wrong, judging by its size alone.
+    pub(crate) fn numbers_match(&self, world: &World) -> bool {
+        let (running, matching) = self.matching(world);
+        running == matching || self.alive.contains(&None)
+    }
+
+    /// Returns the number of running nodes, and of those whose view has a plausible size.
     pub(crate) fn matching(&self, world: &World) -> (usize, usize) {
-        let unsettled = self.roles.iter().filter(|it| **it == Role::Unsettled);
-        let tolerated = unsettled.count();
-        let running = (0..world.len()).filter(|node| self.roles[*node] == Role::Running);
-        running.fold((0, 0), |(running, right), node| {
-            let wanted = self.running[self.parts[node]];
-            let held = world.node(node).map_or(0, Node::alive_count);
-            let agrees = (wanted..=wanted + tolerated).contains(&held);
-            (running + 1, right + usize::from(agrees))
-        })
+        let undecided = self.alive.iter().filter(|it| it.is_none()).count();
+        let plausible = |&node: &usize| {
+            let least = self.sizes[self.parts[node]];
+            (least..=least + undecided).contains(&world.node(node).map_or(0, Node::alive_count))
+        };
+        (
+            self.listed().count(),
+            self.listed().filter(plausible).count(),
+        )
     }
 
     pub(crate) fn judge(&self, world: &World) -> Views {
         let mut views = Views::default();
-        // Who holds the same members for alive is as right, or as wrong, as any other who does.
-        let mut judged = BTreeMap::<_, Option<Wrong>>::new();
-        for node in (0..world.len()).filter(|node| self.roles[*node] == Role::Running) {
+        // Equal views get equal verdicts.
+        let mut verdicts = BTreeMap::<_, Option<Wrong>>::new();
+        for node in self.listed() {
             views.looked_at += 1;
             let view = (self.parts[node], world.node(node).map(Node::view_digest));
-            let verdict = judged
-                .entry(view)
-                .or_insert_with(|| self.judge_node(world, node));
-            let wrong = verdict.clone().map(|wrong| Wrong { node, ..wrong });
-            views.wrong.extend(wrong);
+            let verdict = verdicts.entry(view);
+            let wrong = verdict.or_insert_with(|| self.judge_node(world, node));
+            views
+                .wrong
+                .extend(wrong.clone().map(|it| Wrong { node, ..it }));
         }
         views
     }
 
-    /// The clusters that running nodes form although they are connected, if there is more than one
-    /// where there should be one: nobody of one knows anybody of another, not even as failed, so
-    /// that they never find together. Nodes that were touched in the last half minute may be of any.
-    pub(crate) fn strangers(&self, world: &World) -> Vec<Vec<usize>> {
-        let settled = |node: &usize| {
-            let since = world.now().since(world.hosts[*node].disturbed);
-            self.roles[*node] == Role::Running && since >= Duration::from_secs(30)
-        };
-        let mut sets = Sets::new(self.roles.len());
-        for node in (0..self.roles.len()).filter(|node| self.roles[*node] == Role::Running) {
-            let members = world.node(node).into_iter().flat_map(Node::members);
-            for member in members.filter(|it| it.status() != Status::Left) {
-                let known = world.index_of(member.name());
-                if let Some(other) = known.filter(|it| self.parts[*it] == self.parts[node]) {
-                    sets.join(node, other);
-                }
-            }
-        }
-        let mut clusters = BTreeMap::<(usize, usize), Vec<usize>>::new();
-        for node in (0..self.roles.len()).filter(settled) {
-            let set = (self.parts[node], sets.of(node));
-            clusters.entry(set).or_default().push(node);
-        }
-        let mut of_part = BTreeMap::<usize, usize>::new();
-        for (part, _) in clusters.keys() {
-            *of_part.entry(*part).or_default() += 1;
-        }
-        clusters.retain(|(part, _), _| of_part[part] > 1);
-        clusters.into_values().collect()
-    }
-
     fn judge_node(&self, world: &World, node: usize) -> Option<Wrong> {
-        let part = self.parts[node];
-        let mut held = vec![false; self.roles.len()];
-        let mut surplus = Vec::new();
-        for member in world.node(node)?.members() {
-            if member.status() != Status::Alive {
-                continue;
-            }
-            let here = |index: &usize| world.address_of(*index) == member.addr();
-            match world.index_of(member.name()).filter(here) {
-                Some(index) if self.roles[index] == Role::Unsettled => {}
-                Some(index) if self.roles[index] == Role::Running && self.parts[index] == part => {
-                    held[index] = true;
-                }
-                _ => surplus.push(member),
+        let peers = self.listed().filter(|&it| self.connects(node, it));
+        let (mut missing, mut surplus) = (peers.collect::<BTreeSet<_>>(), Vec::new());
+        let members = world.node(node)?.members();
+        for member in members.filter(|it| it.status() == Status::Alive) {
+            let host = world.host_of(&member);
+            if !host.is_some_and(|it| self.alive[it].is_none() || missing.remove(&it)) {
+                surplus.push(member);
             }
         }
-        let missing: BTreeSet<usize> = (0..held.len())
-            .filter(|&index| {
-                self.roles[index] == Role::Running && self.parts[index] == part && !held[index]
-            })
-            .collect();
         surplus.sort_by(|one, other| one.name().cmp(other.name()));
         (!missing.is_empty() || !surplus.is_empty()).then_some(Wrong {
             node,
@@ -249,68 +229,16 @@ impl Sets {
         Self((0..nodes).collect())
     }
 
-    /// The first node of the set of this one.
-    fn of(&mut self, node: usize) -> usize {
-        let mut first = node;
-        while self.0[first] != first {
-            self.0[first] = self.0[self.0[first]];
-            first = self.0[first];
+    fn first(&mut self, mut node: usize) -> usize {
+        while self.0[node] != node {
+            self.0[node] = self.0[self.0[node]];
+            node = self.0[node];
         }
-        first
+        node
     }
 
     fn join(&mut self, one: usize, other: usize) {
-        let (one, other) = (self.of(one), self.of(other));
+        let (one, other) = (self.first(one), self.first(other));
         self.0[one.max(other)] = one.min(other);
     }
-}
-
-/// The connected part of each node, named by its first node.
-fn parts(world: &World) -> Vec<usize> {
-    let network = world.network();
-    // Nodes of one group are alike to every cut, so that one of them speaks for all.
-    let groups = network.groups(world.len());
-    let mut first = Vec::new();
-    let mut alone = Vec::new();
-    for (node, &group) in groups.iter().enumerate() {
-        if group == first.len() {
-            first.push(node);
-            alone.push(!network.connects(node, node));
-        }
-    }
-    let mut joined: Vec<usize> = (0..first.len()).collect();
-    for one in 0..first.len() {
-        for other in 0..one {
-            if network.connects(first[one], first[other]) {
-                let (from, to) = (joined[one], joined[other]);
-                joined
-                    .iter_mut()
-                    .filter(|part| **part == from)
-                    .for_each(|part| *part = to);
-            }
-        }
-    }
-    // A group that is cut off even from itself holds together only through others.
-    let parts = groups
-        .iter()
-        .enumerate()
-        .map(|(node, &group)| {
-            let lonely =
-                alone[group] && joined.iter().filter(|p| **p == joined[group]).count() == 1;
-            if lonely { node } else { first[joined[group]] }
-        })
-        .collect();
-    split_clusters(world, parts)
-}
-
-/// The parts of a world with several clusters: what is apart is not connected.
-fn split_clusters(world: &World, parts: Vec<usize>) -> Vec<usize> {
-    if world.hosts.iter().all(|host| host.apart == 0) {
-        return parts;
-    }
-    let mut first = BTreeMap::new();
-    let of = |(node, part): (usize, usize)| {
-        *first.entry((world.hosts[node].apart, part)).or_insert(node)
-    };
-    parts.into_iter().enumerate().map(of).collect()
 }

@@ -41,6 +41,8 @@ pub(crate) struct Hosts {
     pub(crate) clusters: Clusters,
     /// Whether every node responds to each query with its name.
     pub(crate) answering: bool,
+    /// Whether an operator will give locked-out nodes their keys.
+    pub(crate) attended: bool,
 }
 
 impl Deref for Hosts {
@@ -66,6 +68,7 @@ impl Hosts {
             profiles: ProfilePool::new(),
             clusters: Clusters::default(),
             answering: false,
+            attended: false,
         }
     }
 

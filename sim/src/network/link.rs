@@ -212,6 +212,11 @@ impl Link {
     /// nanoseconds apart. It loses or corrupts at most 10 % of packets, breaks at most 10 % of
     /// streams, and nearly always completes a round trip in half the probe timeout.
     pub(crate) fn is_fair(&self, far: u64, params: &Params) -> bool {
+        self.is_within(far, params, params.probe_timeout / 2)
+    }
+
+    /// Like [`Link::is_fair`], with another limit on the round trip.
+    pub(crate) fn is_within(&self, far: u64, params: &Params, round_trip: Duration) -> bool {
         const TENTH: Ratio = Ratio((1 << 32) / 10);
         let slow = far
             .saturating_add(self.latency.usual_most())
@@ -223,7 +228,7 @@ impl Link {
             && self.burst.is_none()
             && self.sever <= TENTH
             && self.mtu >= params.packet_budget
-            && slow.saturating_mul(4) <= nanos(params.probe_timeout)
+            && slow.saturating_mul(2) <= nanos(round_trip)
     }
 
     /// Returns the fast-path model, if the link only adds latency.

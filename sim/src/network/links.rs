@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::NodeSet;
 use crate::network::Link;
+use crate::node_set::NodeSet;
 
 /// The paths from one set of nodes to another, optionally in both directions.
 #[derive(Debug, Clone, PartialEq, Eq)]

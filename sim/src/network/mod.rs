@@ -79,15 +79,6 @@ pub(crate) enum Passage {
     Refused,
 }
 
-/// How well datagrams get from one node to another, from worst to best.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum PathQuality {
-    Poor,
-    /// See [`Link::is_fair`].
-    Fair,
-    Lossless,
-}
-
 impl Network {
     pub(crate) fn new(seed: u64, default: Link) -> Self {
         Self {
@@ -140,13 +131,21 @@ impl Network {
         cuts.any(|(_, cut)| cut.traffic != Traffic::Streams)
     }
 
-    /// Returns `true` if there is no partition or bandwidth limit, and all links are good enough
-    /// for nodes with these settings.
+    /// Returns `true` if there is no partition or bandwidth limit, and all links are
+    /// [fair](Link::is_fair).
     pub(crate) fn is_fair(&self, params: &Params) -> bool {
+        self.is_within(params, params.probe_timeout / 2)
+    }
+
+    /// Like [`Network::is_fair`], but a round trip may take the whole probe timeout.
+    pub(crate) fn is_usable(&self, params: &Params) -> bool {
+        self.is_within(params, params.probe_timeout)
+    }
+
+    fn is_within(&self, params: &Params, round_trip: Duration) -> bool {
         let far = self.regions.as_ref().map_or(0, Regions::farthest);
-        self.cuts.is_empty()
-            && self.uplinks.is_empty()
-            && self.links.iter().all(|link| link.is_fair(far, params))
+        let within = |link: &Link| link.is_within(far, params, round_trip);
+        self.cuts.is_empty() && self.uplinks.is_empty() && self.links.iter().all(within)
     }
 
     /// Returns the typical round-trip time between two nodes, without the jitter of regions.
@@ -158,10 +157,10 @@ impl Network {
         one_way(one, other) + one_way(other, one)
     }
 
-    /// Returns the longest one-way latency, if the network is fair and does nothing but add latency.
-    pub(crate) fn lossless_latency(&self, params: &Params) -> Option<Duration> {
+    /// Returns `true` if the links do nothing but add latency.
+    pub(crate) fn is_lossless(&self) -> bool {
         let lossless = |link: &Link| link.plain().is_some() && link.sever == Ratio::NEVER;
-        (self.links.iter().all(lossless) && self.is_fair(params)).then(|| self.longest_latency())
+        self.links.iter().all(lossless)
     }
 
     /// Returns the longest usual one-way latency.
@@ -180,17 +179,15 @@ impl Network {
         copy
     }
 
-    /// Rates the path from one node to another, apart from the sender's uplink.
-    pub(crate) fn quality(&self, from: usize, to: usize, params: &Params) -> PathQuality {
-        let link = self.links.of(from, to);
-        let far = || self.regions.as_ref().map_or(0, Regions::farthest);
-        if !self.passes(from, to, Traffic::Datagrams) || !link.is_fair(far(), params) {
-            PathQuality::Poor
-        } else if link.plain().is_some() {
-            PathQuality::Lossless
-        } else {
-            PathQuality::Fair
-        }
+    /// Returns `true` if datagrams pass promptly and without loss, apart from the sender's uplink.
+    pub(crate) fn is_reliable(&self, from: usize, to: usize, params: &Params) -> bool {
+        let (link, far) = (
+            self.links.of(from, to),
+            self.regions.as_ref().map_or(0, Regions::farthest),
+        );
+        self.passes(from, to, Traffic::Datagrams)
+            && link.is_fair(far, params)
+            && link.plain().is_some()
     }
 
     /// Returns the nodes whose uplink is limited.

@@ -1,7 +1,7 @@
 //! Which checks a scenario enables.
 
 use super::Trial;
-use super::coverage::Coverage;
+use super::coverage::{Coverage, Marks};
 use crate::Builder;
 use crate::check::{
     Admission, Backpressure, Calm, Check, ClockSkew, ClusterKeys, Commands, Coordinates, Delivery,
@@ -17,7 +17,7 @@ impl Trial {
         }
         if self.expect.no_false_failure {
             let strict = FalseFailures::none();
-            // It sees to all that the usual one sees to.
+            // It includes the rules of the standard one.
             builder = builder
                 .without(FalseFailures::default().name())
                 .check(strict);
@@ -61,6 +61,7 @@ impl Trial {
         }
         if self.audit {
             builder = builder
+                .check(Marks::default())
                 .check(Calm::default())
                 .check(Commands::default())
                 .check(Coordinates::default())

@@ -1,13 +1,14 @@
-//! Which features a run has really exercised.
+//! Which features a run has exercised, and which branches of the core it has reached.
 
 use std::time::Duration;
 
 use serf_core::wire::Wires;
-use serf_core::{Answer, Config, Counters, Event, Node, StateScope};
+use serf_core::{Answer, Config, Counters, Event, StateScope};
 
 use super::Report;
 use crate::World;
-use crate::check::{Check, Deed, NetworkDeed, Observation, Tally, Wants, What};
+use crate::check::{Check, NetworkChange, Observation, Operation, Tally, What, describe};
+use crate::node_set::NodeSet;
 
 /// A payload of more bytes than this does not fit in a default packet.
 const LARGE_PAYLOAD: usize = 1_400;
@@ -63,51 +64,30 @@ features! {
     RollingRestart "restarts of most nodes",
 }
 
-type Counter = fn(&Counters) -> u64;
-
-/// Mechanisms of the protocol that only a node's counters reveal.
-const MECHANISMS: &[(&str, Counter)] = &[
-    ("indirect probes", |it| it.probes_saved_by_helpers),
-    ("probes over streams", |it| it.probes_saved_by_stream),
-    ("refutations", |it| it.refutations),
-    ("stall detection", |it| it.stalls),
-    ("membership batches", |it| it.batches),
-    ("tree retransmissions", |it| it.link_retransmits),
-    ("bypassed relays", |it| it.relays_bypassed),
-    ("delta repair", |it| it.repair_bytes_sent),
-    ("query reminders", |it| it.reminders),
-    ("relayed responses", |it| it.relayed),
-    ("resent messages", |it| it.messages_resent),
-    ("message backpressure", |it| it.refused_messages),
-];
-
 /// Counts 1 for each feature that a run has exercised, and 0 for the others.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Coverage {
-    /// One bit for each of `FEATURES`, then for each of `MECHANISMS`.
+    /// One bit for each of `FEATURES`.
     seen: u64,
     /// The events in the current period of five seconds, and in the one before.
     events: [u64; 2],
 }
 
-const _: () = assert!(FEATURES.len() + MECHANISMS.len() <= 64);
+const _: () = assert!(FEATURES.len() <= 64);
 
 impl Report {
     /// The entry of [`Report::checks`] that has a 1 for each feature that the run has exercised,
     /// and a 0 for the others.
     pub const FEATURES: &str = "features exercised";
+
+    /// The entry of [`Report::checks`] that has a 1 for each of the core's [`Counters`] that some
+    /// node has raised, and a 0 for the others. The counters mark the core's rare branches.
+    pub const MARKS: &str = "marks reached";
 }
 
 impl Coverage {
     fn mark(&mut self, feature: Feature, seen: bool) {
         self.seen |= u64::from(seen) << feature as u32;
-    }
-
-    fn inspect(&mut self, node: &Node) {
-        for (bit, (_, counter)) in (FEATURES.len()..).zip(MECHANISMS) {
-            self.seen |= u64::from(counter(node.counters()) > 0) << bit;
-        }
-        self.mark(Feature::Encryption, node.keyring().is_some());
     }
 
     fn event(&mut self, event: &Event, seen: &Observation<'_>) {
@@ -128,27 +108,17 @@ impl Coverage {
         self.mark(feature, true);
     }
 
-    fn deed(&mut self, deed: Deed, node: Option<&Node>) {
-        self.mark(Feature::Tags, deed == Deed::SetTags);
-        self.mark(Feature::Leaves, deed == Deed::Leave);
-        self.mark(Feature::ForcedLeaves, deed == Deed::ForceLeave);
-        self.mark(Feature::Replays, deed == Deed::JoinReplaying);
-        self.mark(Feature::KeyRotation, deed == Deed::UseKey);
-        // Its counters are about to be lost.
-        if let (Deed::Crash | Deed::Leave, Some(node)) = (deed, node) {
-            self.inspect(node);
-        }
+    fn operation(&mut self, operation: Operation) {
+        self.mark(Feature::Tags, operation == Operation::SetTags);
+        self.mark(Feature::Leaves, operation == Operation::Leave);
+        self.mark(Feature::ForcedLeaves, operation == Operation::ForceLeave);
+        self.mark(Feature::Replays, operation == Operation::JoinReplaying);
+        self.mark(Feature::KeyRotation, operation == Operation::UseKey);
     }
 }
 
 impl Check for Coverage {
-    fn name(&self) -> &'static str {
-        Report::FEATURES
-    }
-
-    fn wants(&self) -> Wants {
-        Wants::STARTED | Wants::EVENTS | Wants::SENT | Wants::DEEDS | Wants::QUERIES
-    }
+    describe! { Report::FEATURES, STARTED | EVENTS | SENT | OPERATIONS | QUERIES }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         match seen.what {
@@ -158,8 +128,8 @@ impl Check for Coverage {
                 self.mark(Feature::MemberlistWire, params.wires == Wires::Memberlist);
             }
             What::Event(event) => self.event(event, seen),
-            What::Done(deed) => self.deed(deed, seen.world.node(seen.node)),
-            What::Network(NetworkDeed::SetRegions) => {
+            What::Done(operation) => self.operation(operation),
+            What::Network(NetworkChange::SetRegions) => {
                 self.mark(Feature::Regions, seen.world.network().has_regions());
             }
             What::Sent { .. } => self.events[0] += 1,
@@ -188,22 +158,63 @@ impl Check for Coverage {
         Ok(())
     }
 
-    fn look(&mut self, world: &World) -> Result<(), String> {
+    fn verify(&mut self, world: &World) -> Result<(), String> {
         let sustained = self.events.iter().all(|count| *count >= SUSTAINED_EVENTS);
         self.mark(Feature::SustainedLoad, sustained);
         self.events = [0, self.events[0]];
         let restarted = world.hosts.iter().filter(|host| host.starts > 1).count();
         self.mark(Feature::RollingRestart, 2 * restarted > world.len());
-        for node in world.running().filter_map(|node| world.node(node)) {
+        for (_, node) in world.nodes() {
             self.mark(Feature::LargeCluster, node.alive_count() >= LARGE_CLUSTER);
-            self.inspect(node);
+            self.mark(Feature::Encryption, node.keyring().is_some());
         }
         Ok(())
     }
 
     fn tally(&self) -> Tally {
-        let names = FEATURES.iter().chain(MECHANISMS.iter().map(|it| &it.0));
+        let names = FEATURES.iter();
         let count = |(bit, name): (usize, &&'static str)| (*name, self.seen >> bit & 1);
         names.enumerate().map(count).collect()
+    }
+}
+
+/// The positions of the counters that some node has raised.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Marks(NodeSet);
+
+impl Marks {
+    fn collect(&mut self, world: &World, node: usize) {
+        let counters = world
+            .node(node)
+            .into_iter()
+            .flat_map(|it| it.counters().iter());
+        let raised = counters.enumerate().filter(|(_, (_, count))| *count > 0);
+        raised.for_each(|(position, _)| self.0.insert(position));
+    }
+}
+
+impl Check for Marks {
+    describe!(Report::MARKS, OPERATIONS);
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
+        // Its counters are about to be lost.
+        if let What::Done(Operation::Crash | Operation::Leave) = seen.what {
+            self.collect(seen.world, seen.node);
+        }
+        Ok(())
+    }
+
+    fn verify(&mut self, world: &World) -> Result<(), String> {
+        world.running().for_each(|node| self.collect(world, node));
+        Ok(())
+    }
+
+    fn tally(&self) -> Tally {
+        let reached = |(position, (name, _))| (name, u64::from(self.0.contains(position)));
+        Counters::default()
+            .iter()
+            .enumerate()
+            .map(reached)
+            .collect()
     }
 }

@@ -3,17 +3,18 @@
 mod faults;
 mod load;
 mod operations;
-mod people;
+mod redundancy;
+mod usage;
 
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 
 use super::effect;
-use super::fault::{Fault, Join, Whom};
+use super::fault::Fault;
 use super::network::{BurstLoss, Distances, Network, Times};
 use super::settings::{Profile, Settings};
-use super::{Cluster, Expect, Group, Node, Nodes, Part, Scenario, Share, Span, Speaks, Standard};
+use super::{Cluster, Expect, Group, Nodes, Part, Scenario, Share, Span, Speaks, Standard};
 use crate::check::settling_time;
 use crate::engine::rng::{Domain, below, generator};
 
@@ -22,48 +23,51 @@ impl Scenario {
     /// intensity.
     ///
     /// It favours extremes and omits most kinds of faults, which finds more bugs than uniform
-    /// noise. All faults end, followed by the settling time. [`Trial::draw`](super::Trial::draw)
-    /// adds load.
+    /// noise. All faults end, followed by the settling time. It has no heal step, so node 0 stays
+    /// up and keys are not rotated. [`Trial::draw`](super::Trial::draw) lifts both limits.
     #[must_use]
     pub fn draw(seed: u64) -> Self {
-        Draw::new(seed).scenario(seed, None)
+        Draw::unattended(seed).scenario(seed, None)
     }
 
     /// Like [`Scenario::draw`], for a cluster of `nodes` nodes, at least two.
     #[must_use]
     pub fn draw_for(seed: u64, nodes: usize) -> Self {
-        Draw::new(seed).scenario(seed, Some(nodes.max(2)))
+        Draw::unattended(seed).scenario(seed, Some(nodes.max(2)))
     }
 }
 
-/// The words for the keys of a cluster that encrypts.
+/// The keys of an encrypted cluster, before and after a rotation.
 const OLD_KEY: &str = "old";
 const NEW_KEY: &str = "new";
 
 struct Draw {
     rng: ChaCha8Rng,
-    /// How many there are, but for one that only ever takes the name of another.
+    /// The number of nodes, without one that only starts under another's name.
     nodes: usize,
-    /// Whether packets may be damaged: not where some have no checksum that would show it.
+    /// Whether bits may be flipped. That needs checksums, which the memberlist format can lack.
     flips: bool,
-    /// The node that the others of a cluster apart join through.
-    door: Option<usize>,
+    /// Whether the run has a heal step, so that it may become unrecoverable.
+    heals: bool,
     /// Replaces the profile that is drawn.
     profile: Option<Profile>,
 }
 
 impl Draw {
-    fn new(seed: u64) -> Self {
-        Self::apart(seed, 0)
+    fn unattended(seed: u64) -> Self {
+        Self {
+            heals: false,
+            ..Self::apart(seed, 0)
+        }
     }
 
-    /// What is drawn from it changes nothing else.
+    /// Returns an independent generator, whose draws shift no others.
     fn apart(seed: u64, purpose: u64) -> Self {
         Self {
             rng: generator(seed, Domain::Swarm, purpose),
             nodes: 0,
             flips: true,
-            door: None,
+            heals: true,
             profile: None,
         }
     }
@@ -76,7 +80,7 @@ impl Draw {
         self.below(n) == 0
     }
 
-    /// A time from one to another, in milliseconds, small ones likelier.
+    /// Returns a duration between two numbers of milliseconds. Short ones are likelier.
     fn span(&mut self, from: u64, to: u64) -> Span {
         let widest = self.below(to - from) + 1;
         Span(Duration::from_millis(from + self.below(widest)))
@@ -90,39 +94,35 @@ impl Draw {
         from[self.below(from.len() as u64) as usize]
     }
 
-    /// One to a third of the nodes, but for node 0, so that there is somebody to come back to.
+    /// Picks a value, one time in `n`.
+    fn maybe<T: Copy>(&mut self, n: u64, from: &[T]) -> Option<T> {
+        self.one_in(n).then(|| self.pick(from))
+    }
+
+    /// Returns a node. Without a heal step, node 0 is spared so that the others can return to it.
+    fn any(&mut self) -> usize {
+        let first = usize::from(!self.heals);
+        first + self.below((self.nodes - first) as u64) as usize
+    }
+
+    /// Returns up to a third of the nodes, and at least one. The first three are the usual seeds, so
+    /// they are favoured.
     fn some(&mut self) -> Nodes {
-        let most = (self.nodes as u64 / 3).max(1);
-        let count = (1 + self.below(most)).min(self.nodes as u64 - 1);
-        let mut nodes: Vec<usize> = (0..count)
-            .map(|_| 1 + self.below(self.nodes as u64 - 1) as usize)
-            .collect();
+        let count = 1 + self.below((self.nodes as u64 / 3).max(1));
+        let mut nodes: Vec<usize> = (0..count).map(|_| self.any()).collect();
+        if self.heals && self.one_in(4) {
+            nodes
+                .iter_mut()
+                .zip(0..3)
+                .for_each(|(node, seed)| *node = seed);
+        }
         nodes.sort_unstable();
         nodes.dedup();
         Nodes::these(&nodes)
     }
 
-    /// Of nodes who are to leave or to move, another instead of the door of a cluster apart. Those who
-    /// stay do not look for who left, and who comes back knows only the door: that would know nobody
-    /// either. And if all have moved, a snapshot has nothing but addresses of nobody.
-    fn but_door(&self, mut nodes: Nodes) -> Nodes {
-        if let (Nodes::These(nodes), Some(door)) = (&mut nodes, self.door) {
-            for node in nodes.iter_mut().filter(|it| **it == Node::from(door)) {
-                *node = self.next(door).into();
-            }
-            nodes.sort_unstable();
-            nodes.dedup();
-        }
-        nodes
-    }
-
-    /// The next node, but for node 0.
-    fn next(&self, node: usize) -> usize {
-        1 + node % (self.nodes - 1)
-    }
-
     fn scenario(mut self, seed: u64, nodes: Option<usize>) -> Scenario {
-        // Small clusters have paths of their own, large ones take long.
+        // Small clusters have code paths of their own, and large ones are slow to simulate.
         let most = self.pick(&[3, 8, 20, 20, 40, 80]);
         let drawn = 2 + self.below(most) as usize;
         let all = nodes.unwrap_or(drawn);
@@ -147,10 +147,8 @@ impl Draw {
         let mut keys = Vec::new();
         if self.one_in(4) {
             keys.push(OLD_KEY.to_owned());
-            if self.one_in(2) {
-                let moved = join_again(&faults, calm);
-                faults.extend(self.rotation(calm));
-                faults.extend(moved);
+            if self.heals && self.one_in(2) {
+                faults.extend(self.rotation());
             }
         }
         let params = config.params().expect("drawn within bounds");
@@ -167,25 +165,22 @@ impl Draw {
                 keys,
             },
             groups,
-            network: self.fair_network(),
+            network: self.fair_network(config.profile),
             config,
             faults,
             work,
-            // Of two claimants both stay where neither has a majority, as after enough else.
-            expect: match namesake {
-                true => Expect {
-                    unchecked: vec![Standard::Agreement],
-                    ..Expect::default()
-                },
-                false => Expect {
-                    converged_within: Some(Span(settling)),
-                    ..Expect::default()
-                },
-            },
+            expect: Expect::default(),
         };
+        // Without a majority, both claimants of a name keep it.
+        match namesake && !self.heals {
+            true => scenario.expect.unchecked.push(Standard::Agreement),
+            false => scenario.expect.converged_within = Some(Span(settling)),
+        }
         Self::apart(seed, 9).gray_failure(&mut scenario);
-        Self::apart(seed, 1).last_question(&mut scenario, calm + settling);
         Self::apart(seed, 2).translators(&mut scenario);
+        if !self.heals {
+            Self::apart(seed, 1).last_query(&mut scenario, calm + settling);
+        }
         effect::leave_out_idle(&mut scenario);
         scenario
     }
@@ -200,12 +195,12 @@ impl Draw {
         faults.collect()
     }
 
-    /// Nodes of another wire or version, perhaps as a cluster of their own.
+    /// Draws nodes with another wire format or version, perhaps as a separate cluster.
     fn groups(&mut self) -> Vec<Group> {
         if !self.one_in(4) {
             return Vec::new();
         }
-        let apart = self.nodes > 4 && self.one_in(4);
+        let apart = self.heals && self.nodes > 4 && self.one_in(4);
         let mut group = Group {
             nodes: self.some(),
             wires: None,
@@ -224,11 +219,6 @@ impl Draw {
                 group.gossip_protocol = Some(self.pick(&[2, 3, 4]));
             }
         }
-        self.door = match &group.nodes {
-            Nodes::These(nodes) if apart => nodes[0].index(self.nodes),
-            _ => None,
-        };
-        // On that wire a packet to a stranger has no checksum, and to old members none has.
         self.flips = group.wires != Some(Speaks::Memberlist);
         vec![group]
     }
@@ -239,43 +229,25 @@ impl Draw {
             profile: self.profile.unwrap_or(profile),
             ..Settings::default()
         };
-        if self.one_in(3) {
-            config.packet_budget = Some(self.pick(&[508, 600, 1_000, 9_000]));
-        }
-        if self.one_in(4) {
-            config.gossip_nodes = Some(self.pick(&[1, 2, 8]));
-        }
-        if self.one_in(4) {
-            config.indirect_checks = Some(self.pick(&[0, 1, 5]));
-        }
-        if self.one_in(4) {
-            config.suspicion_mult = Some(self.pick(&[1, 2, 8]));
-        }
-        if self.one_in(6) {
-            config.retransmit_mult = Some(1);
-        }
-        if self.one_in(6) {
-            config.stream_ping = Some(false);
-        }
-        if self.one_in(6) {
-            config.gossip_to_dead = Some(Span::default());
-        }
-        if self.one_in(6) {
-            config.max_inbound_streams = Some(2);
-        }
-        if self.one_in(6) {
-            config.event_buffer = Some(16);
-        }
+        config.packet_budget = self.maybe(3, &[508, 600, 1_000, 9_000]);
+        config.gossip_nodes = self.maybe(4, &[1, 2, 8]);
+        config.indirect_checks = self.maybe(4, &[0, 1, 5]);
+        config.suspicion_mult = self.maybe(4, &[1, 2, 8]);
+        config.retransmit_mult = self.maybe(6, &[1]);
+        config.stream_ping = self.maybe(6, &[false]);
+        config.gossip_to_dead = self.maybe(6, &[Span::default()]);
+        config.max_inbound_streams = self.maybe(6, &[2]);
+        config.event_buffer = self.maybe(6, &[16]);
         config
     }
 
-    fn fair_network(&mut self) -> Network {
+    fn fair_network(&mut self, profile: Profile) -> Network {
         let mut network = self.network();
         network.latency = None;
         network.burst = None;
         network.mtu = None;
         if self.one_in(4) {
-            network.regions = Some(self.regions());
+            network.regions = Some(self.regions(profile));
         }
         network.loss = self.share(0.05);
         network.flip.0 /= 10.0;
@@ -325,24 +297,20 @@ impl Draw {
                 *share = self.share(0.3);
             }
         }
-        if self.one_in(4) {
-            network.stream_chunk = Some(self.pick(&[1, 7, 100]));
-        }
-        if self.one_in(4) {
-            network.mtu = Some(self.pick(&[300, 600, 1_200]));
-        }
+        network.stream_chunk = self.maybe(4, &[1, 7, 100]);
+        network.mtu = self.maybe(4, &[300, 600, 1_200]);
         if !self.flips {
             network.flip = Share::default();
         }
         network
     }
 
-    /// Two or three places, up to as far from each other as there are on Earth.
-    fn regions(&mut self) -> Distances {
+    /// Draws two or three regions, as far apart as the profile's probe timeout allows.
+    fn regions(&mut self, profile: Profile) -> Distances {
         let count = 2 + self.below(2) as usize;
         let near = Span(Duration::from_millis(1));
-        let far = [self.span(5, 150), self.span(5, 150), self.span(5, 150)];
-        // Of three places each pair has its distance.
+        let farthest = if profile == Profile::Local { 70 } else { 150 };
+        let far = [(); 3].map(|()| self.span(5, farthest));
         let between = |one: usize, other: usize| match one == other {
             true => near,
             false => far[one + other - 1],
@@ -355,20 +323,4 @@ impl Draw {
             jitter: self.share(0.3).0,
         }
     }
-}
-
-/// Who has moved and came back with an old key may have found those only who did the same, and
-/// nobody else knows where they are. Once all have the keys, they are told of the others again.
-fn join_again(faults: &[Fault], at: Duration) -> Vec<Fault> {
-    let moved = faults.iter().filter_map(|fault| fault.relocate.as_ref());
-    let join = |moved: &Whom| Fault {
-        at: Span(at),
-        join: Some(Join {
-            nodes: moved.nodes.clone(),
-            replay: false,
-            through: None,
-        }),
-        ..Fault::default()
-    };
-    moved.map(join).collect()
 }

@@ -50,7 +50,7 @@ pub struct Expect {
 }
 
 impl Expect {
-    /// What a node of a cluster of so many may send in a second, if anything is said about that.
+    /// Returns the limit on a node's bytes per second in a cluster of this size, if there is one.
     pub(super) fn most_bytes(&self, nodes: usize) -> Option<f64> {
         let each = self.bytes_per_member_per_second.map(|it| it * nodes as f64);
         match (self.bytes_per_node_per_second, each) {
@@ -75,9 +75,12 @@ macro_rules! standard {
             /// Returns the check's name.
             #[must_use]
             pub fn name(self) -> &'static str {
-                use check::Check;
+                self.create().name()
+            }
+
+            pub(crate) fn create(self) -> Box<dyn check::Check> {
                 match self {
-                    $(Self::$name => check::$name::default().name(),)*
+                    $(Self::$name => Box::new(check::$name::default()),)*
                 }
             }
 

@@ -1,119 +1,136 @@
-//! What can only be said of a run when it is over.
+//! The expectations that are judged at the end of a run.
+
+use std::time::Duration;
 
 use serf_core::Outcome;
 
 use super::run::WRONG_VIEWS;
-use super::{Recorder, Report, Scenario, Standard};
+use super::{Report, Standard, Trial, quantile};
 use crate::Failure;
-use crate::check::{Delivery, Queries, Truth};
+use crate::check::{Freshness, Truth};
 use crate::world::World;
 
-impl Scenario {
-    /// What is wrong if nodes that could reach each other form several clusters for ever.
-    pub(super) fn strangers(&self, world: &World) -> Option<String> {
-        if self.expect.unchecked.contains(&Standard::Agreement) {
-            return None;
-        }
-        let clusters = Truth::of(world).strangers(world);
-        let some = |nodes: &Vec<usize>| {
+pub(super) const ONE_CLUSTER: &str = "nodes that can reach each other are one cluster in the end";
+
+/// For how long a node that has just started may still be alone.
+const JOINING: Duration = Duration::from_secs(30);
+
+impl Trial {
+    /// Describes the groups of connected nodes that have no address of each other, if there are any.
+    pub(super) fn split(&self, world: &World) -> Option<String> {
+        let mut groups = Truth::by_knowledge(world, |_, _| true).clusters();
+        groups.retain(|it| {
+            it.iter()
+                .any(|&node| world.hosts[node].disturbed + JOINING <= world.now())
+        });
+        groups.sort();
+        let (network, firsts) = (
+            Truth::of(world),
+            Vec::from_iter(groups.iter().map(|it| it[0])),
+        );
+        groups.retain(|it| {
+            firsts
+                .iter()
+                .any(|&other| other != it[0] && network.connects(other, it[0]))
+        });
+        let summary = |nodes: &Vec<usize>| {
             let named: Vec<String> = nodes.iter().take(5).map(usize::to_string).collect();
             let more = if nodes.len() > 5 { ", ..." } else { "" };
             format!("{} of node {}{more}", nodes.len(), named.join(", "))
         };
-        let listed: Vec<String> = clusters.iter().take(5).map(some).collect();
-        (!clusters.is_empty()).then(|| {
-            format!(
-                "there are {} clusters that know nothing of each other: {}",
-                clusters.len(),
-                listed.join("; ")
-            )
+        let (count, listed) = (
+            groups.len(),
+            Vec::from_iter(groups.iter().take(5).map(summary)).join("; "),
+        );
+        let applies = count > 0 && !self.expect.unchecked.contains(&Standard::Agreement);
+        applies.then(|| {
+            format!("there are {count} clusters that know nothing of each other: {listed}")
         })
     }
 
-    /// What can only be said at the end.
     pub(super) fn judge(&self, world: &World, report: &Report) -> Result<(), Failure> {
-        if report.tally(WRONG_VIEWS) != Some(0)
-            && let Some(clusters) = self.strangers(world)
+        let (expect, count) = (&self.expect, |what| report.tally(what).unwrap_or(0));
+        let fail = |expected: &str, found: String| Err(world.failure(expected, found));
+        if count(WRONG_VIEWS) > 0
+            && let Some(split) = self.split(world)
         {
-            let expected = "nodes that can reach each other are one cluster in the end";
-            return Err(world.failure(expected, clusters));
+            return fail(ONE_CLUSTER, split);
         }
-        if let Some(limit) = self.expect.most_bytes(self.cluster.nodes) {
-            let sent = report.bytes_per_node_per_second;
-            if sent > limit {
-                let expected = format!("a node sends {limit:.0} bytes per second at most");
-                return Err(world.failure(&expected, format!("it sent {sent:.0} on average")));
-            }
+        // On lossy links, or next to an unhealthy node, a view can be wrong at any moment.
+        let healthy = world.hosts.iter().all(|it| it.is_healthy() || !it.is_up());
+        let reliable = world.network.is_usable(&world.params) && world.network.is_lossless();
+        if expect.converged_within.is_some() && count(WRONG_VIEWS) > 0 && healthy && reliable {
+            return fail(
+                "all views still agree at the end",
+                world.views().to_string(),
+            );
         }
-        if let Some(expected) = self.expect.down_at_end {
-            let found = world.len() - world.running().count();
-            if found != expected {
-                let expected = format!("{expected} nodes do not run at the end");
-                return Err(world.failure(&expected, format!("{found} do not")));
-            }
+        let sent = report.bytes_per_node_per_second;
+        if let Some(limit) = expect.most_bytes(report.nodes).filter(|&it| sent > it) {
+            let expected = format!("a node sends {limit:.0} bytes per second at most");
+            return fail(&expected, format!("it sent {sent:.0} on average"));
         }
-        if self.expect.keys_done_by_all {
-            judge_keys(world)?;
+        let down = world.len() - world.running().count();
+        if let Some(expected) = expect.down_at_end.filter(|&it| it != down) {
+            let expected = format!("{expected} nodes do not run at the end");
+            return fail(&expected, format!("{down} do not"));
         }
-        let caught_up = world.find_check::<Delivery>().map(Delivery::caught_up);
-        let (returns, told, _) = caught_up.unwrap_or_default();
-        if self.expect.caught_up_within.is_some() && told == 0 {
-            let expected = "there are nodes that come back and are told of events that they missed";
-            let found = format!("{returns} nodes were judged, and none caught up on any event");
-            return Err(world.failure(expected, found));
+        let taken = count("running nodes taken for failed");
+        if let Some(most) = self.taken_for_failed.filter(|&it| taken > it) {
+            let expected = format!("at most {most} running nodes are taken for failed");
+            return fail(&expected, format!("{taken} were"));
         }
-        let events = world.find_check::<Delivery>().map(Delivery::latencies);
-        if self.expect.delivered_to_all_within.is_some() && events.is_none_or(<[_]>::is_empty) {
-            return Err(nothing_to_judge(world, "user events that all have to get"));
+        let slowest = Duration::from_secs_f64(quantile(&report.noticed_last, 1.0).unwrap_or(0.0));
+        if let Some(bound) = expect.detected_within.filter(|it| slowest > it.0) {
+            let expected = format!("crashes are noticed within {bound}");
+            return fail(&expected, format!("one took {slowest:?}"));
         }
-        let queries = world.find_check::<Queries>().map(Queries::latencies);
-        if self.expect.answered_by_all_within.is_some() && queries.is_none_or(<[_]>::is_empty) {
-            return Err(nothing_to_judge(world, "queries that all have to answer"));
-        }
-        if let Some(bound) = self.expect.detected_within {
-            let detections = world.find_check::<Recorder>().into_iter();
-            let slowest = detections
-                .flat_map(Recorder::detections)
-                .max_by_key(|it| it.1);
-            let expected = format!("crashes are noticed within {}", bound);
-            match slowest {
-                Some((_, last)) if last > bound.0 => {
-                    return Err(world.failure(&expected, format!("one took {last:?}")));
+        let mut key_operations = 0;
+        for (_, outcome) in world.hosts.iter().flat_map(|host| &host.outcomes) {
+            if let (true, Outcome::Keys(it)) = (expect.keys_done_by_all, outcome) {
+                key_operations += 1;
+                if !it.is_complete() {
+                    return fail("key operations are done by all members", format!("{it:?}"));
                 }
-                // Another failure than a late notice: to shrink one must not end in the other.
-                None => {
-                    let expected = "there are crashes, and they are noticed";
-                    return Err(world.failure(expected, "no crash was detected".to_owned()));
-                }
-                Some(_) => {}
             }
         }
-        Ok(())
-    }
-}
-
-/// Another failure than that something came too late: to shrink one must not end in the other.
-fn nothing_to_judge(world: &World, what: &str) -> Failure {
-    let found = "none could be judged: that needs a healthy, connected sender, an unchanged network, and \
-     a deadline before the end of the run";
-    world.failure(&format!("there are {what}"), found.to_owned())
-}
-
-fn judge_keys(world: &World) -> Result<(), Failure> {
-    let outcomes = world.hosts.iter().flat_map(|host| &host.outcomes);
-    let reports = outcomes.filter_map(|(_, outcome)| match outcome {
-        Outcome::Keys(report) => Some(report),
-        _ => None,
-    });
-    let mut reports = reports.peekable();
-    if reports.peek().is_none() {
-        return Err(world.failure("there are key operations", "none has ended".to_owned()));
-    }
-    match reports.find(|report| !report.is_complete()) {
-        Some(report) => {
-            let expected = "key operations are done by all members";
-            Err(world.failure(expected, format!("{report:?}")))
+        // These failures differ from a missed deadline, so that shrinking does not turn one into the other.
+        let subjects = [
+            (expect.keys_done_by_all, key_operations, "key operations"),
+            (
+                expect.caught_up_within.is_some(),
+                count("events caught up on"),
+                "nodes that come back and are told of events that they missed",
+            ),
+            (
+                expect.delivered_to_all_within.is_some(),
+                count("events held to the deadline"),
+                "user events that all have to get",
+            ),
+            (
+                expect.answered_by_all_within.is_some(),
+                count("queries judged"),
+                "queries that all have to answer",
+            ),
+            (
+                expect.detected_within.is_some(),
+                count("crashes noticed"),
+                "crashes, and they are noticed",
+            ),
+            (
+                self.state_visible_within.is_some(),
+                count(Freshness::JUDGED),
+                "key-value writes",
+            ),
+        ];
+        let found = "none could be judged: that needs healthy, connected nodes, an unchanged network, \
+                     and a deadline before the end of the run";
+        match subjects
+            .iter()
+            .find(|(expected, judged, _)| *expected && *judged == 0)
+        {
+            Some((.., subject)) => fail(&format!("there are {subject}"), found.to_owned()),
+            None => Ok(()),
         }
-        None => Ok(()),
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serf_core::Params;
 
-use super::run::{converge, draws, joining_time};
+use super::run::{draws, joining_time};
 use super::{
     Crash, Event, Fault, Join, Network, Nodes, Partition, Scenario, Share, Span, Standard, Times,
     Traffic, Trial, Work,
@@ -79,7 +79,7 @@ impl Live {
         trial.join(&mut world);
         if !trial.cluster.cold && trial.cluster.nodes > 1 {
             let limit = joining_time(&world);
-            if converge(&mut world, limit, &mut |_| true)?.is_none() {
+            if world.try_to_converge(limit)?.is_none() {
                 return Err(world.failure("all nodes join", world.views().to_string()));
             }
         }

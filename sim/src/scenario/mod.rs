@@ -33,11 +33,14 @@ mod builtin;
 mod checks;
 mod cluster;
 mod coverage;
+mod deployment;
 mod draw;
 mod effect;
 mod expect;
 mod fault;
+mod fresh_work;
 mod group;
+mod heal;
 mod host_fault;
 mod judge;
 mod keys;
@@ -163,6 +166,8 @@ impl Scenario {
         let trial = Trial::parse_with(text, overrides)?;
         if trial.region_tags
             || trial.audit
+            || trial.recovers
+            || !is_default(&trial.deployment)
             || trial.state_visible_within.is_some()
             || !trial.workloads.is_empty()
             || !trial.host_faults.is_empty()

@@ -7,10 +7,11 @@ use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue, Error, ValueDeserializer};
 
 use super::admission::Rule;
+use super::deployment::Deployment;
 use super::host_fault::{HostFault, HostFaultKind};
 use super::settings::MoreSettings;
 use super::workload::Options;
-use super::{Invalid, Scenario, Span, Trial, Workload, not_toml};
+use super::{Invalid, Scenario, Trial, Workload, not_toml};
 
 /// A key of the `expect` table that [`Expect`](super::Expect) has no field for.
 const TAKEN_FOR_FAILED: &str = "taken_for_failed";
@@ -55,7 +56,7 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
         most = Some(number.map_err(|_| serde::de::Error::custom(accepted))?);
     }
     let (mut region_tags, mut state_visible_within) = (false, None);
-    let mut audit = false;
+    let (mut audit, mut recovers, mut deployment) = (false, false, Deployment::default());
     let (mut settings, mut options) = (MoreSettings::default(), Vec::new());
     let (mut admission, mut kinds) = (None, Vec::new());
     if let DeValue::Table(table) = root.get_mut() {
@@ -67,21 +68,13 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
                 kinds.push(extract(entry, HostFaultKind::KEYS)?);
             }
         }
-        if let Some(DeValue::Table(expect)) = table.get_mut("expect").map(Spanned::get_mut)
-            && let Some(value) = expect.remove("state_visible_within")
-        {
-            state_visible_within = Some(Span::deserialize(ValueDeserializer::from(value))?);
+        if let Some(value) = table.remove("deployment") {
+            deployment = Deployment::deserialize(ValueDeserializer::from(value))?;
         }
-        if let Some(DeValue::Table(expect)) = table.get_mut("expect").map(Spanned::get_mut)
-            && let Some(value) = expect.remove("audit")
-        {
-            audit = bool::deserialize(ValueDeserializer::from(value))?;
-        }
-        if let Some(DeValue::Table(cluster)) = table.get_mut("cluster").map(Spanned::get_mut)
-            && let Some(value) = cluster.remove("region_tags")
-        {
-            region_tags = bool::deserialize(ValueDeserializer::from(value))?;
-        }
+        state_visible_within = take(table, "expect", "state_visible_within")?;
+        audit = take(table, "expect", "audit")?.unwrap_or(false);
+        recovers = take(table, "expect", "recovers")?.unwrap_or(false);
+        region_tags = take(table, "cluster", "region_tags")?.unwrap_or(false);
         if let Some(config) = table.get_mut("config") {
             settings = extract(config, MoreSettings::KEYS)?;
         }
@@ -104,11 +97,26 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
         region_tags,
         state_visible_within,
         audit,
+        recovers,
+        deployment,
         workloads: work
             .map(|(work, options)| Workload { work, options })
             .collect(),
         settings,
     })
+}
+
+/// Removes one key from a section of the file and deserialises it.
+fn take<'a, T: Deserialize<'a>>(
+    root: &mut DeTable<'a>,
+    section: &str,
+    key: &str,
+) -> Result<Option<T>, Error> {
+    let Some(DeValue::Table(table)) = root.get_mut(section).map(Spanned::get_mut) else {
+        return Ok(None);
+    };
+    let value = table.remove(key).map(ValueDeserializer::from);
+    value.map(T::deserialize).transpose()
 }
 
 /// Removes `keys` from a table and deserialises them.

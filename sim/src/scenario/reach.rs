@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serf_core::Event;
 
-use crate::check::{Check, Ledger, Observation, Receipt, Tally, Wants, What};
+use crate::check::{Check, Ledger, Observation, Receipt, Tally, What, describe};
 use crate::world::World;
 
 /// Times each user event to the last node of the sender's cluster that stayed up. It never fails.
@@ -30,13 +30,7 @@ impl Reach {
 }
 
 impl Check for Reach {
-    fn name(&self) -> &'static str {
-        "user events reach everybody"
-    }
-
-    fn wants(&self) -> Wants {
-        Wants::STARTED | Wants::SENT | Wants::EVENTS
-    }
+    describe!("user events reach everybody", STARTED | SENT | EVENTS);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         match seen.what {
@@ -50,7 +44,7 @@ impl Check for Reach {
             }
             What::Refused => self.refused += 1,
             What::Event(Event::User(event)) => match self.ledger.deliver(seen, event) {
-                Receipt::Late { .. } => self.out_of_order += 1,
+                Receipt::Late(..) => self.out_of_order += 1,
                 Receipt::Duplicate(_) => self.duplicates += 1,
                 Receipt::InOrder(_) | Receipt::NeverSent => {}
             },

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serf_core::{Event, Instant, MemberEventKind};
 
-use crate::check::{Check, Observation, Tally, Wants, What};
+use crate::check::{Check, Observation, Tally, What, describe};
 use crate::hosts::State;
 
 /// Records crash detection times. It never fails.
@@ -30,13 +30,7 @@ impl Recorder {
 }
 
 impl Check for Recorder {
-    fn name(&self) -> &'static str {
-        "crashes are noticed"
-    }
-
-    fn wants(&self) -> Wants {
-        Wants::EVENTS
-    }
+    describe!("crashes are noticed", EVENTS);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let What::Event(Event::Member(change)) = seen.what else {

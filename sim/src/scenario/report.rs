@@ -1,4 +1,4 @@
-//! How a run of a scenario ended, in numbers.
+//! The result and statistics of a run.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -84,8 +84,8 @@ impl Report {
     /// Returns a check's counter by name.
     #[must_use]
     pub fn tally(&self, what: &str) -> Option<u64> {
-        let mut tallies = self.checks.values();
-        tallies.find_map(|tally| tally.get(what)).copied()
+        let mut tallies = self.checks.iter().filter(|it| it.0 != Self::MARKS);
+        tallies.find_map(|(_, tally)| tally.get(what)).copied()
     }
 
     /// Returns the named latency samples, in seconds.
@@ -145,14 +145,16 @@ pub const TAIL: [(&str, f64); 5] = [
     ("most", 1.0),
 ];
 
-/// What checks count that everybody wants to know.
-const COUNTED: [&str; 7] = [
+/// The counters that are shown among the statistics.
+const COUNTED: [&str; 9] = [
     "seconds in which views were wrong again",
     "running nodes taken for failed",
     "false failures",
     "taken for failed for no known reason",
     "events that did not reach everybody",
+    "events reported as missed",
     "events refused",
+    "operator interventions",
     "wrong views at the end",
 ];
 

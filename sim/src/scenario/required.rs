@@ -1,7 +1,10 @@
 //! What a run had to show, and what it showed.
 
+use std::fmt::Display;
+
+use super::judge::ONE_CLUSTER;
 use super::report::quantile;
-use super::run::WRONG_AGAIN;
+use super::run::{INTERVENTIONS, WRONG_AGAIN, WRONG_VIEWS};
 use super::{Report, Standard, Trial};
 use crate::check::Freshness;
 
@@ -47,109 +50,95 @@ impl Trial {
     #[must_use]
     pub fn required(&self, report: &Report) -> Vec<Required> {
         let mut all = Vec::new();
-        let mut add = |what: String, found: String| all.push(Required { what, found });
+        let mut add = |what: &str, found: &dyn Display| {
+            let (what, found) = (what.to_owned(), found.to_string());
+            all.push(Required { what, found });
+        };
         let expect = &self.scenario.expect;
         let count = |what| report.tally(what).unwrap_or(0);
         let most = |times: &[f64]| quantile(times, 1.0).unwrap_or_default();
+        let judged = |what| format!("{} judged", count(what));
+        let slowest =
+            |times: &[f64]| format!("{}, after {:.2} s at most", times.len(), most(times));
         if let Some(bound) = expect.converged_within {
             let after = report.converged_after.unwrap_or_default();
+            let found = match count(WRONG_AGAIN) {
+                _ if report.converged_after.is_none() => "only with an operator's help".to_owned(),
+                0 => format!("after {after:.2} s"),
+                again => format!("after {after:.2} s, and wrong again for {again} s later"),
+            };
             add(
-                format!("all views agree within {bound} of the last fault"),
-                match count(WRONG_AGAIN) {
-                    0 => format!("after {after:.2} s"),
-                    again => format!("after {after:.2} s, and wrong again for {again} s later"),
-                },
+                &format!("all views agree within {bound} of the last fault"),
+                &found,
             );
         }
         if expect.no_false_failure {
-            add(
-                "no healthy node that can be reached is taken for failed".to_owned(),
-                count("false failures").to_string(),
-            );
+            let what = "no healthy node that can be reached is taken for failed";
+            add(what, &count("false failures"));
         }
         if let Some(bound) = self.taken_for_failed {
-            add(
-                format!("at most {bound} running nodes are taken for failed"),
-                count("running nodes taken for failed").to_string(),
-            );
+            let what = format!("at most {bound} running nodes are taken for failed");
+            add(&what, &count("running nodes taken for failed"));
         }
         if let Some(bound) = self.state_visible_within {
-            add(
-                format!("key-value writes are visible at all nodes within {bound}"),
-                count(Freshness::JUDGED).to_string(),
-            );
+            let what = format!("key-value writes are visible at all nodes within {bound}");
+            add(&what, &count(Freshness::JUDGED));
         }
         if let Some(bound) = expect.delivered_to_all_within {
-            add(
-                format!("user events reach all healthy connected nodes within {bound}"),
-                format!("{} judged", count("events held to the deadline")),
-            );
+            let what = format!("user events reach all healthy connected nodes within {bound}");
+            add(&what, &judged("events held to the deadline"));
         }
         if let Some(bound) = expect.caught_up_within {
-            add(
-                format!("who comes back is told within {bound} what it missed"),
-                format!("{} judged", count("returns judged")),
-            );
+            let what = format!("nodes that come back catch up within {bound}");
+            add(&what, &judged("returns judged"));
         }
         if let Some(bound) = expect.answered_by_all_within {
-            let answered = &report.answered_after;
-            add(
-                format!("queries are answered by all within {bound}"),
-                format!("{}, after {:.2} s at most", answered.len(), most(answered)),
-            );
+            let what = format!("queries are answered by all within {bound}");
+            add(&what, &slowest(&report.answered_after));
         }
         if let Some(bound) = expect.detected_within {
-            let noticed = &report.noticed_last;
-            add(
-                format!("crashes are noticed within {bound}"),
-                format!("{}, after {:.2} s at most", noticed.len(), most(noticed)),
-            );
+            let what = format!("crashes are noticed within {bound}");
+            add(&what, &slowest(&report.noticed_last));
         }
         if expect.keys_done_by_all {
-            add(
-                "key operations are done by all".to_owned(),
-                "passed".to_owned(),
-            );
+            add("key operations are done by all", &"passed");
         }
         if let Some(down) = expect.down_at_end {
-            add(
-                format!("{down} of {} nodes do not run at the end", report.nodes),
-                "passed".to_owned(),
-            );
+            let what = format!("{down} of {} nodes do not run at the end", report.nodes);
+            add(&what, &"passed");
         }
         if let Some(limit) = expect.most_bytes(report.nodes) {
-            let sent = report.bytes_per_node_per_second;
+            let what = format!("a node sends {limit:.0} bytes per second at most");
             add(
-                format!("a node sends {limit:.0} bytes per second at most"),
-                format!("{sent:.0} on average"),
+                &what,
+                &format!("{:.0} on average", report.bytes_per_node_per_second),
             );
         }
         if !expect.unchecked.contains(&Standard::Agreement) {
-            let wrong = count("wrong views at the end");
+            let found = match count(WRONG_VIEWS) {
+                0 => "all views agree".to_owned(),
+                wrong => format!("{wrong} views are not right yet"),
+            };
+            add(ONE_CLUSTER, &found);
+        }
+        if self.recovers {
+            let what = "the cluster recovers, and then handles fresh work";
             add(
-                "nodes that can reach each other are one cluster in the end".to_owned(),
-                match wrong {
-                    0 => "all views agree".to_owned(),
-                    _ => format!("{wrong} views are not right yet"),
-                },
+                what,
+                &format!("after {} interventions", count(INTERVENTIONS)),
             );
         }
         if self.audit {
-            add(
-                "counters, events and timeouts are exact, and a calm cluster needs no fallback"
-                    .to_owned(),
-                format!("{} s were calm", count("calm seconds")),
-            );
+            let what =
+                "counters, events and timeouts are exact, and a calm cluster needs no fallback";
+            add(what, &format!("{} s were calm", count("calm seconds")));
         }
-        let off = expect.unchecked.len();
-        let checks = Standard::ALL.len() - off;
-        add(
-            format!("the {checks} checks that watch every run"),
-            match off {
-                0 => "found nothing wrong".to_owned(),
-                _ => format!("found nothing wrong; {off} are switched off"),
-            },
-        );
+        let found = match expect.unchecked.len() {
+            0 => "found nothing wrong".to_owned(),
+            off => format!("found nothing wrong; {off} are switched off"),
+        };
+        let checks = Standard::ALL.len() - expect.unchecked.len();
+        add(&format!("the {checks} checks that watch every run"), &found);
         all
     }
 }

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
+use serf_core::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::plan::Plan;
 use super::reach::Reach;
 use super::report::Report;
-use super::{Recorder, Scenario, Trial, keys};
+use super::{Recorder, Scenario, Trial, fresh_work, heal, keys};
 use crate::Failure;
 use crate::Op;
 use crate::check::{Check, Queries, Truth, settling_time};
@@ -26,11 +27,17 @@ pub struct Progress {
     pub total: Duration,
 }
 
-/// How much time passes between two reports of progress.
+/// The interval between progress reports.
 const STEP: Duration = Duration::from_secs(1);
 
 /// Nodes join within this time, plus the settling time, or the run has failed.
 const JOINING: Duration = Duration::from_secs(60);
+
+/// The least time between the last fault and the heal step, for commands in flight to complete.
+const BEFORE_HEALING: Duration = Duration::from_secs(10);
+
+/// How long a run goes on after the settling time: three full checks.
+pub(super) const TAIL: Duration = Duration::from_secs(15);
 
 impl Scenario {
     /// Runs the scenario until it ends or fails.
@@ -88,7 +95,7 @@ impl Trial {
         (report, world)
     }
 
-    /// The world of the scenario, in which nothing has happened yet.
+    /// Creates the scenario's world, at time zero.
     pub(super) fn world(&self, seed: u64, checks: Vec<Box<dyn Check>>) -> Result<World, Failure> {
         let wrong = |world: &World, found: String| world.failure("the scenario is valid", found);
         let empty = World::builder(seed).build();
@@ -117,13 +124,15 @@ impl Trial {
             group.apply(&mut world, &params, nodes);
         }
         for fault in &self.faults {
-            // The same that will crash: they are the first that the fault draws.
+            // These are the nodes that will crash, because the fault draws them first.
             if let Some(keepers) = fault.keepers() {
                 for node in keepers.pick(world.len(), &mut draws(seed, fault)) {
                     world.keep_snapshot(node);
                 }
             }
         }
+        world.hosts.attended = self.recovers;
+        self.deployment.apply(&mut world, seed);
         if let Some(rule) = &self.admission {
             rule.apply(&mut world, seed);
         }
@@ -151,8 +160,7 @@ impl Trial {
         }
     }
 
-    /// Lets all that run join, one each millisecond, as [`World::join_all_through`] does, each
-    /// cluster through its first node.
+    /// Schedules a join of each running node through the first of its cluster, one per millisecond.
     pub(super) fn join(&self, world: &mut World) {
         if self.cluster.knows_itself() {
             return;
@@ -176,8 +184,7 @@ impl Trial {
         }
     }
 
-    /// Runs it, but for what can only be said at the end. `joining` is what nodes send until all
-    /// have joined.
+    /// Runs all phases. `joining` receives the traffic until all nodes have joined.
     fn play(
         &self,
         world: &mut World,
@@ -185,80 +192,82 @@ impl Trial {
         joining: &mut Usage,
         watch: &mut dyn FnMut(Progress) -> bool,
     ) -> Result<(), Failure> {
-        let calm = self.calm_from();
-        let total = self.lasts.0.max(calm);
-        let mut told = |passed| watch(Progress { passed, total });
-        self.join(world);
-        if !self.cluster.cold && self.cluster.nodes > 1 {
-            match converge(world, joining_time(world), &mut |_| told(Duration::ZERO))? {
-                Some(took) => report.joined_after = Some(took.as_secs_f64()),
-                None if report_stop(report, told(Duration::ZERO)) => return Ok(()),
-                None => {
-                    let views = world.views().to_string();
-                    return Err(world.failure("all nodes join", views));
-                }
-            }
-        }
-        let start = world.now();
-        *joining = world.total_usage();
-        report.began_at = start.as_nanos() as f64 / 1e9;
-        self.plan(world, report.seed);
-
-        // What happens at once has happened before anybody asks whether all is well.
-        world.run_for(Duration::ZERO)?;
-        let mut ran = Duration::ZERO;
-        // What still waits for an uplink that was narrow is news of the time before. Who is about to
-        // leave may be seen either way.
-        let unrest = |world: &World| {
-            world.network().busy_until() > world.now() || world.is_anybody_leaving()
+        let total = self.lasts.0.max(self.calm_from());
+        let mut run = Run {
+            world,
+            report,
+            watch,
+            start: None,
+            total,
         };
-        while ran < calm || (ran < total && unrest(world)) {
-            let until = if ran < calm { calm } else { total };
-            let step = STEP.min(until - ran);
-            world.run_for(step)?;
-            ran += step;
-            if report_stop(report, told(ran)) {
-                return Ok(());
+        self.join(run.world);
+        if !self.cluster.cold && self.cluster.nodes > 1 {
+            run.report.joined_after = run.converge(joining_time(run.world))?;
+            if run.report.joined_after.is_none() && !run.report.stopped {
+                return Err(run
+                    .world
+                    .failure("all nodes join", run.world.views().to_string()));
             }
         }
-        let calm = ran;
-        let bound = self.expect.converged_within.map(|bound| bound.0);
-        let limit = bound.unwrap_or(total - calm);
-        let mut went_on = true;
-        let converged = converge(world, limit, &mut |passed| {
-            went_on = told(calm + passed);
-            went_on
-        })?;
-        report.converged_after = converged.map(|took| took.as_secs_f64());
-        if converged.is_some() {
-            // It may not stay that way.
-            *count(report, WRONG_AGAIN) = 0;
+        (run.start, *joining) = (Some(run.world.now()), run.world.total_usage());
+        run.report.began_at = run.world.now().as_nanos() as f64 / 1e9;
+        self.plan(run.world, run.report.seed);
+
+        // Faults. They are over once uplinks have drained and leaves have ended.
+        run.world.run_for(Duration::ZERO)?;
+        run.until(self.calm_from())?;
+        let lingers = |it: &World| it.network.busy_until() > it.now() || it.is_anybody_leaving();
+        while run.passed() < total && !run.report.stopped && lingers(run.world) {
+            run.until(total.min(run.passed() + STEP))?;
         }
-        if report_stop(report, went_on) {
-            return Ok(());
-        }
-        if let (None, Some(bound)) = (converged, bound) {
+
+        // Convergence, without help.
+        let (calm, bound) = (run.passed(), self.expect.converged_within.map(|it| it.0));
+        run.report.converged_after = run.converge(bound.unwrap_or(total.saturating_sub(calm)))?;
+        let mut failure = None;
+        if run.report.converged_after.is_some() {
+            *count(run.report, WRONG_AGAIN) = 0;
+        } else if let Some(bound) = bound.filter(|_| !run.report.stopped) {
             let expected = format!("all views agree within {bound:?} of the last fault");
-            let views = world.views().to_string();
-            let found = match self.strangers(world) {
-                Some(clusters) => format!("{clusters}; {views}"),
-                None => views,
-            };
-            return Err(world.failure(&expected, found));
+            let split = self
+                .split(run.world)
+                .map(|it| it + "; ")
+                .unwrap_or_default();
+            failure = Some(
+                run.world
+                    .failure(&expected, format!("{split}{}", run.world.views())),
+            );
         }
-        let mut ran = world.now().since(start);
-        while ran < total {
-            let step = STEP.min(total - ran);
-            world.run_for(step)?;
-            ran += step;
-            if converged.is_some() && !Truth::of(world).numbers_match(world) {
-                *count(report, WRONG_AGAIN) += 1;
-            }
-            if report_stop(report, told(ran)) {
-                return Ok(());
-            }
+        if !self.recovers {
+            return failure.map_or_else(|| run.until(total), Err);
         }
-        Ok(())
+
+        // The heal step. A run that did not converge is excused only if it needed an intervention.
+        run.until(self.busy_until().max(calm + BEFORE_HEALING))?;
+        for (what, times) in heal::heal(run.world, self.network.link()) {
+            *count(run.report, what) = times;
+            *count(run.report, INTERVENTIONS) += times;
+        }
+        failure
+            .filter(|_| *count(run.report, INTERVENTIONS) == 0)
+            .map_or(Ok(()), Err)?;
+        let settling = run.world.settling_time().or(bound).unwrap_or(JOINING);
+        run.until(total.max(run.passed() + settling + TAIL))?;
+        match run.report.stopped {
+            true => Ok(()),
+            false => fresh_work::run(run.world, joining_time(run.world)),
+        }
+    }
+
+    /// Returns when the last work ends.
+    pub(super) fn busy_until(&self) -> Duration {
+        let work = self
+            .work
+            .iter()
+            .chain(self.workloads.iter().map(|it| &it.work));
+        work.map(|it| it.end(self.lasts.0))
+            .max()
+            .unwrap_or_default()
     }
 
     /// Schedules all faults and all work. Each draws its nodes from a generator of its own, which
@@ -280,8 +289,58 @@ impl Trial {
     }
 }
 
+/// A run in progress. Once `watch` has stopped it, no more time passes.
+struct Run<'a> {
+    world: &'a mut World,
+    report: &'a mut Report,
+    watch: &'a mut dyn FnMut(Progress) -> bool,
+    /// When all nodes had joined.
+    start: Option<Instant>,
+    total: Duration,
+}
+
+impl Run<'_> {
+    fn passed(&self) -> Duration {
+        self.start
+            .map_or(Duration::ZERO, |it| self.world.now().since(it))
+    }
+
+    fn report_progress(&mut self) {
+        let (passed, total) = (self.passed(), self.total.max(self.passed()));
+        self.report.stopped |= !(self.watch)(Progress { passed, total });
+    }
+
+    fn until(&mut self, end: Duration) -> Result<(), Failure> {
+        while self.passed() < end && !self.report.stopped {
+            self.world.run_for(STEP.min(end - self.passed()))?;
+            let converged = self.report.converged_after.is_some();
+            if converged && !Truth::of(self.world).numbers_match(self.world) {
+                *count(self.report, WRONG_AGAIN) += 1;
+            }
+            self.report_progress();
+        }
+        Ok(())
+    }
+
+    /// Returns the seconds until all views agree, or `None` if they do not within `limit`.
+    fn converge(&mut self, limit: Duration) -> Result<Option<f64>, Failure> {
+        let start = self.world.now();
+        while !self.report.stopped {
+            let left = limit - self.world.now().since(start);
+            if self.world.try_to_converge(STEP.min(left))?.is_some() {
+                return Ok(Some(self.world.now().since(start).as_secs_f64()));
+            }
+            if left <= STEP {
+                break;
+            }
+            self.report_progress();
+        }
+        Ok(None)
+    }
+}
+
 impl Scenario {
-    /// When the last fault is over. To ask something disturbs nobody.
+    /// Returns when the last fault ends. A query is not a fault.
     pub(super) fn calm_from(&self) -> Duration {
         let faults = self.faults.iter().filter(|fault| fault.query.is_none());
         let faults = faults.map(|fault| fault.end(self.cluster.nodes).unwrap_or(fault.at.0));
@@ -290,8 +349,7 @@ impl Scenario {
         faults.chain(work).max().unwrap_or_default()
     }
 
-    /// How long it has to last for all that it expects to be there in time: from when the last fault
-    /// is over, the longest that any of that may take.
+    /// Returns the shortest duration in which every expectation can be judged.
     pub(super) fn least(&self) -> Duration {
         let expect = &self.expect;
         let bounds = [
@@ -312,45 +370,18 @@ impl Scenario {
     }
 }
 
-/// How long nodes may take until all have joined.
+/// Returns how long the nodes may take to join.
 pub(super) fn joining_time(world: &World) -> Duration {
     JOINING + settling_time(&world.params, world.len()).unwrap_or_default()
 }
 
-/// The generator of a part of a scenario. What the part does not say has no influence.
+/// Returns a generator that depends only on the seed and on one part of a scenario.
 pub(super) fn draws(seed: u64, part: &impl Serialize) -> ChaCha8Rng {
     let text = toml::to_string(part).expect("a part has nothing that TOML cannot say");
     generator(seed, Domain::Scenario, xxh3_64(text.as_bytes()))
 }
 
-/// Lets time pass until all views agree; `None` if they do not within the limit or `watch` says
-/// that it is enough.
-pub(super) fn converge(
-    world: &mut World,
-    limit: Duration,
-    watch: &mut dyn FnMut(Duration) -> bool,
-) -> Result<Option<Duration>, Failure> {
-    let start = world.now();
-    loop {
-        let passed = world.now().since(start);
-        let step = STEP.min(limit - passed);
-        if world.try_to_converge(step)?.is_some() {
-            return Ok(Some(world.now().since(start)));
-        }
-        let passed = world.now().since(start);
-        if passed >= limit || !watch(passed) {
-            return Ok(None);
-        }
-    }
-}
-
-/// Notes whether the run is to end here.
-fn report_stop(report: &mut Report, went_on: bool) -> bool {
-    report.stopped |= !went_on;
-    report.stopped
-}
-
-/// What nodes have sent since all had joined.
+/// Records the mean traffic since all nodes had joined.
 fn measure(report: &mut Report, after: Usage, before: Usage) {
     let seconds = (report.simulated - report.began_at).max(1e-9);
     let per = |total: u64| total as f64 / seconds / report.nodes as f64;
@@ -361,16 +392,19 @@ fn measure(report: &mut Report, after: Usage, before: Usage) {
 /// Nodes whose view is wrong when the run ends.
 pub(super) const WRONG_VIEWS: &str = "wrong views at the end";
 
-/// How often views were wrong again once they had agreed, looked at every second.
+/// The seconds in which views were wrong after they had first agreed.
 pub(super) const WRONG_AGAIN: &str = "seconds in which views were wrong again";
 
-/// What the run itself counts about views.
+/// How often the heal step had to act.
+pub(super) const INTERVENTIONS: &str = "operator interventions";
+
+/// Returns one of the run's own counters.
 fn count<'a>(report: &'a mut Report, what: &str) -> &'a mut u64 {
     let about = report.checks.entry("all views agree".to_owned());
     about.or_default().entry(what.to_owned()).or_default()
 }
 
-/// Takes over what the world has counted.
+/// Copies the world's counters into the report.
 fn fill(report: &mut Report, world: &World, joining: Usage) {
     let seconds = |times: Vec<Duration>| times.iter().map(Duration::as_secs_f64).collect();
     report.trace = world.trace_hash().to_string();

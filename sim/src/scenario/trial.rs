@@ -7,9 +7,10 @@ use serf_core::Params;
 
 use super::HostFault;
 use super::admission::Rule;
+use super::deployment::Deployment;
 use super::settings::MoreSettings;
 use super::{Invalid, Progress, Report, Scenario, Span, Workload, is_default, overrides};
-use crate::check::{Check, Freshness};
+use crate::check::Check;
 use crate::world::World;
 
 /// A complete scenario file: a [`Scenario`], plus the keys that it has no fields for.
@@ -21,7 +22,8 @@ pub struct Trial {
     /// `expect.taken_for_failed`: how often running nodes may be marked as failed, for any reason.
     /// A node that recovers and fails again counts twice.
     pub taken_for_failed: Option<u64>,
-    /// `expect.state_visible_within`: the deadline for key-value writes; see [`Freshness`].
+    /// `expect.state_visible_within`: the deadline for key-value writes; see
+    /// [`Freshness`](crate::check::Freshness).
     pub state_visible_within: Option<Span>,
     /// `expect.audit`: whether to add the checks [`Calm`](crate::check::Calm),
     /// [`Commands`](crate::check::Commands), [`Coordinates`](crate::check::Coordinates),
@@ -29,6 +31,8 @@ pub struct Trial {
     /// [`Metrics`](crate::check::Metrics), [`NameVotes`](crate::check::NameVotes) and
     /// [`Suspicions`](crate::check::Suspicions).
     pub audit: bool,
+    /// `expect.recovers`: whether the run ends with a heal step, the settling time and fresh work.
+    pub recovers: bool,
     /// The `[[work]]` entries that [`Scenario::work`] cannot express.
     pub workloads: Vec<Workload>,
     /// `cluster.region_tags`: whether nodes start with a `region` tag that numbers their region.
@@ -36,6 +40,7 @@ pub struct Trial {
     /// The `[[fault]]` entries that [`Scenario::faults`] cannot express.
     pub host_faults: Vec<HostFault>,
     pub(super) admission: Option<Rule>,
+    pub(super) deployment: Deployment,
     pub(super) settings: MoreSettings,
 }
 
@@ -46,6 +51,8 @@ impl From<Scenario> for Trial {
             taken_for_failed: None,
             state_visible_within: None,
             audit: false,
+            recovers: false,
+            deployment: Deployment::default(),
             region_tags: false,
             workloads: Vec::new(),
             host_faults: Vec::new(),
@@ -94,6 +101,7 @@ impl Trial {
         if let Some(rule) = &trial.admission {
             rule.validate(&trial.cluster)?;
         }
+        trial.deployment.validate(nodes)?;
         trial.sort_faults(&mut plain, &params)?;
         for (nth, entry) in all.into_iter().enumerate() {
             entry.try_query(&format!("work.{nth}"), nodes, &params)?;
@@ -146,16 +154,12 @@ impl Trial {
     pub fn to_toml(&self) -> String {
         let mut text = self.scenario.to_toml();
         let valid = "every value has a TOML form";
-        if !is_default(&self.settings) {
-            insert(
-                &mut text,
-                "config",
-                &toml::to_string(&self.settings).expect(valid),
-            );
-        }
-        if self.region_tags {
-            insert(&mut text, "cluster", "region_tags = true\n");
-        }
+        insert(&mut text, "config", &self.settings);
+        insert(
+            &mut text,
+            "cluster",
+            &key("region_tags", self.region_tags.then_some(true)),
+        );
         if !self.workloads.is_empty() {
             text.push('\n');
             text += &toml::to_string(&BTreeMap::from([("work", &self.workloads)])).expect(valid);
@@ -165,21 +169,29 @@ impl Trial {
             text += &toml::to_string(&BTreeMap::from([("fault", &self.host_faults)])).expect(valid);
         }
         if let Some(rule) = &self.admission {
-            insert(&mut text, "admission", &toml::to_string(rule).expect(valid));
+            text += &format!("\n[admission]\n{}", toml::to_string(rule).expect(valid));
         }
-        if self.audit {
-            insert(&mut text, "expect", "audit = true\n");
-        }
-        if let Some(most) = self.taken_for_failed {
-            insert(&mut text, "expect", &format!("taken_for_failed = {most}\n"));
-        }
-        if let Some(deadline) = self.state_visible_within {
-            insert(
-                &mut text,
-                "expect",
-                &format!("state_visible_within = \"{deadline}\"\n"),
-            );
-        }
+        insert(&mut text, "deployment", &self.deployment);
+        insert(
+            &mut text,
+            "expect",
+            &key("audit", self.audit.then_some(true)),
+        );
+        insert(
+            &mut text,
+            "expect",
+            &key("recovers", self.recovers.then_some(true)),
+        );
+        insert(
+            &mut text,
+            "expect",
+            &key("taken_for_failed", self.taken_for_failed),
+        );
+        insert(
+            &mut text,
+            "expect",
+            &key("state_visible_within", self.state_visible_within),
+        );
         text
     }
 
@@ -213,32 +225,21 @@ impl Trial {
         checks: Vec<Box<dyn Check>>,
         watch: &mut dyn FnMut(Progress) -> bool,
     ) -> (Report, World) {
-        let (mut report, world) = self.simulate(seed, checks, watch);
-        let taken = report.tally("running nodes taken for failed").unwrap_or(0);
-        if let Some(most) = self.taken_for_failed
-            && report.held()
-            && taken > most
-        {
-            let expected = format!("at most {most} running nodes are taken for failed");
-            let failure = world.failure(&expected, format!("{taken} were"));
-            report.failure = Some(failure.into());
-        }
-        if let Some(check) = world.find_check::<Freshness>()
-            && report.held()
-            && report.tally(Freshness::JUDGED) == Some(0)
-        {
-            let failure = world.failure(check.name(), "no write could be judged".to_owned());
-            report.failure = Some(failure.into());
-        }
-        (report, world)
+        self.simulate(seed, checks, watch)
     }
 }
 
-/// Inserts lines at the top of a TOML table, which is appended if it is missing.
-fn insert(text: &mut String, table: &str, lines: &str) {
+fn key<T>(name: &str, value: Option<T>) -> BTreeMap<&str, Option<T>> {
+    BTreeMap::from([(name, value)])
+}
+
+/// Inserts the keys that are set at the top of a TOML table, which is appended if it is missing.
+fn insert(text: &mut String, table: &str, keys: &impl serde::Serialize) {
+    let lines = toml::to_string(keys).expect("every value has a TOML form");
     let header = format!("\n[{table}]\n");
     match text.rfind(&header) {
-        Some(at) => text.insert_str(at + header.len(), lines),
-        None => text.extend([&header, lines]),
+        _ if lines.is_empty() => {}
+        Some(at) => text.insert_str(at + header.len(), &lines),
+        None => text.extend([header, lines]),
     }
 }

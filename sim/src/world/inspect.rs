@@ -171,28 +171,6 @@ impl World {
         runs(from) && runs(to) && self.network.passes(from, to, Traffic::Streams)
     }
 
-    /// Returns the time of the last fault or disruptive command, or `None` while a fault lasts.
-    ///
-    /// Lasting faults include partitions, paused, slow or leaving nodes, uplink backlogs, and links
-    /// that are too lossy or slow for the nodes' settings.
-    #[must_use]
-    pub fn quiet_since(&self) -> Option<Instant> {
-        if !self.network.is_fair(&self.params) {
-            return None;
-        }
-        let mut since = self.network.disturbed.max(self.network.busy_until());
-        if since > self.engine.now() {
-            return None;
-        }
-        for host in self.hosts.iter() {
-            if host.is_up() && !host.is_healthy() {
-                return None;
-            }
-            since = since.max(host.disturbed);
-        }
-        Some(since)
-    }
-
     /// Returns the node whose datagram or stream caused the current action.
     pub(crate) fn told_by(&self) -> Option<usize> {
         self.engine.sender()
@@ -200,10 +178,6 @@ impl World {
 
     pub(crate) fn network(&self) -> &Network {
         &self.network
-    }
-
-    pub(crate) fn is_blocked(&self, node: usize) -> bool {
-        self.hosts[node].blocked
     }
 
     pub(crate) fn is_leaving(&self, node: usize) -> bool {

@@ -4,12 +4,13 @@
 //! - `dispatch`: the main loop
 //! - `setup`, `lifecycle`: configuring hosts; starting, stopping and slowing their nodes
 //! - `commands`, `operations`: commands to nodes; network faults and scheduled operations
-//! - `inspect`: read-only access
+//! - `inspect`, `facts`: read-only access, for users and for the checks
 //! - `builder`, `observers`, `failure`: types of their own
 
 mod builder;
 mod commands;
 mod dispatch;
+mod facts;
 mod failure;
 mod inspect;
 mod lifecycle;
@@ -140,8 +141,8 @@ impl World {
     fn sample(&mut self) {
         let full = self.observers.count_sample();
         self.run_checks(|checks, world| {
-            checks.glance(world);
-            if full { checks.look(world) } else { Ok(()) }
+            checks.sample(world);
+            if full { checks.verify(world) } else { Ok(()) }
         });
     }
 

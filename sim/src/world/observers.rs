@@ -8,10 +8,10 @@ use serf_core::{Event, Instant};
 use crate::Failure;
 use crate::check::{Checks, What};
 
-/// How often checks [sample](crate::check::Check::glance) the whole world.
+/// How often checks [sample](crate::check::Check::sample) the whole world.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The number of samples between two [full checks](crate::check::Check::look).
+/// The number of samples between two [full checks](crate::check::Check::verify).
 const SAMPLES_PER_FULL_CHECK: u64 = 5;
 
 /// An event that a node gave to its application.

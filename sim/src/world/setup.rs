@@ -86,7 +86,7 @@ impl World {
     /// Makes all [admission rules](World::set_admission_rule) refuse a node.
     ///
     /// Nodes without a rule may list it with any status. While it runs, the world is not
-    /// [quiet](World::quiet_since).
+    /// [healed](World::healed_since).
     pub fn refuse(&mut self, node: usize) {
         self.hosts[node].refused = true;
     }
@@ -132,7 +132,9 @@ impl World {
     /// Its datagrams get a different source port after each call and each start. Datagrams sent to
     /// that port are dropped; the advertised address keeps working.
     pub fn set_translated(&mut self, node: usize, translated: bool) {
-        self.hosts[node].translated = None;
+        if self.hosts[node].translated.take().is_some() {
+            self.hosts[node].disturbed = self.now();
+        }
         if translated {
             self.network.faults.translations += 1;
             let nth = self.network.faults.translations;

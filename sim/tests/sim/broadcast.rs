@@ -9,60 +9,6 @@ use serf_sim::{Cut, World};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-macro_rules! scenarios_hold {
-    ($($test:ident: $file:literal,)*) => {$(
-        #[test]
-        fn $test() {
-            let trial = Trial::parse(include_str!(concat!("../regressions/", $file, ".toml")));
-            let trial = trial.expect("valid");
-            let report = trial.run(trial.seed);
-            assert!(report.held(), "{report}");
-        }
-    )*};
-}
-
-scenarios_hold! {
-    a_partition_loses_no_event_silently: "both-sides-send",
-    distance_causes_no_repair: "events-across-regions",
-    steady_events_cause_no_repair: "steady-events",
-    lost_responses_are_retransmitted: "query-under-loss",
-    a_mass_failure_spreads_without_streams: "mass-failure-without-streams",
-    tag_changes_do_not_delay_repair: "missed-join-under-tag-changes",
-    bursts_pass_a_small_mtu_without_streams: "small-mtu-without-streams",
-    writes_stay_in_order_under_faults: "writes-under-faults",
-    a_key_that_expires_behind_a_gap_is_no_stall: "52-expired-behind-a-gap",
-    a_newcomer_that_all_refuse_causes_no_lasting_repair: "172-refused-by-all",
-    a_refused_newcomer_that_retries_does_not_suspend_repair: "1350-refused-and-retrying",
-    the_late_acks_of_a_pause_do_not_stall_a_link: "10421-acks-after-a-pause",
-    events_during_a_slow_join_are_not_owed: "20062-slow-join",
-    missed_moves_do_not_slow_a_node_down: "100269-missed-moves",
-    a_bad_health_score_does_not_delay_missed_moves: "166125-moves-with-bad-health",
-    a_backlog_of_events_explains_later_traffic: "172074-backlog-across-regions",
-    failed_members_are_dialled_in_turn: "174332-one-of-two-addresses",
-    a_late_leave_ends_an_idle_period: "175108-late-leave",
-    an_event_goes_down_with_its_only_holder: "180288-only-holder-crashes",
-    a_failed_rejoin_falls_back_to_a_seed: "101367-snapshot-of-itself",
-    a_pause_postpones_the_early_verification: "106854-verified-after-a-pause",
-    a_link_drops_items_in_the_wrong_encoding: "108688-legacy-name-taken-over",
-    tags_that_change_with_a_restart_are_repaired: "105893-new-tags-same-incarnation",
-    namesakes_do_not_flood_the_cluster_with_state: "120373-namesakes-outbid",
-    a_push_pull_unlists_refused_newcomers: "113774-refused-while-repair-rests",
-    a_side_that_restarts_keeps_a_seed_across_the_partition: "114453-side-restarts-empty",
-    reconnects_to_a_reused_address_are_expected: "115515-address-taken-by-a-late-node",
-    a_backlog_of_old_updates_does_not_suspend_repair: "116155-update-backlog",
-    links_back_off_when_large_packets_are_dropped: "116555-large-packets-dropped",
-    a_gap_that_is_given_up_after_a_crash_is_reported: "125255-gap-below-the-floor",
-    a_burst_during_a_join_shortens_its_replay: "126088-replay-during-a-burst",
-    a_member_that_had_left_may_become_failed: "126530-left-then-failed",
-    legacy_events_missed_during_a_restart_are_reported: "132720-legacy-events-while-down",
-    suspicions_are_timed_only_for_a_known_cluster_size: "134402-members-change-in-one-input",
-    namesakes_are_not_connected: "136697-namesakes-differ",
-    a_reused_address_does_not_connect_two_clusters: "143780-address-reused-during-a-join",
-    nodes_without_a_common_key_are_not_connected: "158143-missed-a-key-rotation",
-    timed_out_requests_do_not_congest_a_slow_link: "159234-repair-on-a-slow-link",
-    newcomers_keep_a_seed_across_a_partition: "160651-newcomers-behind-a-partition",
-}
-
 /// Feeds a check with invented observations about an idle pair of nodes.
 struct Script<C> {
     world: World,
@@ -115,7 +61,7 @@ impl<C: Check + Default> Script<C> {
 
     fn holds_after(&mut self, time: Duration) -> bool {
         self.world.run_for(time).expect("the real nodes behave");
-        self.check.look(&self.world).is_ok()
+        self.check.verify(&self.world).is_ok()
     }
 }
 

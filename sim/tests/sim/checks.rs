@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serf_core::{Config, Event, MemberEvent, MemberEventKind, Params};
 use serf_sim::check::{
-    Agreement, Check, Deed, Delivery, FalseFailures, Incarnations, Observation, Queries, Returns,
-    Traffic, What,
+    Agreement, Check, Delivery, FalseFailures, Incarnations, Observation, Operation, Queries,
+    Returns, Traffic, What,
 };
 use serf_sim::{Builder, Cut, Failure, Latency, World};
 
@@ -125,7 +125,7 @@ fn the_past_is_wrong_for_whoever_did_not_ask_for_it() -> Result<(), Failure> {
     world.run_for(15 * SECOND)?;
     let new = world.add();
     let params: &Params = world.node(1).expect("it runs").params();
-    for (deed, right) in [(Deed::Join, false), (Deed::JoinReplaying, true)] {
+    for (operation, right) in [(Operation::Join, false), (Operation::JoinReplaying, true)] {
         let mut check = Delivery::default().caught_up_within(SECOND);
         let told = Observation {
             at,
@@ -138,8 +138,8 @@ fn the_past_is_wrong_for_whoever_did_not_ask_for_it() -> Result<(), Failure> {
         assert!((0..10).all(|node| accepts(node, What::Event(&event))));
         let snapshot = None;
         assert!(accepts(new, What::Started { params, snapshot }));
-        assert!(accepts(new, What::Done(deed)));
-        assert_eq!(accepts(new, What::Event(&event)), right, "{deed:?}");
+        assert!(accepts(new, What::Done(operation)));
+        assert_eq!(accepts(new, What::Event(&event)), right, "{operation:?}");
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use serf_core::{Cause, Config, Event, LossTracker, MemberEvent, MemberEventKind, Status};
-use serf_sim::check::{Check, FalseFailures, NetworkDeed, Observation, What};
+use serf_sim::check::{Check, FalseFailures, NetworkChange, Observation, What};
 use serf_sim::scenario::{Scenario, builtins};
 use serf_sim::{Cut, Failure, Link, Route, World};
 
@@ -109,10 +109,10 @@ fn the_check_rejects_a_verdict_only_on_a_member_that_was_reachable() -> Result<(
             })
         };
         world.cut(Cut::between([1], cut_off_from.clone()));
-        assert_eq!(show(&world, What::Network(NetworkDeed::Cut)), Ok(()));
+        assert_eq!(show(&world, What::Network(NetworkChange::Cut)), Ok(()));
         world.run_for(5 * SECOND)?;
         world.heal_all();
-        assert_eq!(show(&world, What::Network(NetworkDeed::Heal)), Ok(()));
+        assert_eq!(show(&world, What::Network(NetworkChange::Heal)), Ok(()));
         world.run_for(seconds_since_heal * SECOND)?;
         let verdict = Event::Member(MemberEvent {
             kind: MemberEventKind::Failed,

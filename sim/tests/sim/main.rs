@@ -18,6 +18,8 @@ mod news;
 mod owners;
 mod postmortem;
 mod reconstruction;
+mod recovery;
+mod regressions;
 mod replay;
 mod scenarios;
 mod states;

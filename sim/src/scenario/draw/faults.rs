@@ -1,4 +1,4 @@
-//! What goes wrong in a drawn scenario.
+//! The faults of a random scenario.
 
 use super::Draw;
 use crate::scenario::fault::{
@@ -11,111 +11,76 @@ pub(super) const KINDS: u64 = 17;
 
 impl Draw {
     pub(super) fn fault(&mut self, kind: u64) -> Fault {
-        let fault = Fault {
-            at: self.span(0, 90_000),
-            lasts: Some(self.span(500, 60_000)),
-            ..Fault::default()
-        };
-        let nodes = self.some();
+        let (mut fault, nodes) = (self.period(), self.some());
         match kind {
-            0 => Fault {
-                crash: Some(Crash {
-                    nodes,
-                    back: self.pick(&[Back::Remembering, Back::Snapshot, Back::Empty]),
-                }),
-                ..fault
-            },
-            1 => Fault {
-                pause: Some(Whom { nodes }),
-                ..fault
-            },
-            2 => Fault {
-                stutter: Some(Stutter {
-                    nodes,
-                    stops: self.span(50, 10_000),
-                    runs: self.span(10, 2_000),
-                }),
-                ..fault
-            },
-            3 => Fault {
-                slow: Some(Slow {
-                    nodes,
-                    per_input: self.span(1, 500),
-                }),
-                ..fault
-            },
-            4 => Fault {
-                drift: Some(Drift {
-                    nodes,
-                    ppm: self.pick(&[-500_000, -10_000, 10_000, 200_000, 1_000_000]),
-                }),
-                ..fault
-            },
-            5 => Fault {
-                narrow: Some(Narrow {
+            0 => {
+                let back = self.pick(&[Back::Remembering, Back::Snapshot, Back::Empty]);
+                fault.crash = Some(Crash { nodes, back });
+            }
+            1 => fault.pause = Some(Whom { nodes }),
+            2 => {
+                let (stops, runs) = (self.span(50, 10_000), self.span(10, 2_000));
+                fault.stutter = Some(Stutter { nodes, stops, runs });
+            }
+            3 => {
+                let per_input = self.span(1, 500);
+                fault.slow = Some(Slow { nodes, per_input });
+            }
+            4 => {
+                let ppm = self.pick(&[-500_000, -10_000, 10_000, 200_000, 1_000_000]);
+                fault.drift = Some(Drift { nodes, ppm });
+            }
+            5 => {
+                fault.narrow = Some(Narrow {
                     nodes,
                     bytes_per_second: 100 + self.below(10_000),
                     queue: 1_000 + self.below(100_000),
-                }),
-                ..fault
-            },
-            6 | 7 => Fault {
-                partition: Some(self.partition(nodes)),
-                ..fault
-            },
-            8 => Fault {
-                network: Some(self.network()),
-                ..fault
-            },
-            9 => Fault {
-                relocate: Some(Whom {
-                    nodes: self.but_door(nodes),
-                }),
-                ..fault
-            },
-            10 => Fault {
-                rename: Some(Whom { nodes }),
-                ..fault
-            },
-            11 => Fault {
-                leave: Some(Whom {
-                    nodes: self.but_door(nodes),
-                }),
-                lasts: Some(self.span(10_000, 60_000)),
-                ..fault
-            },
-            12 => Fault {
-                block: Some(Whom { nodes }),
-                ..fault
-            },
-            13 => self.hostile(fault, nodes),
-            14 if self.nodes > 2 => self.reuse_address(fault),
-            14 => Fault {
-                partition: Some(self.partition(nodes)),
-                ..fault
-            },
-            15 => self.away(fault, nodes),
-            _ => Fault {
-                force_leave: Some(ForceLeave {
-                    by: Node(0),
-                    nodes,
-                    prune: self.one_in(2),
-                }),
-                lasts: None,
-                ..fault
-            },
+                });
+            }
+            14 if self.nodes > 2 => {
+                let by = self.any();
+                let of = (0..).map(|_| self.any()).find(|&it| it != by).unwrap_or(0);
+                let (by, of) = (by.into(), of.into());
+                fault.reuse_address = Some(ReuseAddress { by, of });
+            }
+            6 | 7 | 14 => fault.partition = Some(self.partition(nodes)),
+            8 => fault.network = Some(self.network()),
+            9 => fault.relocate = Some(Whom { nodes }),
+            10 => fault.rename = Some(Whom { nodes }),
+            11 => {
+                (fault.leave, fault.lasts) = (Some(Whom { nodes }), Some(self.span(10_000, 60_000)))
+            }
+            12 => fault.block = Some(Whom { nodes }),
+            13 => self.forgery(&mut fault, nodes),
+            15 => {
+                let back = Back::Snapshot;
+                (fault.crash, fault.lasts) =
+                    (Some(Crash { nodes, back }), Some(self.span(100, 20_000)));
+            }
+            _ => {
+                let (by, prune) = (Node(0), self.one_in(2));
+                (fault.force_leave, fault.lasts) = (Some(ForceLeave { by, nodes, prune }), None);
+            }
+        }
+        fault
+    }
+
+    /// Returns a fault that has a start and a duration, but no kind yet.
+    pub(super) fn period(&mut self) -> Fault {
+        Fault {
+            at: self.span(0, 90_000),
+            lasts: Some(self.span(500, 60_000)),
+            ..Fault::default()
         }
     }
 
-    /// In some worlds some nodes are behind translators of addresses for a while.
+    /// Sometimes puts nodes behind NATs for a while.
     pub(super) fn translators(mut self, scenario: &mut Scenario) {
         self.nodes = scenario.cluster.nodes;
         if self.one_in(8) {
             scenario.faults.push(Fault {
-                at: self.span(0, 90_000),
-                lasts: Some(self.span(500, 60_000)),
                 translate: Some(Whom { nodes: self.some() }),
-                ..Fault::default()
+                ..self.period()
             });
         }
     }
@@ -161,17 +126,10 @@ impl Draw {
     }
 
     fn partition(&mut self, side: Nodes) -> Partition {
-        let other = match self.one_in(3) {
-            true => Some(self.some()),
-            false => None,
-        };
+        let other = self.one_in(3).then(|| self.some());
         let one_way = self.one_in(3);
-        let traffic = self.pick(&[
-            Traffic::All,
-            Traffic::All,
-            Traffic::Datagrams,
-            Traffic::Streams,
-        ]);
+        let partial = self.maybe(2, &[Traffic::Datagrams, Traffic::Streams]);
+        let traffic = partial.unwrap_or(Traffic::All);
         Partition {
             other: other.and_then(|other| without(other, &side)),
             side,
@@ -181,66 +139,25 @@ impl Draw {
         }
     }
 
-    /// Somebody who says what is not true. The times are such as no clock may follow: one that it
-    /// may would be believed, and rightly so.
-    fn hostile(&mut self, fault: Fault, nodes: Nodes) -> Fault {
+    /// Forges messages. The Lamport times are implausible, because a plausible one is rightly accepted.
+    fn forgery(&mut self, fault: &mut Fault, nodes: Nodes) {
         let by = (self.below(self.nodes as u64) as usize).into();
-        match self.one_in(2) {
-            true => Fault {
-                poison: Some(Poison {
-                    by,
-                    nodes,
-                    time: self.pick(&[None, Some(1 << 33), Some(1 << 62)]),
-                }),
-                lasts: None,
-                ..fault
-            },
-            false => Fault {
-                slander: Some(Slander {
-                    by,
-                    nodes,
-                    about: self.some(),
-                    suspect: self.one_in(2),
-                    every: self.span(100, 5_000),
-                }),
-                ..fault
-            },
-        }
-    }
-
-    fn reuse_address(&mut self, fault: Fault) -> Fault {
-        // Two others than node 0 and the door of a cluster apart, as one of them does not come back.
-        let mut by = 1 + self.below(self.nodes as u64 - 1) as usize;
-        let mut of = 1 + (by + self.below(self.nodes as u64 - 2) as usize) % (self.nodes - 1);
-        if Some(by) == self.door {
-            by = self.next(by);
-        }
-        while of == by || Some(of) == self.door {
-            of = self.next(of);
-        }
-        Fault {
-            reuse_address: Some(ReuseAddress {
-                by: by.into(),
-                of: of.into(),
-            }),
-            ..fault
-        }
-    }
-
-    /// Nodes that keep snapshots are away for a short time.
-    fn away(&mut self, fault: Fault, nodes: Nodes) -> Fault {
-        Fault {
-            lasts: Some(self.span(100, 20_000)),
-            crash: Some(Crash {
+        if self.one_in(2) {
+            let time = self.pick(&[None, Some(1 << 33), Some(1 << 62)]);
+            (fault.poison, fault.lasts) = (Some(Poison { by, nodes, time }), None);
+        } else {
+            fault.slander = Some(Slander {
+                by,
                 nodes,
-                back: Back::Snapshot,
-            }),
-            ..fault
+                about: self.some(),
+                suspect: self.one_in(2),
+                every: self.span(100, 5_000),
+            });
         }
     }
 }
 
-/// Nodes that are not among others, if there are any.
+/// Returns the nodes that are not in `others`, if there are any.
 fn without(nodes: Nodes, others: &Nodes) -> Option<Nodes> {
     let (Nodes::These(mut nodes), Nodes::These(others)) = (nodes, others) else {
         return None;

@@ -5,8 +5,7 @@ use std::time::Duration;
 use super::Draw;
 use crate::scenario::workload::{Message, Options, Writes};
 use crate::scenario::{
-    Event, Fault, Network, Nodes, Profile, Query, Scenario, Span, Trial, Whom, Work, Workload,
-    effect,
+    Event, Fault, Nodes, Profile, Query, Scenario, Span, Trial, Whom, Work, Workload, effect,
 };
 
 /// Operations times nodes in one stream of work. This keeps large clusters quick to simulate.
@@ -16,12 +15,12 @@ impl Trial {
     /// Generates the random scenario that `serf-sim explore` runs for a seed.
     ///
     /// It extends [`Scenario::draw`] to every kind of fault and work, admission rules and the `wan`
-    /// profile. One seed in a hundred has 100 to 300 nodes, unless `nodes` fixes the cluster size.
+    /// profile, and ends with a heal step and fresh work. One seed in a hundred has 100 to 300 nodes, unless `nodes` fixes the cluster size.
     #[must_use]
     pub fn draw(seed: u64, nodes: Option<usize>) -> Self {
         let mut operations = Draw::apart(seed, 17);
         let large = operations.large_cluster().filter(|_| nodes.is_none());
-        let mut base = Draw::new(seed);
+        let mut base = Draw::apart(seed, 0);
         base.profile = operations.one_in(10).then_some(Profile::Wan);
         let mut scenario = base.scenario(seed, nodes.or(large).map(|it| it.max(2)));
         let mut draw = Draw::apart(seed, 16);
@@ -34,7 +33,6 @@ impl Trial {
             Draw::thin_out(&mut scenario);
         }
         draw.events(&mut scenario);
-        Draw::apart(seed, 18).lone_failure(&mut scenario);
         effect::leave_out_idle(&mut scenario);
         let mut workloads = draw.workloads(&scenario);
         // It adds nodes, which a fixed size rules out.
@@ -47,10 +45,12 @@ impl Trial {
             workloads,
             region_tags: scenario.network.regions.is_some() && !draw.one_in(3),
             audit: true,
+            recovers: true,
+            deployment: operations.deployment(),
             ..scenario.into()
         };
         trial.fit_duration();
-        operations.quiet_queries(&mut trial);
+        Draw::apart(seed, 18).reduce_redundancy(&mut trial);
         trial
     }
 }
@@ -59,10 +59,8 @@ impl Draw {
     fn conditions(&mut self, scenario: &mut Scenario) {
         if self.nodes > 1 && self.one_in(6) {
             scenario.faults.push(Fault {
-                at: self.span(0, 90_000),
-                lasts: Some(self.span(500, 60_000)),
                 power_off: Some(Whom { nodes: self.some() }),
-                ..Fault::default()
+                ..self.period()
             });
         }
         if self.one_in(8) {
@@ -70,22 +68,7 @@ impl Draw {
             scenario.network.mtu = Some(*scenario.config.packet_budget.get_or_insert(1_232));
         }
         if scenario.network.regions.is_none() && self.one_in(12) {
-            scenario.network.regions = Some(self.regions());
-        }
-    }
-
-    /// Powers off one node after most other faults have ended, so that the exact rules for a lone
-    /// failure apply.
-    fn lone_failure(mut self, scenario: &mut Scenario) {
-        let nodes = scenario.cluster.nodes - scenario.cluster.late;
-        if nodes > 2 && scenario.network == Network::default() && self.one_in(3) {
-            let nodes = Nodes::these(&[1 + self.below(nodes as u64 - 1) as usize]);
-            scenario.faults.push(Fault {
-                at: Span(Duration::from_secs(115)),
-                lasts: Some(Span(Duration::from_secs(35))),
-                power_off: Some(Whom { nodes }),
-                ..Fault::default()
-            });
+            scenario.network.regions = Some(self.regions(scenario.config.profile));
         }
     }
 
@@ -178,8 +161,7 @@ impl Draw {
                 },
             });
         }
-        // That expectation would hold these queries to a deadline, in the middle of the faults.
-        if scenario.expect.answered_by_all_within.is_none() && self.one_in(4) {
+        if self.one_in(4) {
             let every = self.span(100, 10_000);
             let query = Some(Query {
                 nodes: Nodes::All,

@@ -6,11 +6,13 @@ use std::time::Duration;
 use super::Draw;
 use crate::check::settling_time;
 use crate::scenario::admission::Rule;
+use crate::scenario::deployment::Deployment;
 use crate::scenario::host_fault::{HostFault, HostFaultKind, WallClock};
+use crate::scenario::run::TAIL;
 use crate::scenario::workload::Options;
 use crate::scenario::{
-    Back, BurstLoss, Crash, Event, Fault, Join, Links, Nodes, Part, Query, Restart, Scenario,
-    Share, Span, Times, Trial, Whom, Work, Workload,
+    Back, BurstLoss, Crash, Event, Fault, Join, Links, Nodes, Part, Restart, Scenario, Share, Span,
+    Times, Trial, Whom, Work, Workload,
 };
 
 /// The most faults in a large cluster, where each costs time quadratic in its size.
@@ -18,9 +20,6 @@ const LARGE_CLUSTER_FAULTS: usize = 3;
 
 /// The longest rolling restart.
 const RESTART_MILLIS: u64 = 60_000;
-
-/// How long a run goes on once everything must have settled: three full checks.
-const TAIL: Duration = Duration::from_secs(15);
 
 impl Draw {
     /// Returns the size of a large cluster, for one seed in a hundred.
@@ -36,7 +35,7 @@ impl Draw {
     pub(super) fn thin_out(scenario: &mut Scenario) {
         let mut count = 0;
         scenario.faults.retain(|fault| {
-            let stays = matches!(fault.kind(), "rotate" | "keys" | "join" | "query");
+            let stays = matches!(fault.kind(), "rotate" | "join");
             count += usize::from(!stays);
             stays || count <= LARGE_CLUSTER_FAULTS
         });
@@ -46,13 +45,12 @@ impl Draw {
     }
 
     pub(super) fn rolling_restart(&mut self, scenario: &mut Scenario) {
-        // A cluster that is set apart needs its first node to stay, as the main one needs node 0.
-        if self.nodes < 2 || scenario.groups.iter().any(|it| it.apart) || !self.one_in(8) {
+        if self.nodes < 2 || !self.one_in(8) {
             return;
         }
-        let (count, batches) = (self.nodes - 1, 1 + self.below(12));
+        let (count, batches) = (self.nodes, 1 + self.below(12));
         let down = self.span(100, RESTART_MILLIS / batches);
-        let mut restart = Restart::new(Nodes::range(1, self.nodes), down);
+        let mut restart = Restart::new(Nodes::range(0, self.nodes), down);
         restart.at_once = Part::Count(count.div_ceil(batches as usize));
         restart.every = self
             .one_in(2)
@@ -144,6 +142,12 @@ impl Draw {
         })
     }
 
+    /// Draws which nodes keep a snapshot.
+    pub(super) fn deployment(&mut self) -> Deployment {
+        let snapshots = self.one_in(2).then_some(Nodes::All);
+        Deployment { snapshots }
+    }
+
     /// Draws faults that overlap with the work that they affect.
     pub(super) fn host_faults(&mut self, workloads: &[Workload]) -> Vec<HostFault> {
         let mut faults = Vec::new();
@@ -196,35 +200,6 @@ impl Draw {
             },
         })
     }
-
-    /// Adds a few queries to the quiet end of a run, where no member has an excuse for silence.
-    pub(super) fn quiet_queries(&mut self, trial: &mut Trial) {
-        if trial.expect.answered_by_all_within.is_some() || !self.one_in(3) {
-            return;
-        }
-        let until = trial.lasts.0 - TAIL;
-        let query = Query {
-            nodes: Nodes::All,
-            payload: 10,
-            timeout: None,
-            relays: self.pick(&[0, 2]),
-        };
-        trial.scenario.work.push(Work {
-            from: Span(until - Duration::from_secs(30)),
-            until: Some(Span(until)),
-            every: Span(Duration::from_secs(10)),
-            query: Some(query),
-            ..Work::default()
-        });
-    }
-
-    fn period(&mut self) -> Fault {
-        Fault {
-            at: self.span(0, 90_000),
-            lasts: Some(self.span(500, 60_000)),
-            ..Fault::default()
-        }
-    }
 }
 
 impl Trial {
@@ -233,20 +208,7 @@ impl Trial {
         let params = self.params().expect("drawn within bounds");
         let settling = settling_time(&params, self.cluster.nodes);
         let settling = settling.expect("drawn with both intervals");
-        let work = self
-            .work
-            .iter()
-            .chain(self.workloads.iter().map(|it| &it.work));
-        let busy = work.filter_map(|it| it.until).max().unwrap_or_default();
-        let settled = self.calm_from().max(busy.0) + settling;
-        let scenario = &mut self.scenario;
-        if let Some(bound) = &mut scenario.expect.converged_within {
-            *bound = Span(settling);
-        }
-        for last_query in scenario.faults.iter_mut().filter(|it| it.query.is_some()) {
-            last_query.at = Span(settled);
-        }
-        let answering = scenario.expect.answered_by_all_within.unwrap_or_default();
-        scenario.lasts = Span(settled + answering.0 + TAIL);
+        self.scenario.lasts = Span(self.calm_from().max(self.busy_until()) + settling + TAIL);
+        self.scenario.expect.converged_within = Some(Span(settling));
     }
 }

@@ -1,0 +1,141 @@
+//! Which past events a restarted or joining node must, and must not, deliver.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use serf_core::Instant;
+
+use super::delivery::SPREAD_TIME;
+use crate::check::{Ledger, Observation, Operation, Verdict, What};
+use crate::world::World;
+
+/// Bounds the cost of a mass join.
+const MAX_TRACKED_NEWCOMERS: usize = 64;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct CatchUp {
+    pub(super) within: Option<Duration>,
+    /// Oldest first.
+    pending: VecDeque<Return>,
+    /// The sorted ids of the events that each node declined by joining without replay.
+    declined: BTreeMap<usize, Vec<usize>>,
+    /// The node that started last, and when.
+    fresh: Option<(usize, Instant)>,
+    /// When each node last joined without replay, which skips earlier events for good.
+    pub(super) joined: BTreeMap<usize, Instant>,
+    pub(super) returns: u64,
+    pub(super) delivered: u64,
+    pub(super) missed: u64,
+}
+
+/// A node that has to catch up on events that all other nodes have.
+#[derive(Debug, Clone)]
+struct Return {
+    node: usize,
+    at: Instant,
+    events: Vec<usize>,
+    /// True for a join with replay, false for a restart from a snapshot.
+    replay: bool,
+}
+
+impl CatchUp {
+    pub(super) fn observe(&mut self, ledger: &Ledger, seen: &Observation<'_>) {
+        let (world, node, at) = (seen.world, seen.node, seen.at);
+        // Only the first join after a start decides about a replay.
+        let is_fresh = self.fresh == Some((node, at));
+        match seen.what {
+            What::Started { snapshot, .. } => {
+                self.fresh = Some((node, at));
+                self.declined.remove(&node);
+                if let Some(snapshot) = snapshot {
+                    self.expect(ledger, seen, Some(snapshot.event_clock()));
+                }
+            }
+            What::Done(Operation::JoinReplaying) if is_fresh => self.expect(ledger, seen, None),
+            What::Done(Operation::Join) => {
+                self.joined.insert(node, at);
+                self.pending.retain(|it| it.node != node);
+                // A seed that is behind cannot tell the newcomer which events are old.
+                let tracked = self.within.is_some() && self.declined.len() < MAX_TRACKED_NEWCOMERS;
+                let seed = || world.hosts.first_peer(node);
+                if is_fresh && tracked && world.is_established(seed(), seed(), at) {
+                    let mut past = history(ledger, seen, None).unwrap_or_default();
+                    past.retain(|&id| ledger.events[id].at + SPREAD_TIME <= at);
+                    self.declined.insert(node, past);
+                }
+            }
+            // New events push old ones out of the replay of a node that is still joining.
+            What::Sent { ltime, .. } => {
+                let oldest = ltime.before(world.params.event_buffer);
+                for it in &mut self.pending {
+                    if it.replay && world.hosts[it.node].rejoin.joined != Some(true) {
+                        it.events.retain(|&id| ledger.events[id].ltime > oldest);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn has_declined(&self, node: usize, id: usize) -> bool {
+        let declined = self.declined.get(&node);
+        declined.is_some_and(|ids| ids.binary_search(&id).is_ok())
+    }
+
+    fn expect(&mut self, ledger: &Ledger, seen: &Observation<'_>, after: Option<u64>) {
+        if let Some(mut events) = history(ledger, seen, after) {
+            let joined = self.joined.get(&seen.node).filter(|_| after.is_some());
+            events.retain(|&id| joined < Some(&ledger.events[id].at));
+            self.pending.push_back(Return {
+                node: seen.node,
+                at: seen.at,
+                events,
+                replay: after.is_none(),
+            });
+        }
+    }
+
+    /// Judges the returns that are past the explicit deadline or, without one, all once `converged`.
+    pub(super) fn judge(&mut self, ledger: &Ledger, world: &World, converged: bool) -> Verdict {
+        let is_due = |at| self.within.map_or(converged, |it| at + it < world.now());
+        let due = self.pending.partition_point(|it| is_due(it.at));
+        for it in self.pending.drain(..due) {
+            let (node, at, host) = (it.node, it.at, &world.hosts[it.node]);
+            let interrupted = world.network.is_cut() || world.network.disturbed > at;
+            if !host.is_healthy() || host.disturbed > at || interrupted && self.within.is_some() {
+                continue;
+            }
+            self.returns += 1;
+            for event in it.events.iter().map(|&id| &ledger.events[id]) {
+                self.delivered += u64::from(event.delivered.contains(node));
+                self.missed += u64::from(event.missed.contains(node));
+                // The events can go down with the last peer that had them.
+                if !event.accounted_for(node) && established_peers(world, node, at).count() > 0 {
+                    bail!("node {node} came back at {at:?} and silently lost {event}");
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn established_peers(world: &World, node: usize, at: Instant) -> impl Iterator<Item = usize> {
+    let is_peer = move |&other: &usize| other != node && world.is_together(node, other);
+    let peers = world.running().filter(is_peer);
+    peers.filter(move |&other| world.is_established(other, other, at))
+}
+
+/// Returns the events after a Lamport time that all established peers have, or `None` if there are
+/// no such nodes. Without a time, it goes back as far as every node's history does.
+fn history(ledger: &Ledger, seen: &Observation<'_>, after: Option<u64>) -> Option<Vec<usize>> {
+    let (world, node) = (seen.world, seen.node);
+    let others: Vec<usize> = established_peers(world, node, seen.at).collect();
+    let after = after.or_else(|| {
+        let latest = ledger.events.iter().map(|event| event.ltime.get()).max()?;
+        Some(latest.saturating_sub(world.params.event_buffer / 2))
+    });
+    let events = ledger.events.iter().enumerate().filter(|(_, event)| {
+        Some(event.ltime.get()) > after && others.iter().all(|&other| event.accounted_for(other))
+    });
+    (!others.is_empty()).then(|| events.map(|(id, _)| id).collect())
+}

@@ -1,0 +1,250 @@
+//! Every accepted user event is delivered once and in order, or reported as missed.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use serf_core::snapshot::State;
+use serf_core::{Event, Instant, LamportTime, UserEvent};
+
+use super::catch_up::CatchUp;
+use crate::check::{Check, Ledger, Observation, Operation, Phase, Receipt, Tally, Verdict, What};
+use crate::world::World;
+
+/// How long an event's Lamport time may take to reach all connected nodes.
+pub(super) const SPREAD_TIME: Duration = Duration::from_secs(15);
+
+/// Checks the delivery guarantees of user events.
+///
+/// - **At most once.** A node never delivers an event twice, an event that its snapshot covers, or
+///   one that was not sent.
+/// - **In order.** If all nodes use the broadcast tree, each delivers a sender's events in order.
+/// - **No silent loss.** Once the world has converged, every node that uses the tree, was in the
+///   sender's cluster and stayed up has delivered the event or reported it in
+///   [`Event::EventsMissed`]. An event is exempt if every node that had it went down. A report must
+///   not cover only delivered events.
+/// - **On time.** An event that is sent in a [healed](World::healed_since) world reaches every node
+///   within the [settling time](crate::check::settling_time), or [another bound](Self::within).
+///   Gossip is exempt while more than half of `event_buffer` is in flight and, without an explicit
+///   bound, if `retransmit_mult` is 1.
+/// - **Catch-up.** Once the world has converged, a node that restarted from a snapshot, or joined
+///   with replay, has delivered or reported the events that all other nodes had.
+#[derive(Debug, Clone, Default)]
+pub struct Delivery {
+    within: Option<Duration>,
+    ledger: Ledger,
+    catch_up: CatchUp,
+    /// Events before their deadline, oldest first, and whether the sender's clock was current.
+    deadlines: VecDeque<(usize, bool)>,
+    /// Events that some node has yet to deliver or report.
+    open: Vec<usize>,
+    /// The number of events older than `SPREAD_TIME`, and their highest Lamport time.
+    spread: (usize, Option<LamportTime>),
+    /// The highest Lamport time of any event, now and at each node's last join without replay.
+    clock: u64,
+    clock_at_join: BTreeMap<usize, u64>,
+    /// The event clock of each node's snapshot. The node cannot tell which earlier events it delivered.
+    restored: BTreeMap<usize, Option<u64>>,
+    deliveries: u64,
+    judged: u64,
+    missed: u64,
+    latencies: Vec<Duration>,
+}
+
+impl Delivery {
+    /// Creates a check with a deadline that applies on any network, however lossy or slow.
+    ///
+    /// It applies between nodes that have been healthy for 15 seconds, if the network does not
+    /// change meanwhile and the sender's event clock is less than 15 seconds behind. If all nodes
+    /// use the broadcast tree, a loss report does not meet it.
+    #[must_use]
+    pub fn within(bound: Duration) -> Self {
+        Self {
+            within: Some(bound),
+            ..Self::default()
+        }
+    }
+
+    /// Sets the deadline for nodes that restart or join, on any network.
+    ///
+    /// It also requires that a node that joins without replay delivers no event older than 15
+    /// seconds that all other nodes had.
+    #[must_use]
+    pub fn caught_up_within(mut self, bound: Duration) -> Self {
+        self.catch_up.within = Some(bound);
+        self
+    }
+
+    /// Returns the number of restarts and joins that were judged, of past events that those nodes
+    /// delivered, and of past events that they reported as missed.
+    #[must_use]
+    pub fn caught_up(&self) -> (u64, u64, u64) {
+        let it = &self.catch_up;
+        (it.returns, it.delivered, it.missed)
+    }
+
+    /// Returns the time to the last node of each event that was held to the deadline, in sending
+    /// order.
+    #[must_use]
+    pub fn latencies(&self) -> &[Duration] {
+        &self.latencies
+    }
+
+    /// Returns the highest Lamport time that all connected nodes have seen by `now`.
+    fn spread_time(&mut self, now: Instant) -> Option<LamportTime> {
+        let recent = self.ledger.events[self.spread.0..].iter();
+        for event in recent.take_while(|event| event.at + SPREAD_TIME <= now) {
+            self.spread = (self.spread.0 + 1, self.spread.1.max(Some(event.ltime)));
+        }
+        self.spread.1
+    }
+
+    /// Runs before every delivery and loss report, so that late ones do not count.
+    fn judge_deadlines(&mut self, world: &World) -> Verdict {
+        let Some(bound) = self.within.or(world.settling_time()) else {
+            return Ok(());
+        };
+        while let Some(&(id, clock_current)) = self.deadlines.front()
+            && let event = &self.ledger.events[id]
+            && world.now().since(event.at) > bound
+        {
+            let flood = self.deadlines.len() as u64 > world.params.event_buffer / 2;
+            let dies_out = self.within.is_none() && world.params.retransmit_mult < 2;
+            let connected = match self.within {
+                Some(_) => !world.network.stops_datagrams() && world.network.disturbed <= event.at,
+                None => world.healed_since().is_some_and(|since| since <= event.at),
+            };
+            let bound_by = |node| world.is_established(node, event.sender, event.at);
+            let reliable = event.tree_only || !flood && !dies_out;
+            if clock_current && connected && reliable && bound_by(event.sender) {
+                let strict = self.within.is_some() && event.tree_only;
+                let met = |it| event.delivered.contains(it) || !strict && event.missed.contains(it);
+                let late = |&it: &usize| !met(it) && bound_by(it) && !event.joining.contains(it);
+                if let Some(node) = world.running().find(late) {
+                    let count = event.delivered.len();
+                    bail!("node {node} did not deliver {event} in {bound:?}; {count} nodes did");
+                }
+                self.latencies.push(event.latency());
+            }
+            self.deadlines.pop_front();
+        }
+        self.catch_up.judge(&self.ledger, world, false)
+    }
+
+    /// Closes the events that all nodes account for, and fails on one that was lost silently.
+    fn judge_losses(&mut self, world: &World, converged: bool) -> Verdict {
+        for id in std::mem::take(&mut self.open) {
+            let event = &self.ledger.events[id];
+            // A node dates an event against its restart or join by the age that peers state.
+            let misdated = |node: &usize| {
+                let snapshot_clock = self.restored.get(node).copied().flatten();
+                let floor = snapshot_clock.max(self.clock_at_join.get(node).copied());
+                Some(event.ltime.get()) <= floor && world.faults().clock_drifts > 0
+            };
+            let owes = |node: &usize| {
+                let skipped = self.catch_up.joined.get(node) >= Some(&event.at);
+                !event.missed.contains(*node) && !skipped && !misdated(node)
+            };
+            let mut owing = event.lacking(world).filter(owes).peekable();
+            if owing.peek().is_none() {
+                self.judged += 1;
+                self.missed += u64::from(event.lacking(world).any(|it| event.missed.contains(it)));
+                continue;
+            }
+            self.open.push(id);
+            let overdue = world.settling_time() < Some(world.now().since(event.at));
+            let liable = |&node: &usize| world.uses_tree(node) && world.is_up_since(node, event.at);
+            for node in owing.filter(|it| converged && overdue && event.by_tree && liable(it)) {
+                let mut holders = event.delivered.iter().filter(liable);
+                if let Some(holder) = holders.find(|&holder| world.lists_alive(node, holder)) {
+                    bail!("node {node} silently lost {event}, which node {holder} delivered");
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn deliver(&mut self, seen: &Observation<'_>, event: &UserEvent) -> Verdict {
+        self.deliveries += 1;
+        let receipt = self.ledger.deliver(seen, event);
+        let (node, events) = (seen.node, &self.ledger.events);
+        let wrong = match receipt {
+            Receipt::NeverSent => {
+                let (name, ltime) = (&event.name, event.ltime.get());
+                format!("{name:?} (Lamport time {ltime}), which was never sent")
+            }
+            Receipt::Duplicate(id) => format!("{} twice", events[id]),
+            Receipt::Late(id, newer) if events[id].tree_only && events[newer].tree_only => {
+                format!("{} out of order, after {}", events[id], events[newer])
+            }
+            Receipt::InOrder(id) | Receipt::Late(id, _) if self.catch_up.has_declined(node, id) => {
+                format!("{} although it joined later, without replay", events[id])
+            }
+            Receipt::InOrder(_) | Receipt::Late(..) => return Ok(()),
+        };
+        Err(format!("node {node} delivered {wrong}"))
+    }
+}
+
+impl Check for Delivery {
+    describe! { "user events are delivered to all, once", STARTED | EVENTS | SENT | OPERATIONS }
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
+        let node = seen.node;
+        match seen.what {
+            What::Started { snapshot, .. } => {
+                let clock = snapshot.map(State::event_clock);
+                self.ledger.restart(node, clock);
+                self.restored.insert(node, clock);
+            }
+            What::Done(Operation::Join) => drop(self.clock_at_join.insert(node, self.clock)),
+            What::Sent {
+                ltime,
+                name,
+                payload,
+            } => {
+                self.clock = self.clock.max(ltime.get());
+                let clock_current = Some(ltime) > self.spread_time(seen.at);
+                if let Some(id) = self.ledger.send(seen, ltime, name, payload) {
+                    self.deadlines.push_back((id, clock_current));
+                    self.open.push(id);
+                }
+            }
+            What::Event(Event::User(event)) => {
+                self.judge_deadlines(seen.world)?;
+                self.deliver(seen, event)?;
+            }
+            What::Event(Event::EventsMissed { from, until }) => {
+                self.judge_deadlines(seen.world)?;
+                if !self.ledger.miss(node, *from..*until)
+                    && Some(from.get()) > self.restored.get(&node).copied().flatten()
+                {
+                    let times = from.get()..until.get();
+                    bail!("node {node} reported {times:?} as missed, but delivered all of them");
+                }
+            }
+            _ => {}
+        }
+        self.catch_up.observe(&self.ledger, seen);
+        Ok(())
+    }
+
+    fn verify(&mut self, world: &World) -> Verdict {
+        let converged = world.phase() >= Phase::Converged;
+        self.judge_deadlines(world)?;
+        self.catch_up.judge(&self.ledger, world, converged)?;
+        self.judge_losses(world, converged)
+    }
+
+    fn tally(&self) -> Tally {
+        let (events, catch_up) = (self.ledger.events.len() as u64, &self.catch_up);
+        vec![
+            ("deliveries", self.deliveries),
+            ("events judged", self.judged),
+            ("events not judged", events - self.judged),
+            ("events held to the deadline", self.latencies.len() as u64),
+            ("returns judged", catch_up.returns),
+            ("events caught up on", catch_up.delivered),
+            ("events reported as missed", self.missed + catch_up.missed),
+        ]
+    }
+}

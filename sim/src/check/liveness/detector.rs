@@ -1,0 +1,300 @@
+//! The failure detector's timeouts, confirmations and health score follow Lifeguard.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Name, Node};
+
+use super::lone_failure::{LoneFailure, timeout};
+use crate::check::{Check, Observation, Tally, Verdict, What};
+use crate::world::World;
+
+/// The number of nodes that are followed.
+const FOLLOWED_NODES: usize = 16;
+
+/// With more suspects than this, a node does not wait for `refusal_timeout` to verify one.
+const FEW_SUSPECTS: usize = 32;
+
+/// The verification pings that a node may send within one round, which outlasts `probe_timeout`.
+const MAX_PINGS: u64 = 32;
+
+/// Checks the duration of suspicions against a model of Lifeguard, at the first 16 nodes.
+///
+/// - No member fails before `refusal_timeout` or the minimum timeout, whichever is shorter.
+/// - A node sends at most 32 verification pings per round.
+/// - If one node of a [steady](super::Calm) world stops, no suspicion of it outlasts the maximum
+///   timeout. If its host is silent too, the first verdict takes the full timeout for its number of
+///   confirmations.
+#[derive(Debug, Clone, Default)]
+pub struct Suspicions {
+    /// By observer, suspect and incarnation: the local time at which it began, and the cluster size.
+    open: BTreeMap<(usize, Name, u32), (Instant, usize)>,
+    /// By node: the local start of the current round, the pings before it, and all pings.
+    rounds: [(Instant, u64, u64); FOLLOWED_NODES],
+    lone: LoneFailure,
+    judged: u64,
+    judged_in_full: u64,
+}
+
+impl Suspicions {
+    fn on_verdict(&mut self, seen: &Observation<'_>, event: &MemberEvent) -> Verdict {
+        let (world, node, name) = (seen.world, seen.node, event.member.name());
+        let (host, params) = (&world.hosts[node], &world.hosts[node].params);
+        let is_first = self.lone.is_first_verdict(world, &event.member);
+        let key = (node, name.clone(), event.member.incarnation());
+        let applies = params.lifeguard.suspicion && !host.leaving;
+        let Some((began, size)) = self.open.remove(&key).filter(|_| applies) else {
+            return Ok(());
+        };
+        let is_lone = self.lone.applies(world);
+        let shortest = match &event.cause {
+            Cause::SuspicionExpired { accusers } if is_first => {
+                self.judged_in_full += 1;
+                timeout(params, size, accusers.len().saturating_sub(1))
+            }
+            _ if params.refusal_timeout.is_zero() => timeout(params, 1, 0),
+            _ if size > FEW_SUSPECTS => Duration::ZERO,
+            _ => timeout(params, 1, 0).min(params.refusal_timeout),
+        };
+        // The last round of pings can begin at the deadline.
+        let longest = timeout(params, size, 0) + 3 * params.probe_timeout;
+        let lasted = host.clock.local(seen.at).since(began);
+        self.judged += 1;
+        // The node rounds the scale and the timeout down.
+        if lasted < shortest.mul_f64(0.99) || is_lone && lasted > longest {
+            bail!("node {node} failed {name} after {lasted:?}, not {shortest:?} to {longest:?}");
+        }
+        Ok(())
+    }
+}
+
+impl Check for Suspicions {
+    describe! { "suspicions last as long as their timeout", STARTED | EVENTS | WAITS | OPERATIONS }
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
+        self.lone.observe(seen);
+        let (world, index) = (seen.world, seen.node);
+        let now = || world.hosts[index].clock.local(seen.at);
+        match (seen.what, self.rounds.get_mut(index)) {
+            (What::Started { .. }, Some(round)) => {
+                *round = Default::default();
+                self.open.retain(|key, _| key.0 != index);
+            }
+            (What::Event(Event::Suspected { member, .. }), Some(_)) => {
+                let key = (index, member.name().clone(), member.incarnation());
+                let size = world.node(index).map_or(0, Node::alive_count);
+                self.open.insert(key, (now(), size));
+            }
+            (What::Event(Event::Member(it)), _) if it.kind == MemberEventKind::Failed => {
+                self.on_verdict(seen, it)?;
+            }
+            (What::Waits { .. }, Some((start, before, total))) => {
+                if now().since(*start) > world.hosts[index].params.probe_timeout {
+                    (*start, *before) = (now(), *total);
+                }
+                let counters = world.node(index).map(Node::counters);
+                *total = counters.map_or(0, |it| it.verification_pings);
+                if *total > *before + MAX_PINGS {
+                    bail!("node {index} sent over {MAX_PINGS} verification pings in one round");
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn sample(&mut self, world: &World) {
+        self.lone.sample(world);
+    }
+
+    fn tally(&self) -> Tally {
+        vec![
+            ("suspicions timed", self.judged),
+            ("suspicions held to the full timeout", self.judged_in_full),
+        ]
+    }
+}
+
+/// The chance that no other node probes a member for this many intervals is about 10⁻⁸.
+const CONFIRMATION_PROBES: u32 = 18;
+
+/// Helpers send nacks from this gossip protocol version on.
+const NACK_SINCE: u8 = 4;
+
+/// Checks Lifeguard's local health score and its confirmations.
+///
+/// - A node that receives no datagram during a failed probe raises its score.
+/// - If one node of a [steady](super::Calm) world stops, no other node raises its score, because
+///   all nacks arrive. Other nodes confirm the suspicion before its maximum timeout.
+#[derive(Debug, Clone, Default)]
+pub struct Lifeguard {
+    probers: BTreeMap<usize, Prober>,
+    lone: LoneFailure,
+    blamed_probes: u64,
+}
+
+/// A node's counters when it last waited.
+#[derive(Debug, Clone, Copy, Default)]
+struct Prober {
+    score: u8,
+    probes: u64,
+    failed_probes: u64,
+    /// The datagrams that it had received when its current probe began.
+    received_before_probe: u64,
+}
+
+impl Lifeguard {
+    fn on_wait(&mut self, world: &World, index: usize, node: &Node) -> Verdict {
+        let (counters, score) = (node.counters(), node.health_score());
+        let prober = self.probers.entry(index).or_default();
+        let before = *prober;
+        (prober.score, prober.probes) = (score, counters.probes);
+        prober.failed_probes = counters.failed_probes;
+        if counters.probes != before.probes {
+            prober.received_before_probe = counters.datagrams_received;
+        }
+        if score > before.score && self.lone.applies(world) && nacks_arrive(world, node) {
+            bail!("node {index} raised its health score although only one node failed");
+        }
+        // A probe of a name that is claimed from a second address blames no node.
+        if counters.failed_probes > before.failed_probes
+            && counters.datagrams_received == before.received_before_probe
+            && before.score + 1 < world.hosts[index].params.awareness_max
+            && world.hosts.iter().all(|host| !host.moved)
+        {
+            self.blamed_probes += 1;
+            if score <= before.score {
+                bail!("node {index} received nothing in a probe, but its score is still {score}");
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns `true` if each probe of a node has helpers, and all of their nacks arrive in time.
+fn nacks_arrive(world: &World, prober: &Node) -> bool {
+    let params = &world.params;
+    let indirect_stage = params.probe_interval.saturating_sub(params.probe_timeout);
+    let sends_nacks = |(_, node): (_, &Node)| node.local().versions().protocol_max >= NACK_SINCE;
+    params.lifeguard.probe
+        && params.indirect_checks > 0
+        && params.max_helper_probes >= world.len()
+        // A helper waits for four fifths of the stage.
+        && 2 * world.network.longest_latency() <= indirect_stage / 6
+        && prober.alive_count() > 2
+        && world.nodes().all(sends_nacks)
+}
+
+impl Check for Lifeguard {
+    describe! { "Lifeguard blames the right side", STARTED | EVENTS | WAITS | OPERATIONS }
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
+        self.lone.observe(seen);
+        let (world, index, params) = (seen.world, seen.node, &seen.world.params);
+        let node = world.hosts.get(index).and_then(|it| it.node.as_deref());
+        match (seen.what, node) {
+            (What::Started { .. }, _) => drop(self.probers.remove(&index)),
+            (What::Waits { .. }, Some(node)) => self.on_wait(world, index, node)?,
+            (What::Event(Event::Member(MemberEvent { member, cause, .. })), Some(node)) => {
+                let timeout = |count| timeout(params, node.alive_count() + 1, count);
+                if let Cause::SuspicionExpired { accusers } = cause
+                    && self.lone.is_first_verdict(world, member)
+                    && (params.lifeguard.suspicion && params.retransmit_mult > 1)
+                    && (accusers.len() < 2 && timeout(1) < timeout(0))
+                    && timeout(0) >= CONFIRMATION_PROBES * params.probe_interval
+                {
+                    bail!("node {index} failed {} without confirmation", member.name());
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn sample(&mut self, world: &World) {
+        self.lone.sample(world);
+    }
+
+    fn tally(&self) -> Tally {
+        vec![
+            ("probes that raised a score", self.blamed_probes),
+            ("lone failures", self.lone.count),
+        ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serf_core::Config;
+
+    use super::*;
+    use crate::check::tests::misconfigured;
+    use crate::{Cut, Failure};
+
+    fn suspect_one(config: Config) -> Result<Tally, Failure> {
+        let mut world = misconfigured(config, Suspicions::default());
+        world.power_off(7);
+        world.run_for(Duration::from_secs(60))?;
+        Ok(world.tallies().remove(0).1)
+    }
+
+    #[test]
+    fn suspicions_must_be_neither_shorter_nor_longer_than_configured() {
+        let tally = suspect_one(Config::lan()).unwrap();
+        assert!(tally.iter().all(|(_, count)| *count > 0), "{tally:?}");
+        for suspicion_mult in [2, 40] {
+            let config = Config {
+                suspicion_mult,
+                ..Config::lan()
+            };
+            let found = suspect_one(config).unwrap_err().found;
+            assert!(found.contains("failed node-7 after"), "{found}");
+        }
+    }
+
+    fn run(config: Config, fault: fn(&mut World)) -> Result<Tally, Failure> {
+        let mut world = misconfigured(config, Lifeguard::default());
+        fault(&mut world);
+        world.run_for(Duration::from_secs(60))?;
+        Ok(world.tallies().remove(0).1)
+    }
+
+    fn power_off(world: &mut World) {
+        world.power_off(7);
+    }
+
+    fn isolate(world: &mut World) {
+        world.cut(Cut::between([7], 0..7));
+    }
+
+    #[test]
+    fn the_defaults_are_judged_and_pass() {
+        assert!(run(Config::lan(), isolate).unwrap()[0].1 > 0);
+        assert_eq!(run(Config::lan(), power_off).unwrap()[1].1, 1);
+    }
+
+    #[test]
+    fn each_rule_fails_without_its_mechanism() {
+        let no_score = Config {
+            awareness_max: 1,
+            ..Config::lan()
+        };
+        let no_nacks = Config {
+            indirect_checks: 0,
+            ..Config::lan()
+        };
+        let no_confirmations = Config {
+            suspicion_mult: 30,
+            ..Config::lan()
+        };
+        let cases: [(_, fn(&mut World), _); 3] = [
+            (no_score, isolate, "is still 0"),
+            (no_nacks, power_off, "raised its health score"),
+            (no_confirmations, power_off, "without confirmation"),
+        ];
+        for (config, fault, problem) in cases {
+            let found = run(config, fault).unwrap_err().found;
+            assert!(found.contains(problem), "{found}");
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! Checks that something happens in time: after the world has healed, or by an explicit deadline.
+
+mod backpressure;
+mod calm;
+mod catch_up;
+mod commands;
+mod coordinates;
+mod delivery;
+mod detector;
+mod freshness;
+mod lone_failure;
+mod query_outcomes;
+mod traffic;
+mod views;
+
+pub use self::{backpressure::*, calm::*, commands::*, coordinates::*, delivery::*, detector::*};
+pub use self::{freshness::*, query_outcomes::*, traffic::*, views::*};

@@ -1,0 +1,141 @@
+//! Member lists converge after the last fault, and repair leaves no difference behind.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serf_core::{Instant, Member, Node, Status};
+
+use crate::check::{Check, Tally, Truth, Verdict};
+use crate::world::World;
+
+/// Checks that all [views](crate::check::Views) are correct once the world has been
+/// [healed](World::healed_since) for the [settling time](crate::check::settling_time), and stay so.
+///
+/// Nodes that have no address of each other may form separate clusters. Packet loss can cause a
+/// false positive at any time, so on lossy links a view must stay wrong for the settling time.
+#[derive(Debug, Clone, Default)]
+pub struct Agreement {
+    bound: Option<Duration>,
+    wrong_since: BTreeMap<usize, Instant>,
+    comparisons: u64,
+}
+
+impl Agreement {
+    /// Creates a check with a bound other than the settling time.
+    #[must_use]
+    pub fn within(bound: Duration) -> Self {
+        Self {
+            bound: Some(bound),
+            ..Self::default()
+        }
+    }
+}
+
+impl Check for Agreement {
+    describe!("undisturbed nodes agree");
+
+    fn verify(&mut self, world: &World) -> Verdict {
+        let (now, before) = (world.now(), std::mem::take(&mut self.wrong_since));
+        let bound = self.bound.or(world.settling_time());
+        let Some(bound) = bound.filter(|&bound| world.is_healed_for(bound)) else {
+            return Ok(());
+        };
+        self.comparisons += 1;
+        let truth = Truth::of(world);
+        if truth.numbers_match(world) && truth.judge(world).agree() {
+            return Ok(());
+        }
+        let views = Truth::by_knowledge(world, |_, _| true).judge(world);
+        for wrong in &views.wrong {
+            let since = before.get(&wrong.node).copied().unwrap_or(now);
+            if world.network.is_lossless() || now.since(since) >= bound {
+                bail!("more than {bound:?} after the last fault, {views}");
+            }
+            self.wrong_since.insert(wrong.node, since);
+        }
+        Ok(())
+    }
+
+    fn tally(&self) -> Tally {
+        vec![("views compared", self.comparisons)]
+    }
+}
+
+/// The probe intervals for which a difference may last without any update at either node.
+const MAX_PROBES: u32 = 10;
+
+/// The distinct views that are compared. Each comparison visits all members.
+const MAX_VIEWS: usize = 8;
+
+/// Checks that anti-entropy repairs what gossip missed.
+///
+/// In a [healed](World::healed_since) world with lossless links, two nodes that list each other as
+/// alive must not disagree about a member for more than ten probe intervals without receiving an
+/// update.
+///
+/// It skips worlds that use the memberlist wire format or a `retransmit_mult` of 1. It also ignores
+/// whether a member has failed, which each node verifies itself.
+#[derive(Debug, Clone, Default)]
+pub struct Differences {
+    /// Each node's member checksum, and when it last changed.
+    digests: BTreeMap<usize, (u64, Instant)>,
+    comparisons: u64,
+}
+
+/// Returns a live member about which `behind` lacks an update that `ahead` has.
+fn missed_update(world: &World, ahead: &Node, behind: &Node) -> Option<Member> {
+    ahead.members().find(|member| {
+        // A node verifies a suspect or another address itself before it accepts an update.
+        let outdated = |held: Member| {
+            let older = held.incarnation() < member.incarnation();
+            older && held.addr() == member.addr() && !held.suspected()
+        };
+        let current = member.status() == Status::Alive && !member.suspected();
+        let host = world.host_of(member).filter(|_| current);
+        host.is_some_and(|it| !world.hosts[it].refused)
+            && behind.member(member.name()).is_none_or(outdated)
+    })
+}
+
+impl Check for Differences {
+    describe!("connected nodes do not differ for long");
+
+    fn sample(&mut self, world: &World) {
+        for (index, node) in world.nodes() {
+            let known = self.digests.entry(index).or_default();
+            if known.0 != node.members_digest() {
+                *known = (node.members_digest(), world.now());
+            }
+        }
+    }
+
+    fn verify(&mut self, world: &World) -> Verdict {
+        let bound = MAX_PROBES * world.params.probe_interval;
+        let repairs = world.running().all(|node| world.uses_native_wire(node));
+        let reliable = world.params.retransmit_mult > 1 && world.network.is_lossless();
+        if !repairs || !reliable || !world.can_all_decrypt() || !world.is_healed_for(bound) {
+            return Ok(());
+        }
+        self.comparisons += 1;
+        let unchanged = world.nodes().filter_map(|(index, node)| {
+            let (digest, since) = *self.digests.get(&index)?;
+            (since + bound < world.now()).then_some((digest, (index, node)))
+        });
+        let views: BTreeMap<_, _> = unchanged.collect();
+        for &(one, ahead) in views.values().take(MAX_VIEWS) {
+            for &(other, behind) in views.values().take(MAX_VIEWS).filter(|it| it.0 != one) {
+                if world.lists_alive(one, other)
+                    && world.lists_alive(other, one)
+                    && let Some(member) = missed_update(world, ahead, behind)
+                {
+                    bail!("for {bound:?}, node {other} has lacked node {one}'s {member:?}");
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn tally(&self) -> Tally {
+        vec![("comparisons", self.comparisons)]
+    }
+}

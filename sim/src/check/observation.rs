@@ -1,0 +1,236 @@
+//! What a world reports to its checks.
+
+use std::net::SocketAddr;
+use std::ops::BitOr;
+
+use serf_core::snapshot::State;
+use serf_core::{
+    Answer, CommandError, CommandId, Event, Instant, LamportTime, Params, QueryKey, QueryParams,
+    StateBatch, StateScope, StreamFailure,
+};
+
+use crate::world::World;
+
+/// Something that happened at one node, as passed to a [`Check`](super::Check).
+#[derive(Clone, Copy)]
+pub struct Observation<'a> {
+    /// The simulated time.
+    pub at: Instant,
+    /// The index of the node.
+    pub node: usize,
+    /// What happened.
+    pub what: What<'a>,
+    /// The world immediately afterwards.
+    pub world: &'a World,
+}
+
+/// What was observed.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub enum What<'a> {
+    /// The node started.
+    Started {
+        /// Its settings.
+        params: &'a Params,
+        /// The snapshot that it restored, if any.
+        snapshot: Option<&'a State>,
+    },
+    /// The node emitted an event to its application.
+    Event(&'a Event),
+    /// The node accepted a user event for sending.
+    Sent {
+        /// The event's Lamport time.
+        ltime: LamportTime,
+        /// Its name.
+        name: &'a str,
+        /// Its payload.
+        payload: &'a [u8],
+    },
+    /// The node accepted a query for sending.
+    Asked {
+        /// The query's key.
+        query: QueryKey,
+        /// Its name.
+        name: &'a str,
+    },
+    /// The node received an answer to its query.
+    Answered {
+        /// The query's key.
+        query: QueryKey,
+        /// The answer and its sender.
+        answer: &'a Answer,
+    },
+    /// The node sent a datagram.
+    Datagram {
+        /// The destination.
+        to: SocketAddr,
+        /// Its content.
+        bytes: &'a [u8],
+    },
+    /// The node has no more actions and waits.
+    Waits {
+        /// Its next deadline, or `None` if it has stopped.
+        until: Option<Instant>,
+        /// Whether it has just handled a tick. If not, the deadline may already be due.
+        ticked: bool,
+    },
+    /// A command or fault was applied to the node.
+    Done(Operation),
+    /// The network changed. The observation's node index is out of range.
+    Network(NetworkChange),
+    /// The node refused a user event because of backpressure.
+    Refused,
+    /// The node accepted a key-value write, or restored its own keys from its snapshot.
+    Wrote {
+        /// Whose keys.
+        scope: StateScope,
+        /// The writes.
+        batch: &'a StateBatch,
+    },
+    /// The node began to send a direct message.
+    MessageSent {
+        /// The command.
+        id: CommandId,
+        /// The receiver's name.
+        to: &'a str,
+        /// The payload.
+        payload: &'a [u8],
+    },
+    /// A direct message of the node has ended.
+    MessageEnded {
+        /// The command.
+        id: CommandId,
+        /// Whether it was acknowledged.
+        result: Result<(), StreamFailure>,
+    },
+    /// The application submitted tags, a query, a response or a direct message.
+    Submitted {
+        /// The size of the application's data.
+        bytes: usize,
+        /// Whether other nodes keep the data, as they do with tags.
+        stored: bool,
+    },
+    /// The parameters of the query that was just [asked](Self::Asked).
+    Addressed {
+        /// The query's key.
+        query: QueryKey,
+        /// Its filters and options.
+        params: &'a QueryParams,
+    },
+    /// The node wrote to a stream.
+    Streamed {
+        /// The index of the peer.
+        to: usize,
+        /// The bytes written.
+        bytes: &'a [u8],
+    },
+    /// The node rejected a command.
+    Rejected(&'a CommandError),
+}
+
+/// A command or fault applied to a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "named after the methods of `World`")]
+pub enum Operation {
+    Start,
+    Crash,
+    Pause,
+    Resume,
+    Join,
+    JoinReplaying,
+    Leave,
+    ForceLeave,
+    SetTags,
+    SetState,
+    RemoveState,
+    SetCpu,
+    SetClockRate,
+    UserEvent,
+    Query,
+    Respond,
+    SetKeyring,
+    InstallKey,
+    UseKey,
+    RemoveKey,
+    ListKeys,
+    Block,
+    Unblock,
+    Send,
+}
+
+/// A change to the network.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "each is the method of `World` of that name")]
+pub enum NetworkChange {
+    Cut,
+    Heal,
+    SetLinks,
+    SetLink,
+    SetUplink,
+    SetRegions,
+    Forge,
+}
+
+impl What<'_> {
+    #[inline]
+    pub(super) fn kind(&self) -> Wants {
+        match self {
+            Self::Started { .. } => Wants::STARTED,
+            Self::Event(_) => Wants::EVENTS,
+            Self::Sent { .. } | Self::Refused | Self::Wrote { .. } | Self::Submitted { .. } => {
+                Wants::SENT
+            }
+            Self::MessageSent { .. } | Self::MessageEnded { .. } | Self::Rejected(_) => Wants::SENT,
+            Self::Streamed { .. } => Wants::STREAMS,
+            Self::Asked { .. } | Self::Addressed { .. } | Self::Answered { .. } => Wants::QUERIES,
+            Self::Datagram { .. } => Wants::DATAGRAMS,
+            Self::Waits { .. } => Wants::WAITS,
+            Self::Done(_) | Self::Network(_) => Wants::OPERATIONS,
+        }
+    }
+}
+
+/// The kinds of observations that a check subscribes to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Wants(u8);
+
+impl Wants {
+    /// Nothing.
+    pub const NOTHING: Self = Self(0);
+    /// [`What::Started`].
+    pub const STARTED: Self = Self(1);
+    /// [`What::Event`].
+    pub const EVENTS: Self = Self(2);
+    /// [`What::Datagram`].
+    pub const DATAGRAMS: Self = Self(4);
+    /// [`What::Waits`].
+    pub const WAITS: Self = Self(8);
+    /// [`What::Sent`], [`What::Refused`], [`What::Rejected`], [`What::Wrote`], [`What::Submitted`]
+    /// and direct messages.
+    pub const SENT: Self = Self(16);
+    /// [`What::Done`] and [`What::Network`].
+    pub const OPERATIONS: Self = Self(32);
+    #[doc(hidden)]
+    pub const DEEDS: Self = Self::OPERATIONS;
+    /// [`What::Asked`], [`What::Addressed`] and [`What::Answered`].
+    pub const QUERIES: Self = Self(64);
+    /// [`What::Streamed`].
+    pub const STREAMS: Self = Self(128);
+    /// Everything.
+    pub const ALL: Self = Self(255);
+
+    #[inline]
+    pub(super) fn includes(self, kind: Self) -> bool {
+        self.0 & kind.0 != 0
+    }
+}
+
+impl BitOr for Wants {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}

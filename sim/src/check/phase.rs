@@ -1,0 +1,118 @@
+//! The one definition of "healed", and the phases that follow from it.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use serf_core::keyring::Keyring;
+use serf_core::{Instant, Params};
+
+use crate::world::World;
+
+/// What a world can be held to. Each phase includes the rules of the earlier ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Phase {
+    Faults,
+    /// Healed for less than the settling time.
+    Converging,
+    Converged,
+    /// Converged, on lossless links, and with no key rotation half done.
+    Steady,
+}
+
+/// A node and its peers, itself included.
+type Replica = (usize, Rc<[usize]>);
+
+/// Returns how long a cluster may take to converge after the last fault.
+///
+/// This is two reconnect intervals, two push/pull periods and 30 probe intervals. Returns `None` if
+/// reconnects or push/pull are disabled.
+#[must_use]
+pub fn settling_time(params: &Params, nodes: usize) -> Option<Duration> {
+    let (sync, reconnect) = (push_pull_period(params, nodes)?, params.reconnect_interval);
+    (!reconnect.is_zero()).then(|| 2 * (sync + reconnect) + 30 * params.probe_interval)
+}
+
+/// Returns the time between a node's push/pulls, which grows with each doubling beyond 32 nodes.
+pub(super) fn push_pull_period(params: &Params, nodes: usize) -> Option<Duration> {
+    let doublings = nodes.div_ceil(32).next_power_of_two().ilog2();
+    Some(params.push_pull_interval * (doublings + 1)).filter(|period| !period.is_zero())
+}
+
+impl World {
+    /// Returns when the last fault or disruptive command ended, or `None` while a fault lasts.
+    ///
+    /// Lasting faults are partitions, uplink limits and their backlogs, and links that are too lossy
+    /// or slow for the settings. So is a node that is paused, slow, leaving, refused, behind a NAT or
+    /// out of queue space, or that has another node's name. In a scenario with a heal step, so is a
+    /// node that lacks a peer's primary key.
+    #[must_use]
+    pub fn healed_since(&self) -> Option<Instant> {
+        let mut since = self.network.disturbed.max(self.network.busy_until());
+        for (node, host) in self.hosts.iter().enumerate() {
+            let regular = host.is_healthy() && host.translated.is_none();
+            if host.is_up() && (!regular || self.is_duplicate(node)) {
+                return None;
+            }
+            let queue_full = host.queue_full_until.unwrap_or_default();
+            since = since.max(host.disturbed).max(host.ended).max(queue_full);
+        }
+        let locked_out = self.hosts.attended && !self.can_all_decrypt();
+        let healed = self.network.is_usable(&self.params) && !locked_out;
+        (healed && since <= self.now()).then_some(since)
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn quiet_since(&self) -> Option<Instant> {
+        self.healed_since()
+    }
+
+    pub(crate) fn is_healed_for(&self, time: Duration) -> bool {
+        let since = self.healed_since();
+        since.is_some_and(|it| it + time <= self.now())
+    }
+
+    pub(crate) fn settling_time(&self) -> Option<Duration> {
+        settling_time(&self.params, self.len())
+    }
+
+    pub(crate) fn phase(&self) -> Phase {
+        match self.healed_since().map(|since| self.now().since(since)) {
+            None => Phase::Faults,
+            Some(time) if self.settling_time().is_none_or(|it| time < it) => Phase::Converging,
+            _ if self.network.is_lossless() && self.all_keyrings(Keyring::eq) => Phase::Steady,
+            _ => Phase::Converged,
+        }
+    }
+
+    /// Once converged, returns the settling time, and each node that replicates state with those that
+    /// share its view.
+    pub(super) fn converged_replicas(&self) -> Option<(Duration, Vec<Replica>)> {
+        (self.phase() >= Phase::Converged).then_some(())?;
+        let mut clusters = BTreeMap::<u64, Vec<usize>>::new();
+        for (index, node) in self.nodes().filter(|it| self.uses_native_wire(it.0)) {
+            clusters.entry(node.view_digest()).or_default().push(index);
+        }
+        let mut replicas = Vec::new();
+        for peers in clusters.into_values().map(Rc::<[usize]>::from) {
+            replicas.extend(peers.iter().map(|&node| (node, peers.clone())));
+        }
+        Some((self.settling_time()?, replicas))
+    }
+
+    pub(super) fn can_all_decrypt(&self) -> bool {
+        self.all_keyrings(|own, peer| own.keys().contains(peer.primary()))
+    }
+
+    /// Returns `true` if a relation holds between the keyrings of any two nodes of a cluster.
+    fn all_keyrings(&self, holds: impl Fn(&Keyring, &Keyring) -> bool) -> bool {
+        let mut rings = Vec::new();
+        for (index, node) in self.nodes() {
+            let ring = node.keyring().map(|it| (self.hosts[index].apart, it));
+            rings.extend(ring.filter(|it| !rings.contains(it)));
+        }
+        let mut pairs = rings.iter().flat_map(|a| rings.iter().map(move |b| (a, b)));
+        pairs.all(|(a, b)| a.0 != b.0 || holds(a.1, b.1))
+    }
+}

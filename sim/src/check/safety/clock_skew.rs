@@ -1,0 +1,176 @@
+//! A wrong wall clock is reported, and cannot make a cluster key unwritable.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::time::Duration;
+
+use serf_core::{Event, Instant, StateScope};
+
+use super::cluster_keys::copy_at;
+use crate::check::{Check, Observation, Tally, Verdict, What};
+use crate::world::World;
+
+/// How far a wall clock may be ahead before nodes stop following it.
+pub(super) const MAX_SKEW: Duration = Duration::from_secs(60);
+
+/// The shortest time between two reports of one node.
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Reports are in whole seconds.
+const ROUNDING: Duration = Duration::from_secs(1);
+
+/// Checks cluster keys in a world with [wrong wall clocks](World::set_wall_clock_offset).
+///
+/// - A write replaces the value at its node, whatever the clocks.
+/// - A node never returns to a value that it has replaced.
+/// - A node that takes a value from more than a minute ahead of its own clock emits
+///   [`Event::ClockSkew`], unless it has done so in the last minute.
+/// - A reported lead is no larger than that of some write.
+///
+/// [`ClusterKeys`](crate::check::ClusterKeys) checks that the other keys are unaffected. Scenarios with
+/// a `wall_clock` fault enable this check.
+#[derive(Debug, Clone, Default)]
+pub struct ClockSkew {
+    keys: BTreeMap<String, Key>,
+    /// The highest wall time of any write.
+    latest_wall_time: Duration,
+    /// The local time of each node's last report.
+    reported: BTreeMap<usize, Instant>,
+    /// Whether the acting node's copy has changed. Its report follows before it waits.
+    changed: bool,
+    reports: u64,
+    reports_required: u64,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Key {
+    /// The wall time at which each value was written, or `None` if it was written twice.
+    written: BTreeMap<String, Option<Duration>>,
+    /// By node: the value that it shows, and those that it has shown.
+    shown: BTreeMap<usize, (Option<String>, BTreeSet<String>)>,
+}
+
+impl ClockSkew {
+    fn compare(&mut self, world: &World, node: usize) -> Verdict {
+        let copy = copy_at(world, node);
+        let (host, now) = (&world.hosts[node], world.now());
+        let last_report = self.reported.get(&node);
+        let has_reported =
+            last_report.is_some_and(|at| host.clock.local(now).since(*at) <= REPORT_INTERVAL);
+        for (name, key) in &mut self.keys {
+            let (current, earlier) = key.shown.entry(node).or_default();
+            if copy.get(name) == current.as_deref() {
+                continue;
+            }
+            *current = copy.get(name).map(str::to_owned);
+            let Some(text) = current else { continue };
+            let Some(&Some(written)) = key.written.get(text) else {
+                continue;
+            };
+            if !earlier.insert(text.clone()) {
+                bail!("node {node} went back to {text:.12} for {name}");
+            }
+            let lead = written.saturating_sub(host.wall_time(now));
+            if lead > MAX_SKEW + ROUNDING {
+                self.reports_required += 1;
+                if !has_reported {
+                    bail!("node {node} took {name} from {lead:?} ahead without a report");
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Check for ClockSkew {
+    describe! { "wrong wall clocks are contained and reported", STARTED | SENT | EVENTS | WAITS }
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
+        let (node, host) = (seen.node, &seen.world.hosts[seen.node]);
+        match seen.what {
+            What::Started { .. } => {
+                self.reported.remove(&node);
+                for key in self.keys.values_mut() {
+                    key.shown.remove(&node);
+                }
+            }
+            What::Wrote { scope, batch } if scope != StateScope::Local => {
+                let wall_time = host.wall_time(seen.at);
+                self.latest_wall_time = self.latest_wall_time.max(wall_time);
+                let writes = batch.iter().filter(|it| it.2.is_none());
+                for (key, text) in BTreeMap::from_iter(writes.map(|it| (it.0, it.1))) {
+                    if copy_at(seen.world, node).get(key) != text {
+                        bail!("node {node}'s write of {key} had no effect there");
+                    }
+                    let written = &mut self.keys.entry(key.to_owned()).or_default().written;
+                    if let Some(text) = text.map(str::to_owned) {
+                        let entry = written.entry(text).and_modify(|time| *time = None);
+                        entry.or_insert(Some(wall_time));
+                    }
+                }
+            }
+            What::Event(Event::ClockSkew { member, seconds }) => {
+                self.reports += 1;
+                self.reported.insert(node, host.clock.local(seen.at));
+                let own = host.wall_time(seen.at);
+                let possible = self.latest_wall_time.saturating_sub(own);
+                if *seconds > (possible + ROUNDING).as_secs() as i64 {
+                    bail!("node {node} reported {member} as {seconds} s ahead, over {possible:?}");
+                }
+            }
+            What::Event(Event::ClusterStateChanged) => self.changed = true,
+            What::Waits { .. } if mem::take(&mut self.changed) => self.compare(seen.world, node)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn tally(&self) -> Tally {
+        vec![
+            ("skew reports", self.reports),
+            ("values that required a report", self.reports_required),
+        ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serf_core::StateBatch;
+
+    use super::*;
+
+    #[test]
+    fn a_missing_report_an_unfounded_one_and_a_write_without_effect_fail() {
+        let mut world = World::builder(1).nodes(2).joined().build();
+        world.set_wall_clock_offset(0, 3_600_000);
+        let (scope, batch) = (StateScope::Cluster, &StateBatch::new().set("a", "1"));
+        world.write_state(0, scope, batch).expect("running");
+        world.run_for(Duration::from_secs(1)).expect("no fault");
+        let mut check = ClockSkew::default();
+        let observe = |check: &mut ClockSkew, node, what| {
+            check.observe(&Observation {
+                at: world.now(),
+                node,
+                what,
+                world: &world,
+            })
+        };
+        assert_eq!(observe(&mut check, 0, What::Wrote { scope, batch }), Ok(()));
+        assert_eq!(check.compare(&world, 0), Ok(()));
+        let problem = check
+            .compare(&world, 1)
+            .expect_err("no report was observed");
+        assert!(problem.contains("without a report"), "{problem}");
+
+        let report = |seconds| Event::ClockSkew {
+            member: world.name(0).clone(),
+            seconds,
+        };
+        let (founded, unfounded) = (report(3_600), report(7_200));
+        assert!(observe(&mut check, 1, What::Event(&founded)).is_ok());
+        assert!(observe(&mut check, 1, What::Event(&unfounded)).is_err());
+
+        let batch = &StateBatch::new().set("a", "2");
+        assert!(observe(&mut check, 1, What::Wrote { scope, batch }).is_err());
+    }
+}

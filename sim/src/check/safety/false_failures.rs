@@ -1,0 +1,154 @@
+//! Healthy, reachable members are not declared failed, and do not stay failed after a fault.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serf_core::{Cause, Event, MemberEventKind, Status};
+
+use super::reachability::Reachability;
+use crate::check::{Check, Observation, Phase, Tally, Verdict, Wants, What};
+use crate::chronicle::{Excuse, Verdicts, cause};
+use crate::node_set::NodeSet;
+use crate::world::World;
+
+/// For how long a fault explains a failure.
+const GRACE: Duration = Duration::from_secs(60);
+
+/// Checks for false positives of the failure detector.
+///
+/// - A healthy node never declares a member failed that was running, and reachable without loss from
+///   it and from most of the cluster, throughout. With the `lan` settings that means the last three
+///   seconds. Nodes with [`Lifeguard::suspicion`](serf_core::Lifeguard::suspicion) off are exempt.
+/// - In a converged world with lossless links, no node lists a running peer as failed.
+///
+/// The tally counts every running node that is declared failed. It is a false failure if it breaks
+/// the first rule, or if no fault of the last minute explains it, other than packet loss. With loss
+/// the guarantee is probabilistic, so only [`FalseFailures::none`] rejects the second kind.
+#[derive(Debug, Clone, Default)]
+pub struct FalseFailures {
+    strict: bool,
+    verdicts: Verdicts,
+    reachability: Reachability,
+    /// Members whose current failure has been counted as false.
+    counted: NodeSet,
+    /// The members that each observer lists as left.
+    left: BTreeMap<usize, NodeSet>,
+    total: u64,
+}
+
+impl FalseFailures {
+    /// Accepts no false failure.
+    #[must_use]
+    pub fn none() -> Self {
+        Self {
+            strict: true,
+            ..Self::default()
+        }
+    }
+}
+
+/// Returns `true` if no fault other than packet loss explains a verdict on a running member.
+fn is_false(world: &World, observer: usize, member: usize, excuse: Option<Excuse>) -> bool {
+    let (one, other) = (&world.hosts[observer], &world.hosts[member]);
+    let disturbed = one
+        .disturbed
+        .max(other.disturbed)
+        .max(world.network.disturbed);
+    let unexplained = matches!(excuse, Some(Excuse::None | Excuse::Network));
+    let connected =
+        one.is_healthy() && other.is_healthy() && world.network.connects(observer, member);
+    connected && (unexplained || disturbed + GRACE < world.now())
+}
+
+impl Check for FalseFailures {
+    fn name(&self) -> &'static str {
+        match self.strict {
+            true => "no healthy, reachable member is taken for failed",
+            false => "no healthy, reachable member stays failed",
+        }
+    }
+
+    fn wants(&self) -> Wants {
+        Wants::STARTED | Wants::EVENTS | Wants::WAITS | Wants::OPERATIONS
+    }
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
+        let (world, node) = (seen.world, seen.node);
+        self.reachability.observe(seen);
+        let excuse = self.verdicts.observe(seen);
+        if let What::Started { .. } = seen.what {
+            self.left.remove(&node);
+        }
+        let What::Event(Event::Member(change)) = seen.what else {
+            return Ok(());
+        };
+        let (name, failed) = (change.member.name(), change.kind == MemberEventKind::Failed);
+        let leaves = change.kind == MemberEventKind::Leave;
+        let matters = failed || leaves || self.left.contains_key(&node);
+        let Some(member) = matters.then(|| world.index_of(name)).flatten() else {
+            return Ok(());
+        };
+        // A change from left to failed is no verdict: the member was already down at this node.
+        let left = self.left.entry(node).or_default();
+        let was_down = left.contains(member) || change.cause == Cause::LeaveWithdrawn;
+        match leaves {
+            true => left.insert(member),
+            false => left.remove(member),
+        }
+        if !failed || !world.hosts[member].is_up() {
+            return Ok(());
+        }
+        let cause = || cause(&change.cause);
+        if !was_down && let Some(time) = self.reachability.throughout(world, node, &change.member) {
+            self.total += 1;
+            bail!(
+                "node {node} failed {name}, which was reachable for {time:?}: {}",
+                cause()
+            );
+        }
+        if excuse.is_some() {
+            self.counted.remove(member);
+        }
+        if !self.counted.contains(member) && is_false(world, node, member, excuse) {
+            self.counted.insert(member);
+            self.total += 1;
+            if self.strict {
+                let why = excuse.unwrap_or(Excuse::None).as_str();
+                bail!("node {node} takes {name} for failed, {why}: {}", cause());
+            }
+        }
+        Ok(())
+    }
+
+    fn sample(&mut self, world: &World) {
+        self.reachability.sample(world);
+    }
+
+    fn verify(&mut self, world: &World) -> Verdict {
+        let steady = world.phase() >= Phase::Converged && world.network.is_lossless();
+        let running = world.running().count();
+        for (index, node) in world
+            .nodes()
+            .filter(|it| steady && it.1.alive_count() < running)
+        {
+            let failed = node.members().filter(|it| it.status() == Status::Failed);
+            let mut peers = failed.filter_map(|it| world.host_of(&it));
+            if let Some(peer) = peers.find(|&it| world.is_established(it, index, world.now())) {
+                bail!(
+                    "node {index} has taken {} for failed since the fault",
+                    world.name(peer)
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn tally(&self) -> Tally {
+        let (all, unexplained) = self.verdicts.counts();
+        vec![
+            ("running nodes taken for failed", all),
+            ("false failures", self.total),
+            ("taken for failed for no known reason", unexplained),
+        ]
+    }
+}

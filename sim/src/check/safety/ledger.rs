@@ -1,0 +1,207 @@
+//! A record of every accepted user event and of the nodes that delivered it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::ops::Range;
+use std::time::Duration;
+
+use serf_core::{Instant, LamportTime, UserEvent};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::check::Observation;
+use crate::node_set::NodeSet;
+use crate::world::World;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Ledger {
+    /// In sending order. An event's id is its index.
+    pub(crate) events: Vec<Sent>,
+    /// Lamport time, content hash and id of each event.
+    index: BTreeSet<(LamportTime, u64, usize)>,
+    /// The newest event that each receiver has delivered, by sender and the sender's start count.
+    newest: Vec<BTreeMap<(usize, u64), usize>>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Sent {
+    pub(crate) at: Instant,
+    pub(crate) sender: usize,
+    sender_starts: u64,
+    pub(crate) ltime: LamportTime,
+    name: String,
+    /// Whether every node used the broadcast tree when the event was sent.
+    pub(crate) tree_only: bool,
+    /// Whether the sender used the tree. A node whose live peers are all legacy members gossips.
+    pub(crate) by_tree: bool,
+    /// Another event has the same time, name and payload, so a delivery could be of either.
+    ambiguous: bool,
+    /// Nodes that delivered the event and must remember that they did.
+    pub(crate) delivered: NodeSet,
+    /// Nodes that reported the event as missed and have not delivered it since.
+    pub(crate) missed: NodeSet,
+    /// Nodes whose first join was in flight. Peers may list them, but to them the event is past.
+    pub(crate) joining: NodeSet,
+    /// Nodes that were up in the sender's cluster and have not delivered the event yet.
+    waiting: NodeSet,
+    /// When a node was last removed from `waiting`.
+    last: Instant,
+}
+
+/// How a delivery relates to the events that were sent.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Receipt {
+    InOrder(usize),
+    /// The node had already delivered the second event, a newer one of the same sender.
+    Late(usize, usize),
+    Duplicate(usize),
+    NeverSent,
+}
+
+impl Ledger {
+    /// Records an accepted event and returns its id, or `None` if gossip merges it with an equal one.
+    pub(crate) fn send(
+        &mut self,
+        seen: &Observation<'_>,
+        ltime: LamportTime,
+        name: &str,
+        payload: &[u8],
+    ) -> Option<usize> {
+        let (world, sender, at) = (seen.world, seen.node, seen.at);
+        let hash = identity(ltime, name, payload);
+        let tree_only = world.is_tree_only();
+        let equal = self.matching(ltime, hash).next();
+        if let Some(equal) = equal {
+            self.events[equal].ambiguous = true;
+            if !tree_only {
+                return None;
+            }
+        }
+        let cluster = world.cluster_of(sender);
+        let joining = |node: usize| world.hosts[node].rejoin.joined == Some(false);
+        let waiting = (0..world.len()).filter(|&node| {
+            world.is_up_since(node, at) && world.cluster_of(node) == cluster && !joining(node)
+        });
+        let tree_peer =
+            |node| node != sender && world.uses_tree(node) && world.lists_alive(sender, node);
+        let id = self.events.len();
+        self.index.insert((ltime, hash, id));
+        self.events.push(Sent {
+            at,
+            sender,
+            sender_starts: world.hosts[sender].starts,
+            ltime,
+            name: name.to_owned(),
+            tree_only,
+            by_tree: tree_only || world.uses_tree(sender) && (0..world.len()).any(tree_peer),
+            ambiguous: equal.is_some(),
+            joining: (0..world.len()).filter(|&node| joining(node)).collect(),
+            waiting: waiting.collect(),
+            last: at,
+            ..Sent::default()
+        });
+        Some(id)
+    }
+
+    fn matching(&self, ltime: LamportTime, hash: u64) -> impl Iterator<Item = usize> + Clone {
+        let equal = (ltime, hash, 0)..(ltime, hash, usize::MAX);
+        self.index.range(equal).map(|entry| entry.2)
+    }
+
+    /// Records that the observed node delivered an event to its application.
+    pub(crate) fn deliver(&mut self, seen: &Observation<'_>, event: &UserEvent) -> Receipt {
+        let node = seen.node;
+        let hash = identity(event.ltime, &event.name, &event.payload);
+        // Among equal events, credit one that the node still owes.
+        let best = self.matching(event.ltime, hash).min_by_key(|&id| {
+            let (sent, world) = (&self.events[id], seen.world);
+            (sent.delivered.contains(node), !sent.awaits(world, node))
+        });
+        let Some(id) = best else {
+            return Receipt::NeverSent;
+        };
+        let sent = &mut self.events[id];
+        let merged = sent.ambiguous && !sent.tree_only;
+        if sent.delivered.contains(node) && !merged {
+            return Receipt::Duplicate(id);
+        }
+        sent.delivered.insert(node);
+        sent.missed.remove(node);
+        if sent.awaits(seen.world, node) {
+            sent.waiting.remove(node);
+            sent.last = seen.at;
+        }
+        if sent.ambiguous {
+            return Receipt::InOrder(id);
+        }
+        self.newest.resize_with(seen.world.len(), BTreeMap::new);
+        let origin = (sent.sender, sent.sender_starts);
+        let newest = self.newest[node].entry(origin).or_default();
+        if *newest > id {
+            return Receipt::Late(id, *newest);
+        }
+        *newest = id;
+        Receipt::InOrder(id)
+    }
+
+    /// Records a loss report. Returns `false` if the range has events and the node delivered them all.
+    pub(crate) fn miss(&mut self, node: usize, times: Range<LamportTime>) -> bool {
+        let (mut covered, mut missed) = (false, false);
+        let from = self.index.range((times.start, 0, 0)..);
+        for &(_, _, id) in from.take_while(|entry| entry.0 < times.end) {
+            // With gossip, a node cannot always tell whether it lost an event.
+            covered |= self.events[id].tree_only;
+            if !self.events[id].delivered.contains(node) {
+                self.events[id].missed.insert(node);
+                missed = true;
+            }
+        }
+        missed || !covered
+    }
+
+    /// Forgets what a restarted node delivered, except up to the event clock of its snapshot.
+    pub(crate) fn restart(&mut self, node: usize, snapshot_clock: Option<u64>) {
+        for event in &mut self.events {
+            if Some(event.ltime.get()) > snapshot_clock {
+                event.delivered.remove(node);
+                event.missed.remove(node);
+            }
+        }
+        if let Some(newest) = self.newest.get_mut(node) {
+            newest.clear();
+        }
+    }
+}
+
+impl Sent {
+    /// Returns `true` if the node delivered the event or reported it as missed.
+    pub(crate) fn accounted_for(&self, node: usize) -> bool {
+        self.delivered.contains(node) || self.missed.contains(node)
+    }
+
+    fn awaits(&self, world: &World, node: usize) -> bool {
+        self.waiting.contains(node) && world.is_up_since(node, self.at)
+    }
+
+    /// Returns the nodes of the sender's cluster that stayed up and have not delivered the event.
+    pub(crate) fn lacking(&self, world: &World) -> impl Iterator<Item = usize> {
+        let waiting = self.waiting.iter();
+        waiting.filter(move |&node| world.is_up_since(node, self.at))
+    }
+
+    /// Returns the time from sending to the last delivery so far.
+    pub(crate) fn latency(&self) -> Duration {
+        self.last.since(self.at)
+    }
+}
+
+impl fmt::Display for Sent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (name, ltime, sender, at) = (&self.name, self.ltime.get(), self.sender, self.at);
+        write!(f, "{name:?} (time {ltime}, from node {sender} at {at:?})")
+    }
+}
+
+fn identity(ltime: LamportTime, name: &str, payload: &[u8]) -> u64 {
+    let name = xxh3_64_with_seed(name.as_bytes(), ltime.get());
+    xxh3_64_with_seed(payload, name)
+}

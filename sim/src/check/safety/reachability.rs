@@ -1,0 +1,102 @@
+//! Whether a member was reachable throughout the time before it was declared failed.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use serf_core::{Event, Instant, Member, Wire};
+
+use crate::check::{NetworkChange, Observation, Operation, What};
+use crate::network::Network;
+use crate::world::World;
+
+/// Network states remembered. A verdict that would need older ones is not judged.
+const MAX_HISTORY: usize = 64;
+
+/// The recent history of the network and of each node's health.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Reachability {
+    /// Each state of the network with its start, oldest first.
+    history: VecDeque<(Instant, Network)>,
+    /// When each node's health or keys last changed.
+    changed: BTreeMap<usize, Instant>,
+    /// Nodes that have had a narrow uplink, whose queue outlasts the fault.
+    narrowed: BTreeSet<usize>,
+}
+
+impl Reachability {
+    pub(super) fn observe(&mut self, seen: &Observation<'_>) {
+        use Operation::*;
+
+        match seen.what {
+            // A caller may set n² links in a row: copy them once, at the next sample.
+            What::Network(NetworkChange::SetLink) => self.history.clear(),
+            What::Network(NetworkChange::Forge) => {}
+            What::Network(_) => self.record_network(seen.world),
+            What::Started { .. }
+            | What::Event(Event::KeyringChanged)
+            | What::Done(Resume | Unblock | SetCpu | SetClockRate | SetKeyring) => {
+                self.changed.insert(seen.node, seen.at);
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn sample(&mut self, world: &World) {
+        if self.history.is_empty() {
+            self.record_network(world);
+        }
+    }
+
+    fn record_network(&mut self, world: &World) {
+        if self.history.len() == MAX_HISTORY {
+            self.history.pop_front();
+        }
+        self.history
+            .push_back((world.now(), world.network().topology()));
+        self.narrowed.extend(world.network().narrow_nodes());
+    }
+
+    /// Returns for how long a member has at least been reachable without loss, from `observer` and
+    /// from most of its cluster, if that is long enough to rule out a failure.
+    pub(super) fn throughout(
+        &self,
+        world: &World,
+        observer: usize,
+        member: &Member,
+    ) -> Option<Duration> {
+        // Plain SWIM promises nothing, and a former name or address has really failed.
+        let params = &world.hosts[observer].params;
+        let subject = world
+            .host_of(member)
+            .filter(|_| params.lifeguard.suspicion)?;
+        // The time that a node needs to verify a suspicion, plus the second between samples.
+        let window = params.probe_interval + 2 * params.probe_timeout + Duration::from_secs(1);
+        let reaches = |&node: &usize| self.reaches(world, node, subject, world.now() - window);
+        let is_peer = |&node: &usize| world.cluster_of(node) == world.cluster_of(subject);
+        let peers = || world.running().filter(is_peer);
+        (reaches(&observer) && 2 * peers().filter(reaches).count() > peers().count())
+            .then_some(window)
+    }
+
+    fn reaches(&self, world: &World, one: usize, other: usize, start: Instant) -> bool {
+        let Some(first) = self.history.iter().rposition(|(since, _)| *since < start) else {
+            return false;
+        };
+        let (a, b) = (&world.hosts[one], &world.hosts[other]);
+        let connects = |(_, it): &(Instant, Network)| {
+            it.is_reliable(one, other, &a.params) && it.is_reliable(other, one, &a.params)
+        };
+        let healthy = |node: usize| {
+            world.hosts[node].is_healthy()
+                && !world.is_contested(node)
+                && self.changed.get(&node).is_none_or(|at| *at < start)
+                && (!self.narrowed.contains(&node) || world.network.busy_until() < start)
+        };
+        let shared = |wire| a.params.wires.include(wire) && b.params.wires.include(wire);
+        let key = |node| Some(world.node(node)?.keyring()?.primary());
+        self.history.range(first..).rev().all(connects)
+            && (healthy(one) && healthy(other))
+            && (a.identity.label == b.identity.label && key(one) == key(other))
+            && (shared(Wire::Native) || shared(Wire::Memberlist))
+    }
+}

@@ -1,0 +1,232 @@
+//! Lamport clocks and incarnations never decrease, and revival requires a higher incarnation.
+
+use std::time::Duration;
+
+use serf_core::{Event, Member, MemberEventKind};
+
+use super::rows::Rows;
+use crate::check::{Check, Observation, Tally, Verdict, What};
+use crate::world::World;
+
+/// Checks that a running node's member, event and query clocks never decrease.
+#[derive(Debug, Clone, Default)]
+pub struct Clocks {
+    /// By node, in the order of [`NAMES`].
+    times: Vec<[u64; 3]>,
+    advances: u64,
+}
+
+const NAMES: [&str; 3] = ["member", "event", "query"];
+
+impl Check for Clocks {
+    describe!("Lamport clocks never go back", STARTED | WAITS);
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
+        let (index, Some(node)) = (seen.node, seen.world.node(seen.node)) else {
+            return Ok(());
+        };
+        self.times.resize(seen.world.len(), [0; 3]);
+        let now = [node.member_time(), node.event_time(), node.query_time()].map(|it| it.get());
+        let before = std::mem::replace(&mut self.times[index], now);
+        if now != before && !matches!(seen.what, What::Started { .. }) {
+            self.advances += 1;
+            if let Some(clock) = (0..3).find(|&clock| now[clock] < before[clock]) {
+                let (name, from, to) = (NAMES[clock], before[clock], now[clock]);
+                bail!("the {name} clock of node {index} went from {from} to {to}");
+            }
+        }
+        Ok(())
+    }
+
+    fn tally(&self) -> Tally {
+        vec![("clock advances", self.advances)]
+    }
+}
+
+/// Checks that a member's incarnation never decreases in a node's events.
+///
+/// A restart of the node, or a reap or move of the member, resets it. Incarnations above 65,534
+/// compare as equal.
+#[derive(Debug, Clone, Default)]
+pub struct Incarnations {
+    /// Incarnations above 1, which is where all members begin.
+    known: Rows,
+    compared: u64,
+}
+
+impl Check for Incarnations {
+    describe!("incarnations never go back", STARTED | EVENTS);
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
+        let (member, reaped) = match seen.what {
+            What::Started { .. } => {
+                self.known.start(seen.node, seen.world.name(seen.node));
+                return Ok(());
+            }
+            What::Event(Event::Member(change)) => {
+                (&change.member, change.kind == MemberEventKind::Reap)
+            }
+            What::Event(Event::Suspected { member, .. }) => (member, false),
+            _ => return Ok(()),
+        };
+        let incarnation = u16::try_from(member.incarnation()).unwrap_or(u16::MAX);
+        if incarnation <= 1 && self.known.is_clear(seen.node) {
+            return Ok(());
+        }
+        let Some(index) = seen.world.index_of(member.name()) else {
+            return Ok(());
+        };
+        let before = self.known.get(seen.node, index);
+        self.known
+            .set(seen.node, index, if reaped { 0 } else { incarnation });
+        self.compared += 1;
+        if incarnation < before && !seen.world.has_moved(index) {
+            let (node, name) = (seen.node, member.name());
+            bail!("node {node} knew {name} at {before} and now at {incarnation}");
+        }
+        Ok(())
+    }
+
+    fn tally(&self) -> Tally {
+        vec![("incarnations compared", self.compared)]
+    }
+}
+
+/// Checks that stale messages do not revive members.
+///
+/// A failed or departed member may only return at a new address, or with a higher incarnation that
+/// it really had. A reaped member may return with any incarnation, unless it has been down, and no
+/// datagram has been replayed, for the [settling time](crate::check::settling_time). A node that never
+/// started is never alive.
+#[derive(Debug, Clone, Default)]
+pub struct Returns {
+    /// One more than the incarnation at which a member failed or left.
+    gone: Rows,
+    /// The same, for members that have been reaped since.
+    reaped: Rows,
+    /// The number of nodes that have ever started.
+    started: usize,
+    returns: u64,
+}
+
+/// Returns `true` if no node can still list a member as alive, and so announce it again.
+fn is_long_down(world: &World, member: usize) -> bool {
+    let (host, replayed) = (&world.hosts[member], world.network.replayed);
+    let bound = world.settling_time().unwrap_or_default();
+    let last_seen = host.ended.max(replayed.unwrap_or_default());
+    !host.is_up() && world.now().since(last_seen) > bound.max(Duration::from_secs(60))
+}
+
+impl Returns {
+    /// `gone` and `reaped` are the member's entries before the join.
+    fn judge_join(world: &World, index: usize, member: &Member, gone: u16, reaped: u16) -> Verdict {
+        let (name, incarnation, number) = (member.name(), member.incarnation(), number(member));
+        if world.hosts[index].starts == 0 {
+            bail!("lists {name} as alive although it never started");
+        }
+        if number <= gone && !world.has_moved(index) {
+            bail!("revived {name} at incarnation {incarnation}, at or after which it was gone");
+        }
+        if number <= reaped && is_long_down(world, index) {
+            bail!("revived the reaped, long-dead member {name} at incarnation {incarnation}");
+        }
+        if gone > 0 && incarnation > world.highest_claimed(index) {
+            bail!("lists {name} at incarnation {incarnation}, which it never had");
+        }
+        Ok(())
+    }
+}
+
+fn number(member: &Member) -> u16 {
+    u16::try_from(member.incarnation().saturating_add(1)).unwrap_or(u16::MAX)
+}
+
+impl Check for Returns {
+    describe! { "members return only by a newer word of their own", STARTED | EVENTS }
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
+        let (world, node) = (seen.world, seen.node);
+        if let What::Started { .. } = seen.what {
+            self.started += usize::from(world.hosts[node].starts == 1);
+            self.gone.start(node, world.name(node));
+            self.reaped.start(node, world.name(node));
+        }
+        let What::Event(Event::Member(change)) = seen.what else {
+            return Ok(());
+        };
+        // Most events are first joins, which need no lookup of the name.
+        let first = self.gone.is_clear(node) && self.reaped.is_clear(node);
+        let (gone, reaped) = match change.kind {
+            MemberEventKind::Update => return Ok(()),
+            MemberEventKind::Join if first && self.started >= world.len() => return Ok(()),
+            MemberEventKind::Join => (0, 0),
+            MemberEventKind::Failed | MemberEventKind::Leave => (number(&change.member), 0),
+            MemberEventKind::Reap => (0, number(&change.member)),
+        };
+        let Some(index) = world.index_of(change.member.name()) else {
+            return Ok(());
+        };
+        let before = (self.gone.get(node, index), self.reaped.get(node, index));
+        self.gone.set(node, index, gone);
+        self.reaped.set(node, index, reaped);
+        if change.kind != MemberEventKind::Join {
+            return Ok(());
+        }
+        self.returns += u64::from(before != (0, 0));
+        let verdict = Self::judge_join(world, index, &change.member, before.0, before.1);
+        verdict.map_err(|found| format!("node {node} {found}"))
+    }
+
+    fn tally(&self) -> Tally {
+        vec![("returns", self.returns)]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serf_core::QueryParams;
+
+    use super::*;
+
+    /// Returns the verdict on node 1 as it is in one world and then in another.
+    fn verdict(before: &World, after: &World, restarted: bool) -> Verdict {
+        let mut check = Clocks::default();
+        let mut observe = |world: &World, what| {
+            check.observe(&Observation {
+                at: world.now(),
+                node: 1,
+                what,
+                world,
+            })
+        };
+        let waits = What::Waits {
+            until: None,
+            ticked: false,
+        };
+        observe(before, waits)?;
+        if restarted {
+            let params = &before.params;
+            let snapshot = None;
+            observe(after, What::Started { params, snapshot })?;
+        }
+        observe(after, waits)
+    }
+
+    #[test]
+    fn a_clock_may_go_back_only_in_a_restart() {
+        let world = || World::builder(0).nodes(3).joined().build();
+        let early = world();
+        let leaves: fn(&mut World) = |world| drop(world.leave(1));
+        let sends: fn(&mut World) = |world| drop(world.user_event(1, "deploy", b""));
+        let asks: fn(&mut World) =
+            |world| drop(world.query(1, "load", b"", &QueryParams::default()));
+        for (clock, operation) in NAMES.into_iter().zip([leaves, sends, asks]) {
+            let mut late = world();
+            operation(&mut late);
+            assert_eq!(verdict(&early, &late, false), Ok(()), "{clock}");
+            let wrong = verdict(&late, &early, false).expect_err("it went back");
+            assert!(wrong.contains(&format!("the {clock} clock")), "{wrong}");
+            assert_eq!(verdict(&late, &early, true), Ok(()), "{clock}");
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Switches fallbacks off and shrinks limits, so that a broken path cannot hide behind another.
+
+use std::time::Duration;
+
+use super::Draw;
+use crate::scenario::{Event, Network, Nodes, Settings, Share, Span, Trial, Work};
+
+impl Draw {
+    pub(super) fn reduce_redundancy(mut self, trial: &mut Trial) {
+        let seconds = |count| Span(Duration::from_secs(count));
+        let (nodes, config) = (trial.cluster.nodes, &mut trial.scenario.config);
+        config.reconnect_timeout = self.maybe(5, &[seconds(20), seconds(70)]);
+        config.tombstone_timeout = self.maybe(5, &[seconds(20), seconds(70)]);
+        config.reap_interval = self.maybe(4, &[seconds(1)]);
+        config.max_members = self.maybe(8, &[nodes as u32 + 1]);
+        config.max_helper_probes = self.maybe(8, &[1]);
+        config.max_coordinates = self.maybe(8, &[nodes as u32]);
+        config.query_buffer = self.maybe(8, &[16]);
+        match self.below(16) {
+            // Gossip and repair, without the tree.
+            0 if config.user_event_size_limit.is_none() => config.gossip_burst = Some(0),
+            // The tree and repair, with as little gossip as possible.
+            1 => (config.gossip_nodes, config.retransmit_mult) = (Some(1), Some(1)),
+            2 if trial.groups.is_empty() => self.tree_alone(trial),
+            _ => {}
+        }
+    }
+
+    /// Leaves only the work, on lossy links and without checksums or push/pull. Nothing would repair
+    /// a member list, so there are no faults.
+    fn tree_alone(&mut self, trial: &mut Trial) {
+        let old = trial.scenario.clone();
+        let scenario = &mut trial.scenario;
+        scenario.config = Settings {
+            push_pull_interval: Some(Span::default()),
+            packet_budget: old.config.packet_budget,
+            user_event_size_limit: old.config.user_event_size_limit,
+            ..Settings::default()
+        };
+        scenario.network = Network::default();
+        scenario.network.loss = Share(self.pick(&[0.01, 0.05]));
+        (scenario.cluster.late, scenario.cluster.joined) = (0, Some(true));
+        scenario.faults.clear();
+        scenario
+            .work
+            .retain(|it| matches!(it.kind(), "event" | "query" | "tags"));
+        let (nodes, payload) = (Nodes::All, 100);
+        scenario.work.push(Work {
+            until: Some(Span(Duration::from_secs(40))),
+            every: Span(Duration::from_secs(2)),
+            event: Some(Event { nodes, payload }),
+            ..Work::default()
+        });
+        scenario.expect.delivered_to_all_within = Some(Span(Duration::from_secs(20)));
+        scenario.expect.converged_within = Some(Span(Duration::from_secs(20)));
+        trial.scenario.lasts = Span(trial.busy_until());
+        trial.host_faults.clear();
+        (trial.admission, trial.region_tags) = (None, false);
+    }
+}

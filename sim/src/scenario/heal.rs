@@ -1,0 +1,77 @@
+//! The heal step: ends the background faults, and does what no cluster can do for itself.
+
+use crate::check::Truth;
+use crate::{Link, Op, World};
+
+/// What an operator had to do, by name and count.
+pub(super) type Interventions = [(&'static str, u64); 3];
+
+/// Makes a world recoverable. This is the only place where a run acts on the ground truth.
+///
+/// The cluster has had its settling time, so whatever is left is permanent: a duplicate name without
+/// a majority, an unfinished key rotation, or groups that have no address of each other.
+pub(super) fn heal(world: &mut World, base: Link) -> Interventions {
+    if !world.network.is_lossless() {
+        let (latency, mtu) = (base.latency, base.mtu);
+        world.set_links(Link {
+            latency,
+            mtu,
+            ..Link::lan()
+        });
+    }
+    [
+        ("duplicates stopped", stop_duplicates(world)),
+        ("keyrings replaced", align_keyrings(world)),
+        ("splits joined", join_splits(world)),
+    ]
+}
+
+fn stop_duplicates(world: &mut World) -> u64 {
+    let duplicates: Vec<usize> = world
+        .running()
+        .filter(|&it| world.is_duplicate(it))
+        .collect();
+    duplicates.iter().for_each(|&node| world.shut_down(node));
+    duplicates.len() as u64
+}
+
+fn align_keyrings(world: &mut World) -> u64 {
+    let mut count = 0;
+    for nodes in Truth::of(world).clusters() {
+        for &node in &nodes {
+            let keyring = |node| world.node(node)?.keyring();
+            if let Some(keys) = keyring(nodes[0]).filter(|&it| Some(it) != keyring(node)) {
+                world.set_keyring(node, keys.clone());
+                count += 1;
+            }
+        }
+    }
+    count
+}
+
+fn join_splits(world: &mut World) -> u64 {
+    // A failed member is no way back if it may be reaped before it is dialled.
+    let is_retained = world.settling_time() < Some(world.params.reconnect_timeout);
+    let finds = |node, peer| is_retained || world.lists_alive(node, peer);
+    let (network, groups) = (
+        Truth::of(world),
+        Truth::by_knowledge(world, finds).clusters(),
+    );
+    let mut count = 0;
+    for (nth, node) in groups.iter().map(|it| it[0]).enumerate() {
+        if let Some(larger) = groups[..nth]
+            .iter()
+            .find(|it| network.connects(node, it[0]))
+        {
+            let (seeds, retry, replay) = (vec![larger[0]], true, false);
+            world.apply(Op::Join {
+                node,
+                seeds,
+                retry,
+                replay,
+            });
+            count += 1;
+        }
+    }
+    count
+}

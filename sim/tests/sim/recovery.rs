@@ -1,0 +1,59 @@
+//! The heal step acts only where a cluster cannot help itself, and fresh work follows.
+
+use serf_sim::scenario::{Report, Trial};
+
+fn run(text: &str, seed: u64) -> Report {
+    let expect = "expect = { recovers = true, audit = true, converged_within = '150s' }";
+    let trial = Trial::parse(&format!("lasts = '1m'\n{expect}\n{text}")).unwrap();
+    assert_eq!(Trial::parse(&trial.to_toml()).as_ref(), Ok(&trial));
+    trial.run(seed)
+}
+
+/// Returns the duplicates stopped, keyrings replaced and splits joined in a run that passes.
+fn interventions(text: &str, seed: u64) -> [u64; 3] {
+    let report = run(text, seed);
+    assert!(report.held(), "{report}");
+    assert!(report.tally("effects held to a few round trips") > Some(0));
+    ["duplicates stopped", "keyrings replaced", "splits joined"].map(|it| report.tally(it).unwrap())
+}
+
+const PARTITION: &str = "cluster.nodes = 6\nfault = [{ for = '2m', partition.side = '0..3' }]";
+
+#[test]
+fn a_partition_needs_an_operator_only_if_its_sides_forget_each_other() {
+    for seed in 0..4 {
+        assert_eq!(interventions(PARTITION, seed), [0; 3]);
+        let forgetful = "cluster = { nodes = 6, joined = true }\nconfig.reconnect_timeout = '10s'\n\
+                         fault = [{ for = '2m', partition.side = '0..3' }]";
+        assert_eq!(interventions(forgetful, seed), [0, 0, 1]);
+    }
+}
+
+#[test]
+fn a_node_that_misses_a_key_rotation_is_given_the_keys() {
+    let text = "cluster = { nodes = 4, keys = ['old'] }
+        fault = [
+            { for = '40s', crash.nodes = 3 },
+            { at = '10s', rotate = { by = 0, install = 'new' } },
+            { at = '20s', rotate = { by = 0, use = 'new' } },
+        ]";
+    for seed in 0..4 {
+        assert_eq!(interventions(text, seed)[1], 1);
+    }
+}
+
+#[test]
+fn a_duplicate_name_that_no_vote_resolves_is_stopped() {
+    let text = "cluster = { nodes = 5, late = 1 }\nconfig.resolve_conflicts = false
+        fault = [{ namesake = { nodes = 4, of = 1 } }]";
+    for seed in 0..4 {
+        assert_eq!(interventions(text, seed), [1, 0, 0]);
+    }
+}
+
+#[test]
+fn a_recoverable_split_that_does_not_heal_is_not_excused() {
+    let report = run(&format!("{PARTITION}\nconfig.reconnect_interval = '0s'"), 0);
+    let expected = report.failure.unwrap().expected;
+    assert!(expected.starts_with("all views agree within"), "{expected}");
+}
