@@ -11,7 +11,7 @@ use crate::check::{Check, Observation, Tally, Verdict, What};
 use crate::world::World;
 
 /// How far a wall clock may be ahead before nodes stop following it.
-pub(super) const MAX_SKEW: Duration = Duration::from_secs(60);
+const MAX_SKEW: Duration = Duration::from_secs(60);
 
 /// The shortest time between two reports of one node.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
@@ -22,7 +22,8 @@ const ROUNDING: Duration = Duration::from_secs(1);
 /// Checks cluster keys in a world with [wrong wall clocks](World::set_wall_clock_offset).
 ///
 /// - A write replaces the value at its node, whatever the clocks.
-/// - A node never returns to a value that it has replaced.
+/// - A node never returns to a value that it has replaced, as long as each write to the key has seen
+///   the previous one. Nodes whose clocks differ may rank concurrent writes differently at first.
 /// - A node that takes a value from more than a minute ahead of its own clock emits
 ///   [`Event::ClockSkew`], unless it has done so in the last minute.
 /// - A reported lead is no larger than that of some write.
@@ -46,6 +47,10 @@ pub struct ClockSkew {
 struct Key {
     /// The wall time at which each value was written, or `None` if it was written twice.
     written: BTreeMap<String, Option<Duration>>,
+    /// The value of the latest write.
+    latest: Option<String>,
+    /// Whether a node has written the key without showing the latest write.
+    has_concurrent_writes: bool,
     /// By node: the value that it shows, and those that it has shown.
     shown: BTreeMap<usize, (Option<String>, BTreeSet<String>)>,
 }
@@ -67,7 +72,7 @@ impl ClockSkew {
             let Some(&Some(written)) = key.written.get(text) else {
                 continue;
             };
-            if !earlier.insert(text.clone()) {
+            if !earlier.insert(text.clone()) && !key.has_concurrent_writes {
                 bail!("node {node} went back to {text:.12} for {name}");
             }
             let lead = written.saturating_sub(host.wall_time(now));
@@ -102,7 +107,11 @@ impl Check for ClockSkew {
                     if copy_at(seen.world, node).get(key) != text {
                         bail!("node {node}'s write of {key} had no effect there");
                     }
-                    let written = &mut self.keys.entry(key.to_owned()).or_default().written;
+                    let key = self.keys.entry(key.to_owned()).or_default();
+                    let shown = key.shown.get(&node).and_then(|it| it.0.as_deref());
+                    key.has_concurrent_writes |= shown != key.latest.as_deref();
+                    key.latest = text.map(str::to_owned);
+                    let written = &mut key.written;
                     if let Some(text) = text.map(str::to_owned) {
                         let entry = written.entry(text).and_modify(|time| *time = None);
                         entry.or_insert(Some(wall_time));

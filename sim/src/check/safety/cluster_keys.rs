@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use serf_core::{ClusterState, Event, Instant, StateScope};
 
-use super::clock_skew::MAX_SKEW;
 use crate::check::{Check, Observation, Tally, Verdict, What};
 use crate::world::World;
 
@@ -18,7 +17,6 @@ use crate::world::World;
 ///   [settling time](crate::check::settling_time), and all agree on a key that has not been written for as long.
 ///
 /// The order is not judged if clocks drift, or for a key that was written with a wrong wall clock.
-/// Once such a write is less than a minute ahead, the order of other keys may be off by a minute.
 ///
 /// Scenarios with `state.cluster` work enable this check.
 #[derive(Debug, Clone, Default)]
@@ -27,8 +25,6 @@ pub struct ClusterKeys {
     comparisons: u64,
     /// Each write can push the hybrid clock a microsecond ahead of real time.
     tolerance: Duration,
-    /// From when nodes may follow a wall clock that was ahead.
-    skewed_from: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -59,15 +55,13 @@ impl ClusterKeys {
         self.comparisons += 1;
         let copy = copy_at(world, node);
         let drifts = world.faults().clock_drifts > 0;
-        let skewed = self.skewed_from.is_some_and(|from| from <= world.now());
-        let tolerance = self.tolerance + if skewed { MAX_SKEW } else { Duration::ZERO };
         for (key, history) in &mut self.keys {
             let ordered = !drifts && !history.skewed;
             let (shown, floor) = (copy.get(key), history.floors.get(&node).copied());
             if shown.is_none() && floor.is_none() {
                 continue;
             }
-            let is_current = |it: &Write| !ordered || Some(it.at + tolerance) >= floor;
+            let is_current = |it: &Write| !ordered || Some(it.at + self.tolerance) >= floor;
             let too_old = history.writes.partition_point(|it| !is_current(it));
             let mut recent = history.writes[too_old..].iter();
             let Some(write) = recent.find(|it| it.text.as_deref() == shown) else {
@@ -89,10 +83,6 @@ impl Check for ClusterKeys {
         match seen.what {
             What::Wrote { scope, batch } if scope != StateScope::Local => {
                 let offset = seen.world.hosts[node].wall_offset;
-                if offset > 0 {
-                    let from = at + Duration::from_millis(offset as u64).saturating_sub(MAX_SKEW);
-                    self.skewed_from = Some(self.skewed_from.map_or(from, |it| it.min(from)));
-                }
                 for (key, text, _) in batch.iter().filter(|it| it.2.is_none()) {
                     self.tolerance += Duration::from_micros(1);
                     let history = self.keys.entry(key.to_owned()).or_default();
