@@ -144,8 +144,9 @@ pub struct Config {
     /// How long the node keeps running after broadcasting its leave, so that the leave can
     /// propagate.
     pub leave_propagate_delay: Duration,
-    /// The interval between attempts to reconnect to a random failed member, or to an earlier seed
-    /// that is not a known member. Lower values heal partitions sooner. Zero disables reconnection.
+    /// The time scale of redialling. In a small cluster, lost seeds and recently failed members are
+    /// dialled six times per interval, and members that failed long ago at most once. Lower values
+    /// heal partitions sooner. Zero disables redialling.
     pub reconnect_interval: Duration,
     /// How long a failed member is remembered and retried. At most 30 days. Raising it lets longer
     /// partitions heal without a seed; lowering it frees memory, and names, sooner.

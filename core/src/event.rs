@@ -137,6 +137,10 @@ pub enum Event {
         /// How far its clock is ahead of this node's; negative if it is behind.
         seconds: i64,
     },
+    /// The driver should resolve the [seeds](crate::Seeds) that are given by name, and pass the
+    /// addresses to [`Node::dial_seeds`](crate::Node::dial_seeds). The runtimes do so, and do not
+    /// publish this event.
+    ResolveSeeds,
 }
 
 /// The reason why a node is excluded from the membership.

@@ -160,6 +160,7 @@ pub use member::{InvalidName, Member, Name, Profile, Status, VersionRange, Versi
 pub use membership::table::pool::ProfilePool;
 pub use node::Node;
 pub use probe::lossy::{LossTracker, LossyMember};
+pub use push_pull::redial::Seeds;
 pub use queries::pattern;
 pub use queries::responder::RespondError;
 pub use query::{Answer, QuerySummary};

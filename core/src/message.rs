@@ -114,6 +114,9 @@ pub enum Message<'a> {
     HopAck(HopAck),
     /// Precedes a ping or an ack, and supersedes both digests. Native wire format only.
     Checksums(Checksums),
+    /// The low 16 bits of the XXH3 hash of the receiver's name. Any other node ignores the rest of the
+    /// packet. Native wire format only.
+    Recipient(u16),
 }
 
 /// Hashes of the sender's members and events, which older releases piggyback on probes. A mismatch

@@ -17,6 +17,7 @@ use std::net::SocketAddr;
 use crate::error::{CallError, Stopped};
 use crate::query::Answers;
 use crate::reload::StoredKeys;
+use crate::seeds::SeedList;
 use crate::state::States;
 use crate::stats::Stats;
 use crate::view::View;
@@ -38,6 +39,9 @@ pub(crate) enum Kind {
     Decline(QueryKey, NoAnswer, Reply<Result<(), RespondError>>),
     Coordinate(String, Reply<Option<Coordinate>>),
     SetBans(Vec<Name>, Reply<()>),
+    /// With a reply, the seeds apply only while the caller waits for it.
+    SetSeeds(SeedList, Option<Reply<()>>),
+    DialSeeds(Vec<SocketAddr>, Reply<()>),
     Members(Reply<Vec<Member>>),
     Local(Reply<Member>),
     Stats(Reply<Stats>),
@@ -70,6 +74,8 @@ pub(crate) enum Call {
     Join {
         seeds: Vec<SocketAddr>,
         replay: bool,
+        /// One peer is enough.
+        any: bool,
     },
     Leave,
     ForceLeave {

@@ -27,6 +27,7 @@ use crate::events::{Publisher, message_len};
 use crate::persistence::Persistence;
 use crate::query::Queries;
 use crate::recorder::Recorder;
+use crate::seeds::SeedConfig;
 use crate::sends::Sends;
 use crate::sockets::canonical;
 use crate::state::StateViews;
@@ -118,8 +119,10 @@ pub struct Driver {
     persistence: Persistence,
     recorder: Recorder,
     stopping: bool,
-    /// The node looks for whom it knew before its restart.
+    pub(crate) seeds: SeedConfig,
+    /// True while the node dials the members of its snapshot.
     rejoining: bool,
+    next_redial_log: Instant,
     logged: Counters,
     #[cfg(feature = "metrics")]
     metrics: crate::metrics::Reporter,
@@ -162,15 +165,16 @@ impl Driver {
             persistence,
             recorder,
             stopping: false,
+            seeds: SeedConfig::default(),
             rejoining: false,
+            next_redial_log: Instant::ZERO,
             ending,
         };
         (driver, end)
     }
 
-    /// Looks for the members that the node has restored from its snapshot, if there are any.
+    /// Dials the members of the snapshot, if there are any.
     pub(crate) fn rejoin(&mut self) {
-        // Refused if there is nobody to find back to.
         self.rejoining = self.node.rejoin(self.now).is_ok();
     }
 
@@ -219,6 +223,7 @@ impl Driver {
     pub fn tick(&mut self) {
         self.alarms.ring(self.now);
         if self.due() {
+            self.seeds.expire(&mut self.node);
             self.node.handle_tick(self.now);
         }
         if enabled!(Level::DEBUG) {
@@ -263,6 +268,11 @@ impl Driver {
             Kind::Coordinate(member, reply) => reply.send(self.node.coordinate(&member)),
             Kind::SetBans(names, reply) => {
                 self.node.set_bans(&names, self.now);
+                reply.send(());
+            }
+            Kind::SetSeeds(list, caller) => self.seeds.set(list, caller, &mut self.node),
+            Kind::DialSeeds(addrs, reply) => {
+                self.node.dial_seeds(&addrs, self.now);
                 reply.send(());
             }
             Kind::Members(reply) => reply.send(self.node.members().collect()),
@@ -329,6 +339,10 @@ impl Driver {
                     let verdict = verdict.as_ref().copied().map_err(String::as_str);
                     self.rejections.record(member.addr(), verdict);
                     self.node.admit(member.name(), verdict, self.now);
+                    continue;
+                }
+                Action::Event(Event::ResolveSeeds) => {
+                    self.seeds.resolve();
                     continue;
                 }
                 Action::Event(event) => {
@@ -441,14 +455,9 @@ impl Driver {
         let (node, now) = (&mut self.node, self.now);
         let leaves = matches!(call, Call::Leave);
         let begun = match call {
-            Call::Join {
-                seeds,
-                replay: false,
-            } => node.join(&seeds, now),
-            Call::Join {
-                seeds,
-                replay: true,
-            } => node.join_replaying(&seeds, now),
+            Call::Join { seeds, replay, any } if any => node.join_any(&seeds, replay, now),
+            Call::Join { seeds, replay, .. } if replay => node.join_replaying(&seeds, now),
+            Call::Join { seeds, .. } => node.join(&seeds, now),
             Call::Leave => node.leave(now),
             Call::ForceLeave { name, prune } => node.force_leave(&name, prune, now),
             Call::SetTags(tags) => node.set_tags(&tags, now),

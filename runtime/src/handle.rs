@@ -14,7 +14,6 @@ use crate::end::{End, EndError};
 use crate::error::{AnswerError, CallError, SendError, Stopped};
 use crate::events::{EventFilter, Events, Subscriptions};
 use crate::query::Answers;
-use crate::seeds::SeedNames;
 use crate::start::Machine;
 use crate::stats::Stats;
 use crate::view::View;
@@ -43,7 +42,6 @@ pub(crate) struct Shared {
     pub(crate) subscriptions: Subscriptions,
     pub(crate) end: End,
     pub(crate) resolver: Resolver,
-    pub(crate) seed_names: async_channel::Sender<SeedNames>,
     pub(crate) has_admission_rule: bool,
 }
 

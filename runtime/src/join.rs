@@ -1,23 +1,23 @@
-//! How a node joins others: once, or again and again until it succeeds.
+//! Joining a cluster: once, or with retries.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use serf_core::{Outcome, StreamFailure};
+use serf_core::{CommandError, Outcome, StreamFailure};
 use tracing::warn;
 
 use crate::address::{Address, Host};
 use crate::command::{Call, Kind, first};
 use crate::error::{CallError, JoinError, SeedFailure, SeedFailureReason, Stopped};
 use crate::handle::Handle;
-use crate::seeds::SeedNames;
+use crate::seeds::{Reach, SeedList};
 
 impl Handle {
     /// Joins a cluster by running a push/pull with each of `seeds`.
     ///
     /// A seed is `host`, `host:port`, `ip`, `ip:port`, `[v6]`, `[v6]:port` or a bare IPv6 address,
     /// optionally prefixed with `nodename/`. The port defaults to this node's bound port. Every
-    /// resolved address is tried, a few at a time, before this returns.
+    /// resolved address is tried before this returns.
     /// [`stream_timeout`](serf_core::Config::stream_timeout) applies separately to connecting,
     /// waiting for the response and reading it.
     ///
@@ -34,7 +34,7 @@ impl Handle {
     /// Fails if no address succeeds, there are no seeds or too many, or the node is leaving or has
     /// stopped. Use [`join_retrying`](Self::join_retrying) to retry.
     pub async fn join<S: AsRef<str>>(&self, seeds: &[S]) -> Result<Joined, JoinError> {
-        self.join_through(seeds, false).await
+        self.join_through(seeds, false, false).await
     }
 
     /// Joins like [`join`](Self::join) through socket addresses.
@@ -49,10 +49,9 @@ impl Handle {
     /// Joins like [`join`](Self::join), retrying after `pause` until it succeeds. Each attempt
     /// resolves names again, and each failure logs a warning.
     ///
-    /// All instances can have the same seeds: a node that reaches only itself returns, so that the first
-    /// instance can start serving. The node then keeps resolving the seed names of the latest such call
-    /// and joins any new address, so islands merge. The pause between these lookups doubles from one
-    /// second to ten seconds per live member.
+    /// It returns soon after the first peer has answered, without waiting for dead seeds. All instances
+    /// can have the same seeds: a node that reaches only itself also returns, so that the first instance
+    /// can start serving. The seeds then stay [configured](Self::set_seeds), so islands merge.
     ///
     /// Drop the future to give up, or set a limit with [`join_while`](Self::join_while).
     ///
@@ -83,8 +82,8 @@ impl Handle {
     ///
     /// After each failure, `again` returns the delay before the next attempt, on the runtime's
     /// clock, or `None` to give up. With `replay`, attempts behave like
-    /// [`join_replaying`](Self::join_replaying). After a success, seed
-    /// names are resolved again as described for [`join_retrying`](Self::join_retrying).
+    /// [`join_replaying`](Self::join_replaying). Between attempts, the node redials the seeds as
+    /// described for [`set_seeds`](Self::set_seeds). After a success they replace the configured ones.
     ///
     /// # Errors
     /// Returns the last failure, or an error if the node has stopped.
@@ -94,10 +93,17 @@ impl Handle {
         replay: bool,
         mut again: impl FnMut(&JoinError) -> Option<Duration>,
     ) -> Result<Joined, JoinError> {
+        let (list, asker) = (self.seed_list(seeds, replay), &self.shared.asker);
+        let retrying = |caller| Kind::SetSeeds(list.clone(), Some(caller));
+        let _retrying = asker.submit(retrying).await;
         loop {
-            let error = match self.join_through(seeds, replay).await {
+            let error = match self.join_through(seeds, replay, true).await {
                 Ok(joined) => {
-                    self.watch_seeds(seeds, replay, &joined);
+                    for failure in joined.failed.iter().filter(|it| it.is_malformed()) {
+                        warn!(%failure, "ignoring a malformed seed");
+                    }
+                    // Fails only if the node has stopped since.
+                    let _ = asker.tell(Kind::SetSeeds(list, None)).await;
                     return Ok(joined);
                 }
                 Err(stopped @ JoinError::Call(CallError::Stopped(_))) => return Err(stopped),
@@ -107,7 +113,7 @@ impl Handle {
                 return Err(error);
             };
             let wait = |reply| Kind::Pause(pause, reply);
-            self.shared.asker.ask(wait).await?;
+            asker.ask(wait).await?;
         }
     }
 
@@ -117,27 +123,52 @@ impl Handle {
     /// # Errors
     /// See [`join`](Self::join).
     pub async fn join_replaying<S: AsRef<str>>(&self, seeds: &[S]) -> Result<Joined, JoinError> {
-        self.join_through(seeds, true).await
+        self.join_through(seeds, true, false).await
     }
 
-    fn watch_seeds(&self, seeds: &[impl AsRef<str>], replay: bool, joined: &Joined) {
-        for failure in joined
-            .failed
-            .iter()
-            .filter(|failure| failure.is_malformed())
-        {
-            warn!(%failure, "ignoring a malformed seed");
+    /// Replaces the configured seeds. Malformed ones are ignored, and an empty list removes all.
+    ///
+    /// While no live member is known at a seed, the node redials it and merges with whichever node
+    /// answers. Names are resolved before each dial. In a cluster of up to eight nodes that happens six
+    /// times per [`reconnect_interval`](serf_core::Config::reconnect_interval); larger clusters share
+    /// the work. With `replay`, a node that enters its first cluster this way delivers earlier events.
+    ///
+    /// # Errors
+    /// Fails if the node has stopped.
+    pub async fn set_seeds<S: AsRef<str>>(&self, seeds: &[S], replay: bool) -> Result<(), Stopped> {
+        let list = self.seed_list(seeds, replay);
+        self.shared.asker.tell(Kind::SetSeeds(list, None)).await
+    }
+
+    fn seed_list(&self, seeds: &[impl AsRef<str>], replay: bool) -> SeedList {
+        let (mut addrs, mut names, reach) = (Vec::new(), Vec::new(), self.reach());
+        for seed in seeds.iter().flat_map(|it| Address::parse_seed(it.as_ref())) {
+            let port = seed.port.unwrap_or(self.shared.bind_addr.port());
+            match seed.host {
+                Host::Ip(ip) => addrs.push(SocketAddr::new(ip, port)),
+                Host::Name(name) => names.push((name, port)),
+            }
         }
-        if let Some(names) = SeedNames::new(seeds, self.bind_addr().port(), replay) {
-            // Fails only if the node has stopped.
-            let _ = self.shared.seed_names.force_send(names);
+        addrs.retain(|addr| reach.includes(addr));
+        SeedList {
+            addrs,
+            names,
+            replay,
+            reach,
         }
+    }
+
+    fn reach(&self) -> Reach {
+        let limited = self.shared.advertise_chosen && self.shared.advertise_addr.ip().is_loopback();
+        let own = limited.then(|| self.shared.machine.interfaces().ok());
+        Reach(own.flatten())
     }
 
     async fn join_through<S: AsRef<str>>(
         &self,
         seeds: &[S],
         replay: bool,
+        any: bool,
     ) -> Result<Joined, JoinError> {
         let stopped = async {
             self.stopped().await;
@@ -153,6 +184,7 @@ impl Handle {
         let call = Call::Join {
             seeds: addrs,
             replay,
+            any,
         };
         let admitted = self.admitted().await?;
         let outcome = self.call(call).await?;
@@ -163,6 +195,10 @@ impl Handle {
         else {
             unreachable!("a join ends with its own kind of outcome");
         };
+        // Without a success, only the node's end leaves addresses untried.
+        if contacted.is_empty() && unreached.len() < targets.len() {
+            return Err(CallError::Refused(CommandError::NotRunning).into());
+        }
         let mut fail = |addr: SocketAddr, reason| {
             let seed = targets.iter().find(|(target, _)| *target == addr);
             failed.push(SeedFailure {
@@ -197,41 +233,29 @@ impl Handle {
         Ok(Some(self.stats().await?.alive))
     }
 
-    /// Why an exchange failed, in the words of the peer if it does not want this node.
+    /// Returns why a push/pull failed, with the peer's reason if it did not admit this node.
     async fn reason(
         &self,
         peer: SocketAddr,
         failure: StreamFailure,
     ) -> Result<SeedFailureReason, Stopped> {
-        let words = match failure {
+        let refusal = match failure {
             StreamFailure::NotAdmitted => {
                 let ask = |reply| Kind::Refusal(peer, reply);
                 self.shared.asker.ask(ask).await?
             }
             _ => None,
         };
-        Ok(words.map_or(
+        Ok(refusal.map_or(
             SeedFailureReason::Exchange(failure),
             SeedFailureReason::NotAdmitted,
         ))
     }
 
-    /// Takes out the targets on other machines, if the node announces an address of which they would
-    /// think that it is theirs.
+    /// Removes the targets that are beyond the node's [`Reach`].
     fn out_of_reach(&self, targets: &mut Vec<(SocketAddr, String)>) -> Vec<SeedFailure> {
-        let announced = self.shared.advertise_addr.ip();
-        if !self.shared.advertise_chosen || !announced.is_loopback() {
-            return Vec::new();
-        }
-        // If they cannot be read, nothing is taken out.
-        let Ok(own) = self.shared.machine.interfaces() else {
-            return Vec::new();
-        };
-        let elsewhere = |(addr, _): &mut (SocketAddr, String)| {
-            let ip = addr.ip().to_canonical();
-            !ip.is_loopback() && !ip.is_unspecified() && !own.contains(&ip)
-        };
-        let taken = targets.extract_if(.., elsewhere);
+        let (announced, reach) = (self.shared.advertise_addr.ip(), self.reach());
+        let taken = targets.extract_if(.., |(addr, _)| !reach.includes(addr));
         let failure = |(addr, seed)| SeedFailure {
             seed,
             addr: Some(addr),
@@ -240,7 +264,7 @@ impl Handle {
         taken.map(failure).collect()
     }
 
-    /// The addresses behind the seeds, each once and with its seed; and the seeds without any.
+    /// Returns each distinct address with its seed, and the seeds that have none.
     async fn resolve<S: AsRef<str>>(
         &self,
         seeds: &[S],
@@ -300,6 +324,6 @@ enum Lookup {
 pub struct Joined {
     /// The addresses with which state was exchanged: at least one.
     pub contacted: Vec<SocketAddr>,
-    /// The seeds and addresses that failed, and why.
+    /// The seeds and addresses that failed before the join returned, and why.
     pub failed: Vec<SeedFailure>,
 }

@@ -1,131 +1,113 @@
-//! Resolves seed names again after a join, so that islands merge.
-//!
-//! Instances that start together may each find only themselves, or a few others, under the name of
-//! their service. The core redials seed addresses, but knows no names.
+//! A node's configured seeds. The core decides when to dial them; this module resolves their names.
 
-use std::collections::BTreeSet;
-use std::convert::Infallible;
-use std::net::SocketAddr;
-use std::time::Duration;
+use std::net::{IpAddr, SocketAddr};
 
 use async_channel::{Receiver, Sender};
-use futures_lite::future::{or, pending};
-use serf_core::Status;
+use futures_lite::future::pending;
+use serf_core::{Node, Seeds};
 
 use crate::adapter::Resolver;
-use crate::address::{Address, Host};
-use crate::command::{Call, Kind, WeakAsker};
-use crate::error::Stopped;
-use crate::sockets::canonical;
+use crate::command::{Kind, Reply, WeakAsker};
 
-/// The first pause between lookups; each further one is twice as long.
-const FIRST_LOOKUP_PAUSE: Duration = Duration::from_secs(1);
+/// The addresses that a node may join. One that has selected a loopback address to advertise is
+/// limited to those of its own host, because other hosts could not answer.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Reach(pub(crate) Option<Vec<IpAddr>>);
 
-/// The longest pause per live member, so that a cluster's lookup rate does not grow with its size.
-const LOOKUP_PAUSE_PER_MEMBER: Duration = Duration::from_secs(10);
-
-/// Addresses dialled after one lookup.
-const MAX_DIALS: usize = 64;
-
-/// The host names and ports among the seeds of a join.
-#[derive(Debug)]
-pub(crate) struct SeedNames {
-    names: Vec<(String, u16)>,
-    replay: bool,
-}
-
-impl SeedNames {
-    /// Returns `None` if no seed is a name.
-    pub(crate) fn new(seeds: &[impl AsRef<str>], default_port: u16, replay: bool) -> Option<Self> {
-        let addresses = seeds
-            .iter()
-            .flat_map(|seed| Address::parse_seed(seed.as_ref()));
-        let names: Vec<_> = addresses
-            .filter_map(|address| match address.host {
-                Host::Name(name) => Some((name, address.port.unwrap_or(default_port))),
-                Host::Ip(_) => None,
-            })
-            .collect();
-        (!names.is_empty()).then_some(Self { names, replay })
+impl Reach {
+    pub(crate) fn includes(&self, addr: &SocketAddr) -> bool {
+        let ip = addr.ip().to_canonical();
+        ip.is_loopback() || ip.is_unspecified() || self.0.as_ref().is_none_or(|it| it.contains(&ip))
     }
 }
 
-/// Follows the latest seed names. Runs beside the event loop and does not keep the node alive.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct SeedList {
+    pub(crate) addrs: Vec<SocketAddr>,
+    pub(crate) names: Vec<(String, u16)>,
+    pub(crate) replay: bool,
+    pub(crate) reach: Reach,
+}
+
+/// The driver's record of the seeds.
+#[derive(Debug, Default)]
+pub(crate) struct SeedConfig {
+    permanent: SeedList,
+    /// The seeds of a join that is still retrying. They lapse when its caller gives up.
+    retrying: Option<(SeedList, Reply<()>)>,
+    lookups: Option<Sender<SeedList>>,
+}
+
+impl SeedConfig {
+    pub(crate) fn set(&mut self, list: SeedList, caller: Option<Reply<()>>, node: &mut Node) {
+        match caller {
+            Some(caller) => self.retrying = Some((list, caller)),
+            None => self.permanent = list,
+        }
+        self.apply(node);
+    }
+
+    /// Removes the seeds of a join that has ended.
+    pub(crate) fn expire(&mut self, node: &mut Node) {
+        if self.retrying.take_if(|it| it.1.is_abandoned()).is_some() {
+            self.apply(node);
+        }
+    }
+
+    /// Starts to resolve the names, unless a request is already waiting.
+    pub(crate) fn resolve(&self) {
+        if let Some(lookups) = &self.lookups {
+            let _ = lookups.try_send(self.merged());
+        }
+    }
+
+    pub(crate) fn watcher(&mut self, node: WeakAsker, resolver: Resolver) -> SeedWatcher {
+        let (sender, lookups) = async_channel::bounded(1);
+        self.lookups = Some(sender);
+        SeedWatcher {
+            lookups,
+            node,
+            resolver,
+        }
+    }
+
+    fn merged(&self) -> SeedList {
+        let Some(mut list) = self.retrying.as_ref().map(|it| it.0.clone()) else {
+            return self.permanent.clone();
+        };
+        list.addrs.extend_from_slice(&self.permanent.addrs);
+        list.names.extend_from_slice(&self.permanent.names);
+        list
+    }
+
+    fn apply(&self, node: &mut Node) {
+        let (list, mut seeds) = (self.merged(), Seeds::default());
+        seeds.has_names = !list.names.is_empty();
+        (seeds.addrs, seeds.replay) = (list.addrs, list.replay);
+        node.set_seeds(seeds);
+    }
+}
+
+/// Resolves seed names beside the event loop. It does not keep the node alive.
 #[derive(Debug, Clone)]
 pub(crate) struct SeedWatcher {
-    updates: Receiver<SeedNames>,
+    lookups: Receiver<SeedList>,
     node: WeakAsker,
     resolver: Resolver,
 }
 
 impl SeedWatcher {
-    pub(crate) fn new(node: WeakAsker, resolver: Resolver) -> (Sender<SeedNames>, Self) {
-        let (sender, updates) = async_channel::bounded(1);
-        (
-            sender,
-            Self {
-                updates,
-                node,
-                resolver,
-            },
-        )
-    }
-
     /// Never returns: the event loop drops it.
     pub(crate) async fn run(self) {
-        let mut latest = self.updates.recv().await.ok();
-        while let Some(seeds) = latest {
-            let replaced = async { self.updates.recv().await.ok() };
-            let stopped = async {
-                let Err(Stopped) = self.follow(&seeds).await;
-                None
-            };
-            latest = or(replaced, stopped).await;
-        }
-        pending().await
-    }
-
-    async fn follow(&self, seeds: &SeedNames) -> Result<Infallible, Stopped> {
-        let (mut backoff, mut waited) = (FIRST_LOOKUP_PAUSE, Duration::ZERO);
-        loop {
-            // In steps, because the pause shrinks when members are lost.
-            let step = (backoff - waited).min(LOOKUP_PAUSE_PER_MEMBER);
-            self.node.ask(|reply| Kind::Pause(step, reply)).await?;
-            waited += step;
-            let alive = self.node.ask(Kind::Stats).await?.alive;
-            let limit = LOOKUP_PAUSE_PER_MEMBER * u32::try_from(alive).unwrap_or(u32::MAX);
-            if waited >= backoff.min(limit) {
-                self.join_unknown(seeds).await?;
-                (backoff, waited) = (waited * 2, Duration::ZERO);
+        while let Ok(SeedList { names, reach, .. }) = self.lookups.recv().await {
+            let start = |(name, port)| self.resolver.resolve(name, port);
+            for lookup in names.into_iter().map(start).collect::<Vec<_>>() {
+                let mut found = lookup.await.unwrap_or_default();
+                found.retain(|addr| reach.includes(addr));
+                // Fails only if the node has stopped.
+                let _ = self.node.ask(|reply| Kind::DialSeeds(found, reply)).await;
             }
         }
-    }
-
-    /// Joins the addresses behind the names at which no member is known.
-    async fn join_unknown(&self, seeds: &SeedNames) -> Result<(), Stopped> {
-        let mut found = Vec::new();
-        for (name, port) in &seeds.names {
-            let lookup = self.resolver.resolve(name.clone(), *port);
-            found.extend(lookup.await.unwrap_or_default());
-        }
-        let members = self.node.ask(Kind::Members).await?;
-        // A new instance may have taken the address of one that left.
-        let members = members
-            .iter()
-            .filter(|member| member.status() != Status::Left);
-        let mut known: BTreeSet<SocketAddr> = members.map(|member| member.addr()).collect();
-        // Skipping past events would make a node with peers drop those still in flight.
-        let replay = seeds.replay || known.len() > 1;
-        found.retain(|addr| known.insert(canonical(*addr)));
-        found.truncate(MAX_DIALS);
-        if !found.is_empty() {
-            let join = Call::Join {
-                seeds: found,
-                replay,
-            };
-            let outcome = self.node.ask(|reply| Kind::Call(join, reply)).await?;
-            tracing::debug!(?outcome, "dialled new addresses of the seed names");
-        }
-        Ok(())
+        pending().await
     }
 }

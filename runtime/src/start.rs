@@ -20,7 +20,6 @@ use crate::options::{Checked, DEFAULT_PORT, Options};
 use crate::persistence::{KeyringFile, Persistence};
 use crate::recorder::Recorder;
 use crate::reload::StoredKeys;
-use crate::seeds::SeedWatcher;
 use crate::sockets::Sockets;
 
 /// A node whose event loop has not been spawned yet.
@@ -229,7 +228,7 @@ fn assemble<R: Runtime>(
         driver.rejoin();
     }
     let has_admission_rule = driver.admission.is_some();
-    let (seed_names, seeds) = SeedWatcher::new(asker.downgrade(), resolver.clone());
+    let seeds = driver.seeds.watcher(asker.downgrade(), resolver.clone());
     let endpoint = endpoint(&runtime)?;
     let event_loop = EventLoop::new(runtime, driver, commands, seeds, endpoint);
     let handle = Handle::new(Shared {
@@ -242,7 +241,6 @@ fn assemble<R: Runtime>(
         subscriptions,
         end,
         resolver,
-        seed_names,
         has_admission_rule,
     });
     Ok(Started {

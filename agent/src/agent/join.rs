@@ -1,6 +1,4 @@
-//! Joining in the background, and saying why a join failed.
-
-use std::sync::Arc;
+//! Joining in the background, and the messages for failed joins.
 
 use serf_core::StreamFailure;
 use serf_tokio::{CallError, JoinError, SeedFailure, SeedFailureReason};
@@ -9,8 +7,25 @@ use super::Agent;
 use crate::config::Join;
 use crate::text;
 
-/// Tries until it works. `Err` when the attempts are used up.
-pub(crate) async fn retry(agent: Arc<Agent>, join: Join, replay: bool) -> Result<(), ()> {
+/// Configures the seeds of `start_join` and `retry_join`, and joins through the latter. Fails when the
+/// attempts are used up.
+pub(crate) async fn follow_seeds(
+    agent: &Agent,
+    start_join: &[String],
+    retry_join: &Join,
+    replay: bool,
+) -> Result<(), ()> {
+    // A node that has stopped needs no seeds.
+    let _ = agent.handle.set_seeds(start_join, replay).await;
+    if !retry_join.addrs.is_empty() {
+        retry(agent, retry_join, replay).await?;
+        let all = [start_join, &retry_join.addrs].concat();
+        let _ = agent.handle.set_seeds(&all, replay).await;
+    }
+    Ok(())
+}
+
+async fn retry(agent: &Agent, join: &Join, replay: bool) -> Result<(), ()> {
     let mut retries = 0;
     let list = join.addrs.join(" ");
     tracing::info!(target: "agent", "Joining cluster...(replay: {replay})");
@@ -35,13 +50,13 @@ pub(crate) async fn retry(agent: Arc<Agent>, join: Join, replay: bool) -> Result
             tracing::info!(target: "agent", "Join completed. Synced with {count} initial agents");
             Ok(())
         }
-        // Others see to it that the agent ends.
+        // The agent is already shutting down.
         Err(JoinError::Call(CallError::Stopped(_))) => std::future::pending().await,
         Err(_) => Err(()),
     }
 }
 
-/// The failures of a join, one to a line.
+/// Lists the failures of a join, one per line.
 pub(crate) fn describe(error: &JoinError) -> String {
     let JoinError::Unreachable(failures) = error else {
         return error.to_string();
@@ -57,14 +72,14 @@ pub(crate) fn describe(error: &JoinError) -> String {
     text
 }
 
-/// The same for the log, where each message has one line.
+/// Lists the failures of a join on a single line, for the log.
 pub(super) fn describe_on_a_line(error: &JoinError) -> String {
     let text = describe(error);
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     lines.collect::<Vec<_>>().join(" ")
 }
 
-/// In the words that operators know, as far as there are such.
+/// Uses the wording of HashiCorp's agent where it has one.
 fn describe_failure(failure: &SeedFailure) -> String {
     let SeedFailure { seed, addr, reason } = failure;
     let Some(addr) = addr else {
@@ -79,10 +94,10 @@ fn describe_failure(failure: &SeedFailure) -> String {
             format!("Failed to join {ip}: dial tcp {addr}: i/o timeout")
         }
         SeedFailureReason::Exchange(StreamFailure::Reset) => format!(
-            "Failed to join {ip}: {addr}: {reason}: the peer may be at its connection limit, or \
-             may not be a Serf agent"
+            "Failed to join {ip}: {addr}: {reason}: the peer may be at its connection limit, may \
+             have another label, or may not be a Serf agent"
         ),
-        // The reason may be in the words of a peer.
+        // The reason may contain a peer's text.
         _ => format!(
             "Failed to join {ip}: {addr}: {}",
             text::line(&reason.to_string())

@@ -247,7 +247,8 @@ async fn join_all(
     agent.log.release();
     supervisor::ready();
     tokio::spawn(supervisor::watch(agent.handle.clone()));
-    if retry_join.addrs.is_empty() || join::retry(agent, retry_join, replay).await.is_ok() {
+    let joined = join::follow_seeds(&agent, &start_join, &retry_join, replay).await;
+    if joined.is_ok() {
         std::future::pending().await
     }
     Ok(())

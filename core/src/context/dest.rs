@@ -32,6 +32,8 @@ pub(crate) struct Dest {
     pub(crate) extended: bool,
     /// True if both ends support the broadcast tree.
     pub(crate) tree: bool,
+    /// The member's id for [`Message::Recipient`](crate::message::Message::Recipient).
+    pub(crate) id: u16,
 }
 
 impl Dest {
@@ -44,6 +46,7 @@ impl Dest {
             piggyback: matches!(wire, Wire::Native),
             extended: false,
             tree: false,
+            id: 0,
         }
     }
 }
@@ -64,6 +67,7 @@ impl Cx {
             piggyback: true,
             extended: profile.extended && wire == Wire::Native,
             tree: profile.tree && self.tree,
+            id: profile.id as u16,
         }
     }
 

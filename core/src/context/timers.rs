@@ -29,8 +29,10 @@ pub(crate) enum Timer {
     Gossip,
     /// Exchange full state with a random member.
     PushPull,
-    /// Try to reach a failed member again.
-    Reconnect,
+    /// Dial more seeds of a join, or complete it.
+    Join,
+    /// Dial lost seeds and failed members.
+    Redial,
     /// Reap departed members.
     Reap,
     /// A command's broadcast has timed out.
@@ -70,7 +72,8 @@ impl Timer {
         Self::Stream,
         Self::Gossip,
         Self::PushPull,
-        Self::Reconnect,
+        Self::Join,
+        Self::Redial,
         Self::Reap,
         Self::Broadcast,
         Self::Prune,

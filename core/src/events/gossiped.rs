@@ -13,6 +13,7 @@ use super::time_set::TimeSet;
 use crate::clock::LamportTime;
 use crate::limits::MAX_USER_EVENT;
 use crate::repair::reconcile::{Delta, Entry, Request};
+use crate::snapshot::GossipCursor;
 use crate::user_event::UserEvent;
 
 /// Events kept for repair. All nodes keep the same number, so that their checksums agree.
@@ -28,8 +29,12 @@ pub(crate) struct GossipedEvents {
     checksum: u64,
     recent: BTreeMap<Key, UserEvent>,
     unclaimed: BTreeSet<Key>,
-    /// Earlier events predate this node's membership, or have been reported as missed.
-    pub(crate) accounted: LamportTime,
+    /// Earlier events predate this node's membership.
+    pub(crate) start: LamportTime,
+    /// The times that have been reported as missed.
+    pub(crate) reported: TimeSet,
+    /// Hashes of the events that an earlier run accounted for, until repair brings them again.
+    restored: BTreeSet<u32>,
     /// Times that have left the event buffer without an event, and that the log has not explained yet.
     pub(crate) unseen: TimeSet,
 }
@@ -67,11 +72,27 @@ impl GossipedEvents {
         !self.unclaimed.is_empty() && self.unclaimed.remove(&key(event))
     }
 
-    /// Returns the time after that of the last delivery for which the log has no cursor.
-    pub(crate) fn unclaimed_until(&self) -> LamportTime {
-        self.unclaimed
-            .last()
-            .map_or(LamportTime::ZERO, |(time, _)| time.after(1))
+    /// Returns true if a kept event that was not delivered needs no report.
+    pub(crate) fn is_accounted(&mut self, event: &UserEvent) -> bool {
+        self.restored.remove(&(key(event).1 as u32))
+            || event.ltime < self.start
+            || self.reported.contains(event.ltime)
+    }
+
+    /// `until` is that of the previous run.
+    pub(crate) fn save(&self, until: LamportTime) -> GossipCursor {
+        let recent = self.recent.keys().map(|(_, hash)| *hash as u32);
+        let restored = self.restored.iter().copied();
+        let unclaimed = self.unclaimed.last().map(|(time, _)| time.after(1));
+        GossipCursor {
+            from: self.start.max(self.floor()),
+            until: until.max(unclaimed.unwrap_or_default()),
+            hashes: recent.chain(restored).take(MAX_RECENT).collect(),
+        }
+    }
+
+    pub(crate) fn restore(&mut self, saved: &GossipCursor) {
+        (self.start, self.restored) = (saved.from, saved.hashes.clone());
     }
 
     pub(crate) fn newest(&self) -> Option<LamportTime> {

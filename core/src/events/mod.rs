@@ -8,6 +8,7 @@ pub(crate) mod buffer;
 pub mod coalesce;
 mod gossiped;
 mod log;
+mod resume;
 mod time_set;
 
 use alloc::vec::Vec;
@@ -36,6 +37,16 @@ use crate::wire::native::{self, Items};
 /// Bytes of event history for each unit of `event_buffer`.
 const HISTORY_PER_TIME: usize = 4096;
 
+/// The events that predate a node's membership: those before a Lamport time or before an instant.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Past(pub(crate) LamportTime, pub(crate) Option<Instant>);
+
+impl Past {
+    fn contains(self, time: LamportTime, age: Option<u32>, cx: &Cx) -> bool {
+        time < self.0 || age.is_some() && seen_at(age, cx.now) < self.1
+    }
+}
+
 /// The user events that a node has received.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Events {
@@ -43,6 +54,8 @@ pub(crate) struct Events {
     pub(crate) buffer: EventBuffer,
     pub(crate) log: EventLog,
     pub(crate) gossiped: GossipedEvents,
+    /// When this node joined without replay, perhaps reaching only itself or other new nodes.
+    pub(crate) joined_at: Option<Instant>,
     /// The origin of this run, and the time of its last event.
     own_chain: Option<(u64, LamportTime)>,
 }
@@ -54,6 +67,7 @@ impl Events {
             buffer: EventBuffer::new(params.event_buffer),
             log: EventLog::new((params.event_buffer as usize).saturating_mul(HISTORY_PER_TIME)),
             gossiped: GossipedEvents::default(),
+            joined_at: None,
             own_chain: None,
         }
     }
@@ -140,16 +154,15 @@ impl Events {
         }
     }
 
-    /// Applies a delta of the log, ignoring the events before `from`. Call
+    /// Applies a delta of the log, ignoring the events that are in `past`. Call
     /// [`deliver_events`](Self::deliver_events) afterwards.
-    pub(crate) fn apply_log(&mut self, delta: &[u8], from: LamportTime, cx: &mut Cx) {
+    pub(crate) fn apply_log(&mut self, delta: &[u8], past: Past, cx: &mut Cx) {
         for item in Items::<LogItem<'_>>::new(delta) {
             match item {
-                Ok(LogItem::Event(it, age, _)) if it.event.ltime < from => {
-                    self.log
-                        .ignore(it.origin, it.event.ltime, seen_at(age, cx.now), cx.now)
-                }
-                Ok(LogItem::Omitted(it)) if it.last < from => {
+                Ok(LogItem::Event(it, age, _)) if past.contains(it.event.ltime, age, cx) => self
+                    .log
+                    .ignore(it.origin, it.event.ltime, seen_at(age, cx.now), cx.now),
+                Ok(LogItem::Omitted(it)) if past.contains(it.last, it.age, cx) => {
                     self.log
                         .ignore(it.origin, it.last, seen_at(it.age, cx.now), cx.now)
                 }
@@ -174,8 +187,8 @@ impl Events {
                 && self.gossiped.keep(UserEvent::from(&event))
             {
                 self.report_unseen_times(cx);
-                let first = self.gossiped.accounted.max(self.log.floor());
-                if (first..self.buffer.floor()).contains(&event.ltime) {
+                let is_old = (self.log.floor()..self.buffer.floor()).contains(&event.ltime);
+                if !self.gossiped.is_accounted(&UserEvent::from(&event)) && is_old {
                     report_missed(event.ltime..event.ltime.after(1), cx);
                 }
             }
@@ -246,7 +259,7 @@ impl Events {
             None => return,
         };
         while let Some(times) = self.gossiped.unseen.pop_until(until) {
-            self.gossiped.accounted = self.gossiped.accounted.max(times.end);
+            self.gossiped.reported.insert(times.clone());
             report_missed(times, cx);
         }
     }

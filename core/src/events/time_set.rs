@@ -27,6 +27,11 @@ impl TimeSet {
         }
     }
 
+    pub(crate) fn contains(&self, time: LamportTime) -> bool {
+        let before = self.ranges.range(..=time).next_back();
+        before.is_some_and(|(_, end)| time < *end)
+    }
+
     /// Removes whichever of these times are in the set.
     pub(crate) fn remove(&mut self, times: Range<LamportTime>) {
         while let Some((&start, &end)) = self.ranges.range(..times.end).next_back()

@@ -19,6 +19,7 @@ use crate::keyring::report::KeyOperation;
 use crate::keyring::{Key, Keyring};
 use crate::kv::data::{ClusterState, NodeState, StateBatch, StateScope};
 use crate::member::{InvalidName, Name, Versions};
+use crate::push_pull::redial::Seeds;
 use crate::query::{NoAnswer, QueryKey, QueryParams};
 use crate::snapshot::{EventCursors, State};
 use crate::tags::Tags;
@@ -262,6 +263,17 @@ pub enum Input<'a> {
     StateDefaults(Cow<'a, BTreeMap<String, String>>),
     /// [`Node::restore_cluster_state`].
     RestoreClusterState(Cow<'a, ClusterState>),
+    /// [`Node::join_any`](crate::Node::join_any).
+    JoinAny {
+        /// The seed addresses.
+        seeds: Cow<'a, [SocketAddr]>,
+        /// Whether past events are delivered.
+        replay: bool,
+    },
+    /// [`Node::set_seeds`](crate::Node::set_seeds).
+    SetSeeds(Seeds),
+    /// [`Node::dial_seeds`](crate::Node::dial_seeds).
+    DialSeeds(Cow<'a, [SocketAddr]>),
 }
 
 impl<'a> Input<'a> {
@@ -294,7 +306,8 @@ impl<'a> Input<'a> {
             Self::Data(..) => "stream data",
             Self::Finished(_) => "stream finished",
             Self::Failed(..) => "stream failed",
-            Self::Join { .. } => "join",
+            Self::Join { .. } | Self::JoinAny { .. } => "join",
+            Self::SetSeeds(_) | Self::DialSeeds(_) => "seeds",
             Self::Rejoin => "rejoin",
             Self::Restore(_) | Self::RestoreEventCursors(_) => "snapshot restored",
             Self::Leave => "leave",

@@ -90,7 +90,7 @@ impl Legacy {
     ) {
         if cx.is_running()
             && self.last_sync.is_none_or(|last| last + spacing <= cx.now)
-            && !streams.any(Purpose::Periodic)
+            && streams.count(Purpose::Periodic) == 0
             && let Some(peer) = members.named(peer).filter(|it| it.state().is_live())
         {
             self.last_sync = Some(cx.now);

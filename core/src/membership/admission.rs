@@ -15,16 +15,17 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::Members;
+use super::lookup::sync_entries;
 use super::table::pool;
 use super::table::record::{Record, State};
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::event::Event;
 use crate::member::Name;
-use crate::message::{Accusation, Alive, RawName, Sync, SyncState};
+use crate::message::{Accusation, Alive, Sync, SyncEntry, SyncState};
 use crate::time::Instant;
 use crate::transport::exchange::NOT_ADMITTED;
-use crate::wire::{Wire, memberlist, native};
+use crate::wire::Wire;
 
 /// The time for which a refusal is cached.
 const REFUSED_FOR: Duration = Duration::from_secs(60);
@@ -157,29 +158,16 @@ impl Admission {
         if !sync.join {
             return Box::default();
         }
-        let known = |name: RawName<'_>| name != cx.name && members.table().find(name).is_some();
-        let live = |state| matches!(state, SyncState::Alive | SyncState::Suspect);
         let mut names = alloc::vec::Vec::new();
-        let mut note = |state, name: RawName<'_>| {
-            if live(state)
-                && let Ok(name) = Name::try_from(name)
-            {
-                names.push(name);
+        for SyncEntry { state, alive, .. } in sync_entries(sync, peer, wire, cx) {
+            if alive.name != cx.name && members.named(alive.name).is_some() {
+                return Box::default();
             }
-            !known(name)
-        };
-        let all = match wire {
-            Wire::Native => native::SyncEntries::new(sync)
-                .flatten()
-                .all(|it| note(it.state, it.alive.name)),
-            Wire::Memberlist => memberlist::SyncEntries::new(sync, cx.origin(peer))
-                .flatten()
-                .all(|it| note(it.state, it.alive.name)),
-        };
-        match all {
-            true => names.into(),
-            false => Box::default(),
+            if matches!(state, SyncState::Alive | SyncState::Suspect) {
+                names.extend(Name::try_from(alive.name));
+            }
         }
+        names.into()
     }
 
     /// Returns the reason for declining a join, if all of its members are refused.

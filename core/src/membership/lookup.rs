@@ -7,8 +7,8 @@ use super::table::record::Record;
 use crate::context::Cx;
 use crate::context::dest::Dest;
 use crate::event::{Cause, Event, MemberEvent, MemberEventKind};
-use crate::message::RawName;
-use crate::wire::Wire;
+use crate::message::{RawName, Sync, SyncEntry};
+use crate::wire::{Wire, memberlist, native};
 
 impl Cx {
     /// Emits a member event.
@@ -72,4 +72,22 @@ fn known_at<'a>(members: &'a Members, name: RawName<'_>, addr: SocketAddr) -> Op
     let table = members.table();
     let known = table.get(table.find(name)?)?;
     (known.profile.addr == addr).then_some(known)
+}
+
+/// Returns the readable entries of a push/pull from `peer`.
+pub(crate) fn sync_entries<'a>(
+    sync: &Sync<'a>,
+    peer: SocketAddr,
+    wire: Wire,
+    cx: &Cx,
+) -> impl Iterator<Item = SyncEntry<'a>> + use<'a> {
+    let (native, memberlist) = match wire {
+        Wire::Native => (Some(native::SyncEntries::new(sync).flatten()), None),
+        Wire::Memberlist => {
+            let entries = memberlist::SyncEntries::new(sync, cx.origin(peer));
+            (None, Some(entries.flatten()))
+        }
+    };
+    let memberlist = memberlist.into_iter().flatten();
+    native.into_iter().flatten().chain(memberlist)
 }

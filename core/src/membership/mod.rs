@@ -22,7 +22,7 @@ pub(crate) mod bans;
 mod delta;
 mod excluded;
 mod intents;
-mod lookup;
+pub(crate) mod lookup;
 pub(crate) mod order;
 mod pending_intents;
 mod prefetch;
@@ -81,6 +81,8 @@ pub(crate) struct Members {
     excluded: Excluded,
     /// Members of the snapshot that nobody has told of in this run.
     unconfirmed: BTreeSet<Slot>,
+    /// The members that the snapshot listed as alive have lower slots.
+    restored_alive: Slot,
     /// Members to be forgotten when they have left, and when that should be.
     prunes: Vec<(Instant, Name)>,
 }
@@ -147,6 +149,7 @@ impl Members {
             pool: None,
             excluded: Excluded::default(),
             unconfirmed: BTreeSet::new(),
+            restored_alive: 0,
             prunes: Vec::new(),
         }
     }

@@ -1,5 +1,5 @@
-//! Members that are known from the snapshot of an earlier run: by name and address alone, and gone
-//! until they are heard of.
+//! Members from the snapshot of an earlier run. Only their names and addresses are known, and they count
+//! as failed until a peer announces them.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,34 +10,48 @@ use super::{Members, Transition};
 use crate::context::Cx;
 use crate::member::{Name, Profile, Slot, Versions};
 use crate::message::Alive;
+use crate::snapshot::State as Snapshot;
 
-/// What a member announces that has no tags. Without anything it would have an empty role.
+/// The metadata of a member without tags. Empty metadata would mean an empty `role` tag.
 const NO_TAGS: [u8; 2] = [0xff, 0x80];
 
 impl Members {
-    /// Takes in a member of the snapshot, if there is room.
-    pub(crate) fn restore(&mut self, name: &Name, addr: SocketAddr, cx: &Cx) {
+    /// Adds the members of a snapshot, as far as the table's capacity allows.
+    pub(crate) fn restore(&mut self, snapshot: &Snapshot, cx: &Cx) {
+        for (name, &addr) in snapshot.alive() {
+            self.restore_member(name, addr, cx);
+        }
+        self.restored_alive = self.table.slots();
+        for (name, &addr) in snapshot.failed() {
+            self.restore_member(name, addr, cx);
+        }
+    }
+
+    pub(crate) fn was_alive_in_snapshot(&self, slot: Slot) -> bool {
+        slot < self.restored_alive
+    }
+
+    fn restore_member(&mut self, name: &Name, addr: SocketAddr, cx: &Cx) {
         let room = self.table.len() < cx.params.max_members as usize;
         let reachable = addr.port() != 0 && !addr.ip().is_unspecified();
         if !room || !reachable || self.table.find(name.into()).is_some() {
             return;
         }
-        // No announcement has incarnation zero: the first that is heard counts.
+        // Every announcement has a higher incarnation than zero.
         let profile = Profile::new(name.clone(), addr, Versions::CURRENT, &NO_TAGS);
         let record = Record::new(Arc::new(profile), 0, State::Dead, cx.now);
         let slot = self.table.insert(record);
         self.unconfirmed.insert(slot);
     }
 
-    /// A peer tells of a member that is known from the snapshot alone, and is not alive there either:
-    /// that was its last announcement.
+    /// Adopts the last announcement of a restored member that a peer does not list as alive either.
     pub(crate) fn recall(&mut self, slot: Slot, alive: &Alive<'_>, cx: &mut Cx) {
         self.unconfirmed.remove(&slot);
         let Some(record) = self.table.get(slot) else {
             return;
         };
         let name = record.profile.name.clone();
-        // It may know no more than its own snapshot did.
+        // The peer may have restored the member, too.
         if alive.incarnation > 0 && self.is_plausible(alive, 0, cx) {
             let profile = self.intern(&name, alive);
             self.table.set_profile(slot, profile);
@@ -46,9 +60,8 @@ impl Members {
         }
     }
 
-    /// A peer has told of all `known` members. Answers those of the snapshot whom it did not name: they
-    /// have been forgotten meanwhile, if it has been about for longer than this node, that is, if it
-    /// knows more than half as many.
+    /// Returns the restored members that a push/pull of `known` members did not list. The cluster has
+    /// reaped them, provided that the peer knows more than half as many members as this node.
     pub(crate) fn take_unconfirmed(&mut self, known: usize) -> Vec<Slot> {
         if self.unconfirmed.is_empty() || known <= self.table.len() / 2 {
             return Vec::new();

@@ -18,7 +18,7 @@ use crate::membership::table::record::State;
 use crate::membership::{Change, Novelty};
 use crate::message::{self, Accusation, Alive, Message, Payload, SerfMessage, StateDelta};
 use crate::transport::exchange::Closed;
-use crate::transport::streams::{Purpose, Role};
+use crate::transport::streams::Role;
 
 impl Node {
     /// Gossips a change, reports it to the application and schedules any repair.
@@ -182,6 +182,9 @@ impl Node {
         }
         for &slot in slots {
             self.gossip.forget(slot);
+            if let Some(record) = self.members.get(slot) {
+                self.redial.forget(record);
+            }
             if self.detector.probes(slot) {
                 self.abandon_probe();
             }
@@ -374,10 +377,14 @@ impl Node {
             return;
         };
         match role {
-            Role::Sync {
-                purpose: Purpose::Join(command),
+            Role::Identify {
+                purpose,
                 wire,
-            } => self.on_seed_done(command, peer, result.map(|()| wire)),
+                target,
+            } if result.is_ok() => self.on_identified(purpose, &target, (peer, wire)),
+            Role::Sync { purpose, wire } | Role::Identify { purpose, wire, .. } => {
+                self.on_dial_ended(purpose, peer, Some(result.map(|()| wire)));
+            }
             Role::Direct(message) => self.direct.on_stream_closed(
                 message,
                 result,
@@ -397,7 +404,7 @@ impl Node {
                     self.cx.push(Output::Refused { seq, to });
                 }
             }
-            Role::Inbound | Role::Sync { .. } | Role::State => {}
+            Role::Inbound | Role::State => {}
         }
     }
 }

@@ -1,9 +1,12 @@
 //! Synchronises the three Lamport clocks with a peer or a snapshot (wire-protocol reference, section 7.4).
 
+use core::net::SocketAddr;
+
 use super::Node;
 use crate::clock::{LamportClock, LamportTime};
-use crate::message::Clocks;
+use crate::message::{Clocks, RawName, Sync};
 use crate::snapshot::State as Snapshot;
+use crate::time::Instant;
 
 /// Describes whether a push/pull is this node's first contact with a cluster.
 #[derive(Debug, Clone, Copy)]
@@ -12,11 +15,42 @@ pub(super) struct Arrival {
     pub(super) enters: bool,
     /// It enters by a join without replay.
     pub(super) skips_past: bool,
+    /// The time of its join, if it has seen no event since and the peer is unknown: it started alone, and
+    /// meets the cluster only now.
+    pub(super) skips_before: Option<Instant>,
     /// It dialled the peer and knew no other member, so it trusts the peer's clocks.
     pub(super) newcomer: bool,
 }
 
 impl Node {
+    /// Classifies a push/pull before it is merged. `from` is the peer's name, if it states one.
+    pub(super) fn arrival(
+        &self,
+        sync: &Sync<'_>,
+        peer: SocketAddr,
+        from: Option<RawName<'_>>,
+        dialled: bool,
+    ) -> Arrival {
+        let mut profiles = self.members.table().iter().map(|(_, it)| &it.profile);
+        // During its first join, a node may reach itself or other new nodes before the cluster.
+        let enters = !self.events.buffer.has_joined()
+            || dialled
+                && sync.join
+                && self.joins.any(|it| it.is_first && !it.replay)
+                && !profiles.any(|it| it.addr == peer || from.is_some_and(|from| from == it.name));
+        let (seeds, replays) = (&self.redial.seeds, self.joins.any(|it| it.replay));
+        let skips =
+            self.joins.any(|it| !it.replay) || !(seeds.is_empty() || seeds.replay || replays);
+        let is_unknown = from.is_some_and(|from| self.members.named(from).is_none());
+        let meets_cluster = is_unknown && !enters && !replays && self.events.log.is_empty();
+        Arrival {
+            enters,
+            skips_past: enters && skips,
+            skips_before: self.events.joined_at.filter(|_| meets_cluster),
+            newcomer: dialled && self.members.table().len() <= 1,
+        }
+    }
+
     pub(super) fn clock_times(&self) -> Clocks {
         let (member, event, query) = (&self.member_clock, &self.events.clock, &self.queries.clock);
         Clocks {
@@ -46,6 +80,7 @@ impl Node {
             self.cx.counters.dropped_implausible += 1;
         } else if arrival.skips_past {
             self.events.buffer.begin(peer.event);
+            self.events.joined_at.get_or_insert(self.cx.now);
         } else {
             self.events.buffer.follow(event.time());
         }

@@ -1,19 +1,16 @@
-//! Joining, rejoining and leaving, and the intents that announce them (wire-protocol reference,
-//! sections 8.2, 8.9, 8.10 and 10.1).
+//! Leaving, and the intents that announce joins and leaves (wire-protocol reference, sections 8.2
+//! and 8.9).
 //!
-//! An intent says what a silence means: after a leave intent it is a departure, otherwise a failure.
-//! A node that leaves broadcasts its intent first and its departure second, so that no member reports
-//! a failure, in whatever order the two arrive. Intents are ordered by the member clock.
+//! A member that falls silent after a leave intent has left; otherwise it has failed. A leaving node
+//! broadcasts its intent before its departure, so that no member reports a failure. Intents are
+//! ordered by the member clock.
 
-use alloc::borrow::Cow;
-use alloc::vec::Vec;
 use core::mem;
-use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
 use super::Node;
-use crate::action::{CommandId, Outcome, StreamFailure};
+use crate::action::{CommandId, Outcome};
 use crate::context::Phase;
 use crate::context::timers::Timer;
 use crate::error::CommandError;
@@ -23,19 +20,9 @@ use crate::intent::{Intent, QueuedIntent};
 use crate::journal::Input;
 use crate::member::{Name, Slot};
 use crate::membership::IntentOutcome;
-use crate::membership::order::Order;
 use crate::membership::suspicion::accuser::Accuser;
-use crate::membership::table::record::State;
 use crate::message::{MemberTime, RawName};
-use crate::push_pull::Join;
-use crate::snapshot::{EventCursors, State as Snapshot};
 use crate::time::Instant;
-use crate::transport::streams::Purpose;
-use crate::wire::Wire;
-
-/// Members of the snapshot that a rejoin tries before it gives up; the failed are retried one by
-/// one ever after.
-const MAX_TRIED: usize = 256;
 
 /// The leave under way.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -48,93 +35,6 @@ pub(super) struct Leave {
 }
 
 impl Node {
-    /// Joins a cluster by exchanging state with each of `seeds`. Completes with [`Outcome::Join`],
-    /// and has succeeded if at least one seed was contacted.
-    ///
-    /// The node remembers the last 16 seeds of successful joins. While no member is known at such
-    /// an address, one member of the cluster retries it every
-    /// [`Config::reconnect_interval`](crate::Config::reconnect_interval).
-    ///
-    /// # Errors
-    /// Fails if the node is leaving, `seeds` is empty or has more than 1,024 addresses, or 256
-    /// joins are already in progress.
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # use serf_core::*;
-    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
-    /// let command = node.join(&["10.0.0.2:7946".parse()?], now)?;
-    /// // `poll_action` later returns `Action::Done` with this id.
-    /// # Ok(()) }
-    /// ```
-    pub fn join(&mut self, seeds: &[SocketAddr], now: Instant) -> Result<CommandId, CommandError> {
-        self.record_join(seeds, false, now);
-        self.begin_join(seeds, false, false, now)
-    }
-
-    /// Joins like [`join`](Self::join), and also delivers the cluster's recent user events.
-    ///
-    /// # Errors
-    /// Fails for the same reasons as `join`.
-    pub fn join_replaying(
-        &mut self,
-        seeds: &[SocketAddr],
-        now: Instant,
-    ) -> Result<CommandId, CommandError> {
-        self.record_join(seeds, true, now);
-        self.begin_join(seeds, true, false, now)
-    }
-
-    fn record_join(&mut self, seeds: &[SocketAddr], replay: bool, now: Instant) {
-        let seeds = Cow::Borrowed(seeds);
-        self.tape.input(Some(now), || Input::Join { seeds, replay });
-    }
-
-    /// With `replay` the events of the past are delivered, too.
-    fn begin_join(
-        &mut self,
-        seeds: &[SocketAddr],
-        replay: bool,
-        one_is_enough: bool,
-        now: Instant,
-    ) -> Result<CommandId, CommandError> {
-        self.cx.advance(now);
-        self.cx.check_running()?;
-        self.push_pull.check_join(seeds)?;
-        let id = self.cx.take_command();
-        self.push_pull
-            .begin_join(Join::new(id, seeds, replay, one_is_enough));
-        self.dial_seeds(id);
-        Ok(id)
-    }
-
-    fn dial_seeds(&mut self, id: CommandId) {
-        while let Some(seed) = self.push_pull.next_seed(id) {
-            let wire = self.cx.unknown_peer_wire();
-            self.exchange(Purpose::Join(id), (seed, wire));
-        }
-    }
-
-    /// A seed was contacted, on some wire, or was not.
-    pub(super) fn on_seed_done(
-        &mut self,
-        id: CommandId,
-        seed: SocketAddr,
-        result: Result<Wire, StreamFailure>,
-    ) {
-        let Some(join) = self.push_pull.seed_done(id, seed, result) else {
-            return self.dial_seeds(id);
-        };
-        if join.succeeded() && self.cx.is_running() {
-            let unknown = self.cx.unknown_peer_wire();
-            self.push_pull.keep_seeds_of(&join, unknown);
-            self.announce_join();
-            self.push_pull.exchange_soon(&mut self.cx);
-        }
-        self.cx.done(join.id, join.outcome());
-    }
-
     /// Marks a member as left throughout the cluster, which stops reconnection attempts. With
     /// `prune`, the member is also removed. Completes with [`Outcome::Spread`].
     ///
@@ -158,59 +58,6 @@ impl Node {
         let id = self.cx.take_command();
         self.await_sent(id, Subject::Intent(name), self.broadcast_deadline());
         Ok(id)
-    }
-
-    /// Restores a snapshot of an earlier run. Call this once, before any input, and then call
-    /// [`rejoin`](Self::rejoin).
-    ///
-    /// The Lamport clocks resume from the snapshot, so that only later events and queries are
-    /// delivered. Members in the snapshot count as failed, and are retried, until they are known to
-    /// be alive.
-    pub fn restore(&mut self, snapshot: &Snapshot) {
-        self.tape
-            .input(None, || Input::Restore(Cow::Borrowed(snapshot)));
-        self.restore_clocks(snapshot);
-        for (name, &addr) in snapshot.alive().iter().chain(snapshot.failed()) {
-            self.members.restore(name, addr, &self.cx);
-        }
-        // Who knows of nobody and of no event, as after it left, comes back as a new node does.
-        if self.members.table().len() > 1 || snapshot.event_clock() > 0 {
-            self.events.buffer.restore(self.events.clock.time());
-            self.events
-                .log
-                .raise_floor(self.events.buffer.floor(), self.cx.now);
-        }
-    }
-
-    /// Resumes each sender's events exactly where the previous run stopped.
-    ///
-    /// Call it directly after [`restore`](Self::restore). Cursors that do not belong to that snapshot
-    /// are ignored.
-    pub fn restore_event_cursors(&mut self, cursors: &EventCursors) {
-        self.tape
-            .input(None, || Input::RestoreEventCursors(Cow::Borrowed(cursors)));
-        self.events.log.restore(cursors, self.cx.now);
-    }
-
-    /// Tries the failed members in random order until a state exchange succeeds, and delivers
-    /// missed events. Completes with [`Outcome::Join`], with at most eight contacted addresses.
-    ///
-    /// # Errors
-    /// Fails if there are no failed members, or for the same reasons as [`join`](Self::join).
-    pub fn rejoin(&mut self, now: Instant) -> Result<CommandId, CommandError> {
-        self.tape.input(Some(now), || Input::Rejoin);
-        self.cx.advance(now);
-        // Under another name it may be in its own snapshot, and would answer itself.
-        let own = self.cx.addr;
-        let order = Order::new(self.push_pull.draw(), self.members.table().slots());
-        let failed: Vec<SocketAddr> = order
-            .filter_map(|slot| self.members.table().get(slot))
-            .filter(|record| record.state() == State::Dead)
-            .map(|record| record.profile.addr)
-            .filter(|addr| *addr != own)
-            .take(MAX_TRIED)
-            .collect();
-        self.begin_join(&failed, true, true, now)
     }
 
     /// Leaves the cluster gracefully: broadcasts the leave, waits for it to propagate, and stops.
@@ -306,7 +153,7 @@ impl Node {
     pub(super) fn stop(&mut self) {
         self.cx.phase = Phase::Stopped;
         self.transport.streams.abandon_all(&mut self.cx);
-        for join in self.push_pull.take_joins() {
+        for join in self.joins.take() {
             self.cx.done(join.id, join.outcome());
         }
         while let Some(sent) = self.gossip.next_given_up(&mut self.cx) {
@@ -406,7 +253,7 @@ impl Node {
     }
 
     /// Tells everybody that this node is here to stay.
-    fn announce_join(&mut self) {
+    pub(super) fn announce_join(&mut self) {
         let intent = Intent::join(self.member_clock.tick());
         self.members.set_own_intent(intent, &mut self.cx);
         self.queue_intent(self.cx.name.clone(), intent, false);

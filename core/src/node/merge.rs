@@ -9,11 +9,13 @@ use super::clocks::Arrival;
 use crate::action::StreamFailure;
 use crate::clock::LamportTime;
 use crate::event::Cause;
+use crate::events::Past;
 use crate::gossip::batches_suffice;
 use crate::intent::Intent;
 use crate::limits::user_event_fits;
 use crate::member::Slot;
 use crate::membership::Change;
+use crate::membership::lookup::sync_entries;
 use crate::membership::table::record::{Record, State};
 use crate::message::{Accusation, Message, SerfMessage, StateEntry, Sync, SyncEntry, SyncState};
 use crate::wire::native::{self, MessageError};
@@ -56,22 +58,19 @@ impl Node {
         let extension = (wire == Wire::Native && self.cx.tree)
             .then(|| native::sync_extension(sync.user_state))
             .flatten();
-        // Only a node that enters a cluster skips its past. One that joins its own cluster again still
-        // needs every event.
-        let is_peer = |(_, it): (Slot, &Record)| {
-            it.profile.addr == peer || extension.is_some_and(|ext| ext.from == it.profile.name)
+        // Only a join can come from outside the cluster. Anything else is meant for an earlier owner of
+        // this node's address, or comes from a later owner of the peer's.
+        let is_member = |SyncEntry { alive, .. }| {
+            let known = self.members.named(alive.name);
+            alive.name == self.cx.name || known.is_some_and(|it| it.profile.addr == alive.addr)
         };
-        let enters = !self.events.buffer.has_joined()
-            || dialled
-                && sync.join
-                && self.push_pull.joins_without_replay()
-                && !self.members.table().iter().any(is_peer);
-        let newcomer = dialled && self.members.table().len() <= 1;
-        let arrival = Arrival {
-            enters,
-            skips_past: enters && self.push_pull.joins_without_replay(),
-            newcomer,
-        };
+        if !sync.join && !sync_entries(sync, peer, wire, &self.cx).any(is_member) {
+            return Err(StreamFailure::OtherCluster);
+        }
+        let arrival = self.arrival(sync, peer, extension.map(|it| it.from), dialled);
+        let Arrival {
+            enters, newcomer, ..
+        } = arrival;
         if newcomer {
             // Bounds the peer's member count by the size of its message.
             let most =
@@ -84,7 +83,7 @@ impl Node {
         {
             admission.unlist_refused();
         }
-        let on_decrypted = match wire {
+        let compatible = match wire {
             Wire::Native => {
                 let count = |node: &mut Self, _| node.cx.counters.dropped_malformed += 1;
                 let skip = |entries: &mut native::SyncEntries<'_>, known: &Record| {
@@ -99,7 +98,7 @@ impl Node {
                 self.merge_entries(entries, |_, _| false, count)
             }
         };
-        if !on_decrypted {
+        if !compatible {
             return Err(StreamFailure::Incompatible);
         }
         if newcomer {
@@ -120,8 +119,9 @@ impl Node {
         self.events
             .log
             .raise_floor(extension.map_or(past, |it| it.floor.min(past)), self.cx.now);
-        self.events.gossiped.accounted = self.events.gossiped.accounted.max(past);
+        self.events.gossiped.start = self.events.gossiped.start.max(past);
         if let Some(extension) = &extension {
+            let past = Past(past, arrival.skips_before);
             self.events.apply_log(extension.events, past, &mut self.cx);
             self.events.apply_gossiped(extension.gossiped, &mut self.cx);
             if dialled && self.admission.as_ref().is_some_and(|it| it.is_waiting()) {

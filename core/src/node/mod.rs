@@ -8,7 +8,7 @@
 //! - this file: creating, copying, recording and saving a node
 //! - `receive`, `tick`: dispatching messages and timers
 //! - `commands`, `view`: the application's commands and accessors
-//! - `lifecycle`: joining, rejoining and leaving
+//! - `join`, `lifecycle`: joining and rejoining; leaving
 //! - `changed`: the consequences of a change
 //! - `replication`: dispatching broadcast payloads, and the steps of a repair
 //! - `merge`, `clocks`: merging a push/pull or a batch of updates
@@ -20,6 +20,7 @@ mod aliases;
 mod changed;
 mod clocks;
 mod commands;
+mod join;
 mod lifecycle;
 mod merge;
 mod output;
@@ -66,6 +67,8 @@ use crate::membership::table::pool::ProfilePool;
 use crate::membership::table::record::{Record, State};
 use crate::probe::Detector;
 use crate::push_pull::PushPull;
+use crate::push_pull::join::Joins;
+use crate::push_pull::redial::Redial;
 use crate::queries::Queries;
 use crate::repair::Repair;
 use crate::rng::{Purpose, Rng};
@@ -105,6 +108,8 @@ pub struct Node {
     legacy: Legacy,
     broadcast: Broadcast,
     push_pull: PushPull,
+    joins: Joins,
+    redial: Redial,
     direct: Direct,
     leave: Option<Leave>,
 }
@@ -171,12 +176,10 @@ impl Node {
         };
         let probe = phase_in(params.probe_interval);
         let reap = phase_in(params.reap_interval);
-        let mut periodic = |interval: Duration| match interval.is_zero() {
-            true => Instant::FAR_FUTURE,
-            false => phase_in(interval),
+        let push_pull = match params.push_pull_interval {
+            Duration::ZERO => Instant::FAR_FUTURE,
+            interval => phase_in(interval),
         };
-        let push_pull = periodic(params.push_pull_interval);
-        let reconnect = periodic(params.reconnect_interval);
         let gossip = phase_in(params.gossip_interval);
         // A random start keeps acks to an earlier run from matching this run's pings.
         let first_seq = setup.next_u32() >> 1;
@@ -189,7 +192,8 @@ impl Node {
         cx.timers.set(Timer::Probe, probe);
         cx.timers.set(Timer::Reap, reap);
         cx.timers.set(Timer::PushPull, push_pull);
-        cx.timers.set(Timer::Reconnect, reconnect);
+        let mut redial = Redial::new(setup.next_u64());
+        redial.schedule(&members, &mut cx);
         Ok(Self {
             tape: Tape::default(),
             detector: Detector::new(&cx.params, seed),
@@ -204,6 +208,8 @@ impl Node {
             legacy: Legacy::default(),
             broadcast: Broadcast::default(),
             push_pull: PushPull::new(&cx.params, seed),
+            joins: Joins::default(),
+            redial,
             direct: Direct::new(first_message),
             admission: None,
             bans: Bans::default(),
@@ -274,6 +280,7 @@ impl Node {
         twin.queries.buffer = self.queries.buffer.clone();
         twin.members.watch_suspicions(&mut twin.cx);
         twin.push_pull.schedule_first(&twin.members, &mut twin.cx);
+        twin.redial.schedule(&twin.members, &mut twin.cx);
         match self.keyring() {
             Some(keys) => Some(twin.with_keyring(keys.clone())),
             None => Some(twin),

@@ -263,8 +263,17 @@ impl Packer<'_> {
                 if let Some(checksums) = checksums {
                     let _ = writer.push(&Message::Checksums(checksums));
                 }
+                // A ping names its target, and an ack goes to the node that asked for it.
+                let is_probe = matches!(first, Some(Message::Ping(_) | Message::Ack(_)));
+                if to.tree && !is_probe && !matches!(fill, Fill::Not | Fill::Sealed) {
+                    let _ = writer.push(&Message::Recipient(to.id));
+                }
+                let empty = writer.remaining();
                 self.fill_packet(&mut writer, to, first.as_ref(), more, fill);
-                writer.finish()
+                match writer.remaining() < empty {
+                    true => writer.finish(),
+                    false => 0,
+                }
             }
             Wire::Memberlist => self.write_memberlist(to, buf, room, first, more, fill),
         };

@@ -97,6 +97,7 @@ impl Node {
         while let Some(encoded) = messages.next_encoded() {
             // Matching by reference avoids a move, which costs more than decoding.
             match &encoded.and_then(read_message) {
+                Ok(message) if self.is_misdirected(message) => return,
                 Ok(message) => self.on_message(from, Wire::Native, message),
                 Err(MessageError::Unknown { .. }) => self.cx.counters.skipped_unknown += 1,
                 Err(MessageError::Malformed) => self.cx.counters.dropped_malformed += 1,
@@ -114,6 +115,7 @@ impl Node {
             Ok(mut messages) => {
                 for message in messages.by_ref() {
                     match message {
+                        Ok(message) if self.is_misdirected(&message) => break,
                         Ok(message) => self.on_message(from, Wire::Memberlist, &message),
                         Err(error) => self.cx.counters.count_refused(error),
                     }
@@ -124,6 +126,19 @@ impl Node {
         }
         unpacker.wipe();
         self.transport.unpacker = unpacker;
+    }
+
+    /// Returns true, and counts it, if the packet is meant for an earlier owner of this address. The
+    /// gossip in it could merge two clusters.
+    #[inline(always)]
+    fn is_misdirected(&mut self, message: &Message<'_>) -> bool {
+        let misdirected = match message {
+            Message::Ping(ping) => ping.target != self.cx.name && ping.target != RawName::new(&[]),
+            Message::Recipient(id) => *id != self.own_record().profile.id as u16,
+            _ => return false,
+        };
+        self.cx.counters.dropped_misdirected += u64::from(misdirected);
+        misdirected
     }
 
     // Inlined into both decoding loops, because passing a message costs as much as decoding it.
@@ -151,6 +166,7 @@ impl Node {
                 self.broadcast.on_ack(*ack, &self.members, &mut self.cx);
                 self.flush_state();
             }
+            Message::Recipient(_) => {}
             Message::Checksums(checksums) => self.repair.received = Some(*checksums),
             Message::Digest(digest) => self.legacy.digest = Some(*digest),
             Message::Direct(message) => self.direct.on_direct(message, &self.members, &mut self.cx),
@@ -215,11 +231,6 @@ impl Node {
 
     #[inline]
     fn on_ping(&mut self, from: SocketAddr, wire: Wire, ping: &Ping<'_>) {
-        let addressed = ping.target == self.cx.name || ping.target.as_bytes().is_empty();
-        if !addressed {
-            self.cx.counters.dropped_misdirected += 1;
-            return;
-        }
         if self.bans.blocks_name(ping.source_name, from, &mut self.cx) {
             return;
         }
@@ -450,6 +461,7 @@ impl Node {
             (Role::Sync { .. }, Ok(StreamMessage::Sync(sync))) => {
                 self.merge(&sync, peer, wire, true)
             }
+            (Role::Identify { .. }, Ok(StreamMessage::Ack(_))) => Ok(()),
             (Role::Ping { seq, .. }, Ok(StreamMessage::Ack(ack))) if ack.seq == *seq => Ok(()),
             (Role::Inbound, Ok(StreamMessage::StateVersions(versions))) => {
                 let list = answer_versions(versions, &self.states, &self.members, &self.cx).into();

@@ -87,6 +87,9 @@ impl Input<'_> {
                     false => node.join(seeds, now),
                 };
             }
+            Self::JoinAny { seeds, replay } => drop(node.join_any(seeds, *replay, now)),
+            Self::SetSeeds(seeds) => node.set_seeds(seeds.clone()),
+            Self::DialSeeds(addrs) => node.dial_seeds(addrs, now),
             Self::Rejoin => {
                 let _ = node.rejoin(now);
             }
@@ -196,9 +199,10 @@ impl Recorder {
         }
     }
 
-    /// Returns the event cursors of a drained node that will get no more input; `None` if it has none.
+    /// Returns the event cursors of a drained node; `None` if it has never been in a cluster and has
+    /// seen no event.
     #[must_use]
     pub fn cursors(&self, node: &Node) -> Option<EventCursors> {
-        Some(node.event_cursors(self.event_clock)).filter(|it| !it.origins.is_empty())
+        node.events.save(self.event_clock)
     }
 }

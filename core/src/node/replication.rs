@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Node;
-use crate::clock::LamportTime;
 use crate::context::peer::Peer;
+use crate::events::Past;
 use crate::keyring::report::KeyOperation;
 use crate::membership::MemberItem;
 use crate::membership::table::record::{Record, State};
@@ -385,8 +385,7 @@ impl Node {
                 self.merge_entries(entries.into_iter(), |_, _| false, |_, ()| ());
             }
             Topic::Events => {
-                self.events
-                    .apply_log(delta, LamportTime::ZERO, &mut self.cx);
+                self.events.apply_log(delta, Past::default(), &mut self.cx);
                 self.deliver_events();
             }
             Topic::State => {

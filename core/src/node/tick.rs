@@ -63,7 +63,8 @@ impl Node {
             Timer::HelperProbe => self.detector.expire_helping(cx),
             Timer::Stream => self.expire_streams(),
             Timer::PushPull => self.push_pull(),
-            Timer::Reconnect => self.reconnect(),
+            Timer::Join => self.advance_joins(true),
+            Timer::Redial => self.redial.on_timer(members, streams, cx),
             Timer::Reap => self.reap(),
             Timer::Broadcast => self.expire_awaited(),
             Timer::Prune => self.expire_prunes(),
@@ -132,27 +133,12 @@ impl Node {
     /// Starts a push/pull with a random live member.
     fn push_pull(&mut self) {
         let Self { cx, members, .. } = self;
-        let busy = self.transport.streams.any(Purpose::Periodic);
+        let busy = self.transport.streams.count(Purpose::Periodic) > 0;
         if let Some(partner) =
             self.push_pull
                 .next_partner(members, busy, self.repair.has_agreed(cx), cx)
         {
             self.exchange(Purpose::Periodic, partner);
-        }
-    }
-
-    /// Dials a failed member, and occasionally a seed.
-    fn reconnect(&mut self) {
-        let at = self.cx.now + self.cx.params.reconnect_interval;
-        self.cx.timers.set(Timer::Reconnect, at);
-        if !self.cx.is_running() || self.transport.streams.any(Purpose::Reconnect) {
-            return;
-        }
-        if let Some(member) = self.push_pull.lost_member(&self.members, &self.cx) {
-            self.exchange(Purpose::Reconnect, member);
-        }
-        if let Some(seed) = self.push_pull.lost_seed(&self.members) {
-            self.exchange(Purpose::Reconnect, seed);
         }
     }
 

@@ -13,7 +13,6 @@ use crate::kv::data::{ClusterState, NodeState};
 use crate::member::{Member, Name};
 use crate::membership::table::record::Record;
 use crate::message::Payload;
-use crate::snapshot::EventCursors;
 use crate::stats::{Counters, QueueReport};
 
 impl Node {
@@ -167,12 +166,6 @@ impl Node {
     #[must_use]
     pub fn cannot_decrypt(&self) -> bool {
         self.transport.envelope.is_deaf()
-    }
-
-    pub(crate) fn event_cursors(&self, event_clock: u64) -> EventCursors {
-        let mut cursors = self.events.log.save(event_clock);
-        cursors.floor = cursors.floor.max(self.events.gossiped.unclaimed_until());
-        cursors
     }
 
     pub(super) fn own_record(&self) -> &Record {

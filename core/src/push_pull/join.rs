@@ -1,142 +1,167 @@
-//! Joins under way: some seeds are dialled at once, the others when one of these is done.
+//! Joins in flight.
+//!
+//! A join dials a few seeds at first, and four times as many after each gossip interval, so that
+//! dead seeds do not delay live ones.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::PushPull;
 use crate::action::{CommandId, Outcome, StreamFailure};
+use crate::context::Cx;
+use crate::context::timers::Timer;
 use crate::error::CommandError;
 use crate::limits::MAX_COMMANDS;
+use crate::membership::Members;
+use crate::transport::streams::{Role, Streams};
 use crate::wire::Wire;
 
-/// Seeds that one join dials at once: a slow one does not hold up the others.
-const FAN_OUT: usize = 8;
+/// Concurrent dials of one join: at first, at most, and at most once a peer has answered.
+const INITIAL_DIALS: usize = 8;
+const MAX_DIALS: usize = 256;
+const MAX_DIALS_WHEN_ANSWERED: usize = 64;
 
-/// Seeds that one join takes.
-const MAX_SEEDS: usize = 1024;
+/// Seeds that one join accepts.
+pub(crate) const MAX_SEEDS: usize = 1024;
 
-/// A join under way.
+/// What a join was asked to do.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct JoinMode {
+    /// Deliver the cluster's earlier user events, too.
+    pub(crate) replay: bool,
+    /// Complete soon after a peer has answered, without waiting for the other seeds.
+    pub(crate) any: bool,
+    /// The node had never been in a cluster when the join began.
+    pub(crate) is_first: bool,
+}
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Join {
     pub(crate) id: CommandId,
-    /// Deliver the user events of the past, too.
-    replay: bool,
-    /// One seed is enough.
-    one_is_enough: bool,
-    /// Seeds still to be dialled, last one first.
-    waiting: Vec<SocketAddr>,
-    dialling: usize,
-    /// Those that have answered, and on which wire.
-    contacted: Vec<(SocketAddr, Wire)>,
+    pub(crate) mode: JoinMode,
+    /// Seeds still to be dialled, in reverse order.
+    waiting: Vec<(SocketAddr, Role)>,
+    in_flight: usize,
+    limit: usize,
+    contacted: Vec<SocketAddr>,
     failed: Vec<(SocketAddr, StreamFailure)>,
 }
 
 impl Join {
-    pub(crate) fn new(
-        id: CommandId,
-        seeds: &[SocketAddr],
-        replay: bool,
-        one_is_enough: bool,
-    ) -> Self {
-        Self {
-            id,
-            replay,
-            one_is_enough,
-            waiting: seeds.iter().rev().copied().collect(),
-            dialling: 0,
-            contacted: Vec::new(),
-            failed: Vec::new(),
-        }
-    }
-
-    /// True if somebody has answered.
     pub(crate) fn succeeded(&self) -> bool {
         !self.contacted.is_empty()
     }
 
+    /// Returns the addresses that were tried, those that answered first.
+    pub(crate) fn tried(&self) -> impl Iterator<Item = SocketAddr> {
+        let failed = self.failed.iter().map(|(addr, _)| addr);
+        self.contacted.iter().chain(failed).copied()
+    }
+
     pub(crate) fn outcome(self) -> Outcome {
         Outcome::Join {
-            contacted: self.contacted.into_iter().map(|(seed, _)| seed).collect(),
+            contacted: self.contacted,
             failed: self.failed,
         }
     }
 }
 
-impl PushPull {
-    /// Whether one more join may begin, with these seeds.
-    pub(crate) fn check_join(&self, seeds: &[SocketAddr]) -> Result<(), CommandError> {
-        if seeds.is_empty() {
-            return Err(CommandError::NoSeeds);
-        }
-        if seeds.len() > MAX_SEEDS {
-            return Err(CommandError::TooManySeeds {
-                count: seeds.len(),
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Joins(Vec<Join>);
+
+impl Joins {
+    /// Checks whether a join with this many seeds may begin.
+    pub(crate) fn check(&self, count: usize) -> Result<(), CommandError> {
+        match count {
+            0 => Err(CommandError::NoSeeds),
+            _ if count > MAX_SEEDS => Err(CommandError::TooManySeeds {
+                count,
                 limit: MAX_SEEDS,
-            });
-        }
-        if self.joins.len() >= MAX_COMMANDS {
-            return Err(CommandError::Busy {
+            }),
+            _ if self.0.len() >= MAX_COMMANDS => Err(CommandError::Busy {
                 limit: MAX_COMMANDS,
-            });
+            }),
+            _ => Ok(()),
         }
-        Ok(())
     }
 
-    /// Begins a join; [`next_seed`](Self::next_seed) says whom to dial.
-    pub(crate) fn begin_join(&mut self, join: Join) {
-        self.joins.push(join);
+    /// Adds a join. Call [`advance`](Self::advance) afterwards.
+    pub(crate) fn begin(&mut self, id: CommandId, mode: JoinMode, seeds: Vec<(SocketAddr, Role)>) {
+        self.0.push(Join {
+            id,
+            mode,
+            waiting: seeds.into_iter().rev().collect(),
+            in_flight: 0,
+            limit: INITIAL_DIALS,
+            contacted: Vec::new(),
+            failed: Vec::new(),
+        });
     }
 
-    /// True while a join is under way that ignores the user events of the past.
-    pub(crate) fn joins_without_replay(&self) -> bool {
-        self.joins.iter().any(|join| !join.replay)
+    pub(crate) fn any(&self, test: impl Fn(JoinMode) -> bool) -> bool {
+        self.0.iter().any(|join| test(join.mode))
     }
 
-    /// The next seed to be dialled now; to be asked until there is none.
-    pub(crate) fn next_seed(&mut self, id: CommandId) -> Option<SocketAddr> {
-        let join = self.joins.iter_mut().find(|join| join.id == id)?;
-        if join.dialling >= FAN_OUT {
-            return None;
-        }
-        let seed = join.waiting.pop()?;
-        join.dialling += 1;
-        Some(seed)
-    }
-
-    /// A seed was contacted, on some wire, or was not. Answers the join if that was the last one.
-    pub(crate) fn seed_done(
+    /// Records the result of a dial; `None` if the peer answered but was not needed.
+    pub(crate) fn on_result(
         &mut self,
         id: CommandId,
         seed: SocketAddr,
-        result: Result<Wire, StreamFailure>,
-    ) -> Option<Join> {
-        let index = self.joins.iter().position(|join| join.id == id)?;
-        let join = &mut self.joins[index];
-        join.dialling -= 1;
-        match result {
-            Ok(wire) => {
-                join.contacted.push((seed, wire));
-                if join.one_is_enough {
-                    join.waiting.clear();
-                }
+        result: Option<Result<Wire, StreamFailure>>,
+    ) {
+        if let Some(join) = self.0.iter_mut().find(|join| join.id == id) {
+            join.in_flight -= 1;
+            match result {
+                Some(Ok(_)) => join.contacted.push(seed),
+                Some(Err(failure)) => join.failed.push((seed, failure)),
+                None => {}
             }
-            Err(failure) => join.failed.push((seed, failure)),
         }
-        let over = join.dialling == 0 && join.waiting.is_empty();
-        over.then(|| self.joins.remove(index))
     }
 
-    /// Keeps the seeds of a join that somebody has answered, to be dialled again some day; those that
-    /// were silent as ones of whom `unknown` is all that is known.
-    pub(crate) fn keep_seeds_of(&mut self, join: &Join, unknown: Wire) {
-        let silent = join.failed.iter().map(|(seed, _)| (*seed, unknown));
-        self.keep_seeds(join.contacted.iter().copied().chain(silent));
+    /// Dials further seeds and returns the completed joins. `on_timer` is true for [`Timer::Join`].
+    pub(crate) fn advance(
+        &mut self,
+        on_timer: bool,
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) -> Vec<Join> {
+        let completed = self.0.extract_if(.., |join| {
+            // A node among its own seeds answers itself.
+            let answered = join.succeeded() && members.table().live() > 1;
+            let satisfied = answered && join.mode.any;
+            if on_timer {
+                let most = match answered {
+                    true => MAX_DIALS_WHEN_ANSWERED,
+                    false => MAX_DIALS,
+                };
+                join.limit = most.min(join.limit * 4);
+            }
+            while !satisfied
+                && join.in_flight < join.limit
+                && let Some((addr, role)) = join.waiting.pop()
+            {
+                join.in_flight += 1;
+                streams.dial(role, addr, cx);
+            }
+            join.in_flight == 0 || satisfied && on_timer
+        });
+        let completed = completed.collect();
+        if self
+            .0
+            .iter()
+            .any(|it| it.mode.any || !it.waiting.is_empty())
+        {
+            let at = cx.now + cx.params.gossip_interval;
+            cx.timers.set_earlier(Timer::Join, at);
+        }
+        completed
     }
 
-    /// The joins that are under way: this node stops.
-    pub(crate) fn take_joins(&mut self) -> Vec<Join> {
-        core::mem::take(&mut self.joins)
+    /// Removes all joins, because the node stops.
+    pub(crate) fn take(&mut self) -> Vec<Join> {
+        core::mem::take(&mut self.0)
     }
 }

@@ -1,29 +1,26 @@
-//! Evening out what two nodes know differently: when this node exchanges state, and with whom
-//! (push/pull; wire-protocol reference, sections 6.12 and 8.10).
+//! When to run a push/pull, and with which peer (wire-protocol reference, sections 6.12 and 8.10).
 //!
-//! What is taken from an exchange is in [`merge`](super::merge).
+//! This file schedules the periodic ones.
 //!
-//! - `join`: joins under way, and their seeds
-//! - `reconnect`: whom to dial to find members again that are lost
-//! - `healing`: what is different after a partition
+//! - `join`: joins in flight
+//! - `redial`: lost seeds and failed members
+//! - `healing`: recovery after a partition
+//! - `write`: encoding this node's state
 
 mod healing;
-mod join;
-mod reconnect;
+pub(crate) mod join;
+pub(crate) mod redial;
 pub(crate) mod write;
 
-use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use self::healing::Healing;
-pub(crate) use self::join::Join;
 use crate::config::Params;
 use crate::context::Cx;
 use crate::context::timers::Timer;
-use crate::membership::order::Order;
 use crate::membership::table::record::{Record, State};
 use crate::membership::{Members, same_endpoint, scaling};
 use crate::message::RawName;
@@ -31,43 +28,28 @@ use crate::rng::{Purpose, Rng};
 use crate::time::{Instant, nanos};
 use crate::wire::Wire;
 
-/// The exchanges of state.
+/// The schedule of periodic push/pulls.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(crate) struct PushPull {
-    /// The pause before the last early exchange after a join.
+    /// The delay before the latest of the early push/pulls that follow a join.
     early: Duration,
     healing: Healing,
     next_namesake: Instant,
-    joins: Vec<Join>,
-    /// Of the joins that somebody has answered, the latest first; and on which wire to dial each.
-    seeds: Vec<(SocketAddr, Wire)>,
-    /// Counts reconnect intervals from a random start.
-    seed_turn: u64,
-    /// The failed members that are still to be dialled in this round.
-    dial_order: Order,
-    /// Every round has the same order, so none of `n` failed members waits more than `n` dials.
-    dial_key: u64,
     rng: Rng,
 }
 
 impl PushPull {
     pub(crate) fn new(params: &Params, seed: [u8; 32]) -> Self {
-        let rng = Rng::new(seed, Purpose::Sync);
         Self {
             early: params.push_pull_interval,
             healing: Healing::default(),
             next_namesake: Instant::ZERO,
-            joins: Vec::new(),
-            seeds: Vec::new(),
-            seed_turn: rng.clone().below(u32::MAX.into()),
-            dial_order: Order::finished(),
-            dial_key: rng.clone().next_u64(),
-            rng,
+            rng: Rng::new(seed, Purpose::Sync),
         }
     }
 
-    /// One random live member to exchange state with, unless the last exchange still runs.
+    /// Returns a random live member for a push/pull, unless the previous one is still in flight.
     pub(crate) fn next_partner(
         &mut self,
         members: &Members,
@@ -93,30 +75,24 @@ impl PushPull {
         Some((partner.profile.addr, cx.wire_to(&partner.profile)))
     }
 
-    /// After a join the next few exchanges come early, whatever the size of the cluster: the seed
-    /// may have been a newcomer itself, and gossip says nothing of those who have not changed. Members that
-    /// compare digests would soon see that; HashiCorp's agents compare none.
+    /// Brings the next few push/pulls forward after a join. The seed may itself be new, gossip omits
+    /// unchanged members, and legacy members compare no checksums.
     pub(crate) fn exchange_soon(&mut self, cx: &mut Cx) {
         if let Some(wait) = self.exchange_once_soon(cx) {
             self.early = wait;
         }
     }
 
-    /// Brings the next exchange forward, and answers for when, if there are any.
+    /// Brings the next push/pull forward to between an eighth and a quarter of the interval. Returns
+    /// the delay, or `None` if push/pull is disabled.
     fn exchange_once_soon(&mut self, cx: &mut Cx) -> Option<Duration> {
-        let wait = self.soon(cx)?;
+        let soon = nanos(cx.params.push_pull_interval / 8);
+        let wait = (soon > 0).then(|| Duration::from_nanos(soon + self.rng.below(soon)))?;
         cx.timers.set_earlier(Timer::PushPull, cx.now + wait);
         Some(wait)
     }
 
-    /// How long an early exchange waits: an eighth to a quarter of the interval. `None` if there are no
-    /// exchanges.
-    fn soon(&mut self, cx: &Cx) -> Option<Duration> {
-        let soon = nanos(cx.params.push_pull_interval / 8);
-        (soon > 0).then(|| Duration::from_nanos(soon + self.rng.below(soon)))
-    }
-
-    /// How long until the next exchange: each of the early ones twice as long as before.
+    /// Returns the delay until the next push/pull. That of the early ones doubles each time.
     fn next_wait(&mut self, members: &Members, cx: &Cx) -> Duration {
         let base = cx.params.push_pull_interval;
         let regular = scaling::push_pull_interval(base, members.table().live());
@@ -127,7 +103,7 @@ impl PushPull {
         self.early.min(regular)
     }
 
-    /// When a twin of another node, which has not joined, exchanges state for the first time.
+    /// Schedules the first push/pull of a cloned node, which starts with a full member table.
     pub(crate) fn schedule_first(&mut self, members: &Members, cx: &mut Cx) {
         if cx.timers.is_set(Timer::PushPull) {
             let base = cx.params.push_pull_interval;
@@ -156,7 +132,7 @@ impl PushPull {
         due
     }
 
-    /// A random number, to choose whom to dial.
+    /// Returns a random number for choosing a peer.
     pub(crate) fn draw(&mut self) -> u64 {
         self.rng.next_u64()
     }

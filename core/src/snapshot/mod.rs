@@ -17,6 +17,7 @@ use core::net::SocketAddr;
 
 use crate::member::Name;
 pub use cursors::EventCursors;
+pub(crate) use cursors::GossipCursor;
 pub use recorder::Recorder;
 pub use replay::{Recovered, Replay, Skipped};
 pub use state::State;

@@ -106,6 +106,13 @@ impl Transport {
                 wire,
                 key,
             }),
+            Role::Identify { target, wire, .. } => cx.push(Output::WritePing {
+                id,
+                seq: 0,
+                target,
+                wire,
+                key,
+            }),
             Role::Direct(message) => cx.push(Output::WriteDirect { id, message, key }),
         }
         None
@@ -192,6 +199,7 @@ impl Transport {
             StreamFailure::Incompatible => Some("incompatible protocol versions"),
             StreamFailure::NotAdmitted => Some(BANNED),
             StreamFailure::QueueFull => Some(QUEUE_FULL),
+            StreamFailure::OtherCluster => Some(OTHER_CLUSTER),
             StreamFailure::Declined => Some("the sender or receiver of the message is unknown"),
             _ => None,
         };
@@ -234,22 +242,17 @@ impl Transport {
             id,
             abort: result.is_err(),
         });
-        match stream.role {
-            Role::Sync {
-                purpose,
-                wire: Wire::Native,
-            } if may_redial(result, cx) => {
-                cx.counters.redials += 1;
-                self.streams
-                    .exchange(purpose, stream.peer, Wire::Memberlist, cx);
-                None
-            }
-            role => Some(Closed {
-                role,
-                peer: stream.peer,
-                result,
-            }),
+        let (mut role, peer) = (stream.role, stream.peer);
+        if let Role::Sync { wire, .. } | Role::Identify { wire, .. } = &mut role
+            && *wire == Wire::Native
+            && may_redial(result, cx)
+        {
+            *wire = Wire::Memberlist;
+            cx.counters.redials += 1;
+            self.streams.dial(role, peer, cx);
+            return None;
         }
+        Some(Closed { role, peer, result })
     }
 
     /// Closes a stream that the peer refused, and reports its reason.
@@ -275,6 +278,8 @@ fn classify_refusal(reason: &str) -> Fault {
     let speaks_of = |word| reason.contains(word);
     if reason.starts_with(NOT_ADMITTED) {
         StreamFailure::NotAdmitted
+    } else if reason == OTHER_CLUSTER {
+        StreamFailure::OtherCluster
     } else if reason == QUEUE_FULL {
         StreamFailure::QueueFull
     } else if ["encrypt", "decrypt", "Encrypt"].into_iter().any(speaks_of) {
@@ -352,3 +357,6 @@ pub(crate) const BANNED: &str = "not admitted: this node is banned from the clus
 
 /// The refusal on a stream that stands for [`StreamFailure::QueueFull`].
 pub(crate) const QUEUE_FULL: &str = "the message queue is full";
+
+/// The refusal that stands for [`StreamFailure::OtherCluster`].
+const OTHER_CLUSTER: &str = "this node belongs to another cluster: its label or its members differ";

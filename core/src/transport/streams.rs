@@ -1,4 +1,4 @@
-//! The table of open streams, with their roles and deadlines.
+//! The open streams, with their roles and deadlines.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -17,11 +17,15 @@ use crate::time::Instant;
 use crate::wire::Wire;
 use crate::wire::memberlist::Framing;
 
-/// The limit on partially received data, in messages of the maximum size.
+/// The buffer for incomplete messages on all streams, in multiples of `max_stream_message`.
 const HELD_MESSAGES: usize = 4;
 
-/// At the connection limit, a stream without a request for this long is evicted.
+/// The time after which a silent inbound stream can be evicted.
 const SILENT: Duration = Duration::from_secs(1);
+
+/// Probe intervals within which a redial must connect. Most of its targets are down, and each attempt
+/// holds a file descriptor.
+const REDIAL_CONNECT_PROBES: u32 = 3;
 
 /// The open streams, by id.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -44,21 +48,27 @@ pub(crate) struct Stream {
     deadline: Instant,
 }
 
-/// The role of a stream.
+/// What a stream is for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Role {
-    /// An inbound stream whose request has not arrived.
+    /// A peer has connected and has not sent its request yet.
     Inbound,
-    /// An outbound push/pull.
+    /// A push/pull.
     Sync { purpose: Purpose, wire: Wire },
-    /// An outbound ping to a member that does not answer datagrams.
+    /// A ping ahead of a push/pull. It names its target, so that a node of another cluster at a reused
+    /// address neither answers nor learns of this one.
+    Identify {
+        purpose: Purpose,
+        wire: Wire,
+        target: Name,
+    },
+    /// A probe of a member that does not answer datagrams.
     Ping { seq: u32, target: Name, wire: Wire },
-    /// An outbound direct message with this id.
+    /// The direct message with this id.
     Direct(u64),
-    /// An outbound request for missing key-value state.
+    /// A request for missing key-value state.
     State,
-
-    /// An outbound connection attempt on behalf of a peer.
+    /// A check, on a peer's behalf, whether a member accepts connections.
     IndirectDial { seq: u32, requester: Dest },
 }
 
@@ -67,17 +77,19 @@ pub(crate) enum Role {
 pub(crate) enum Purpose {
     /// A join command.
     Join(CommandId),
-    /// Periodic anti-entropy.
+    /// Repairing what gossip missed.
     Periodic,
     /// Redialling a failed member.
     Reconnect,
-    /// Pushing a large event to a legacy member.
+    /// Redialling a lost seed.
+    Seed,
+    /// Passing a large event to a legacy member.
     LargeEvent,
 }
 
 impl Purpose {
     pub(super) const fn is_join(self) -> bool {
-        matches!(self, Self::Join(_) | Self::Reconnect)
+        matches!(self, Self::Join(_) | Self::Reconnect | Self::Seed)
     }
 }
 
@@ -87,7 +99,15 @@ impl Streams {
     }
 
     fn add(&mut self, role: Role, peer: SocketAddr, cx: &mut Cx) -> StreamId {
-        let deadline = cx.now + cx.params.stream_timeout;
+        let timeout = match role {
+            Role::Identify { .. }
+            | Role::Sync {
+                purpose: Purpose::Seed,
+                ..
+            } => cx.params.probe_interval * REDIAL_CONNECT_PROBES,
+            _ => Duration::MAX,
+        };
+        let deadline = cx.now + cx.params.stream_timeout.min(timeout);
         let id = self.next;
         self.next += 1;
         self.inbound += usize::from(role == Role::Inbound);
@@ -106,50 +126,59 @@ impl Streams {
         StreamId(id)
     }
 
-    /// Registers an inbound stream. The caller checks the connection limit.
+    /// Registers an inbound stream. The caller has checked [`is_full`](Self::is_full).
     pub(crate) fn accept(&mut self, from: SocketAddr, cx: &mut Cx) -> StreamId {
         self.add(Role::Inbound, from, cx)
     }
 
-    /// Dials a peer for a push/pull.
+    /// Opens an outbound stream.
+    pub(crate) fn dial(&mut self, role: Role, to: SocketAddr, cx: &mut Cx) -> StreamId {
+        cx.counters.syncs_started += u64::from(matches!(role, Role::Sync { .. }));
+        let id = self.add(role, to, cx);
+        cx.push(Output::OpenStream { id, to });
+        id
+    }
+
+    /// Opens an outbound stream, unless an equal one is still open.
+    pub(crate) fn redial(&mut self, role: Role, to: SocketAddr, cx: &mut Cx) {
+        if !self
+            .open
+            .values()
+            .any(|it| it.peer == to && it.role == role)
+        {
+            self.dial(role, to, cx);
+        }
+    }
+
+    /// Starts a push/pull.
     pub(crate) fn exchange(&mut self, purpose: Purpose, to: SocketAddr, wire: Wire, cx: &mut Cx) {
-        let id = self.add(Role::Sync { purpose, wire }, to, cx);
-        cx.counters.syncs_started += 1;
-        cx.push(Output::OpenStream { id, to });
+        self.dial(Role::Sync { purpose, wire }, to, cx);
     }
 
-    /// Dials a member to ping it with this sequence number.
+    /// Probes a member over a stream.
     pub(crate) fn ping(&mut self, seq: u32, member: &Profile, cx: &mut Cx) -> StreamId {
-        let (target, to) = (member.name.clone(), member.addr);
-        let wire = cx.wire_to(member);
-        let id = self.add(Role::Ping { seq, target, wire }, to, cx);
-        cx.push(Output::OpenStream { id, to });
-        id
+        let (target, wire) = (member.name.clone(), cx.wire_to(member));
+        self.dial(Role::Ping { seq, target, wire }, member.addr, cx)
     }
 
-    /// Dials a member to send a direct message.
+    /// Opens a stream for a direct message.
     pub(crate) fn direct(&mut self, message: u64, to: SocketAddr, cx: &mut Cx) -> StreamId {
-        let id = self.add(Role::Direct(message), to, cx);
-        cx.push(Output::OpenStream { id, to });
-        id
+        self.dial(Role::Direct(message), to, cx)
     }
 
-    /// Dials a member to fetch missing key-value state.
+    /// Requests missing key-value state.
     pub(crate) fn fetch_state(&mut self, to: SocketAddr, cx: &mut Cx) {
-        let id = self.add(Role::State, to, cx);
         cx.counters.state_fetches += 1;
-        cx.push(Output::OpenStream { id, to });
+        self.dial(Role::State, to, cx);
     }
 
-    /// Returns `true` if a state fetch is in flight.
     pub(crate) fn fetches_state(&self) -> bool {
         self.open.values().any(|stream| stream.role == Role::State)
     }
 
-    /// Dials a member on behalf of `requester`, whose own connection was refused.
+    /// Checks for `requester` whether a member accepts connections.
     pub(crate) fn dial_for_peer(&mut self, seq: u32, requester: Dest, to: SocketAddr, cx: &mut Cx) {
-        let id = self.add(Role::IndirectDial { seq, requester }, to, cx);
-        cx.push(Output::OpenStream { id, to });
+        self.dial(Role::IndirectDial { seq, requester }, to, cx);
     }
 
     pub(super) fn remove(&mut self, id: StreamId, cx: &mut Cx) -> Option<Stream> {
@@ -161,8 +190,8 @@ impl Streams {
         Some(stream)
     }
 
-    /// Restarts a stream's timeout. Connecting, the request and the reply each get a full timeout,
-    /// so a slow upload does not shorten the time for the reply.
+    /// Restarts the timeout. Connecting, sending and receiving each get the whole of it, so that a slow
+    /// request leaves enough time for the response.
     pub(super) fn begin_phase(&mut self, id: StreamId, cx: &mut Cx) {
         if let Some(stream) = self.open.get_mut(&id.0) {
             let deadline = cx.now + cx.params.stream_timeout;
@@ -184,8 +213,8 @@ impl Streams {
         (deadline <= cx.now).then_some(StreamId(id))
     }
 
-    /// Appends bytes to a stream's partial message, and takes what has arrived. Fails if all
-    /// streams together hold too much.
+    /// Appends bytes to a stream's message and takes its buffer. The flag is false if all streams
+    /// together exceed their limit.
     pub(super) fn take_received(
         &mut self,
         id: StreamId,
@@ -200,7 +229,7 @@ impl Streams {
         Some((received, stream.framing, self.held <= most))
     }
 
-    /// Stores an incomplete message.
+    /// Puts back the buffer of an incomplete message.
     pub(super) fn hold(&mut self, id: StreamId, received: Vec<u8>, framing: Framing) {
         if let Some(stream) = self.open.get_mut(&id.0) {
             stream.received = received;
@@ -208,16 +237,16 @@ impl Streams {
         }
     }
 
-    /// Releases the bytes of a complete message from the limit.
+    /// Accounts for a buffer that is not put back.
     pub(super) fn release(&mut self, bytes: usize) {
         self.held -= bytes;
     }
 
-    /// Returns `true` if a push/pull with this purpose is in flight.
-    pub(crate) fn any(&self, purpose: Purpose) -> bool {
-        self.open.values().any(
-            |stream| matches!(stream.role, Role::Sync { purpose: other, .. } if other == purpose),
-        )
+    /// Returns the number of push/pulls in flight for this purpose.
+    pub(crate) fn count(&self, purpose: Purpose) -> usize {
+        let matches =
+            |it: &&Stream| matches!(it.role, Role::Sync { purpose: p, .. } if p == purpose);
+        self.open.values().filter(matches).count()
     }
 
     /// Returns the number of dials in flight on behalf of peers.
@@ -228,13 +257,13 @@ impl Streams {
             .count()
     }
 
-    /// Returns `true` at the limit of inbound streams.
+    /// Returns true at the limit of inbound streams.
     pub(crate) fn is_full(&self, cx: &Cx) -> bool {
         self.inbound >= cx.params.max_inbound_streams
     }
 
-    /// Returns the oldest inbound stream without a request, if it may be evicted. Real clients send
-    /// at once, and idle connections must not lock them out.
+    /// Returns the oldest inbound stream if it can be evicted. Peers send their request at once, and idle
+    /// connections would lock them out.
     pub(crate) fn silent(&self, cx: &Cx) -> Option<StreamId> {
         let limit = cx.params.stream_timeout;
         let mut inbound = self.open.iter();
@@ -243,14 +272,14 @@ impl Streams {
         silent.then_some(StreamId(id))
     }
 
-    /// Closes a stream whose reply is not needed.
+    /// Aborts a stream without reporting a result.
     pub(crate) fn abandon(&mut self, id: StreamId, cx: &mut Cx) {
         if self.remove(id, cx).is_some() {
             cx.push(Output::CloseStream { id, abort: true });
         }
     }
 
-    /// Closes all streams.
+    /// Aborts all streams.
     pub(crate) fn abandon_all(&mut self, cx: &mut Cx) {
         while let Some((&id, _)) = self.open.first_key_value() {
             self.abandon(StreamId(id), cx);

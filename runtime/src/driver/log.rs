@@ -20,25 +20,29 @@ impl Driver {
         span(self.node.local().name())
     }
 
-    /// The name of the member at this address, if there is one of this status.
+    /// Returns the name of the member with this address and status.
     fn name_at(&self, addr: SocketAddr, status: Status) -> Option<Name> {
         let mut members = self.node.members();
         let known = members.find(|it| it.addr() == addr && it.status() == status)?;
         Some(known.name().clone())
     }
 
-    /// Logs that a failed member is dialled, in the words that people search for.
-    pub(super) fn log_retry(&self, addr: SocketAddr) {
-        match self.name_at(addr, Status::Failed) {
-            Some(name) if self.rejoining => {
-                info!(target: "serf", "Attempting re-join to previously known node: {name}: {addr}");
-            }
-            Some(name) => info!(target: "serf", "attempting reconnect to {name} {addr}"),
-            None => {}
+    /// Logs a dial to a failed member in HashiCorp's words; after the rejoin, once per
+    /// `reconnect_interval`.
+    pub(super) fn log_retry(&mut self, addr: SocketAddr) {
+        let is_due = self.rejoining || self.next_redial_log <= self.now;
+        let Some(Some(name)) = is_due.then(|| self.name_at(addr, Status::Failed)) else {
+            return;
+        };
+        if self.rejoining {
+            info!(target: "serf", "Attempting re-join to previously known node: {name}: {addr}");
+        } else {
+            self.next_redial_log = self.now + self.node.params().reconnect_interval;
+            info!(target: "serf", "attempting reconnect to {name} {addr}");
         }
     }
 
-    /// Nobody waits for the end of the one join that a node begins by itself, after a restart.
+    /// Logs the outcome of the rejoin, which no caller waits for.
     pub(super) fn end_rejoin(&mut self, outcome: &Outcome) {
         self.rejoining = false;
         let Outcome::Join { contacted, failed } = outcome else {

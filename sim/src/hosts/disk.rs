@@ -1,5 +1,5 @@
 //! The files of a node, written as the runtime writes them: its snapshot, its own keys, the
-//! cluster's keys and, at an orderly end, its event cursors.
+//! cluster's keys and its event cursors.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +28,8 @@ pub(crate) struct Disk {
     own_state: Option<Arc<NodeState>>,
     cluster_state: Option<Arc<ClusterState>>,
     cursors: Option<EventCursors>,
+    /// Whether a user event was delivered since the cursors were saved.
+    delivered: bool,
 }
 
 impl Disk {
@@ -45,6 +47,7 @@ impl Disk {
             own_state: None,
             cluster_state: None,
             cursors: None,
+            delivered: false,
         }
     }
 
@@ -71,12 +74,18 @@ impl Disk {
     pub(crate) fn event(&mut self, event: &Event, now: Instant) {
         let mut records = Vec::new();
         self.recorder.event(event, &mut records);
+        self.delivered |= matches!(event, Event::User(_));
         self.append(&records, now);
     }
 
     /// The node has nothing more to do for now.
     pub(crate) fn settled(&mut self, node: &Node, now: Instant) {
-        if now.since(self.clocks_at) >= CLOCKS {
+        let is_due = now.since(self.clocks_at) >= CLOCKS;
+        // As in the runtime, the snapshot's event clock is never ahead of the cursors.
+        if std::mem::take(&mut self.delivered) || is_due {
+            self.cursors = self.recorder.cursors(node);
+        }
+        if is_due {
             self.clocks_at = now;
             self.save_key_values(node);
             let mut records = Vec::new();
@@ -133,9 +142,8 @@ impl Disk {
             node.restore_cluster_state(cluster, now);
         }
         node.restore(snapshot);
-        // Cursors are valid for one start.
-        if let Some(cursors) = self.cursors.take() {
-            node.restore_event_cursors(&cursors);
+        if let Some(cursors) = &self.cursors {
+            node.restore_event_cursors(cursors);
         }
         let values = self.own_state.as_ref()?.durable();
         let own: NodeState = values

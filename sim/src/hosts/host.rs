@@ -13,6 +13,7 @@ use super::alarm::Alarm;
 use super::clock::Clock;
 use super::disk::Disk;
 use super::rejoin::Rejoin;
+use super::seeds::SeedList;
 use super::sockets::Held;
 use crate::engine::Engine;
 use crate::engine::event::Occurrence;
@@ -88,6 +89,7 @@ pub(crate) struct Host {
     pub(crate) answers: Vec<(QueryKey, Answer)>,
     pub(crate) ended_queries: Vec<(QueryKey, QuerySummary)>,
     pub(crate) rejoin: Rejoin,
+    pub(crate) seeds: Option<Box<SeedList>>,
     /// The snapshot, if the node keeps one.
     pub(crate) disk: Option<Box<Disk>>,
     /// Whether it has changed its address or shared its name.
@@ -138,6 +140,7 @@ impl Host {
             answers: Vec::new(),
             ended_queries: Vec::new(),
             rejoin: Rejoin::default(),
+            seeds: None,
             leaving: false,
             usage: Usage::default(),
             clock: Clock::default(),

@@ -4,7 +4,8 @@
 //! - `alarm`, `clock`, `disk`, `usage`: its timer, clock, snapshot and traffic counters
 //! - `sockets`: its datagrams and streams
 //! - `directory`: which host has which address and name
-//! - `clusters`, `rejoin`: which nodes have joined each other, and how a node finds its way back
+//! - `clusters`: which nodes have joined each other
+//! - `seeds`, `rejoin`: its configured seeds; the joins that an operator makes without them
 
 mod alarm;
 pub(crate) mod clock;
@@ -14,6 +15,7 @@ pub(crate) mod disk;
 mod host;
 mod process;
 mod rejoin;
+mod seeds;
 mod sockets;
 mod usage;
 
@@ -26,6 +28,7 @@ pub(crate) use directory::Directory;
 pub(crate) use host::Host;
 pub use host::State;
 pub(crate) use process::Memory;
+pub(crate) use seeds::SeedList;
 pub(crate) use sockets::Sockets;
 pub use usage::Usage;
 

@@ -1,4 +1,4 @@
-//! How a simulated operator brings a node back into its cluster.
+//! How a simulated operator brings back a node that has no configured seeds.
 
 use std::time::Duration;
 

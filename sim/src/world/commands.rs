@@ -306,7 +306,7 @@ impl World {
         result
     }
 
-    fn command<T>(
+    pub(super) fn command<T>(
         &mut self,
         node: usize,
         deed: Deed,

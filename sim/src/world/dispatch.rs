@@ -220,6 +220,9 @@ impl World {
     }
 
     fn emit(&mut self, node: usize, event: &Event) {
+        if matches!(event, Event::ResolveSeeds) {
+            return self.hosts.resolve_seeds(node, self.engine.now());
+        }
         self.engine.record(Entry::Event, node, 0);
         self.engine.trace.event(event);
         if let Event::Newcomer(member) = event {

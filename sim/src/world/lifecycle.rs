@@ -8,7 +8,7 @@ use serf_core::{Instant, StateScope};
 use super::World;
 use crate::check::{Deed, What};
 use crate::engine::event::Occurrence;
-use crate::hosts::Memory;
+use crate::hosts::{Memory, SeedList};
 use crate::network::link::nanos;
 use crate::{Op, State};
 
@@ -114,11 +114,59 @@ impl World {
         self.start(node);
     }
 
+    /// Configures a node's seeds, like the agent's `retry_join`. A running node joins through them at
+    /// once. An empty list removes them.
+    ///
+    /// With `by_name`, a seed stands for that node's address at the time of each dial; otherwise for
+    /// its present address. After [`World::restore`] and [`World::come_back`], a node with seeds has
+    /// only these and its snapshot to find its cluster.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(3).joined().build();
+    /// (0..3).for_each(|node| world.set_seeds(node, &[0], false));
+    /// world.leave(0)?;
+    /// world.run_for(Duration::from_secs(60))?;
+    /// world.restore(0);
+    /// world.run_until_converged(Duration::from_secs(10))?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn set_seeds(&mut self, node: usize, seeds: &[usize], by_name: bool) {
+        let list = match by_name {
+            true => SeedList::Names(seeds.to_vec()),
+            false => SeedList::Addresses(seeds.iter().map(|it| self.address_of(*it)).collect()),
+        };
+        if let Some(running) = &mut self.hosts[node].node {
+            running.set_seeds(list.config(false));
+        }
+        self.hosts[node].seeds = (!seeds.is_empty()).then(|| Box::new(list));
+        self.join_seeds(node, false);
+    }
+
+    /// Joins through a node's configured seeds. Returns `false` if it has none.
+    fn join_seeds(&mut self, node: usize, replay: bool) -> bool {
+        let Some(seeds) = self.hosts[node].seeds.as_ref().map(|it| it.config(replay)) else {
+            return false;
+        };
+        let addrs = self.hosts.seed_addresses(node);
+        let deed = if replay {
+            Deed::JoinReplaying
+        } else {
+            Deed::Join
+        };
+        // If this attempt fails, the node redials by itself.
+        let _ = self.command(node, deed, |it, now| {
+            it.set_seeds(seeds);
+            it.join_any(&addrs, replay, now)
+        });
+        true
+    }
+
     /// Restarts a stopped node and rejoins its cluster, retrying until a peer answers.
     ///
     /// A node that [keeps a snapshot](World::keep_snapshot) restores its clocks and peers from it.
-    /// Any other node [starts](World::start) empty, and joins through some of its former peers and
-    /// a node that stayed up.
+    /// Any other node [starts](World::start) empty. Without [seeds](World::set_seeds), it joins through
+    /// some of its former peers and a node that stayed up.
     pub fn restore(&mut self, node: usize) {
         if self.hosts[node].is_up() {
             return;
@@ -128,6 +176,10 @@ impl World {
             return self.restore_from(node, &snapshot);
         }
         self.start(node);
+        if self.join_seeds(node, false) {
+            self.network.faults.restores += 1;
+            return;
+        }
         let mut seeds = std::mem::take(&mut self.hosts[node].rejoin.former_peers);
         self.network.faults.restores += u64::from(!seeds.is_empty());
         self.hosts.add_live_peer(node, &mut seeds, &self.network);
@@ -138,7 +190,11 @@ impl World {
         self.network.faults.snapshots += 1;
         let seeds = vec![self.hosts.live_peer(node, &self.network)];
         let outcomes = self.hosts[node].outcomes.len();
-        if self.start_with(node, Memory::Snapshot(snapshot)) {
+        let has_peers = self.start_with(node, Memory::Snapshot(snapshot));
+        if self.join_seeds(node, false) {
+            return;
+        }
+        if has_peers {
             // The peers in the snapshot may all be gone.
             let rejoin = &mut self.hosts[node].rejoin;
             (rejoin.seeds, rejoin.any_peer) = (seeds, true);
@@ -151,7 +207,8 @@ impl World {
         }
     }
 
-    /// Starts a stopped node without state, and joins through a node that stayed up.
+    /// Starts a stopped node without state, and joins through its [seeds](World::set_seeds) or, if it
+    /// has none, through a node that stayed up.
     ///
     /// `replay` requests earlier user events. A leaving node restarts once it has left, and a
     /// running node only joins.
@@ -161,6 +218,9 @@ impl World {
             return;
         }
         self.start(node);
+        if self.join_seeds(node, replay) {
+            return;
+        }
         let mut seeds = vec![self.hosts.live_peer(node, &self.network)];
         self.hosts.add_live_peer(node, &mut seeds, &self.network);
         self.rejoin(node, seeds, replay);

@@ -108,6 +108,9 @@ pub(crate) struct EventLog {
     floor: LamportTime,
     /// When the floor was set. A later event below it, from a sender whose clock lags, is reported.
     floor_set: Instant,
+    /// An earlier run may have delivered gossiped copies of events before this time, so they are
+    /// reported instead.
+    pub(crate) uncertain: LamportTime,
     gaps: BTreeMap<u64, Gap>,
     held_bytes: usize,
     /// Delivered events, oldest first.
@@ -182,23 +185,16 @@ impl EventLog {
         }
     }
 
-    /// Returns the cursors, for a snapshot with this event clock.
-    pub(crate) fn save(&self, event_clock: u64) -> EventCursors {
-        let origins = self.cursors.iter().map(|(id, it)| (*id, it.last)).collect();
-        EventCursors {
-            event_clock,
-            floor: self.floor,
-            origins,
-        }
+    /// Returns the time of each origin's last event that is accounted for.
+    pub(crate) fn save(&self) -> BTreeMap<u64, LamportTime> {
+        self.cursors.iter().map(|(id, it)| (*id, it.last)).collect()
     }
 
-    /// Replaces the floor of a snapshot by its cursors. Cursors of another snapshot are ignored.
+    /// Replaces the floor of a snapshot by its cursors.
     pub(crate) fn restore(&mut self, saved: &EventCursors, now: Instant) {
-        if self.is_empty() && self.floor == LamportTime::new(saved.event_clock).after(1) {
-            self.floor = self.floor.min(saved.floor);
-            for (&origin, &last) in &saved.origins {
-                self.ignore(origin, last, None, now);
-            }
+        (self.floor, self.uncertain) = (saved.floor, saved.gossiped.until);
+        for (&origin, &last) in &saved.origins {
+            self.ignore(origin, last, None, now);
         }
     }
 
@@ -260,7 +256,7 @@ impl EventLog {
 
     fn release(&mut self, logged: Logged) {
         let (origin, time) = (logged.origin, logged.event.ltime);
-        if time < self.floor {
+        if time < self.floor.max(self.uncertain) {
             self.lose(origin, time, logged.seen);
         } else if time > self.last(origin) {
             self.advance(origin, time);

@@ -117,6 +117,7 @@ fn probes_spread_the_query_clock() {
     let arrival = Arrival {
         enters: true,
         skips_past: false,
+        skips_before: None,
         newcomer: false,
     };
     cluster.nodes[3].merge_clocks(&ahead, arrival);

@@ -76,3 +76,12 @@ fn an_old_event_that_shares_its_time_is_reported_once() {
     assert_eq!(repair(&mut cluster, 5), [Range { start: 5, end: 6 }]);
     assert!(repair(&mut cluster, 5).is_empty());
 }
+
+#[test]
+fn a_report_of_later_times_does_not_cover_an_event_that_shares_an_earlier_one() {
+    let mut cluster = cluster();
+    (2..10).for_each(|_| cluster.send(0, "delivered"));
+    cluster.run(SECOND);
+    assert_eq!(repair(&mut cluster, 20), [Range { start: 10, end: 17 }]);
+    assert_eq!(repair(&mut cluster, 5), [Range { start: 5, end: 6 }]);
+}

@@ -48,7 +48,7 @@ impl Cluster {
         ended.expect("the operation ends")
     }
 
-    fn alive(&self) -> Vec<usize> {
+    pub(super) fn alive(&self) -> Vec<usize> {
         self.nodes.iter().map(Node::alive_count).collect()
     }
 
@@ -321,6 +321,11 @@ fn clusters_with_different_labels_do_not_hear_each_other() {
     }
     cluster.run(60 * SECOND);
     assert_eq!(cluster.alive(), [2, 2, 1]);
+    let refused = Outcome::Join {
+        contacted: Vec::new(),
+        failed: [(addr(0), StreamFailure::OtherCluster)].into(),
+    };
+    assert!(cluster.outcomes.contains(&(2, refused)));
 }
 
 /// `count` nodes, of which the last two have the same name.

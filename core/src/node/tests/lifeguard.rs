@@ -141,7 +141,7 @@ fn told_first_with_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAd
             }
             Action::SendDatagram { to } if dead_now == dead => {
                 let mut messages = read_packet(&buf).expect("a packet").flatten();
-                let about = match messages.next() {
+                let about = match messages.find(|it| !matches!(it, Message::Recipient(_))) {
                     Some(Message::Dead(it)) if dead => it.name,
                     Some(Message::Suspect(it)) if !dead => it.name,
                     _ => continue,

@@ -74,6 +74,7 @@ fn entry(state: SyncState, name: &Name, addr: SocketAddr) -> SyncEntry<'_> {
 fn exchange(node: &mut Node, state: SyncState) {
     let mut frame = Vec::new();
     let mut writer = SyncWriter::new(&mut frame, false, VersionRange::EMPTY, 1_000);
+    assert!(writer.push(&entry(SyncState::Alive, &name(0), addr(0))));
     assert!(writer.push(&entry(state, &name(1), addr(1))));
     writer.finish(&[]);
     hand_in(node, &frame);

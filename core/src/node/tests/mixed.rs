@@ -108,13 +108,13 @@ fn a_cluster_of_both_kinds_agrees_and_each_pair_speaks_the_best_common_wire() {
 /// HashiCorp's agents log an error whenever they are dialled in an unknown format.
 #[test]
 fn a_seed_is_dialled_again_on_the_wire_on_which_it_answered() {
-    for (seed, wire) in [
-        (Wires::Memberlist, Wire::Memberlist),
-        (Wires::Auto, Wire::Native),
-    ] {
-        let cluster = Cluster::of(&[seed, Wires::Auto]);
-        assert_eq!(cluster.nodes[1].push_pull.seeds(), [(addr(0), wire)]);
-    }
+    let mut cluster = Cluster::of(&[Wires::Memberlist, Wires::Auto]);
+    let mut alias = crate::Seeds::default();
+    alias.addrs.push(SocketAddr::new(addr(0).ip(), 1));
+    cluster.nodes[1].set_seeds(alias);
+    let before = cluster.nodes[1].counters().redials;
+    cluster.run(300 * SECOND);
+    assert_eq!(cluster.nodes[1].counters().redials, before + 1);
 }
 
 #[test]

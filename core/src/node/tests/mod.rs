@@ -105,6 +105,8 @@ struct Cluster {
     told: BTreeMap<usize, Instant>,
     /// Which node refuses which.
     refuses: BTreeSet<(usize, usize)>,
+    /// Whether a dial to an address without a node times out instead of being refused.
+    absent_hosts_are_silent: bool,
 }
 
 enum Delivery {
@@ -173,6 +175,7 @@ impl Cluster {
             recorded: Vec::new(),
             told: BTreeMap::new(),
             refuses: BTreeSet::new(),
+            absent_hosts_are_silent: false,
         }
     }
 
@@ -305,6 +308,9 @@ impl Cluster {
             }
             Delivery::Dial { from, id, to } => {
                 let to = usize::from(to.ip().last_octet() - 1);
+                if self.absent_hosts_are_silent && to >= self.nodes.len() {
+                    return;
+                }
                 let up = to < self.nodes.len() && !self.down.contains(&to);
                 let up = up && !self.refusing.contains(&(from, to));
                 let accepted = if up {

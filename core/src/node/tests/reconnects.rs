@@ -1,132 +1,303 @@
-//! Reconnecting to failed members and seeds.
+//! Split clusters reunite, and separate clusters stay apart.
 
 use super::*;
-use crate::Wire;
+use crate::snapshot::{Record, State};
+use crate::transport::streams::Purpose;
+use crate::{Seeds, Wire};
 
-/// Nothing goes over streams but to reconnect.
-fn config(reconnect_interval: Duration) -> Config {
-    Config {
-        stream_ping: false,
-        push_pull_interval: Duration::ZERO,
-        reconnect_interval,
+/// The time between a node's turns to redial, in a small cluster.
+const TURN: Duration = Duration::from_secs(5);
+
+fn seeds(nodes: &[usize]) -> Seeds {
+    Seeds {
+        addrs: nodes.iter().copied().map(addr).collect(),
+        ..Seeds::default()
+    }
+}
+
+fn formats() -> [Config; 2] {
+    let legacy = Config {
+        wires: crate::Wires::Memberlist,
         ..Config::lan()
-    }
-}
-
-#[test]
-fn members_that_have_forgotten_each_other_find_together_through_the_seed_of_their_join() {
-    let config = Config {
-        reconnect_timeout: 60 * SECOND,
-        ..config(400 * SECOND)
     };
-    let mut cluster = Cluster::joined(4, config);
-    for (a, b) in [(0, 2), (0, 3), (1, 2), (1, 3)] {
-        cluster.deaf.extend([(a, b), (b, a)]);
-    }
-    // The first attempt to reconnect is still to come then.
-    cluster.run(300 * SECOND);
-    for (a, b) in [(0, 2), (0, 3), (1, 2), (1, 3)] {
-        assert_eq!(cluster.status(a, b), None, "of node-{b} at node-{a}");
-        assert_eq!(cluster.status(b, a), None, "of node-{a} at node-{b}");
-    }
-    cluster.deaf.clear();
-    cluster.run(3_000 * SECOND);
-    for n in 0..4 {
-        assert_eq!(cluster.nodes[n].alive_count(), 4, "node-{n} sees all");
-    }
+    [Config::lan(), legacy]
 }
 
-/// Returns the addresses that the node dials in twenty seconds without a reply.
-fn dialled(node: &mut Node, start: Instant) -> BTreeSet<SocketAddr> {
-    let mut dialled = BTreeSet::new();
-    for second in 1..=20 {
-        node.handle_tick(start + second * SECOND);
-        loop {
-            match node.poll_action(&mut Vec::new()) {
-                Action::OpenStream { to, .. } => dialled.insert(to),
-                Action::Wait(_) => break,
-                _ => continue,
-            };
+/// Returns a snapshot with `count` members that are gone for good.
+fn dead_members(count: usize, listed_alive: bool) -> State {
+    let mut snapshot = State::new(false);
+    for n in 0..count {
+        let name = name(1000 + n);
+        let addr = SocketAddr::from(([10, 1, (n / 100) as u8, 150 + (n % 100) as u8], 7946));
+        snapshot.apply(&match listed_alive {
+            true => Record::Alive { name, addr },
+            false => Record::Failed { name, addr },
+        });
+    }
+    snapshot
+}
+
+impl Cluster {
+    /// Replaces the process at an address.
+    pub(super) fn start(&mut self, n: usize, fresh: Node) {
+        self.nodes[n] = fresh;
+        self.peers
+            .retain(|&(from, _), &mut (to, _)| from != n && to != n);
+        self.down.remove(&n);
+    }
+
+    pub(super) fn join_seeds(&mut self, n: usize, nodes: &[usize]) {
+        self.nodes[n].set_seeds(seeds(nodes));
+        let joined = self.nodes[n].join_any(&seeds(nodes).addrs, false, self.now);
+        joined.expect("accepted");
+    }
+
+    pub(super) fn partition(&mut self, one: &[usize], other: &[usize]) {
+        for (&a, &b) in one.iter().flat_map(|a| other.iter().map(move |b| (a, b))) {
+            self.deaf.extend([(a, b), (b, a)]);
+            self.refusing.extend([(a, b), (b, a)]);
         }
     }
-    dialled
-}
 
-/// It would cost an exchange in each interval, in every cluster.
-#[test]
-fn a_seed_is_dialled_unless_there_is_a_member() {
-    let config = Config {
-        // The member is not found dead meanwhile.
-        probe_interval: 60 * SECOND,
-        ..config(SECOND)
-    };
-    let start = Instant::from_millis(1_000);
-    let mut one = node(0, config, 1, start);
-    one.push_pull
-        .keep_seeds([(addr(1), Wire::Native)].into_iter());
-    let mut other = one.clone();
-    assert_eq!(dialled(&mut one, start), [addr(1)].into());
-    let names = [name(0), name(1)];
-    other.handle_datagram(addr(1), &alive_message(1, addr(1), 1, &names), start);
-    assert_eq!(dialled(&mut other, start), [].into());
-    assert_eq!(other.alive_count(), 2);
-}
+    pub(super) fn heal(&mut self) {
+        self.deaf.clear();
+        self.refusing.clear();
+    }
 
-#[test]
-fn the_seeds_of_the_latest_join_are_kept_first_and_sixteen_at_most() {
-    let start = Instant::from_millis(1_000);
-    let mut one = node(0, Config::lan(), 1, start);
-    let seeds = |from: usize, to: usize| (from..to).map(|n| (addr(n), Wire::Native));
-    one.push_pull.keep_seeds(seeds(1, 15));
-    one.push_pull.keep_seeds(seeds(10, 14).chain(seeds(30, 34)));
-    let kept: Vec<_> = seeds(10, 14)
-        .chain(seeds(30, 34))
-        .chain(seeds(1, 9))
-        .collect();
-    assert_eq!(one.push_pull.seeds(), kept);
-}
+    pub(super) fn leave_and_stop(&mut self, n: usize) {
+        self.nodes[n].leave(self.now).expect("accepted");
+        self.run(10 * SECOND);
+        self.down.insert(n);
+    }
 
-#[test]
-fn a_lost_seed_is_dialled_however_many_others_are_members() {
-    let start = Instant::from_millis(1_000);
-    let mut one = node(0, Config::lan(), 1, start);
-    let seeds = [addr(0), addr(1)].map(|seed| (seed, Wire::Native));
-    one.push_pull.keep_seeds(seeds.into_iter());
-    for _ in 0..20 {
-        assert_eq!(one.push_pull.lost_seed(&one.members), Some(seeds[1]));
+    fn syncs_started(&self) -> u64 {
+        let counters = self.nodes.iter().map(Node::counters);
+        counters.map(|it| it.syncs_started).sum()
     }
 }
 
 #[test]
-fn a_member_of_three_dials_each_of_two_lost_seeds_within_six_intervals() {
-    let mut cluster = Cluster::joined(3, Config::lan());
-    let one = &mut cluster.nodes[0];
-    let seeds = [addr(7), addr(8)];
-    one.push_pull
-        .keep_seeds(seeds.into_iter().map(|seed| (seed, Wire::Native)));
-    for _ in 0..10 {
-        let dials = (0..6).filter_map(|_| one.push_pull.lost_seed(&one.members));
-        let mut dialled: Vec<_> = dials.map(|(seed, _)| seed).collect();
-        dialled.sort();
-        assert_eq!(dialled, seeds);
+fn seeds_that_leave_and_restart_are_found_again() {
+    for config in formats() {
+        for (restarted, away) in [(&[0][..], 0), (&[0], 3600), (&[0, 1], 0), (&[0, 1], 100)] {
+            let mut cluster = Cluster::new(5, config.clone());
+            (0..5).for_each(|n| cluster.join_seeds(n, restarted));
+            cluster.run(10 * SECOND);
+            restarted.iter().for_each(|&n| cluster.leave_and_stop(n));
+            cluster.run(away * SECOND);
+            for &n in restarted {
+                cluster.start(n, node(n, config.clone(), 2, cluster.now));
+                cluster.join_seeds(n, restarted);
+            }
+            cluster.run(TURN + 2 * SECOND);
+            assert_eq!(cluster.alive(), [5; 5], "{restarted:?} after {away} s");
+        }
+    }
+}
+
+#[test]
+fn a_member_that_left_and_is_no_configured_seed_is_not_pulled_back() {
+    let config = Config {
+        tombstone_timeout: 60 * SECOND,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(3, config.clone());
+    cluster.leave_and_stop(0);
+    cluster.start(0, node(0, config, 2, cluster.now));
+    cluster.run(600 * SECOND);
+    assert_eq!(cluster.alive(), [1, 2, 2]);
+}
+
+#[test]
+fn a_seed_name_is_resolved_in_every_turn() {
+    let mut cluster = Cluster::new(2, Config::lan());
+    cluster.nodes[1].set_seeds(Seeds {
+        has_names: true,
+        ..Seeds::default()
+    });
+    cluster.run(4 * TURN);
+    let requests = cluster.events.iter();
+    let requests = requests.filter(|it| **it == (1, Event::ResolveSeeds));
+    assert_eq!(requests.count(), 4);
+    cluster.nodes[1].dial_seeds(&[addr(0), addr(1)], cluster.now);
+    cluster.run(SECOND);
+    assert_eq!(
+        (cluster.alive(), cluster.syncs_started()),
+        ([2; 2].into(), 1)
+    );
+}
+
+#[test]
+fn long_dead_members_do_not_delay_the_end_of_a_partition() {
+    for (dead, udp) in [(0, true), (2000, true), (200, false)] {
+        let mut cluster = Cluster::new(2, Config::lan());
+        let snapshot = dead_members(dead, false);
+        cluster
+            .nodes
+            .iter_mut()
+            .for_each(|it| it.restore(&snapshot));
+        cluster.nodes[1].join(&[addr(0)], cluster.now).unwrap();
+        cluster.run(5 * SECOND);
+        cluster.partition(&[0], &[1]);
+        cluster.run(70 * SECOND);
+        assert_eq!(cluster.alive(), [1, 1]);
+        cluster.refusing.clear();
+        if udp {
+            cluster.deaf.clear();
+        }
+        // A side that has not refuted in the first push/pull needs its own turn without UDP.
+        cluster.run(TURN * if udp { 1 } else { 2 } + SECOND);
+        assert_eq!(cluster.alive(), [2, 2], "{dead} dead members");
+    }
+}
+
+#[test]
+fn a_restart_finds_the_live_member_among_silent_ones() {
+    for (dead, listed_alive) in [(200, true), (2000, false)] {
+        let mut snapshot = dead_members(dead, listed_alive);
+        let (name, addr) = (name(0), addr(0));
+        snapshot.apply(&Record::Alive { name, addr });
+        for run in 0..8 {
+            let mut cluster = Cluster::new(2, Config::lan());
+            cluster.absent_hosts_are_silent = true;
+            cluster.start(1, node(1, Config::lan(), run, cluster.now));
+            cluster.nodes[1].restore(&snapshot);
+            cluster.nodes[1].rejoin(cluster.now).unwrap();
+            cluster.run(SECOND);
+            assert_eq!(
+                (cluster.alive(), cluster.outcomes.len()),
+                ([2; 2].into(), 1)
+            );
+        }
+    }
+}
+
+#[test]
+fn a_join_through_any_seed_waits_for_a_peer_but_not_for_silent_seeds() {
+    let mut cluster = Cluster::new(2, Config::lan());
+    cluster.absent_hosts_are_silent = true;
+    let seeds: Vec<usize> = (1..100).chain([0]).collect();
+    cluster.join_seeds(1, &seeds);
+    cluster.run(SECOND);
+    let [(1, Outcome::Join { contacted, .. })] = &cluster.outcomes[..] else {
+        panic!("the join has completed: {:?}", cluster.outcomes);
+    };
+    assert_eq!(contacted, &[addr(1), addr(0)]);
+}
+
+#[test]
+fn a_reused_address_does_not_merge_two_clusters() {
+    let config = Config {
+        reconnect_timeout: 120 * SECOND,
+        ..Config::lan()
+    };
+    // At once, the address still gets probes, gossip and periodic push/pulls.
+    for unused_for in [0, 10, 60] {
+        let mut cluster = Cluster::new(5, config.clone());
+        for n in 1..4 {
+            cluster.nodes[n].join(&[addr(0)], cluster.now).unwrap();
+        }
+        cluster.run(10 * SECOND);
+        cluster.down.insert(0);
+        cluster.run(unused_for * SECOND);
+        let identity = Identity::new(name(9), addr(0));
+        let params = Params::new(config.clone()).unwrap();
+        cluster.start(
+            0,
+            Node::new(identity, params, [9; 32], cluster.now).unwrap(),
+        );
+        cluster.join_seeds(0, &[4]);
+        cluster.nodes[1].exchange(Purpose::Periodic, (addr(0), Wire::Native));
+        for run in 2..12 {
+            cluster.start(3, node(3, config.clone(), run, cluster.now));
+            cluster.nodes[3]
+                .set_tags(&tags(&[("run", &format!("{run}"))]), cluster.now)
+                .unwrap();
+            cluster.join_seeds(3, &[1]);
+            cluster.run(SECOND);
+        }
+        cluster.run(400 * SECOND);
+        assert_eq!(cluster.alive(), [2, 3, 3, 3, 2], "after {unused_for} s");
+    }
+}
+
+#[test]
+fn members_that_have_reaped_each_other_reunite_through_the_address_of_their_join() {
+    let config = Config {
+        reconnect_timeout: 60 * SECOND,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(4, config);
+    cluster.partition(&[0, 1], &[2, 3]);
+    cluster.run(300 * SECOND);
+    assert!(cluster.nodes.iter().all(|it| it.member_count() == 2));
+    cluster.heal();
+    cluster.run(35 * SECOND);
+    assert_eq!(cluster.alive(), [4; 4]);
+}
+
+#[test]
+fn a_live_seed_is_not_dialled_and_an_alias_of_it_rarely() {
+    let config = Config {
+        push_pull_interval: Duration::ZERO,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(2, config);
+    let before = cluster.syncs_started();
+    cluster.nodes[1].set_seeds(seeds(&[0, 1]));
+    cluster.run(600 * SECOND);
+    assert_eq!(cluster.syncs_started(), before);
+
+    let mut alias = Seeds::default();
+    alias.addrs.push(SocketAddr::new(addr(0).ip(), 1));
+    cluster.nodes[1].set_seeds(alias);
+    cluster.run(3600 * SECOND);
+    let syncs = cluster.syncs_started() - before;
+    assert!((55..75).contains(&syncs), "{syncs}");
+}
+
+#[test]
+fn a_cluster_of_ten_thousand_redials_a_lost_seed_a_few_times_per_second() {
+    let config = Config {
+        probe_interval: 3600 * SECOND,
+        push_pull_interval: Duration::ZERO,
+        ..Config::lan()
+    };
+    let mut template = node(0, config, 1, Instant::ZERO);
+    for n in 1..10_000 {
+        let addr = SocketAddr::from(([10, 1, (n >> 8) as u8, n as u8], 7946));
+        let member = Identity::new(name(n), addr);
+        template.insert_member(&member, crate::Wires::Auto).unwrap();
+    }
+    for n in 0..10 {
+        let clone = template.clone_as(&name(n), [n as u8; 32], Instant::ZERO);
+        let (mut node, mut dials) = (clone.unwrap(), 0);
+        node.set_seeds(seeds(&[7]));
+        loop {
+            match node.poll_action(&mut Vec::new()) {
+                Action::OpenStream { to, .. } => dials += u32::from(to == addr(7)),
+                Action::Wait(Some(at)) if at < Instant::ZERO + 1800 * SECOND => {
+                    node.handle_tick(at)
+                }
+                Action::Wait(_) => break,
+                _ => {}
+            }
+        }
+        assert_eq!(dials, 3, "one per node in ten minutes");
     }
 }
 
 /// It answers pings, so it never fails, but it sends no refutation to an unknown peer.
 #[test]
 fn a_suspect_that_has_forgotten_the_cluster_is_found_by_push_pull() {
-    let config = Config {
-        wires: crate::Wires::Memberlist,
-        ..Config::lan()
-    };
+    let [_, config] = formats();
     let mut cluster = Cluster::joined(2, config.clone());
     cluster.down.insert(0);
     let suspected = |(_, event): &(usize, Event)| matches!(event, Event::Suspected { .. });
     while !cluster.events.iter().any(suspected) {
         cluster.run(SECOND / 10);
     }
-    cluster.nodes[0] = node(0, config, 2, cluster.now);
-    cluster.down.clear();
+    cluster.start(0, node(0, config, 2, cluster.now));
     cluster.run(90 * SECOND);
     assert_eq!(cluster.nodes[0].alive_count(), 2);
 }

@@ -3,7 +3,8 @@
 use alloc::vec;
 
 use super::*;
-use crate::snapshot::{Record, Recorder, State};
+use crate::message;
+use crate::snapshot::{EventCursors, Record, Recorder, State};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -31,10 +32,7 @@ impl Cluster {
         let mut fresh = node(n, Config::lan(), run, now);
         fresh.restore(snapshot);
         fresh.rejoin(now).expect("there is somebody to dial");
-        self.nodes[n] = fresh;
-        self.peers
-            .retain(|&(from, _), &mut (to, _)| from != n && to != n);
-        self.down.remove(&n);
+        self.start(n, fresh);
     }
 
     fn say(&mut self, from: usize, name: &str) {
@@ -236,4 +234,128 @@ fn cursors_recover_a_concurrent_event_that_was_in_flight_at_the_stop() {
     cluster.deaf.clear();
     cluster.run(10 * SECOND);
     assert_eq!(cluster.user_events(2), ["delivered", "in flight"]);
+}
+
+impl Cluster {
+    /// Returns the snapshot and the cursors of a node that has been in a cluster.
+    fn files(&self, at: usize) -> (State, EventCursors) {
+        let snapshot = self.snapshot(at);
+        let cursors = Recorder::new(&snapshot).cursors(&self.nodes[at]);
+        (snapshot, cursors.expect("it has a history"))
+    }
+
+    /// Starts a node from its files, with node 0 as its seed.
+    fn resume(&mut self, n: usize, (snapshot, cursors): &(State, EventCursors)) {
+        self.start(n, node(n, Config::lan(), 2, self.now));
+        self.nodes[n].restore(snapshot);
+        self.nodes[n].restore_event_cursors(cursors);
+        self.join_seeds(n, &[0]);
+    }
+
+    fn loss_reports(&self, at: usize) -> u64 {
+        self.nodes[at].counters().events_missed
+    }
+
+    /// Lets node `at` receive an event of a legacy member.
+    fn gossip(&mut self, at: usize, time: u64, name: &str) {
+        let event = message::UserEvent {
+            ltime: crate::LamportTime::new(time),
+            name,
+            payload: b"",
+            coalesce: false,
+        };
+        let bytes = packet(&Message::Serf(message::SerfMessage::UserEvent(event)));
+        self.nodes[at].handle_datagram(addr(9), &bytes, self.now);
+    }
+}
+
+#[test]
+fn a_node_that_left_and_restarts_delivers_what_it_missed() {
+    for before in [&[][..], &["before"]] {
+        let mut cluster = cluster(3);
+        before.iter().for_each(|name| cluster.say(0, name));
+        cluster.run(SECOND);
+        cluster.leave_and_stop(2);
+        let mut files = cluster.files(2);
+        files.0.apply(&Record::Leave);
+        cluster.say(0, "meanwhile");
+        cluster.run(60 * SECOND);
+        cluster.resume(2, &files);
+        cluster.run(5 * SECOND);
+        assert_eq!(cluster.user_events(2), [before, &["meanwhile"]].concat());
+        assert_eq!(cluster.loss_reports(2), 0);
+    }
+}
+
+#[test]
+fn cursors_that_are_older_than_the_snapshot_are_ignored() {
+    let mut cluster = cluster(2);
+    let (_, stale) = cluster.files(1);
+    cluster.say(0, "once");
+    cluster.run(SECOND);
+    cluster.resume(1, &(cluster.snapshot(1), stale));
+    cluster.run(5 * SECOND);
+    assert_eq!(cluster.user_events(1), ["once"]);
+}
+
+#[test]
+fn a_join_through_an_unknown_member_skips_no_events() {
+    let mut cluster = Cluster::new(3, Config::lan());
+    cluster.nodes[1].join(&[addr(0)], cluster.now).unwrap();
+    cluster.run(5 * SECOND);
+    cluster.partition(&[1], &[0, 2]);
+    cluster.nodes[2].join(&[addr(0)], cluster.now).unwrap();
+    cluster.run(SECOND);
+    cluster.say(0, "missed");
+    cluster.run(60 * SECOND);
+    cluster.refusing.remove(&(1, 2));
+    cluster.nodes[1].join(&[addr(2)], cluster.now).unwrap();
+    cluster.run(SECOND);
+    assert_eq!(cluster.user_events(1), ["missed"]);
+}
+
+#[test]
+fn a_node_that_started_alone_delivers_the_events_since_its_start() {
+    let mut cluster = Cluster::new(3, Config::lan());
+    cluster.nodes[1].join(&[addr(0)], cluster.now).unwrap();
+    cluster.run(SECOND);
+    cluster.say(0, "earlier");
+    cluster.run(5 * SECOND);
+    cluster.partition(&[2], &[0, 1]);
+    cluster.join_seeds(2, &[0, 2]);
+    cluster.run(5 * SECOND);
+    cluster.say(0, "later");
+    cluster.run(5 * SECOND);
+    cluster.heal();
+    cluster.run(30 * SECOND);
+    assert_eq!(cluster.user_events(2), ["later"]);
+    assert_eq!(cluster.loss_reports(2), 0);
+}
+
+#[test]
+fn a_crash_during_a_partition_hides_no_event_of_the_other_side() {
+    // Whether the near and the far event come from legacy members, and the outcome for the far one.
+    for (near, far, delivered, reported) in [
+        (false, false, 1, 0),
+        (true, false, 0, 1),
+        (false, true, 0, 1),
+        (true, true, 0, 1),
+    ] {
+        let mut cluster = cluster(3);
+        cluster.partition(&[0, 1], &[2]);
+        for (at, is_legacy, name) in [(0, near, "near"), (2, far, "far")] {
+            match is_legacy {
+                true => cluster.gossip(at, 1, name),
+                false => cluster.say(at, name),
+            }
+        }
+        cluster.run(60 * SECOND);
+        cluster.resume(1, &cluster.files(1));
+        cluster.run(5 * SECOND);
+        assert_eq!(cluster.loss_reports(1), 0);
+        cluster.heal();
+        cluster.run(30 * SECOND);
+        let outcome = (cluster.user_events(1).len() - 1, cluster.loss_reports(1));
+        assert_eq!(outcome, (delivered, reported), "{near} {far}");
+    }
 }

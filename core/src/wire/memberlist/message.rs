@@ -73,6 +73,7 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
         | Message::Hop(_)
         | Message::HopAck(_)
         | Message::Checksums(_)
+        | Message::Recipient(_)
         | Message::Refused(_) => {}
     }
 }

@@ -57,6 +57,7 @@
 //! | 30 | hop | seq (u32), target (u32), source address, list of span, members, payload; see `message/broadcast.rs` |
 //! | 31 | hop ack | seq (u32), partial |
 //! | 32 | checksums | one for each topic of repair, then the query clock |
+//! | 34 | recipient | hash of the receiver's name (u16); precedes gossip that has no ping or ack |
 //!
 //! Kinds from 30 on go only to members that advertise the broadcast tree. They supersede kinds 16, 20
 //! to 24, 27 and 29.
@@ -188,6 +189,7 @@ mod kind {
     pub(super) const HOP: u8 = 30;
     pub(super) const HOP_ACK: u8 = 31;
     pub(super) const CHECKSUMS: u8 = 32;
+    pub(super) const RECIPIENT: u8 = 34;
 }
 
 #[inline]

@@ -121,6 +121,7 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
         Message::Hop(m) => append_rare(out, &(kind::HOP, m)),
         Message::HopAck(m) => append_rare(out, &(kind::HOP_ACK, m)),
         Message::Checksums(m) => append_rare(out, &(kind::CHECKSUMS, m)),
+        Message::Recipient(id) => append_rare(out, &(kind::RECIPIENT, id.to_le_bytes())),
     }
 }
 
@@ -272,6 +273,7 @@ fn read_other(message: &[u8]) -> Result<Message<'_>, MessageError> {
         kind::BATCH_OFFER => take(fields).map(|(m, _)| Message::BatchOffer(m)),
         kind::HOP => take(fields).map(|(m, _)| Message::Hop(m)),
         kind::HOP_ACK => take(fields).map(|(m, _)| Message::HopAck(m)),
+        kind::RECIPIENT => take(fields).map(|(id, _)| Message::Recipient(u16::from_le_bytes(id))),
         kind::CHECKSUMS => take(fields).map(|(m, _)| Message::Checksums(m)),
         _ => return read_serf(kind, fields).map(Message::Serf),
     }

@@ -6,6 +6,7 @@ mod example;
 mod faults;
 mod hosts;
 mod planted_bug;
+mod seeds;
 
 mod conformance {
     serf_tests::conformance!(serf_tests::runtimes::Turmoil, simulated);

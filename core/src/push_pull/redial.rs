@@ -1,0 +1,267 @@
+//! Redialling lost seeds and failed members, so that a split cluster reunites.
+//!
+//! Nodes take turns. In a small cluster each has six per `reconnect_interval`. In a larger one the
+//! turns are further apart, so that the cluster's dial rate does not grow with its size.
+//! `docs/protocol.md` states the resulting bounds.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::join::MAX_SEEDS;
+use crate::action::StreamFailure;
+use crate::context::Cx;
+use crate::context::timers::Timer;
+use crate::event::Event;
+use crate::member::{Name, Status};
+use crate::membership::table::record::{Record, State};
+use crate::membership::{Members, same_endpoint};
+use crate::time::{Instant, nanos};
+use crate::transport::streams::{Purpose, Role, Streams};
+use crate::wire::Wire;
+
+/// A node's turns per `reconnect_interval`, in a cluster of at most [`ACTIVE_NODES`].
+const TURNS_PER_INTERVAL: u32 = 6;
+const ACTIVE_NODES: usize = 8;
+
+/// The longest time between two turns, in reconnect intervals. It bounds the wait for a peer that
+/// only one node knows.
+const MAX_INTERVALS: u32 = 20;
+
+/// Failed members are grouped by recency. The nth group is dialled in every nth turn, so the dials
+/// per turn grow with the logarithm of their number.
+const GROUP_SIZE: usize = 4;
+
+/// Configured seeds that are dialled in one turn.
+const MAX_SEED_DIALS: usize = 64;
+
+/// The longest backoff, in turns, from a seed that answers but does not become a member.
+const MAX_SEED_BACKOFF: u32 = 12;
+
+/// Addresses of earlier joins that are remembered.
+const MAX_REMEMBERED: usize = 16;
+
+/// The seeds that a node is configured with; see [`Node::set_seeds`](crate::Node::set_seeds).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Seeds {
+    /// The seeds that are given by address.
+    pub addrs: Vec<SocketAddr>,
+    /// Whether other seeds are given by name. The node then emits [`Event::ResolveSeeds`].
+    pub has_names: bool,
+    /// Whether a node that enters its first cluster through them delivers earlier user events.
+    pub replay: bool,
+}
+
+impl Seeds {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.addrs.is_empty() && !self.has_names
+    }
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Redial {
+    pub(crate) seeds: Seeds,
+    /// The addresses of earlier joins, latest first, each with the member last seen there.
+    remembered: Vec<(SocketAddr, Option<Name>)>,
+    /// Consecutive dials that a seed answered without becoming a member, as a proxy or a node with
+    /// another key does. Each costs a full push/pull. The wire format is kept because HashiCorp's agent
+    /// logs an error when it is dialled in the native one.
+    fruitless: BTreeMap<SocketAddr, (u32, Wire)>,
+    /// A random offset that spreads the turns of all nodes evenly.
+    phase: u64,
+    /// Counts turns from a random start.
+    turn: u32,
+    next_turn: Instant,
+}
+
+impl Redial {
+    pub(crate) fn new(random: u64) -> Self {
+        Self {
+            seeds: Seeds::default(),
+            remembered: Vec::new(),
+            fruitless: BTreeMap::new(),
+            phase: random >> 1,
+            turn: random as u32,
+            next_turn: Instant::FAR_FUTURE,
+        }
+    }
+
+    /// Plans the next turn. The timer can fire earlier, because the cluster may shrink meanwhile.
+    pub(crate) fn schedule(&mut self, members: &Members, cx: &mut Cx) {
+        let interval = cx.params.reconnect_interval;
+        if interval.is_zero() {
+            return;
+        }
+        let share = members.table().live().div_ceil(ACTIVE_NODES) as u32;
+        let turns_apart = share.clamp(1, MAX_INTERVALS * TURNS_PER_INTERVAL);
+        let period = nanos((interval / TURNS_PER_INTERVAL).saturating_mul(turns_apart)).max(1);
+        let elapsed = cx.now.as_nanos().wrapping_add(self.phase) % period;
+        self.next_turn = cx.now + Duration::from_nanos(period - elapsed);
+        let at = self.next_turn.min(cx.now + interval);
+        cx.timers.set(Timer::Redial, at);
+    }
+
+    /// Handles [`Timer::Redial`].
+    pub(crate) fn on_timer(&mut self, members: &Members, streams: &mut Streams, cx: &mut Cx) {
+        let is_due = self.next_turn <= cx.now && cx.is_running();
+        self.schedule(members, cx);
+        if !is_due {
+            return;
+        }
+        self.turn = self.turn.wrapping_add(1);
+        self.dial_seeds(&self.seeds.addrs.clone(), members, streams, cx);
+        if self.seeds.has_names {
+            cx.event(Event::ResolveSeeds);
+        }
+        self.dial_failed(members, streams, cx);
+        if self.turn.is_multiple_of(TURNS_PER_INTERVAL) {
+            self.dial_remembered(members, streams, cx);
+        }
+    }
+
+    /// Dials the configured seeds at which no live member is known, whichever node answers there.
+    pub(crate) fn dial_seeds(
+        &mut self,
+        seeds: &[SocketAddr],
+        members: &Members,
+        streams: &mut Streams,
+        cx: &mut Cx,
+    ) {
+        if seeds.is_empty() {
+            return;
+        }
+        let mut lost: BTreeSet<_> = seeds.iter().copied().map(canonical).collect();
+        for (_, record) in members.table().iter() {
+            let addr = canonical(record.profile.addr);
+            if record.state().is_live() && lost.remove(&addr) {
+                self.fruitless.remove(&addr);
+            }
+        }
+        let skipped = self.turn as u64 * MAX_SEED_DIALS as u64 % lost.len().max(1) as u64;
+        let batch = lost.iter().cycle().skip(skipped as usize);
+        for &addr in batch.take(lost.len().min(MAX_SEED_DIALS)) {
+            let backoff = self.fruitless.get(&addr).map_or(1, |it| it.0);
+            if self.turn.is_multiple_of(backoff) {
+                streams.redial(self.seed_role(addr, cx), addr, cx);
+            }
+        }
+    }
+
+    fn seed_role(&self, addr: SocketAddr, cx: &Cx) -> Role {
+        let answered = self.fruitless.get(&addr).map(|it| it.1);
+        Role::Sync {
+            purpose: Purpose::Seed,
+            wire: answered.unwrap_or(cx.unknown_peer_wire()),
+        }
+    }
+
+    /// Records the result of a dial to a seed.
+    pub(crate) fn on_seed_result(
+        &mut self,
+        addr: SocketAddr,
+        result: Result<Wire, StreamFailure>,
+        cx: &Cx,
+    ) {
+        use StreamFailure::{Refused, TimedOut, Unreachable};
+        let count = self.fruitless.remove(&addr).map_or(0, |it| it.0);
+        if !matches!(result, Err(Refused | Unreachable | TimedOut)) {
+            let wire = result.unwrap_or(cx.unknown_peer_wire());
+            let backoff = MAX_SEED_BACKOFF.min(count + 1);
+            self.fruitless.insert(addr, (backoff, wire));
+        }
+        if self.fruitless.len() > MAX_SEEDS {
+            self.fruitless.pop_first();
+        }
+    }
+
+    /// Dials the failed members that are due. Those that failed earlier never delay a later one.
+    fn dial_failed(&self, members: &Members, streams: &mut Streams, cx: &mut Cx) {
+        if members.table().count(State::Dead) == 0 {
+            return;
+        }
+        let records = members.table().iter().map(|(_, record)| record);
+        let mut failed: Vec<_> = records.filter(|it| is_candidate(it, cx)).collect();
+        failed.sort_by_key(|record| record.age(cx.now));
+        for (rank, record) in failed.into_iter().enumerate() {
+            // One more turn for every two intervals, up to one dial per interval.
+            let age = nanos(record.age(cx.now)) / nanos(cx.params.reconnect_interval) / 2;
+            let backoff = age.min(u64::from(TURNS_PER_INTERVAL) - 1);
+            let period = 1 + backoff.max((rank / GROUP_SIZE) as u64);
+            if (u64::from(self.turn) + rank as u64).is_multiple_of(period) {
+                let role = identify(Purpose::Reconnect, record, cx);
+                streams.redial(role, record.profile.addr, cx);
+            }
+        }
+    }
+
+    /// Dials the addresses of earlier joins whose member has been reaped, or was never seen.
+    fn dial_remembered(&mut self, members: &Members, streams: &mut Streams, cx: &mut Cx) {
+        self.name_remembered(members);
+        for (addr, member) in &self.remembered {
+            let role = match member {
+                None => self.seed_role(*addr, cx),
+                Some(name) if members.named(name.into()).is_some() => continue,
+                Some(name) => Role::Identify {
+                    purpose: Purpose::Reconnect,
+                    wire: cx.unknown_peer_wire(),
+                    target: name.clone(),
+                },
+            };
+            streams.redial(role, *addr, cx);
+        }
+    }
+
+    /// Remembers the addresses of a successful join.
+    pub(crate) fn remember(&mut self, addrs: impl Iterator<Item = SocketAddr>, members: &Members) {
+        let earlier = core::mem::take(&mut self.remembered);
+        for (addr, member) in addrs.map(|addr| (addr, None)).chain(earlier) {
+            let is_known = self.remembered.iter().any(|(known, _)| *known == addr);
+            if !is_known && self.remembered.len() < MAX_REMEMBERED {
+                self.remembered.push((addr, member));
+            }
+        }
+        self.remembered.shrink_to_fit();
+        self.name_remembered(members);
+    }
+
+    fn name_remembered(&mut self, members: &Members) {
+        for (addr, member) in &mut self.remembered {
+            let mut records = members.table().iter().map(|(_, record)| record);
+            let holder = records.find(|it| {
+                same_endpoint(it.profile.addr, *addr) && (it.state().is_live() || member.is_none())
+            });
+            *member = holder.map(|it| it.profile.name.clone()).or(member.take());
+        }
+    }
+
+    /// Stops redialling a member that is being erased, unless it had failed.
+    pub(crate) fn forget(&mut self, record: &Record) {
+        if record.status() != Status::Failed {
+            let name = Some(&record.profile.name);
+            self.remembered.retain(|(_, it)| it.as_ref() != name);
+        }
+    }
+}
+
+/// Returns true for a failed member, except for this node under an earlier name.
+pub(crate) fn is_candidate(record: &Record, cx: &Cx) -> bool {
+    record.status() == Status::Failed && record.profile.addr != cx.addr
+}
+
+/// Returns the role of a stream that checks whether a member is still at its address.
+pub(crate) fn identify(purpose: Purpose, record: &Record, cx: &Cx) -> Role {
+    Role::Identify {
+        purpose,
+        wire: cx.dial_wire(record),
+        target: record.profile.name.clone(),
+    }
+}
+
+fn canonical(mut addr: SocketAddr) -> SocketAddr {
+    addr.set_ip(addr.ip().to_canonical());
+    addr
+}

@@ -1,0 +1,46 @@
+//! The seeds in a host's configuration. The node dials them by itself, as a real one does.
+
+use std::net::SocketAddr;
+
+use serf_core::{Instant, Seeds};
+
+use super::{Directory, Hosts};
+
+#[derive(Debug, Clone)]
+pub(crate) enum SeedList {
+    Addresses(Vec<SocketAddr>),
+    /// Names that resolve to the current addresses of these hosts.
+    Names(Vec<usize>),
+}
+
+impl SeedList {
+    pub(crate) fn config(&self, replay: bool) -> Seeds {
+        let mut seeds = Seeds::default();
+        seeds.replay = replay;
+        match self {
+            Self::Addresses(addrs) => seeds.addrs.clone_from(addrs),
+            Self::Names(_) => seeds.has_names = true,
+        }
+        seeds
+    }
+}
+
+impl Hosts {
+    /// Returns the current addresses of a node's configured seeds.
+    pub(crate) fn seed_addresses(&self, node: usize) -> Vec<SocketAddr> {
+        let address = |seed: &usize| Directory::address_of(self, *seed);
+        match self[node].seeds.as_deref() {
+            None => Vec::new(),
+            Some(SeedList::Addresses(addrs)) => addrs.clone(),
+            Some(SeedList::Names(hosts)) => hosts.iter().map(address).collect(),
+        }
+    }
+
+    /// Answers a node's request to resolve its seed names.
+    pub(crate) fn resolve_seeds(&mut self, node: usize, now: Instant) {
+        let (addrs, now) = (self.seed_addresses(node), self[node].clock.local(now));
+        if let Some(node) = &mut self[node].node {
+            node.dial_seeds(&addrs, now);
+        }
+    }
+}
