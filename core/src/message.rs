@@ -13,7 +13,7 @@ use crate::intent::Intent;
 use crate::member::{Name, VersionRange, Versions};
 pub(crate) use broadcast::{
     ChainedEvent, Fragment, HopItem, Payload, RepairMessage, RepairStep, Sender, SyncExtension,
-    Topic,
+    Topic, trailing,
 };
 pub use broadcast::{Checksums, Hop, HopAck};
 pub use kv::{StateChange, StateDelta, StateDigest, StateVersion};

@@ -39,6 +39,7 @@ pub(crate) enum Kind {
     Decline(QueryKey, NoAnswer, Reply<Result<(), RespondError>>),
     Coordinate(String, Reply<Option<Coordinate>>),
     SetBans(Vec<Name>, Reply<()>),
+    SetBansSince(BTreeMap<Name, Duration>, Reply<()>),
     /// With a reply, the seeds apply only while the caller waits for it.
     SetSeeds(SeedList, Option<Reply<()>>),
     DialSeeds(Vec<SocketAddr>, Reply<()>),

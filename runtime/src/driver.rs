@@ -266,6 +266,10 @@ impl Driver {
                 reply.send(self.node.decline(query, why, self.now));
             }
             Kind::Coordinate(member, reply) => reply.send(self.node.coordinate(&member)),
+            Kind::SetBansSince(bans, reply) => {
+                self.node.set_bans_since(&bans, self.now);
+                reply.send(());
+            }
             Kind::SetBans(names, reply) => {
                 self.node.set_bans(&names, self.now);
                 reply.send(());

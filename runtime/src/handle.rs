@@ -1,7 +1,9 @@
 //! The application's handle to its node.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serf_core::{
     Coordinate, KeyOperation, KeyReport, LamportTime, Member, Name, NoAnswer, Outcome, QueryKey,
@@ -111,6 +113,16 @@ impl Handle {
             .asker
             .ask(|reply| Kind::SetBans(names, reply))
             .await
+    }
+
+    /// Replaces the bans like [`set_bans`](Self::set_bans), each with its time since 1970, and voids the
+    /// members' later writes; see [`Node::set_bans_since`](serf_core::Node::set_bans_since).
+    ///
+    /// # Errors
+    /// Fails if the node has stopped.
+    pub async fn set_bans_since(&self, bans: BTreeMap<Name, Duration>) -> Result<(), Stopped> {
+        let set = |reply| Kind::SetBansSince(bans, reply);
+        self.shared.asker.ask(set).await
     }
 
     /// Broadcasts a user event and returns its Lamport time, without waiting for delivery.

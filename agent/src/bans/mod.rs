@@ -102,9 +102,11 @@ impl Bans {
             tracing::info!(target: "agent", "The ban of '{name}' is lifted");
         }
         let before = std::mem::replace(list, new);
-        let names = list.banned().map(|(name, _)| name.clone()).collect();
+        let since = |millis: i64| Duration::from_millis(millis.max(0).unsigned_abs());
+        let bans = list.banned().map(|(name, at)| (name.clone(), since(at)));
+        let bans = bans.collect();
         // A node that has stopped needs no bans.
-        let _ = self.node.set_bans(names).await;
+        let _ = self.node.set_bans_since(bans).await;
         if let Some(store) = &self.store {
             let mut batch = Batch::new();
             batch.update(TABLE, &mut before.to_entries(), list.to_entries());

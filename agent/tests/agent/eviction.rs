@@ -178,3 +178,34 @@ fn hashicorps_agent_can_be_banned_but_enforces_no_ban() {
     assert!(failed_join(&theirs, &ours).contains("banned"));
     wait_for_alive(&ours, &["ours"]);
 }
+
+#[test]
+fn an_agent_that_was_down_during_a_ban_lets_nothing_in() {
+    let files = Scratch::new("ban-while-down");
+    let a = Agent::start(Which::Ours, "a", &[]);
+    let (seed, snapshot) = (a.ip.to_string(), files.path("snapshot"));
+    let mut b = Agent::start(Which::Ours, "b", &["-join", &seed, "-snapshot", &snapshot]);
+    let stray = Agent::start(Which::Ours, "stray", &["-join", &seed]);
+    let wait_for_value = |agent: &Agent, text: &str| {
+        eventually("the value", || {
+            let found = stdout(&agent.run(Which::Ours, "state", &["-get", "max"]));
+            (found.trim() == text).then_some(()).ok_or(found)
+        });
+    };
+    serf(&a, "state", &["-set", "max=ours"]);
+    wait_for_value(&stray, "ours");
+    wait_for_alive(&b, &["a", "b", "stray"]);
+    b.process.signal("TERM");
+    b.process.exit_code();
+
+    serf(&a, "ban", &["stray"]);
+    serf(&stray, "state", &["-set", "max=stray"]);
+    serf(&stray, "event", &["-coalesce=false", "from-stray"]);
+    let b = Agent::start_at(Which::Ours, b.ip, "b", &["-snapshot", &snapshot]);
+    wait_for_bans(&b, &["stray"]);
+    wait_for_value(&b, "ours");
+    serf(&b, "event", &["-coalesce=false", "from-b"]);
+    a.process.wait_for("user-event: from-b");
+    wait_for_value(&a, "ours");
+    assert!(!a.process.lines().join("\n").contains("from-stray"));
+}

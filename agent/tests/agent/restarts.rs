@@ -68,6 +68,40 @@ fn after_a_leave_an_agent_finds_back_only_if_it_is_told_to() {
     );
 }
 
+#[test]
+fn a_seed_that_leaves_and_restarts_is_found_again_and_runs_what_it_missed() {
+    let scratch = Scratch::new("seed-restart");
+    let (ip, got) = (fresh_ip(), scratch.path("got"));
+    let config = format!(
+        r#"{{"leave_on_terminate": true, "retry_join": ["{ip}"], "reconnect_interval": "1s"}}"#
+    );
+    let config = scratch.write("agent.json", &config);
+    let (snapshot, handler) = (scratch.path("snapshot"), format!("user=cat >> {got}"));
+    let args = ["-config-file", &config, "-snapshot", &snapshot];
+    let args = [&args[..], &["-event-handler", &handler]].concat();
+    let mut seed = Agent::start_at(Which::Ours, ip, "seed", &args);
+    let member = Agent::start(Which::Ours, "member", &["-config-file", &config]);
+    let deploy = |version| {
+        member.run(
+            Which::Ours,
+            "event",
+            &["-coalesce=false", "deploy", version],
+        )
+    };
+    let both = [("member", "alive"), ("seed", "alive")];
+    seed.wait_for_members(&both);
+    deploy("v1");
+    wait_for_content(&got, "v1\n");
+    seed.process.signal("TERM");
+    assert_eq!(seed.process.exit_code(), Some(0));
+    deploy("v2");
+
+    let seed = Agent::start_at(Which::Ours, ip, "seed", &args);
+    seed.wait_for_members(&both);
+    wait_for_content(&got, "v2\n");
+    assert_eq!(std::fs::read_to_string(&got).unwrap(), "v1\nv2\n");
+}
+
 #[serf_test_macros::needs(reference)]
 #[test]
 fn either_agent_takes_over_the_data_directory_of_the_other() {

@@ -27,6 +27,7 @@ use crate::context::Cx;
 use crate::error::CommandError;
 use crate::event::Event;
 use crate::limits::check_user_event;
+use crate::membership::bans::Bans;
 use crate::message::{self, ChainedEvent, Sender};
 use crate::repair::watch_gaps;
 use crate::rng::Rng;
@@ -220,7 +221,7 @@ impl Events {
     }
 
     /// Gives the application the events and loss reports that are ready. Returns the events.
-    pub(crate) fn deliver_events(&mut self, cx: &mut Cx) -> Vec<UserEvent> {
+    pub(crate) fn deliver_events(&mut self, bans: &Bans, cx: &mut Cx) -> Vec<UserEvent> {
         self.report_unseen_times(cx);
         if self.log.has_gaps() {
             watch_gaps(cx);
@@ -233,6 +234,15 @@ impl Events {
                 Released::Event(event) => {
                     let time = event.ltime..event.ltime.after(1);
                     self.gossiped.unseen.remove(time);
+                    // It stays in the log, so that checksums agree and no gap is reported.
+                    if event
+                        .from
+                        .as_ref()
+                        .is_some_and(|it| bans.contains(it.into()))
+                    {
+                        cx.counters.refused_members += 1;
+                        return None;
+                    }
                     if !self.gossiped.claim(&event) {
                         deliver(event.clone(), cx);
                     }

@@ -272,6 +272,8 @@ pub enum Input<'a> {
     },
     /// [`Node::set_seeds`](crate::Node::set_seeds).
     SetSeeds(Seeds),
+    /// [`Node::set_bans_since`](crate::Node::set_bans_since).
+    SetBansSince(Cow<'a, BTreeMap<Name, Duration>>),
     /// [`Node::dial_seeds`](crate::Node::dial_seeds).
     DialSeeds(Cow<'a, [SocketAddr]>),
 }
@@ -307,6 +309,7 @@ impl<'a> Input<'a> {
             Self::Finished(_) => "stream finished",
             Self::Failed(..) => "stream failed",
             Self::Join { .. } | Self::JoinAny { .. } => "join",
+            Self::SetBansSince(_) => "admission",
             Self::SetSeeds(_) | Self::DialSeeds(_) => "seeds",
             Self::Rejoin => "rejoin",
             Self::Restore(_) | Self::RestoreEventCursors(_) => "snapshot restored",

@@ -1,6 +1,6 @@
 //! Writing, merging and repairing the cluster's keys.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -31,6 +31,8 @@ pub(super) struct ClusterKeys {
     /// The latest deletions by version, and by time. A tombstone stays while it is in either set: a
     /// wrong clock misplaces it only in the second, and a partition only in the first.
     tombstones: [BTreeSet<(u64, Arc<str>)>; 2],
+    /// The time of each ban since 1970. The member's later writes are void.
+    bans: BTreeMap<Name, Duration>,
     next_skew_report: Instant,
 }
 
@@ -59,6 +61,7 @@ impl ClusterKeys {
                 stamp: previous.unwrap_or_default().next(cx.wall_micros()),
                 value: text.map(|text| (cx.name.as_str(), text)),
                 version,
+                deleter: text.is_none().then_some(cx.name.as_str()),
             });
         }
         self.check_size(&changes, cx)?;
@@ -98,12 +101,17 @@ impl ClusterKeys {
     fn merge(&mut self, change: &ClusterChange<'_>, sender: Option<RawName<'_>>, cx: &mut Cx) {
         // Each side of a partition may have reached the limit for writes.
         let limit = (cx.params.state_total_limit).max(2 * ClusterState::SIZE_LIMIT);
-        if self.size_with(&[*change]) > limit {
+        if self.is_void(change) || self.size_with(&[*change]) > limit {
             cx.counters.dropped_state += 1;
         } else if self.apply(change, cx) {
             cx.counters.state_changes += 1;
             self.report_skew(change, sender, cx);
         }
+    }
+
+    fn is_void(&self, change: &ClusterChange<'_>) -> bool {
+        let ban = change.author().and_then(|name| self.bans.get(name));
+        ban.is_some_and(|&since| Duration::from_micros(change.stamp.micros) >= since)
     }
 
     /// Merges a write, and forgets the deletions that it displaces. Returns false if nothing changes.
@@ -194,6 +202,25 @@ impl States {
         if batch != StateBatch::new() {
             // Fails only while the node is leaving. A restore removes them then.
             let _ = self.write(StateScope::Local, &batch, members, cx);
+        }
+    }
+
+    /// Replaces the times of the bans, and removes the writes that they void. Repair then brings back
+    /// the earlier values from peers that knew of the ban in time.
+    pub(crate) fn set_bans(&mut self, bans: BTreeMap<Name, Duration>, cx: &mut Cx) {
+        if bans.is_empty() && self.store.is_none() {
+            return;
+        }
+        let cluster = &mut self.store.get_or_insert_default().cluster;
+        cluster.bans = bans;
+        let before = Arc::clone(&cluster.state);
+        for (_, change) in before.changes() {
+            if cluster.is_void(&change) {
+                Arc::make_mut(&mut cluster.state).forget(change.key);
+            }
+        }
+        if cluster.state.checksum() != before.checksum() {
+            cx.event(Event::ClusterStateChanged);
         }
     }
 

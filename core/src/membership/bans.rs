@@ -36,7 +36,7 @@ impl Bans {
     }
 
     pub(crate) fn contains(&self, name: RawName<'_>) -> bool {
-        Name::try_from(name).is_ok_and(|name| self.0.contains_key(&name))
+        str::from_utf8(name.as_bytes()).is_ok_and(|name| self.0.contains_key(name))
     }
 
     /// Returns whether `name` is banned, and if so, records that it was seen at `addr`.

@@ -124,7 +124,9 @@ pub(crate) struct Sender<'a> {
 }
 
 /// Reads an optional field that may be missing at the end of the input.
-fn trailing<'a, D: Deserializer<'a>, T: Deserialize<'a>>(input: D) -> Result<Option<T>, D::Error> {
+pub(crate) fn trailing<'a, D: Deserializer<'a>, T: Deserialize<'a>>(
+    input: D,
+) -> Result<Option<T>, D::Error> {
     Ok(Option::deserialize(input).unwrap_or(None))
 }
 

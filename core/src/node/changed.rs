@@ -275,7 +275,7 @@ impl Node {
 
     /// Delivers the events that the log has released.
     pub(super) fn deliver_events(&mut self) {
-        for event in self.events.deliver_events(&mut self.cx) {
+        for event in self.events.deliver_events(&self.bans, &mut self.cx) {
             self.forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event.message())));
         }
     }

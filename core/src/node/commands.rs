@@ -4,6 +4,7 @@
 use alloc::borrow::{Cow, ToOwned};
 use alloc::collections::BTreeMap;
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Node;
@@ -492,11 +493,25 @@ impl Node {
     /// Replaces the names that this node bans. Its own name is ignored.
     ///
     /// A banned member is reported as left and then as reaped, with [`Cause::Banned`]. Its
-    /// announcements, datagrams and joins are refused. Bans are neither broadcast nor stored: set them
-    /// on every node, or the others will relay its events.
+    /// announcements, datagrams and joins are refused, and so are its events and queries if another
+    /// node relays them. Bans are neither broadcast nor stored: set them on every node.
     pub fn set_bans(&mut self, names: &[Name], now: Instant) {
         self.tape
             .input(Some(now), || Input::SetBans(Cow::Borrowed(names)));
+        self.ban(names, BTreeMap::new(), now);
+    }
+
+    /// Replaces the bans like [`set_bans`](Self::set_bans), each with its time since 1970. A member's
+    /// writes to cluster keys from that time on are void: this node drops those that it has, and refuses
+    /// them from any peer. Give every node the same times.
+    pub fn set_bans_since(&mut self, bans: &BTreeMap<Name, Duration>, now: Instant) {
+        self.tape
+            .input(Some(now), || Input::SetBansSince(Cow::Borrowed(bans)));
+        let names: Vec<Name> = bans.keys().cloned().collect();
+        self.ban(&names, bans.clone(), now);
+    }
+
+    fn ban(&mut self, names: &[Name], mut since: BTreeMap<Name, Duration>, now: Instant) {
         self.cx.advance(now);
         let banned = self.bans.replace(names, &self.members, &self.cx);
         for record in banned.iter().filter_map(|&slot| self.members.get(slot)) {
@@ -508,6 +523,8 @@ impl Node {
             }
         }
         self.forget(&banned, &Cause::Banned);
+        since.remove(&self.cx.name);
+        self.states.set_bans(since, &mut self.cx);
     }
 
     /// Encrypts everything from now on, and accepts nothing that is not encrypted with one of

@@ -209,6 +209,9 @@ impl Node {
                 self.on_intent(join.node, Intent::join(join.ltime), false);
             }
             SerfMessage::UserEvent(event) => self.on_user_event(event),
+            SerfMessage::Query(query) if self.bans.contains(query.source_name) => {
+                cx.counters.refused_members += 1;
+            }
             SerfMessage::Query(query) => {
                 let has_joined = self.events.buffer.has_joined();
                 let to_gossip = self

@@ -171,6 +171,7 @@ impl Input<'_> {
                 node.keyring_saved(*changes, *failure, now);
             }
             Self::AskOfNewcomers => node.enable_admission(),
+            Self::SetBansSince(bans) => node.set_bans_since(bans, now),
             Self::SetBans(names) => node.set_bans(names, now),
             Self::Admit { member, refusal } => {
                 let verdict = refusal.map_or(Ok(()), Err);

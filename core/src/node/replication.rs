@@ -61,6 +61,9 @@ impl Node {
             Some(Payload::Query(query)) if KeyOperation::is_asked_by(query.name) => {
                 cx.counters.dropped_key_operations += 1;
             }
+            Some(Payload::Query(query)) if self.bans.contains(query.source_name) => {
+                cx.counters.refused_members += 1;
+            }
             Some(Payload::Query(query)) => {
                 if queries
                     .on_query(

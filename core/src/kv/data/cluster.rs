@@ -12,6 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{MAX_KEY, Stamp, StateValue};
 use crate::clock::{LamportTime, MAX_LEAP};
 use crate::member::Name;
+use crate::message::trailing;
 use crate::repair::reconcile::Entry;
 use crate::wire::native::{self, Items, append_item};
 
@@ -32,9 +33,18 @@ pub(crate) struct ClusterChange<'a> {
     pub(crate) value: Option<(&'a str, &'a str)>,
     /// The highest version of any write to the key. Members' own values up to it are superseded.
     pub(crate) version: LamportTime,
+    /// The member that deleted the key. Older releases omit it, so it is not part of the hash.
+    #[serde(borrow, deserialize_with = "trailing")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) deleter: Option<&'a str>,
 }
 
 impl ClusterChange<'_> {
+    /// Returns the member that set or deleted the key, if it is known.
+    pub(crate) fn author(&self) -> Option<&str> {
+        self.value.map(|(writer, _)| writer).or(self.deleter)
+    }
+
     pub(crate) fn size(&self) -> usize {
         self.value.map_or(0, |(writer, text)| {
             writer.len() + super::size(self.key, Some(text))
@@ -50,7 +60,8 @@ struct Register {
     stamp: Stamp,
     /// Whether the stamp was ahead of this node's clock when it arrived.
     was_ahead: bool,
-    /// `None` in a tombstone.
+    is_deleted: bool,
+    /// `None` in a tombstone from an older release.
     writer: Option<Name>,
     value: StateValue,
     /// The hash of the encoded change.
@@ -59,7 +70,7 @@ struct Register {
 
 impl Register {
     fn get(&self) -> Option<ClusterValue<'_>> {
-        Some((self.writer.as_ref()?, &self.value))
+        Some((self.writer.as_ref()?, &self.value)).filter(|_| !self.is_deleted)
     }
 
     fn change<'a>(&'a self, key: &'a str) -> ClusterChange<'a> {
@@ -70,6 +81,7 @@ impl Register {
                 .get()
                 .map(|(writer, value)| (writer.as_str(), value.text())),
             version: self.value.version,
+            deleter: self.writer.as_deref().filter(|_| self.is_deleted),
         }
     }
 }
@@ -238,17 +250,22 @@ impl ClusterState {
         } else if change.stamp.outlasts(known.stamp, None) {
             *change
         } else {
-            core::cmp::max_by_key(known, *change, |it| (it.stamp, it.value))
+            core::cmp::max_by_key(known, *change, |it| (it.stamp, it.value, it.deleter))
         };
         winner.stamp.epoch = known.stamp.epoch.max(change.stamp.epoch);
         winner.version = known.version.max(change.version);
-        let (writer, text) = winner.value.unzip();
+        let text = winner.value.map(|(_, text)| text);
+        let hashed = ClusterChange {
+            deleter: None,
+            ..winner
+        };
         (register.is_none() || winner != known).then_some(Register {
             stamp: winner.stamp,
             was_ahead: winner.stamp.is_ahead_of(wall),
-            writer: writer.map(Name::new).transpose().ok()?,
+            is_deleted: text.is_none(),
+            writer: winner.author().map(Name::new).transpose().ok()?,
             value: StateValue::new(text, winner.version, None),
-            hash: xxh3_64(&native::encode(&winner)),
+            hash: xxh3_64(&native::encode(&hashed)),
         })
     }
 

@@ -113,6 +113,7 @@ proptest! {
 
 fn cluster_change(key: &str, micros: u64, set: bool, version: u64) -> ClusterChange<'_> {
     ClusterChange {
+        deleter: None,
         key,
         stamp: Stamp { epoch: 0, micros },
         value: set.then_some(("a", "on")),

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::keyring::{Key, Keyring};
-use crate::{KeyOperation, Wires};
+use crate::{KeyOperation, StateBatch, StateScope, Wires};
 
 fn key(fill: u8) -> Key {
     Key::new(&[fill; 32]).expect("a valid key")
@@ -137,4 +137,51 @@ fn another_member_can_take_over_the_address_of_a_banned_one() {
     cluster.run(DETECTION);
     assert_eq!(alive(&cluster), [4; 4]);
     assert_eq!(cluster.nodes[1].counters().refused_members, dropped);
+}
+
+#[test]
+fn a_node_that_learns_of_a_ban_late_lets_nothing_in() {
+    let start = Duration::from_secs(1_800_000_000);
+    let mut cluster = Cluster::joined(4, Config::lan());
+    for node in &mut cluster.nodes {
+        node.set_wall_time(start, cluster.now);
+    }
+    let write = |cluster: &mut Cluster, n: usize, batch: StateBatch| {
+        let written = cluster.nodes[n].write_state(StateScope::Cluster, &batch, cluster.now);
+        written.expect("accepted");
+        cluster.run(SECOND);
+    };
+    let before = [("deleted", "ours"), ("earlier", "theirs"), ("set", "ours")];
+    for (key, text) in before {
+        let writer = if text == "ours" { 0 } else { 3 };
+        write(&mut cluster, writer, StateBatch::new().set(key, text));
+    }
+
+    cluster.partition(&[0, 1], &[2, 3]);
+    let bans = [(name(3), start + 3 * SECOND)].into();
+    for n in [0, 1] {
+        cluster.nodes[n].set_bans_since(&bans, cluster.now);
+    }
+    cluster.run(SECOND);
+    let later = StateBatch::new().set("set", "late").set("new", "late");
+    write(&mut cluster, 3, later.remove("deleted"));
+    cluster.send(3, "late");
+    cluster.run(60 * SECOND);
+    assert_eq!(cluster.heard(2), ["late"]);
+
+    let assert_clean = |cluster: &Cluster, n: usize| {
+        let state = cluster.nodes[n].cluster_state().expect("there are keys");
+        let keys: Vec<_> = state.iter().map(|(key, it)| (key, it.1.text())).collect();
+        assert_eq!(keys, before, "at node {n}");
+    };
+    cluster.heal();
+    cluster.run(30 * SECOND);
+    for n in [0, 1] {
+        assert_clean(&cluster, n);
+        assert!(cluster.heard(n).is_empty());
+        assert_eq!(cluster.nodes[n].counters().events_missed, 0);
+    }
+    cluster.nodes[2].set_bans_since(&bans, cluster.now);
+    cluster.run(10 * SECOND);
+    assert_clean(&cluster, 2);
 }
