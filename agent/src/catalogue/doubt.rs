@@ -127,16 +127,13 @@ pub(super) struct Doubt {
 impl Doubt {
     /// Starts with what [`save`](Self::save) returned before a restart.
     pub(super) fn new(policy: Policy, local: &str, saved: Vec<Missing>, now: Duration) -> Self {
-        let saved: Vec<_> = saved.into_iter().filter(|_| policy.below > 0.0).collect();
+        let saved = saved.into_iter().filter(|_| policy.below > 0.0);
         Self {
             policy,
             local: local.to_owned(),
-            informed: saved.iter().any(|it| !it.remembered),
+            informed: false,
             alive: Vec::new(),
-            missing: saved
-                .into_iter()
-                .map(|it| (it.host.name.clone(), it))
-                .collect(),
+            missing: saved.map(|it| (it.host.name.clone(), it)).collect(),
             until: Some(now + RECOVERY_GRACE),
             tcp_services: BTreeSet::new(),
         }
@@ -144,9 +141,12 @@ impl Doubt {
 
     /// Returns what a restarted node needs. The result changes only with the members and their services.
     pub(super) fn save(&self) -> Vec<Missing> {
-        let remember = |host| Missing {
+        let remember = |host: &Arc<Host>| Missing {
+            host: Arc::clone(host),
+            failed_at: Duration::ZERO,
+            last_evidence: Duration::ZERO,
+            kept: None,
             remembered: true,
-            ..Missing::new(host, Duration::ZERO)
         };
         let round = |it: &Missing| Missing {
             last_evidence: Duration::from_secs(
@@ -187,7 +187,10 @@ impl Doubt {
         let unstarted =
             |it: &&mut Missing| it.remembered && (!self.informed || it.failed_at.is_zero());
         for it in self.missing.values_mut().filter(unstarted) {
-            (it.failed_at, it.last_evidence) = (now, now);
+            *it = Missing {
+                remembered: true,
+                ..Missing::new(&it.host, now)
+            };
         }
         self.expire(now);
         let mut newcomers = BTreeSet::new();
@@ -269,7 +272,8 @@ impl Doubt {
         // A node without services and without members to join is a seed that waits to be joined.
         let has_services = self.alive.iter().any(|host| !host.instances.is_empty());
         let standalone = !self.policy.expects_peers && (has_services || below == 0.0);
-        self.informed |= self.peers().next().is_some() || standalone;
+        let saw_failure = self.missing.values().any(|it| !it.remembered);
+        self.informed |= self.peers().next().is_some() || saw_failure || standalone;
         let cut_off = (answering as f64) < below * of as f64 || score >= ISOLATED_SCORE;
         if self.missing.is_empty() || below == 0.0 {
             self.until = None;

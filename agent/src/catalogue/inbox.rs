@@ -12,7 +12,7 @@ use super::events::LastEvents;
 pub(super) struct Inbox {
     pub(super) wake: Notify,
     inputs: Mutex<Inputs>,
-    started: Instant,
+    pub(super) started: Instant,
     started_unix: Duration,
 }
 

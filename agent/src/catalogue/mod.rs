@@ -2,23 +2,24 @@
 //!
 //! - `instance`, `snapshot`, `events`: the data
 //! - `doubt`, `damping`: pure rules that decide what is listed
-//! - `update`: the task that applies them; `inbox`: its input
+//! - `update`: the task that applies them; `inbox`: its input; `saved`: what outlasts a restart
 
 mod damping;
 mod doubt;
 mod events;
 mod inbox;
 mod instance;
+mod saved;
 mod snapshot;
 #[cfg(test)]
 mod tests;
 mod update;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use serf_core::{Event, Name};
+use serf_tokio::files::Store;
 use serf_tokio::{Handle, Stopped};
 use tokio::sync::{oneshot, watch};
 
@@ -39,18 +40,19 @@ pub(crate) type Snapshots = watch::Receiver<Arc<Snapshot>>;
 pub(crate) struct Catalogue {
     handle: Handle,
     policy: Policy,
-    file: Option<PathBuf>,
+    store: Option<Store>,
     inbox: Arc<Inbox>,
     snapshots: OnceLock<Snapshots>,
 }
 
 impl Catalogue {
-    /// Creates a catalogue. `file` carries self-preservation across restarts.
-    pub(crate) fn new(handle: Handle, policy: Policy, file: Option<PathBuf>) -> Self {
+    /// Creates a catalogue. `store` carries self-preservation across restarts.
+    pub(crate) fn new(handle: Handle, policy: Policy, store: Option<Store>) -> Self {
+        store.iter().for_each(saved::import);
         Self {
             handle,
             policy,
-            file,
+            store,
             inbox: Arc::new(Inbox::new()),
             snapshots: OnceLock::new(),
         }
@@ -65,7 +67,7 @@ impl Catalogue {
                 handle,
                 inbox,
                 self.policy,
-                self.file.clone(),
+                self.store.clone(),
                 sender,
             ));
             snapshots

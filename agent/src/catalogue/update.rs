@@ -7,21 +7,21 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::ErrorKind;
 use std::mem::take;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use serf_core::{Member, Name, NodeState};
 use serf_tokio::Handle;
-use serf_tokio::files::{load_tags, save_tags};
+use serf_tokio::files::Store;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::damping::damp;
-use super::doubt::{Dialled, Doubt, Missing, Policy};
+use super::doubt::{Dialled, Doubt, Policy};
 use super::inbox::Inbox;
+use super::saved::SavedMembers;
 use super::snapshot::{Directory, Host, Snapshot, Trust};
 
 /// The first change is published at once. Then the task rests for a multiple of the time it took, so
@@ -38,19 +38,22 @@ const DIAL_INTERVAL: Duration = Duration::from_secs(2);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_CONCURRENT_DIALS: usize = 64;
 
-/// How often the doubt file is rewritten if only its times have changed.
-const SAVE_INTERVAL: Duration = Duration::from_secs(30);
+/// A catalogue that starts later than this after its agent has no earlier answers to continue.
+const RESUME_WITHIN: Duration = Duration::from_secs(30);
 
 /// Publishes snapshots until the node stops.
 pub(super) async fn run(
     handle: Handle,
     inbox: Arc<Inbox>,
     policy: Policy,
-    file: Option<PathBuf>,
+    store: Option<Store>,
     sender: watch::Sender<Arc<Snapshot>>,
 ) -> Option<()> {
     let states = handle.states().await.ok()?;
-    let mut builder = Builder::new(handle.name(), policy, file, inbox.now());
+    let saved = spawn_blocking(move || store.map(SavedMembers::load))
+        .await
+        .ok()?;
+    let mut builder = Builder::new(handle.name(), policy, saved, &inbox);
     let mut dials = JoinSet::new();
     let (mut next_dial, mut next_poll) = (Instant::now(), None);
     let mut due = true;
@@ -123,23 +126,25 @@ struct Builder {
     snapshot: Snapshot,
     parsed: HashMap<Name, Parsed>,
     doubt: Doubt,
-    file: Option<PathBuf>,
-    /// When the file was written, if it may exist.
-    saved_at: Option<Duration>,
+    saved: Option<SavedMembers>,
 }
 
 impl Builder {
-    fn new(local: &Name, policy: Policy, file: Option<PathBuf>, now: Duration) -> Self {
-        let saved = file.as_deref().map(load).unwrap_or_default();
+    fn new(local: &Name, policy: Policy, saved: Option<SavedMembers>, inbox: &Inbox) -> Self {
+        let resumed = saved
+            .iter()
+            .filter(|_| inbox.started.elapsed() < RESUME_WITHIN);
+        let members = resumed
+            .flat_map(|it| it.members.values().cloned())
+            .collect();
         Self {
             snapshot: Snapshot {
                 local: local.to_string(),
                 ..Snapshot::default()
             },
             parsed: HashMap::new(),
-            doubt: Doubt::new(policy, local, saved, now),
-            file,
-            saved_at: Some(now),
+            doubt: Doubt::new(policy, local, members, inbox.now()),
+            saved,
         }
     }
 
@@ -155,12 +160,13 @@ impl Builder {
         let (mut hosts, trust) = self.doubt.observe(&announced, score, now);
         damp(&mut hosts, &flapping);
         hosts.sort_by(|a, b| a.name.cmp(&b.name));
-        let changed = hosts != self.snapshot.directory.hosts;
-        if changed {
+        if hosts != self.snapshot.directory.hosts {
             self.snapshot.directory = Arc::new(Directory::new(hosts));
         }
         self.snapshot.trust = trust;
-        self.persist(changed, now);
+        if let Some(saved) = &mut self.saved {
+            saved.replace(self.doubt.save());
+        }
         self
     }
 
@@ -197,43 +203,6 @@ impl Builder {
         hosts.sort_by(|a, b| a.name.cmp(&b.name));
         hosts
     }
-
-    /// Keeps the doubt file up to date. It exists only during self-preservation.
-    fn persist(&mut self, changed: bool, now: Duration) {
-        let Some(path) = &self.file else { return };
-        if !matches!(self.snapshot.trust, Trust::Doubt { .. }) {
-            if self.saved_at.take().is_some() {
-                // A file that stays behind expires with `doubt_timeout`.
-                let _ = std::fs::remove_file(path);
-            }
-        } else if changed || self.saved_at.is_none_or(|at| at + SAVE_INTERVAL <= now) {
-            self.saved_at = Some(now);
-            save(path, &self.doubt.save());
-        }
-    }
-}
-
-fn save(path: &Path, members: &[Missing]) {
-    let entry = |it: &Missing| {
-        let json = serde_json::to_string(it).expect("plain data has a JSON form");
-        (it.host.name.clone(), json)
-    };
-    if let Err(mut error) = save_tags(path, &members.iter().map(entry).collect()) {
-        error.what = "doubt file";
-        tracing::error!(target: "agent", "Self-preservation will not survive a restart: {error}");
-    }
-}
-
-fn load(path: &Path) -> Vec<Missing> {
-    let entries = load_tags(path).unwrap_or_else(|mut error| {
-        error.what = "doubt file";
-        tracing::warn!(target: "agent", "Self-preservation is not restored: {error}");
-        None
-    });
-    let entries = entries.into_iter().flatten();
-    entries
-        .filter_map(|(_, json)| serde_json::from_str(&json).ok())
-        .collect()
 }
 
 async fn dial_all(targets: BTreeSet<SocketAddr>) -> BTreeMap<SocketAddr, Dialled> {

@@ -1,14 +1,18 @@
 //! Sets up the catalogue from the configuration.
 
-use std::path::{Path, PathBuf};
-
 use serf_core::snapshot::Replay;
 use serf_tokio::Handle;
+use serf_tokio::files::Store;
 
 use crate::catalogue::{Catalogue, Policy};
 use crate::config::{Discovery, Settings};
 
-pub(super) fn start(handle: Handle, settings: &Settings, discovery: &Discovery) -> Catalogue {
+pub(super) fn start(
+    handle: Handle,
+    settings: &Settings,
+    discovery: &Discovery,
+    store: Option<Store>,
+) -> Catalogue {
     let policy = Policy {
         below: discovery.doubt_below,
         timeout: discovery.doubt_timeout,
@@ -18,23 +22,13 @@ pub(super) fn start(handle: Handle, settings: &Settings, discovery: &Discovery) 
             || settings.discover.is_some()
             || snapshot_has_peers(settings),
     };
-    let beside = settings
-        .snapshot
-        .as_deref()
-        .or(discovery.services_file.as_deref());
-    let catalogue = Catalogue::new(handle, policy, beside.map(doubt_file));
+    let catalogue = Catalogue::new(handle, policy, store);
     if settings.http_addr.is_some() {
         // Self-preservation must see the cluster before the first request. DNS and templates subscribe
         // when they start.
         catalogue.snapshots();
     }
     catalogue
-}
-
-fn doubt_file(beside: &Path) -> PathBuf {
-    let mut name = beside.as_os_str().to_owned();
-    name.push(".doubt");
-    name.into()
 }
 
 fn snapshot_has_peers(settings: &Settings) -> bool {

@@ -107,7 +107,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     );
     let store = store.map_err(|error| format!("Failed to start the Serf agent: {error}"))?;
     let offered = discovery.services.clone();
-    let services = Services::start(offered, discovery.services_file.clone()).await;
+    let services = Services::start(offered, discovery.services_file.clone(), store.clone()).await;
     let services = services.map_err(|error| error.to_string())?;
     let tags = Announcement::new(&services.instances(), &services.own_tags(&settings.tags)).tags;
     let mut options = Options::new(&settings.node_name)
@@ -149,7 +149,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     let name = &settings.node_name;
     let handlers = Handlers::new(scripts, loaded.patience, name, announced.tags());
     let announcer = Announcer::new(handle.clone(), services, loaded.own_tags(), settings);
-    let catalogue = catalogue::start(handle.clone(), settings, discovery);
+    let catalogue = catalogue::start(handle.clone(), settings, discovery, store.clone());
     let agent = Agent::new(handle, log, handlers, settings, announcer, catalogue, store);
     configure_state(&agent.handle, &BTreeMap::new(), &loaded.state)
         .await

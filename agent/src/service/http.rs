@@ -146,8 +146,9 @@ impl HttpProbe {
     fn redirect(&mut self, status: u16, location: &str) -> Result<(), Failure> {
         let invalid = || Failure::new("it redirects to an invalid URL", "");
         let mut url = self.url.join(location).ok_or_else(invalid)?;
-        // The headers may hold credentials, which are for this host only, and not for plaintext.
-        if url.host != self.url.host || (self.url.https && !url.https) {
+        // The headers may hold credentials. Only an upgrade to HTTPS counts as the same server.
+        let upgrade = url.host == self.url.host && url.https && !self.url.https;
+        if url.origin != self.url.origin && !upgrade {
             self.headers.clear();
             self.tls.server_name = None;
         } else if url.authorization.is_none() {

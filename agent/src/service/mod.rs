@@ -4,6 +4,7 @@
 //! - `check`, `http`, `tls`: probes; `health`, `entry`: what their results mean
 //! - `registry`: all instances, the tasks that check them, and the services file; `drains`: those that
 //!   are out of service
+//! - `heartbeats`: the results of TTL checks, in the store
 //! - `announcement`: the tags and records that other members see
 
 mod announcement;
@@ -13,6 +14,7 @@ mod drains;
 mod entry;
 mod error;
 mod health;
+mod heartbeats;
 mod http;
 mod registry;
 mod tls;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use serf_core::Tags;
-use serf_tokio::files::{FileError, load_tags, save_tags};
+use serf_tokio::files::{FileError, Store, load_tags, save_tags};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -16,6 +16,7 @@ use super::drains::{Drains, WHOLE_HOST};
 use super::entry::Entry;
 use super::error::ServiceError;
 use super::health;
+use super::heartbeats::Heartbeats;
 use crate::catalogue::Instance;
 
 /// How long the agent's start waits for first results. A slower check continues in the background.
@@ -32,6 +33,7 @@ pub(crate) struct Services {
     /// Locked after `entries`.
     drains: Mutex<Drains>,
     changes: watch::Sender<()>,
+    heartbeats: Heartbeats,
     file: Option<PathBuf>,
     /// The content of the file. Locked while it is written.
     saved: tokio::sync::Mutex<Tags>,
@@ -43,6 +45,7 @@ impl Services {
     pub(crate) async fn start(
         configured: Vec<Service>,
         file: Option<PathBuf>,
+        store: Option<Store>,
     ) -> Result<Arc<Self>, ServiceError> {
         let saved = file.as_deref().map_or(Ok(None), load_tags);
         let saved = saved
@@ -50,6 +53,7 @@ impl Services {
             .unwrap_or_default();
         let services = Arc::new(Self {
             file,
+            heartbeats: Heartbeats(store),
             drains: Mutex::new(Drains::load(&saved)),
             ..Self::default()
         });
@@ -62,6 +66,7 @@ impl Services {
                 tracing::warn!(target: "agent", "Ignoring '{key}' in the services file: {error}");
             }
         }
+        services.heartbeats.restore(&mut services.lock());
         *services.saved.lock().await = saved;
         let mut changes = services.changes();
         let checked = async {
@@ -104,7 +109,10 @@ impl Services {
     pub(crate) fn configure(self: &Arc<Self>, services: Vec<Service>) {
         let mut entries = self.lock();
         let configured = |id: &str| services.iter().any(|it| it.instance.id == id);
-        entries.retain(|it| it.service.origin == Origin::Client || configured(it.id()));
+        let is_gone = |it: &mut Entry| it.service.origin == Origin::Config && !configured(it.id());
+        for entry in entries.extract_if(.., is_gone) {
+            self.heartbeats.remove(entry.id());
+        }
         for service in services {
             self.insert(&mut entries, service);
         }
@@ -145,6 +153,7 @@ impl Services {
         refuse_configured(&entries, id)?;
         let position = position(&entries, id)?;
         entries.remove(position);
+        self.heartbeats.remove(id);
         self.changes.send_replace(());
         Ok(())
     }
@@ -191,10 +200,12 @@ impl Services {
         let changed = checks
             .filter(|(_, check)| matches!(check.kind, Kind::Ttl(_)))
             .map(|(index, _)| entry.record(index, failure))
-            .max();
+            .max()
+            .ok_or_else(|| ServiceError::NoTtl(id.to_owned()))?;
+        self.heartbeats.save(entry);
         entry.heartbeats.send_replace(());
-        self.changes.send_if_modified(|()| changed == Some(true));
-        changed.ok_or_else(|| ServiceError::NoTtl(id.to_owned()))
+        self.changes.send_if_modified(|()| changed);
+        Ok(changed)
     }
 
     /// Runs one check until its entry is dropped. It is never aborted: a command must be reaped.
@@ -248,6 +259,7 @@ impl Services {
         if abandoned {
             let id = entry.id();
             tracing::warn!(target: "agent", "Service '{id}' is deregistered: it was down too long");
+            self.heartbeats.remove(id);
             entries.remove(position);
         }
         if changed || abandoned {

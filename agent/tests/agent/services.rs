@@ -203,3 +203,58 @@ fn mistakes_in_services_keep_an_agent_from_starting() {
         assert_eq!(output.status.code(), Some(1));
     }
 }
+
+/// Starts a load balancer that lists the members with `web` in the file `out`.
+fn balancer(scratch: &Scratch, ip: Ipv4Addr, join: &str) -> Agent {
+    let source = "{% for s in services.web | default([]) %}{{ s.node }} {% endfor %}\
+                  of {{ members | length }}";
+    let config = json!({
+        "snapshot_path": scratch.path("snapshot"), "leave_on_terminate": true, "retry_join": [join],
+        "templates": [{
+            "source": scratch.write("source", source), "destination": scratch.path("out"),
+            "wait": "10ms",
+        }],
+    });
+    let config = scratch.write("lb.json", &config.to_string());
+    Agent::start_at(Which::Ours, ip, "lb", &["-config-file", &config])
+}
+
+fn wait_for_file(scratch: &Scratch, expected: &str) {
+    eventually("the file", || {
+        let text = std::fs::read_to_string(scratch.path("out")).unwrap_or_default();
+        (text == expected).then_some(()).ok_or(text)
+    });
+}
+
+#[test]
+fn a_restarted_balancer_that_meets_only_another_seed_keeps_its_backends() {
+    let (scratch, ip) = (Scratch::new("remembered"), fresh_ip());
+    let web = Agent::start(Which::Ours, "w", &["-tag=svc:web=80"]);
+    let mut lb = balancer(&scratch, ip, &web.ip.to_string());
+    wait_for_file(&scratch, "w of 2");
+    lb.process.signal("TERM");
+    lb.process.exit_code();
+
+    // Its gossip port accepts connections, but it cannot take part.
+    web.process.signal("STOP");
+    let seed = Agent::start(Which::Ours, "seed", &[]);
+    let _lb = balancer(&scratch, ip, &seed.ip.to_string());
+    wait_for_file(&scratch, "w of 3");
+}
+
+#[test]
+fn a_released_doubt_file_moves_into_the_store() {
+    let (scratch, ip, backend) = (Scratch::new("released-doubt"), fresh_ip(), fresh_ip());
+    let _ports = [7946, 8080].map(|port| TcpListener::bind((backend, port)).unwrap());
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let released = include_str!("../released/da044f1/snapshot.doubt")
+        .replace("127.0.0.2", &backend.to_string())
+        .replace("1798307000", &now.to_string());
+    let file = scratch.write("snapshot.doubt", &released);
+    for _ in 0..2 {
+        scratch.write("out", "");
+        let _lb = balancer(&scratch, ip, &fresh_ip().to_string());
+        wait_for_file(&scratch, "w of 2");
+        assert!(!std::path::Path::new(&file).exists());
+    }
+}

@@ -87,10 +87,45 @@ async fn a_drain_of_the_host_covers_later_instances_and_tags() {
 }
 
 #[tokio::test]
+async fn ttl_checks_continue_after_a_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = Store::open(&directory.path().join("snapshot")).unwrap();
+    let start = |good_ttl: &str, moved_port: u16| {
+        let text = serde_json::json!([
+            { "name": "good", "port": 1, "check": { "ttl": good_ttl } },
+            { "name": "bad", "port": 2, "check": { "ttl": "1h", "status": "passing" } },
+            { "name": "moved", "port": moved_port, "check": { "ttl": "1h" } },
+            { "name": "removed", "port": 4, "check": { "ttl": "1h" } },
+        ]);
+        Services::start(
+            parse(text.to_string().as_bytes()).unwrap().0,
+            None,
+            store.clone(),
+        )
+    };
+    let services = start("1h", 3).await.unwrap();
+    for id in ["good", "bad", "moved", "removed"] {
+        services
+            .heartbeat(id, (id == "bad").then_some("full"))
+            .unwrap();
+    }
+    services.deregister("removed").unwrap();
+    let services = start("1h", 33).await.unwrap();
+    assert_eq!(states(&services), ["up", "down", "down", "down"]);
+    assert_eq!(services.instances()[1].reason, "full");
+    // The time since the heartbeat counts.
+    sleep(SECOND).await;
+    let services = start("1s", 3).await.unwrap();
+    assert_eq!(services.instances()[0].reason, "no heartbeat within 1s");
+}
+
+#[tokio::test]
 async fn an_address_follows_its_host_name_and_outlasts_a_failed_lookup() {
     let text = br#"{"name": "db", "port": 1, "address": "localhost"}"#;
     let service = parse(text).unwrap().0.remove(0);
-    let services = Services::start(vec![service.clone()], None).await.unwrap();
+    let services = Services::start(vec![service.clone()], None, None)
+        .await
+        .unwrap();
     let mut changes = services.changes();
     while states(&services) != ["up"] {
         changes.changed().await.unwrap();
