@@ -21,8 +21,8 @@
 //! - `telemetry`: numbers for Prometheus, statsd and SIGUSR1
 //! - [`log`], [`syslog`], `printer`, `text`, `refusal`: the log; printing that waits for no reader;
 //!   what others say, kept on one line; the words of refusals
-//! - `discovery`, `near`, `places`: finding others by mDNS; how far away they are; who gives up a
-//!   connection when all are taken
+//! - `mdns`: finding peers by multicast DNS
+//! - `distance`, `connection_limit`: cached round-trip estimates; eviction of idle connections
 //! - `worker`: the threads that serve HTTP and DNS
 
 #![forbid(unsafe_code)]
@@ -32,17 +32,17 @@ mod bans;
 mod catalogue;
 pub mod cli;
 pub mod config;
+mod connection_limit;
 mod daemon;
 mod demo;
-mod discovery;
+mod distance;
 mod dns;
 pub mod duration;
 mod event;
 mod handler;
 mod http;
 pub mod log;
-mod near;
-mod places;
+mod mdns;
 mod printer;
 mod refusal;
 pub mod rpc;

@@ -27,7 +27,7 @@ use crate::service::{Announcement, Services};
 use crate::syslog::Syslog;
 use crate::telemetry::{self, Sinks};
 use crate::template::Templates;
-use crate::{discovery, dns};
+use crate::{dns, mdns};
 
 /// How long a leave may take that a signal asked for.
 const LEAVE_LIMIT: Duration = Duration::from_secs(3);
@@ -183,7 +183,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
         ));
     }
     if let Some(discover) = settings.discover.clone() {
-        discovery::start(Arc::clone(&agent), discover, settings.replay_on_join)
+        mdns::start(Arc::clone(&agent), discover, settings.replay_on_join)
             .map_err(|error| format!("Error starting mDNS listener: {error}"))?;
     }
 

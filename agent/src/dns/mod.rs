@@ -24,8 +24,8 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::catalogue::{Snapshots, Trust};
-use crate::near::{DISTANCE_LIFETIME, Distances, Near};
-use crate::places::Places;
+use crate::connection_limit::ConnectionLimit;
+use crate::distance::{DISTANCE_LIFETIME, DistanceCache, Distances};
 use crate::worker;
 use answer::{Transport, answer};
 use zone::Zone;
@@ -50,10 +50,10 @@ struct Server {
     domain: String,
     bound: IpAddr,
     snapshots: Snapshots,
-    near: Near,
+    distance_cache: DistanceCache,
     distances: watch::Sender<Arc<Distances>>,
     cache: Mutex<Cache>,
-    connections: Places,
+    connections: ConnectionLimit,
 }
 
 /// Refreshed by queries, so an idle server does no work.
@@ -81,10 +81,10 @@ pub(crate) async fn start(
         domain: domain.to_owned(),
         bound: addr.ip(),
         snapshots,
-        near: Near::new(node),
+        distance_cache: DistanceCache::new(node),
         distances: watch::Sender::default(),
         cache: Mutex::default(),
-        connections: Places::new(worker::descriptors() / 16),
+        connections: ConnectionLimit::new(worker::descriptors() / 16),
     });
     runtime.spawn(Arc::clone(&server).serve_udp(socket));
     runtime.spawn(server.serve_tcp(listener));
@@ -119,7 +119,7 @@ impl Server {
             .filter(|host| !host.instances.is_empty());
         let names: Vec<&str> = hosts.map(|host| host.name.as_str()).collect();
         self.distances
-            .send_replace(self.near.of(names.into_iter()).await);
+            .send_replace(self.distance_cache.get(names.into_iter()).await);
     }
 
     async fn serve_udp(self: Arc<Self>, socket: UdpSocket) {
@@ -147,7 +147,7 @@ impl Server {
                 sleep(ERROR_PAUSE).await;
                 continue;
             };
-            let permit = self.connections.take().await;
+            let permit = self.connections.acquire().await;
             let server = Arc::clone(&self);
             tokio::spawn(async move {
                 let _ = server.serve_connection(stream).await;
@@ -174,7 +174,7 @@ impl Server {
     async fn unless_idle<T>(&self, client: impl Future<Output = io::Result<T>>) -> io::Result<T> {
         let evicted = async {
             sleep(IDLE_GRACE).await;
-            self.connections.needed(false).await;
+            self.connections.evicted(false).await;
         };
         tokio::select! {
             biased;

@@ -9,7 +9,7 @@ use serf_core::Status;
 
 use super::message::encode_name;
 use crate::catalogue::{Directory, Endpoint, Snapshot, State, is_name};
-use crate::near::Distances;
+use crate::distance::Distances;
 
 /// Instances whose round-trip times differ by less than this take turns.
 const SAME_DISTANCE: Duration = Duration::from_millis(1);

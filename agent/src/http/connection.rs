@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 use super::answer::{Answer, STALLED};
 use super::limits::READ_TIMEOUT;
 use super::routes::{Server, answer};
-use crate::places::Places;
+use crate::connection_limit::ConnectionLimit;
 
 /// How long a request may wait for its response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
@@ -38,7 +38,7 @@ pub(super) async fn accept(listener: TcpListener, server: Arc<Server>) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
-                let permit = server.limits.connections.take().await;
+                let permit = server.limits.connections.acquire().await;
                 tokio::spawn(serve(stream, Arc::clone(&server), permit));
             }
             Err(error) => {
@@ -89,12 +89,12 @@ async fn serve(stream: TcpStream, server: Arc<Server>, permit: OwnedSemaphorePer
 }
 
 /// Returns when a connection has stalled, or is idle while another waits to be accepted.
-async fn expired(mut activity: watch::Receiver<bool>, connections: &Places) {
+async fn expired(mut activity: watch::Receiver<bool>, connections: &ConnectionLimit) {
     loop {
         let busy = *activity.borrow_and_update();
         let evicted = async {
             sleep(IDLE_GRACE).await;
-            connections.needed(false).await;
+            connections.evicted(false).await;
         };
         tokio::select! {
             biased;

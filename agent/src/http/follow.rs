@@ -23,7 +23,7 @@ use super::roster::{Members, Roster};
 use crate::agent::accepted::AcceptedEvents;
 use crate::agent::story::tell;
 use crate::catalogue::Trust;
-use crate::near::{DISTANCE_LIFETIME, Near};
+use crate::distance::{DISTANCE_LIFETIME, DistanceCache};
 
 /// The shortest time between two frames. A change after a quiet period is sent at once.
 const FRAME_INTERVAL: Duration = Duration::from_millis(5);
@@ -35,7 +35,7 @@ const EVENT_BACKLOG: usize = 512;
 pub(super) struct Feed {
     local: Name,
     roster: Arc<Roster>,
-    near: Arc<Near>,
+    distance_cache: Arc<DistanceCache>,
     /// `None` while there are no followers.
     frames: watch::Sender<Option<Arc<Frame>>>,
     events: broadcast::Sender<Bytes>,
@@ -43,11 +43,15 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    pub(super) fn new(local: Name, roster: Arc<Roster>, near: Arc<Near>) -> Self {
+    pub(super) fn new(
+        local: Name,
+        roster: Arc<Roster>,
+        distance_cache: Arc<DistanceCache>,
+    ) -> Self {
         Self {
             local,
             roster,
-            near,
+            distance_cache,
             frames: watch::Sender::new(None),
             events: broadcast::Sender::new(EVENT_BACKLOG),
             subscribed: Notify::new(),
@@ -182,11 +186,14 @@ async fn publish_frames(feed: &Feed) -> Option<()> {
         // In a large cluster, listing the members may use a fifth of the time.
         let pause = FRAME_INTERVAL.max(began.elapsed() * 4);
         if distances_due <= began {
-            let near = feed.near.of(members.keys().map(String::as_str)).await;
-            let near = near
+            let measured = feed
+                .distance_cache
+                .get(members.keys().map(String::as_str))
+                .await;
+            let measured = measured
                 .iter()
                 .map(|(name, it)| (name.clone(), milliseconds(*it).into()));
-            distances = Arc::new(encode("distances", &near.collect::<Map<_, _>>()));
+            distances = Arc::new(encode("distances", &measured.collect::<Map<_, _>>()));
             distances_due = Instant::now() + DISTANCE_LIFETIME;
         }
         let cluster = json!({

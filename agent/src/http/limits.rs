@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, Semaphore};
 
 use super::answer::Long;
-use crate::places::Places;
+use crate::connection_limit::ConnectionLimit;
 
 /// How long a client may take to send the head of a request, or its body.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -16,7 +16,7 @@ const MAX_BUFFERED_RESPONSES: usize = 32;
 
 /// Separate limits for each kind of client, so that no kind locks out another.
 pub(super) struct Limits {
-    pub(super) connections: Places,
+    pub(super) connections: ConnectionLimit,
     pub(super) responses: Arc<Semaphore>,
     /// The node counts its members for each request for statistics, so it gets one at a time.
     pub(super) stats: Mutex<()>,
@@ -28,7 +28,7 @@ impl Limits {
     /// Shares out a little over half of the process's file `descriptors`.
     pub(super) fn new(descriptors: usize) -> Self {
         Self {
-            connections: Places::new(descriptors / 4),
+            connections: ConnectionLimit::new(descriptors / 4),
             responses: Arc::new(Semaphore::new(MAX_BUFFERED_RESPONSES)),
             stats: Mutex::new(()),
             followers: Streams(Arc::new(Semaphore::new(descriptors / 4))),

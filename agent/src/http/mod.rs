@@ -35,7 +35,7 @@ use crate::agent::verified::EventSender;
 use crate::bans::Bans;
 use crate::catalogue::Snapshots;
 use crate::demo::Demo;
-use crate::near::Near;
+use crate::distance::DistanceCache;
 use crate::telemetry::Reading;
 use crate::worker;
 use activity::Activity;
@@ -65,12 +65,12 @@ pub(crate) struct Backend {
 /// Serves clients on a new thread until the process exits.
 pub(crate) fn start(listener: TcpListener, backend: Backend, access: Access) -> io::Result<()> {
     let (runtime, listener) = worker::start("serf-http", listener)?;
-    let near = Arc::new(Near::new(backend.node.clone()));
+    let distance_cache = Arc::new(DistanceCache::new(backend.node.clone()));
     let roster = Arc::new(Roster::new(backend.snapshots, backend.stories));
     let feed = Arc::new(Feed::new(
         backend.node.name().clone(),
         Arc::clone(&roster),
-        Arc::clone(&near),
+        Arc::clone(&distance_cache),
     ));
     runtime.spawn(follow::publish(Arc::clone(&feed), backend.events));
     let activity = Arc::<Activity>::default();
@@ -85,7 +85,7 @@ pub(crate) fn start(listener: TcpListener, backend: Backend, access: Access) -> 
         metrics: backend.metrics,
         access,
         demo: backend.demo,
-        near,
+        distance_cache,
         roster,
         feed,
         limits: Limits::new(worker::descriptors()),

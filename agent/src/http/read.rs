@@ -15,7 +15,7 @@ use crate::agent::state::Wanted;
 use crate::agent::story::Happening;
 use crate::bans::Bans;
 use crate::catalogue::{Host, Snapshot, Trust};
-use crate::near::Near;
+use crate::distance::DistanceCache;
 
 /// What labels of Prometheus begin with that are for relabelling only.
 const META: &str = "__meta_serf_";
@@ -47,7 +47,11 @@ struct Instance<'v> {
     reason: &'v str,
 }
 
-pub(super) async fn members(roster: &Roster, near: &Near, query: Option<&str>) -> Reply {
+pub(super) async fn members(
+    roster: &Roster,
+    distances: &DistanceCache,
+    query: Option<&str>,
+) -> Reply {
     let params = Params::parse(query, &["name", "status", "tag", "service"]);
     let params = match params.and_then(|it| it.only("status", STATUSES)) {
         Ok(params) => params,
@@ -57,7 +61,7 @@ pub(super) async fn members(roster: &Roster, near: &Near, query: Option<&str>) -
         return unsure;
     }
     let members = roster.current();
-    let near = near.of(members.keys().map(String::as_str)).await;
+    let distances = distances.get(members.keys().map(String::as_str)).await;
     let offers = |entry: &Entry| {
         let wanted = params.all("service");
         let offers = |name: &String| entry.services.iter().any(|it| it.name == *name);
@@ -73,7 +77,7 @@ pub(super) async fn members(roster: &Roster, near: &Near, query: Option<&str>) -
     let found: Vec<_> = found
         .map(|entry| Shown {
             entry,
-            round_trip_ms: near.get(&entry.name).map(|it| milliseconds(*it)),
+            round_trip_ms: distances.get(&entry.name).map(|it| milliseconds(*it)),
         })
         .collect();
     json(StatusCode::OK, &found)

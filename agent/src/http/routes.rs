@@ -18,7 +18,7 @@ use crate::agent::health::Health;
 use crate::agent::verified::EventSender;
 use crate::bans::Bans;
 use crate::demo::Demo;
-use crate::near::Near;
+use crate::distance::DistanceCache;
 use crate::telemetry::{self, Reading};
 
 /// Derives a report from the node's statistics.
@@ -35,7 +35,7 @@ pub(super) struct Server {
     pub(super) metrics: Report<Vec<Reading>>,
     pub(super) access: Access,
     pub(super) demo: Option<Arc<Demo>>,
-    pub(super) near: Arc<Near>,
+    pub(super) distance_cache: Arc<DistanceCache>,
     pub(super) roster: Arc<Roster>,
     pub(super) feed: Arc<Feed>,
     pub(super) limits: Limits,
@@ -109,7 +109,7 @@ pub(super) async fn answer(request: Request<Incoming>, server: &Server) -> Answe
     let (node, limits) = (&server.node, &server.limits);
     match path.as_str() {
         "/" => page::page(server.demo.as_ref().map_or("", |demo| &demo.token)).into(),
-        "/v1/members" => read::members(&server.roster, &server.near, query)
+        "/v1/members" => read::members(&server.roster, &server.distance_cache, query)
             .await
             .into(),
         "/v1/services" => read::services(&server.roster, query).await.into(),

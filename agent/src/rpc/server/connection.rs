@@ -158,7 +158,7 @@ impl Connection {
             return Ok(Some(value?));
         }
         let server = Arc::clone(&self.server);
-        let mut needed = pin!(server.places.needed(self.is_stranger()));
+        let mut needed = pin!(server.connections.evicted(self.is_stranger()));
         loop {
             // Queries end by themselves.
             self.subscriptions.retain(|_, open| !open.has_ended());

@@ -23,7 +23,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
 use crate::agent::Agent;
-use crate::places::Places;
+use crate::connection_limit::ConnectionLimit;
 use crate::rpc::protocol::ReloadResponse;
 use connection::Connection;
 pub(crate) use connection::same;
@@ -53,7 +53,7 @@ pub(crate) type ReloadReply = oneshot::Sender<Result<ReloadResponse, String>>;
 struct Server {
     agent: Arc<Agent>,
     reloads: mpsc::Sender<ReloadReply>,
-    places: Places,
+    connections: ConnectionLimit,
     searches: Arc<Semaphore>,
     strangers: Strangers,
 }
@@ -67,7 +67,7 @@ pub(crate) async fn serve(
     let server = Arc::new(Server {
         agent,
         reloads,
-        places: Places::new(MAX_CONNECTIONS),
+        connections: ConnectionLimit::new(MAX_CONNECTIONS),
         searches: Arc::new(Semaphore::new(MAX_SEARCHES)),
         strangers: Strangers::default(),
     });
@@ -80,7 +80,7 @@ pub(crate) async fn serve(
                 continue;
             }
         };
-        let Ok(place) = timeout(MAKE_ROOM, server.places.take()).await else {
+        let Ok(place) = timeout(MAKE_ROOM, server.connections.acquire()).await else {
             let reason = format!("{MAX_CONNECTIONS} clients are connected and busy");
             server.strangers.report(&peer, reason);
             continue;

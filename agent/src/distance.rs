@@ -1,4 +1,4 @@
-//! How far away members are.
+//! Estimated round-trip times to members.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,22 +9,22 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// How long distances count: coordinates move slowly.
+/// How long distances are cached. Coordinates change slowly.
 pub(crate) const DISTANCE_LIFETIME: Duration = Duration::from_secs(10);
 
 /// Coordinates that are requested from the node at once.
 const LOOKUP_BATCH: usize = 64;
 
-/// Estimated round trips by the name of the member.
+/// Estimated round-trip times by member name.
 pub(crate) type Distances = BTreeMap<String, Duration>;
 
-/// Looks distances up, and remembers them for a while.
-pub(crate) struct Near {
+/// Computes distances from network coordinates, and caches them.
+pub(crate) struct DistanceCache {
     handle: Handle,
     known: Mutex<(Option<Instant>, Arc<Distances>)>,
 }
 
-impl Near {
+impl DistanceCache {
     pub(crate) fn new(handle: Handle) -> Self {
         Self {
             handle,
@@ -32,20 +32,20 @@ impl Near {
         }
     }
 
-    /// The distances to these members, or to those of the last call if that was lately. Without
-    /// coordinates there are none.
-    pub(crate) async fn of(&self, members: impl Iterator<Item = &str>) -> Arc<Distances> {
+    /// Returns the distances to `members`, or the cached result of an earlier call. It is empty if
+    /// coordinates are disabled.
+    pub(crate) async fn get(&self, members: impl Iterator<Item = &str>) -> Arc<Distances> {
         let mut known = self.known.lock().await;
         if known
             .0
             .is_none_or(|since| since.elapsed() > DISTANCE_LIFETIME)
         {
-            *known = (Some(Instant::now()), Arc::new(self.look(members).await));
+            *known = (Some(Instant::now()), Arc::new(self.compute(members).await));
         }
         Arc::clone(&known.1)
     }
 
-    async fn look(&self, members: impl Iterator<Item = &str>) -> Distances {
+    async fn compute(&self, members: impl Iterator<Item = &str>) -> Distances {
         let mut found = Distances::new();
         let local = self.handle.name().as_str();
         let Ok(Some(here)) = self.handle.coordinate(local).await else {
@@ -64,7 +64,7 @@ impl Near {
                 }
             }
         }
-        // The way to itself is none, whatever the coordinates say.
+        // A coordinate's height would make the distance to itself positive.
         found.insert(local.to_owned(), Duration::ZERO);
         found
     }

@@ -1,8 +1,7 @@
-//! Finding other agents of the same cluster on the local network, by multicast DNS.
+//! Discovery of agents of the same cluster on the local network, by multicast DNS.
 //!
 //! Every agent announces the service `_serf_CLUSTER._tcp.local.` with its node name and address,
-//! and joins whoever announces it, too. This is how agents of the reference system find each
-//! other.
+//! and joins the agents that announce it too. This is compatible with HashiCorp's agents.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -17,10 +16,10 @@ use crate::config::Discover;
 /// How long to wait for more agents before joining those that were found.
 const QUIET: Duration = Duration::from_millis(100);
 
-/// Agents that are remembered as found, so that each is joined once.
+/// How many discovered agents are remembered, so that each is joined once.
 const MAX_FOUND: usize = 4096;
 
-/// What may be in front of the cluster's name in the name of the service.
+/// The accepted prefixes of the cluster's name in the service name.
 const MAX_SERVICE_NAME: u8 = 30;
 
 /// Announces the agent and joins others until the agent stops.
@@ -52,7 +51,7 @@ pub(crate) fn start(
             () = follow(&agent, &found, replay) => {}
             () = agent.handle.stopped() => {}
         }
-        // Says goodbye. If there is no time for that, others find out by themselves.
+        // Withdraws the announcement. If the process exits first, it expires at the peers.
         let _ = daemon.shutdown();
     });
     Ok(())
@@ -64,7 +63,7 @@ fn announcement(
     service: &str,
 ) -> Result<ServiceInfo, mdns_sd::Error> {
     let name = agent.handle.name().as_str();
-    // Not the name of the machine: that would have the addresses of all its agents.
+    // The machine's name would resolve to the addresses of all its agents.
     let host: String = name
         .chars()
         .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
@@ -79,7 +78,7 @@ fn announcement(
     Ok(info)
 }
 
-/// Joins those who are found, in bursts.
+/// Joins discovered agents in batches.
 async fn follow(agent: &Agent, found: &Receiver<ServiceEvent>, replay: bool) {
     let own = agent.handle.advertise_addr();
     let mut seen = BTreeSet::from([own]);
