@@ -21,6 +21,10 @@ pub(super) const QUERY_NAME: &str = "serf:applied";
 const APPLIED: &[u8] = b"applied";
 const BEHIND: &[u8] = b"behind";
 
+const UNSUPPORTED: &str =
+    "cannot confirm the change, as they run an earlier release or another program";
+const FAILED: &str = "failed before they confirmed the change";
+
 /// A member that only acknowledges this many rounds does not support the query.
 const SILENT_ROUNDS: u8 = 2;
 
@@ -90,26 +94,31 @@ pub(super) async fn wait(
     let (deadline, mut round_end) = (Instant::now() + limit, Instant::now());
     let mut progress = BTreeMap::new();
     loop {
-        let (mut pending, mut unsupported, mut members) = (Vec::new(), Vec::new(), 0);
-        let all = handle.members().await.map_err(CallError::from)?;
-        for name in all
-            .iter()
-            .filter(|it| it.status() == Status::Alive)
-            .map(Member::name)
-        {
-            match progress.get(name) {
-                Some(Progress::Applied) => members += 1,
-                Some(Progress::Acknowledged(SILENT_ROUNDS..)) => unsupported.push(name.clone()),
-                _ => pending.push(name.clone()),
+        let (mut pending, mut unsupported, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+        let mut members = 0;
+        for member in handle.members().await.map_err(CallError::from)? {
+            let name = member.name().clone();
+            match (member.status(), progress.get(&name)) {
+                (Status::Alive, Some(Progress::Applied)) => members += 1,
+                (Status::Alive, Some(Progress::Acknowledged(SILENT_ROUNDS..))) => {
+                    unsupported.push(name)
+                }
+                (Status::Alive, _) => {
+                    progress
+                        .entry(name.clone())
+                        .or_insert(Progress::Acknowledged(0));
+                    pending.push(name);
+                }
+                (Status::Failed, Some(it)) if *it != Progress::Applied => failed.push(name),
+                _ => {}
             }
         }
         if pending.is_empty() {
-            let warning = format!(
-                "Warning: these members are reachable, but cannot confirm the change, because they \
-                 run an earlier release or another program: {}",
-                list(&unsupported)
-            );
-            let warnings = Vec::from_iter((!unsupported.is_empty()).then_some(warning));
+            let groups = [(unsupported, UNSUPPORTED), (failed, FAILED)].into_iter();
+            let groups = groups.filter(|(names, _)| !names.is_empty());
+            let warnings = groups
+                .map(|(names, why)| format!("Warning: these members {why}: {}", list(&names)))
+                .collect();
             return Ok(Applied { members, warnings });
         }
         sleep_until(round_end).await;

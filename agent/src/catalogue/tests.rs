@@ -230,11 +230,8 @@ fn an_instance_can_opt_out_of_self_preservation() {
     let mut hosts = [1, 2].map(|n| backend(n, Status::Alive));
     Arc::make_mut(&mut hosts[0].instances[0]).preserve = false;
     assert_eq!(lb.listed(1, &hosts, &[]).0, "w1 w2");
-    assert_eq!(
-        lb.listed(2, &[1, 2].map(|n| backend(n, Status::Failed)), &[])
-            .0,
-        "w2"
-    );
+    hosts.iter_mut().for_each(|it| it.status = Status::Failed);
+    assert_eq!(lb.listed(2, &hosts, &[]).0, "w2");
 }
 
 #[test]

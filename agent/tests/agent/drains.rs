@@ -56,6 +56,18 @@ fn a_drain_names_the_members_that_cannot_confirm_it() {
 }
 
 #[test]
+fn a_drain_names_a_member_that_fails_during_the_wait() {
+    let config = json!({ "detection_time": "8s" });
+    let ours = start(&Scratch::new("drain-failure"), fresh_ip(), &config);
+    let other = Agent::start(Which::Ours, "b", &["-join", &ours.ip.to_string()]);
+    ours.wait_for_members(&[("a", "alive"), ("b", "alive")]);
+    other.process.signal("STOP");
+    let output = ours.run(Which::Ours, "service", &["-out-all", "-wait"]);
+    assert!(output.status.success(), "{}", stdout(&output));
+    assert!(stderr(&output).ends_with("failed before they confirmed the change: b\n"));
+}
+
+#[test]
 fn a_drained_host_stays_out_after_a_restart_with_later_instances() {
     let (scratch, ip) = (Scratch::new("drain-host"), fresh_ip());
     let config = json!({

@@ -55,7 +55,7 @@ records! {
     pub struct DrainResponse {
         /// The number of members that have confirmed the change; 0 without a wait.
         "Members" => members: u64,
-        /// Names the members that cannot confirm it, if there are any.
+        /// Messages that name the members that cannot confirm it, or have failed meanwhile.
         "Warnings" => warnings: Vec<String>,
     }
 
