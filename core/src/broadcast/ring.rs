@@ -4,6 +4,7 @@
 //! usually close on the network. Ranges are expressed in positions rather than in members, so two
 //! nodes need not agree on the membership to agree on a range.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 
@@ -27,7 +28,7 @@ pub(crate) struct Sector {
 /// The live members that support the tree, sorted by position. A cache of the member table.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ring {
-    slots: Vec<Slot>,
+    slots: Arc<Vec<Slot>>,
     epoch: Option<u64>,
 }
 
@@ -35,13 +36,7 @@ impl Ring {
     /// Returns the ring of `table`, sorting it again if the membership has changed.
     pub(crate) fn view<'a>(&'a mut self, table: &'a Table) -> RingView<'a> {
         if self.epoch.replace(table.epoch()) != Some(table.epoch()) {
-            let mut members: Vec<_> = table
-                .iter()
-                .filter(|(_, record)| record.state().is_live() && record.profile.tree)
-                .map(|(slot, record)| (record.profile.position, slot))
-                .collect();
-            members.sort_unstable();
-            self.slots = members.iter().map(|(_, slot)| *slot).collect();
+            self.slots = table.ring();
         }
         let slots = &self.slots;
         RingView { slots, table }
@@ -126,7 +121,6 @@ impl<'a> RingView<'a> {
 #[cfg(test)]
 mod tests {
     use alloc::format;
-    use alloc::sync::Arc;
 
     use core::net::{IpAddr, SocketAddr};
 

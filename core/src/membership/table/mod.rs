@@ -15,6 +15,7 @@
 //! - No probe order is stored. Targets come from `Order`, a keyed permutation of the slots.
 
 mod census;
+mod digests;
 pub(crate) mod index;
 pub(crate) mod pool;
 mod prefetch;
@@ -24,18 +25,19 @@ mod tests;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::array;
 use core::hash::{BuildHasher, Hasher};
+use core::{array, mem};
 
 use foldhash::quality::FixedState;
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::census::Census;
+use self::digests::Digests;
 use self::index::Index;
+use self::pool::ProfilePool;
 use self::record::{Record, State};
 use crate::intent::Intent;
-use crate::member::{Profile, Slot, Status};
+use crate::member::{Profile, Slot, Versions};
 use crate::message::RawName;
 use crate::time::Instant;
 
@@ -61,6 +63,10 @@ pub(crate) struct Table {
     /// not be able to choose names that collide.
     #[serde(skip)]
     index: Index,
+    /// The index at the time of a [`fork`](Self::fork). It is shared and never changes, so its
+    /// entries can be stale.
+    #[serde(skip)]
+    base: Index,
     #[serde(skip)]
     hasher: FixedState,
     counts: [u32; 4],
@@ -70,7 +76,10 @@ pub(crate) struct Table {
     slots: u32,
     free: Vec<Slot>,
     census: Census,
-    shares: Shares,
+    digests: Digests,
+    /// Interns the pages and rings of a fork.
+    #[serde(skip)]
+    pool: Option<ProfilePool>,
 }
 
 impl Table {
@@ -78,14 +87,26 @@ impl Table {
         Self {
             pages: Vec::new(),
             index: Index::default(),
+            base: Index::default(),
+            pool: None,
             hasher: FixedState::with_seed(hash_key),
             free: Vec::new(),
             slots: 0,
             counts: [0; 4],
             leaving: 0,
             census: Census::default(),
-            shares: Shares::default(),
+            digests: Digests::default(),
         }
+    }
+
+    /// Returns a copy whose memory grows only with its differences from the other forks in `pool`.
+    pub(crate) fn fork(&self, pool: Option<&ProfilePool>) -> Self {
+        let mut fork = self.clone();
+        if fork.base.len() == 0 {
+            fork.base = mem::take(&mut fork.index);
+        }
+        fork.pool = pool.cloned();
+        fork
     }
 
     /// Rebuilds the index, which is not saved.
@@ -104,10 +125,10 @@ impl Table {
     /// Returns the slot of the member called `name`.
     pub(crate) fn find(&self, name: RawName<'_>) -> Option<Slot> {
         let key = hash(&self.hasher, name);
-        self.index.find(key, |slot| {
-            self.get(slot)
-                .is_some_and(|record| name == record.profile.name)
-        })
+        let is_named = |slot| self.get(slot).is_some_and(|it| name == it.profile.name);
+        self.index
+            .find(key, is_named)
+            .or_else(|| self.base.find(key, is_named))
     }
 
     /// Like [`find`](Self::find), but tries `near` first. A peer's table usually has the same
@@ -152,11 +173,9 @@ impl Table {
         if page == self.pages.len() {
             self.pages.push(Arc::new(array::from_fn(|_| None)));
         }
-        self.counts[record.state() as usize] += 1;
-        self.leaving += u32::from(record.is_leaving());
-        self.shares.replace(Shares::default(), Shares::of(&record));
-        self.census
-            .add(record.profile.versions, record.state() == State::Alive);
+        self.add_to_counts(Class::of(&record));
+        self.digests
+            .replace(Digests::default(), Digests::of(slot, &record));
         let key = hash(&self.hasher, (&record.profile.name).into());
         Arc::make_mut(&mut self.pages[page])[slot as usize % STEP] = Some(record);
         let (pages, hasher) = (&self.pages, &self.hasher);
@@ -170,42 +189,82 @@ impl Table {
         let record = Arc::make_mut(page).get_mut(slot as usize % STEP)?.take()?;
         let key = hash(&self.hasher, (&record.profile.name).into());
         self.index.remove(key, slot);
-        self.counts[record.state() as usize] -= 1;
-        self.leaving -= u32::from(record.is_leaving());
-        self.shares.replace(Shares::of(&record), Shares::default());
-        self.census
-            .remove(record.profile.versions, record.state() == State::Alive);
+        self.remove_from_counts(Class::of(&record));
+        self.digests
+            .replace(Digests::of(slot, &record), Digests::default());
         self.free.push(slot);
         Some(record)
     }
 
-    /// Changes a member's state and incarnation, noting the time if the state is new.
+    /// Sets a member's state and incarnation, and records the time if the state changes.
     pub(crate) fn set_state(&mut self, slot: Slot, state: State, incarnation: u32, now: Instant) {
+        if self
+            .get(slot)
+            .is_some_and(|it| (it.state(), it.incarnation) != (state, incarnation))
+        {
+            self.update(slot, |record| {
+                record.incarnation = incarnation;
+                if record.state() != state {
+                    record.set_state(state, now);
+                }
+            });
+        }
+    }
+
+    /// Replaces a member's profile. The name must be the same.
+    pub(crate) fn set_profile(&mut self, slot: Slot, profile: Arc<Profile>) {
+        self.update(slot, |record| {
+            #[cfg(any(test, debug_assertions))]
+            assert_eq!(record.profile.name, profile.name, "a record keeps its name");
+            record.profile = profile;
+        });
+    }
+
+    /// Sets a member's intent, and records the time if its status changes.
+    pub(crate) fn set_intent(&mut self, slot: Slot, intent: Intent, now: Instant) {
+        self.update(slot, |record| {
+            let before = record.status();
+            record.intent = intent;
+            if record.status() != before {
+                record.set_state(record.state(), now);
+            }
+        });
+    }
+
+    /// Changes a record, and keeps the counts and digests consistent with it.
+    fn update(&mut self, slot: Slot, change: impl FnOnce(&mut Record)) {
         let Some(record) = self.get_mut(slot) else {
             return;
         };
-        let before = record.state();
-        if (before, record.incarnation) == (state, incarnation) {
-            return;
+        let before = (Class::of(record), Digests::of(slot, record));
+        change(record);
+        let after = (Class::of(record), Digests::of(slot, record));
+        self.digests.replace(before.1, after.1);
+        if before.0 != after.0 {
+            self.add_to_counts(after.0);
+            self.remove_from_counts(before.0);
         }
-        let (was_leaving, shares_before) = (record.is_leaving(), Shares::of(record));
-        record.incarnation = incarnation;
-        if before != state {
-            record.set_state(state, now);
+        // Other records hold local times, so their pages differ between nodes.
+        let page = &mut self.pages[slot as usize / STEP];
+        if let Some(pool) = &self.pool
+            && after.0.state == State::Alive
+            && page.iter().flatten().all(|it| it.state() == State::Alive)
+        {
+            pool.share_page(page);
         }
-        let (is_leaving, shares_after) = (record.is_leaving(), Shares::of(record));
-        let versions = record.profile.versions;
-        self.shares.replace(shares_before, shares_after);
-        if before == state {
-            return;
-        }
-        self.count_leaving(was_leaving, is_leaving);
-        self.counts[before as usize] -= 1;
-        self.counts[state as usize] += 1;
-        if (before == State::Alive) != (state == State::Alive) {
-            self.census.remove(versions, before == State::Alive);
-            self.census.add(versions, state == State::Alive);
-        }
+    }
+
+    fn add_to_counts(&mut self, class: Class) {
+        self.counts[class.state as usize] += 1;
+        self.leaving += u32::from(class.leaving);
+        self.census.add(class.versions, class.state == State::Alive);
+    }
+
+    fn remove_from_counts(&mut self, class: Class) {
+        self.counts[class.state as usize] -= 1;
+        self.leaving -= u32::from(class.leaving);
+        self.census
+            .remove(class.versions, class.state == State::Alive);
     }
 
     /// Records whether a suspicion has all its confirmations.
@@ -228,44 +287,6 @@ impl Table {
         }
     }
 
-    /// Replaces a member's profile. The name must be the same.
-    pub(crate) fn set_profile(&mut self, slot: Slot, profile: Arc<Profile>) {
-        let Some(record) = self.get_mut(slot) else {
-            return;
-        };
-        #[cfg(any(test, debug_assertions))]
-        assert_eq!(record.profile.name, profile.name, "a record keeps its name");
-        let alive = record.state() == State::Alive;
-        let (old, new) = (record.profile.versions, profile.versions);
-        let before = Shares::of(record);
-        record.profile = profile;
-        let after = Shares::of(record);
-        self.shares.replace(before, after);
-        if old != new {
-            self.census.remove(old, alive);
-            self.census.add(new, alive);
-        }
-    }
-
-    /// Sets a member's intent, and records the time if its status changes.
-    pub(crate) fn set_intent(&mut self, slot: Slot, intent: Intent, now: Instant) {
-        if let Some(record) = self.get_mut(slot) {
-            let (before, was_leaving) = (record.status(), record.is_leaving());
-            let shares_before = Shares::of(record);
-            record.intent = intent;
-            if record.status() != before {
-                record.set_state(record.state(), now);
-            }
-            let (is_leaving, shares_after) = (record.is_leaving(), Shares::of(record));
-            self.count_leaving(was_leaving, is_leaving);
-            self.shares.replace(shares_before, shares_after);
-        }
-    }
-
-    fn count_leaving(&mut self, before: bool, after: bool) {
-        self.leaving = self.leaving + u32::from(after) - u32::from(before);
-    }
-
     /// All members, in slot order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Slot, &Record)> {
         let pages = (0..).step_by(STEP).zip(&self.pages);
@@ -275,6 +296,23 @@ impl Table {
         })
     }
 
+    /// Returns the slots of the live members that support the tree, sorted by position.
+    pub(crate) fn ring(&self) -> Arc<Vec<Slot>> {
+        let sort = || {
+            let mut members: Vec<_> = self
+                .iter()
+                .filter(|(_, record)| record.state().is_live() && record.profile.tree)
+                .map(|(slot, record)| (record.profile.position, slot))
+                .collect();
+            members.sort_unstable();
+            members.iter().map(|(_, slot)| *slot).collect()
+        };
+        match &self.pool {
+            Some(pool) => pool.ring(self.digests.ring, sort),
+            None => Arc::new(sort()),
+        }
+    }
+
     /// Returns an upper bound on all slots.
     pub(crate) fn slots(&self) -> u32 {
         self.slots
@@ -282,7 +320,7 @@ impl Table {
 
     /// Returns the number of members in any state.
     pub(crate) fn len(&self) -> usize {
-        self.index.len()
+        self.counts.iter().sum::<u32>() as usize
     }
 
     pub(crate) fn count(&self, state: State) -> usize {
@@ -301,31 +339,49 @@ impl Table {
 
     /// Returns a hash of the names and addresses of the alive members.
     pub(crate) fn digest(&self) -> u64 {
-        self.shares.view
+        self.digests.view
     }
 
     /// Returns a hash of the live members with their incarnations and leave intents.
     pub(crate) fn live_digest(&self) -> u64 {
-        self.shares.live
+        self.digests.live
     }
 
     /// Returns a hash of the metadata of all live members.
     pub(crate) fn meta_digest(&self) -> u64 {
-        self.shares.meta
+        self.digests.meta
     }
 
     /// Returns how many live members do not support the broadcast tree.
     pub(crate) fn legacy(&self) -> usize {
-        self.shares.legacy as usize
+        self.digests.legacy as usize
     }
 
     /// Returns a number that grows whenever the live members, their positions or their capabilities change.
     pub(crate) fn epoch(&self) -> u64 {
-        self.shares.epoch
+        self.digests.epoch
     }
 
     pub(crate) fn census(&self) -> &Census {
         &self.census
+    }
+}
+
+/// The properties by which a table counts its members.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Class {
+    state: State,
+    leaving: bool,
+    versions: Versions,
+}
+
+impl Class {
+    fn of(record: &Record) -> Self {
+        Self {
+            state: record.state(),
+            leaving: record.is_leaving(),
+            versions: record.profile.versions,
+        }
     }
 }
 
@@ -355,65 +411,6 @@ mod pages {
         Ok(pages
             .map(|_| Arc::new(array::from_fn(|_| slots.next().flatten())))
             .collect())
-    }
-}
-
-/// Contributions to a table's digests. They are summed, so that one can be subtracted.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Shares {
-    /// See [`Table::digest`].
-    view: u64,
-    /// See [`Table::live_digest`]. The hash is part of the wire format.
-    live: u64,
-    /// See [`Table::meta_digest`].
-    meta: u64,
-    /// See [`Table::legacy`].
-    legacy: u32,
-    /// For one record, a nonzero number that changes with its place on the ring. For the table, see
-    /// [`Table::epoch`].
-    epoch: u64,
-}
-
-impl Record {
-    /// Returns what the member would add to [`Table::live_digest`].
-    pub(crate) fn live_share(&self) -> u64 {
-        Shares::of(self).live
-    }
-
-    /// Returns what the member would add to [`Table::meta_digest`].
-    pub(crate) fn meta_share(&self) -> u64 {
-        let hash = u64::from(self.state().is_live()) * u64::from(self.profile.meta_hash);
-        hash.wrapping_mul(self.profile.id | 1)
-    }
-}
-
-impl Shares {
-    fn of(record: &Record) -> Self {
-        let Profile { name, addr, .. } = &*record.profile;
-        let view = record.status() == Status::Alive;
-        let live = u64::from(record.incarnation) << 1 | u64::from(record.is_leaving());
-        Self {
-            view: match view {
-                true => FixedState::with_seed(0).hash_one((name, addr)),
-                false => 0,
-            },
-            live: match record.state().is_live() {
-                true => xxh3_64_with_seed(name.as_bytes(), live),
-                false => 0,
-            },
-            meta: record.meta_share(),
-            legacy: u32::from(record.state().is_live() && !record.profile.tree),
-            epoch: u64::from(record.state().is_live()) * record.profile.position.max(1),
-        }
-    }
-
-    fn replace(&mut self, before: Self, after: Self) {
-        self.view = self.view.wrapping_sub(before.view).wrapping_add(after.view);
-        self.live = self.live.wrapping_sub(before.live).wrapping_add(after.live);
-        self.meta = self.meta.wrapping_sub(before.meta).wrapping_add(after.meta);
-        self.legacy = self.legacy - before.legacy + after.legacy;
-        let place = |it: Self| (it.epoch, it.legacy);
-        self.epoch += u64::from(place(before) != place(after));
     }
 }
 

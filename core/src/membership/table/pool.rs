@@ -1,17 +1,21 @@
-//! Interning of profiles and intents for the nodes of one process.
+//! Interning of immutable data for the nodes of one process.
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::hash::{BuildHasher, Hash};
 
 use foldhash::quality::FixedState;
 use hashbrown::HashTable;
 use spin::Mutex;
 
+use super::Page;
+use super::record::Record;
 use crate::intent::QueuedIntent;
-use crate::member::{Name, Profile};
+use crate::member::{Name, Profile, Slot};
 use crate::message::Alive;
 
-/// Interns member profiles and queued updates for the nodes of one process.
+/// Interns member profiles, member tables and queued updates for the nodes of one process.
 ///
 /// Without a pool, each node of a simulation stores every member's name, address and tags. Sharing
 /// a pool does not affect behaviour. Clones refer to the same pool, and unused entries are freed
@@ -23,6 +27,8 @@ pub struct ProfilePool(Arc<Sets>);
 struct Sets {
     profiles: Mutex<Set<Profile>>,
     queued: Mutex<Set<QueuedIntent>>,
+    pages: Mutex<Set<Page>>,
+    rings: Mutex<BTreeMap<u64, Arc<Vec<Slot>>>>,
 }
 
 impl ProfilePool {
@@ -40,7 +46,7 @@ impl ProfilePool {
         let found = pool.find(key, |profile| matches(profile, alive));
         found.unwrap_or_else(|| {
             let rehash = |profile: &Profile| hash(&*profile.name);
-            pool.insert(key, profile(name.clone(), alive), rehash)
+            pool.insert(key, Arc::new(profile(name.clone(), alive)), rehash)
         })
     }
 
@@ -49,7 +55,26 @@ impl ProfilePool {
         let key = hash(&queued);
         let mut pool = self.0.queued.lock();
         let found = pool.find(key, |other| *other == queued);
-        found.unwrap_or_else(|| pool.insert(key, queued, hash))
+        found.unwrap_or_else(|| pool.insert(key, Arc::new(queued), hash))
+    }
+
+    /// Replaces a page by the pooled one with the same records.
+    pub(super) fn share_page(&self, page: &mut Arc<Page>) {
+        let records = |page: &Page| page.each_ref().map(|it| it.as_ref().map(Record::identity));
+        let rehash = |page: &Page| hash(&records(page));
+        let (own, mut pool) = (records(page), self.0.pages.lock());
+        let key = hash(&own);
+        let found = pool.find(key, |other| records(other) == own);
+        *page = found.unwrap_or_else(|| pool.insert(key, Arc::clone(page), rehash));
+    }
+
+    /// Returns the pooled ring with this digest, sorting it if necessary.
+    pub(super) fn ring(&self, digest: u64, sort: impl FnOnce() -> Vec<Slot>) -> Arc<Vec<Slot>> {
+        let mut rings = self.0.rings.lock();
+        if !rings.contains_key(&digest) {
+            rings.retain(|_, ring| Arc::strong_count(ring) > 1);
+        }
+        Arc::clone(rings.entry(digest).or_insert_with(|| Arc::new(sort())))
     }
 }
 
@@ -81,12 +106,11 @@ impl<T> Set<T> {
         self.table.find(key, |value| same(value)).cloned()
     }
 
-    fn insert(&mut self, key: u64, value: T, rehash: impl Fn(&T) -> u64) -> Arc<T> {
+    fn insert(&mut self, key: u64, value: Arc<T>, rehash: impl Fn(&T) -> u64) -> Arc<T> {
         if self.table.len() >= self.sweep_at {
             self.table.retain(|value| Arc::strong_count(value) > 1);
             self.sweep_at = (self.table.len() * 2).max(MIN_SWEEP);
         }
-        let value = Arc::new(value);
         let rehash = |value: &Arc<T>| rehash(value);
         self.table.insert_unique(key, Arc::clone(&value), rehash);
         value

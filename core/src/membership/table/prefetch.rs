@@ -12,8 +12,13 @@ impl Table {
     /// Returns the probable slots of these members. An unknown name gives an arbitrary slot.
     pub(crate) fn likely_slots(&self, names: &[RawName<'_>]) -> Vec<Slot> {
         let keys: Vec<u64> = names.iter().map(|it| hash(&self.hasher, *it)).collect();
-        keys.iter().for_each(|key| self.index.prefetch(*key));
-        let slot = |key: &u64| self.index.find(*key, |_| true).unwrap_or(0);
+        let index = if self.base.len() > self.index.len() {
+            &self.base
+        } else {
+            &self.index
+        };
+        keys.iter().for_each(|key| index.prefetch(*key));
+        let slot = |key: &u64| index.find(*key, |_| true).unwrap_or(0);
         keys.iter().map(slot).collect()
     }
 

@@ -89,7 +89,9 @@ impl Record {
 
     /// Changes the state and notes the time. Only the table calls this, as it counts states.
     pub(crate) fn set_state(&mut self, state: State, now: Instant) {
-        self.packed = state as u32 | (steps(now) << CHANGED_SHIFT);
+        // Without a local time, the records of alive members are equal on all nodes.
+        let changed = if state == State::Alive { 0 } else { steps(now) };
+        self.packed = state as u32 | (changed << CHANGED_SHIFT);
     }
 
     /// Returns `true` if the member's suspicion has all its confirmations.
@@ -110,7 +112,8 @@ impl Record {
         self.packed |= CLAIMED;
     }
 
-    /// Time since the last change of status, to a third of a second. Exact to 52 days.
+    /// Returns the time since the last change of status, in steps of 0.27 s and up to 52 days. It is
+    /// unspecified in the state `Alive`.
     pub(crate) const fn age(&self, now: Instant) -> Duration {
         let steps = steps(now).wrapping_sub(self.packed >> CHANGED_SHIFT) & CHANGED_MASK;
         Duration::from_nanos((steps as u64) << CHANGED_STEP_BITS)
@@ -135,6 +138,16 @@ impl Record {
     /// Returns `true` if the member is live and has a leave intent.
     pub(crate) const fn is_leaving(&self) -> bool {
         self.state().is_live() && self.intent.is_leave()
+    }
+
+    /// Returns a value that is equal only for equal records with the same interned profile.
+    pub(super) fn identity(&self) -> (usize, u64, u32, u32) {
+        (
+            Arc::as_ptr(&self.profile).addr(),
+            self.intent.to_bits(),
+            self.incarnation,
+            self.packed,
+        )
     }
 
     /// Returns the member's announcement.

@@ -63,11 +63,11 @@ proptest! {
                 _ => {}
             }
             prop_assert_eq!(table.len(), model.len());
-            let mut shares = Shares::default();
-            table.iter().for_each(|(_, record)| shares.replace(Shares::default(), Shares::of(record)));
-            prop_assert!(table.epoch() >= shares.epoch);
-            shares.epoch = table.epoch();
-            prop_assert_eq!(table.shares, shares);
+            let mut digests = Digests::default();
+            table.iter().for_each(|(slot, record)| digests.replace(Digests::default(), Digests::of(slot, record)));
+            prop_assert!(table.epoch() >= digests.epoch);
+            digests.epoch = table.epoch();
+            prop_assert_eq!(table.digests, digests);
             for n in 0..4 {
                 let counted = model.values().filter(|&&s| s == state(n)).count();
                 prop_assert_eq!(table.count(state(n)), counted);
@@ -104,6 +104,40 @@ fn a_clone_shares_pages_until_one_side_writes() {
         .collect();
     assert_eq!(shared, [true, false, true, true]);
     assert_eq!(table.get(70).map(Record::state), Some(State::Alive));
+}
+
+#[test]
+fn forks_share_memory_again_once_their_views_agree() {
+    let (mut table, pool) = (Table::new(7), ProfilePool::new());
+    for n in 0..200 {
+        table.insert(record(&format!("member-{n}"), State::Alive));
+    }
+    let mut forks = [table.fork(Some(&pool)), table.fork(Some(&pool))];
+    for (fork, millis) in forks.iter_mut().zip([1_000, 9_000]) {
+        fork.set_state(70, State::Dead, 1, Instant::from_millis(millis));
+    }
+    assert!(!Arc::ptr_eq(&forks[0].pages[1], &forks[1].pages[1]));
+    assert!(Arc::ptr_eq(&forks[0].ring(), &forks[1].ring()));
+    for (fork, millis) in forks.iter_mut().zip([20_000, 30_000]) {
+        fork.set_state(70, State::Alive, 2, Instant::from_millis(millis));
+    }
+    assert!(Arc::ptr_eq(&forks[0].pages[1], &forks[1].pages[1]));
+
+    forks[0].set_state(71, State::Alive, 2, Instant::ZERO);
+    assert_eq!(forks[1].get(71).map(|it| it.incarnation), Some(1));
+}
+
+#[test]
+fn a_fork_indexes_only_its_own_changes() {
+    let mut table = Table::new(7);
+    let slot = table.insert(record("old", State::Alive));
+    table.insert(record("kept", State::Alive));
+    let mut fork = table.fork(None);
+    fork.remove(slot);
+    assert_eq!(fork.insert(record("new", State::Alive)), slot);
+    let found = ["old", "new", "kept"].map(|name| fork.find(name.into()));
+    assert_eq!(found, [None, Some(slot), Some(slot + 1)]);
+    assert_eq!((fork.len(), fork.index.len()), (2, 1));
 }
 
 #[test]

@@ -1,0 +1,76 @@
+//! Incremental hashes of the member table.
+
+use core::hash::BuildHasher;
+
+use foldhash::quality::FixedState;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::record::Record;
+use crate::member::{Profile, Slot, Status};
+
+/// Contributions to a table's digests. They are summed, so that one can be subtracted.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Digests {
+    /// See [`super::Table::digest`].
+    pub(super) view: u64,
+    /// See [`super::Table::live_digest`]. The hash is part of the wire format.
+    pub(super) live: u64,
+    /// See [`super::Table::meta_digest`].
+    pub(super) meta: u64,
+    /// See [`super::Table::legacy`].
+    pub(super) legacy: u32,
+    /// For one record, a nonzero number that changes with its place on the ring. For the table, see
+    /// [`super::Table::epoch`].
+    pub(super) epoch: u64,
+    /// A hash of the slots and positions on the ring.
+    pub(super) ring: u64,
+}
+
+impl Record {
+    /// Returns what the member would add to [`super::Table::live_digest`].
+    pub(crate) fn live_share(&self) -> u64 {
+        Digests::of(0, self).live
+    }
+
+    /// Returns what the member would add to [`super::Table::meta_digest`].
+    pub(crate) fn meta_share(&self) -> u64 {
+        let hash = u64::from(self.state().is_live()) * u64::from(self.profile.meta_hash);
+        hash.wrapping_mul(self.profile.id | 1)
+    }
+}
+
+impl Digests {
+    pub(super) fn of(slot: Slot, record: &Record) -> Self {
+        let Profile { name, addr, .. } = &*record.profile;
+        let view = record.status() == Status::Alive;
+        let live = u64::from(record.incarnation) << 1 | u64::from(record.is_leaving());
+        Self {
+            view: match view {
+                true => FixedState::with_seed(0).hash_one((name, addr)),
+                false => 0,
+            },
+            live: match record.state().is_live() {
+                true => xxh3_64_with_seed(name.as_bytes(), live),
+                false => 0,
+            },
+            meta: record.meta_share(),
+            legacy: u32::from(record.state().is_live() && !record.profile.tree),
+            epoch: u64::from(record.state().is_live()) * record.profile.position.max(1),
+            ring: match record.state().is_live() && record.profile.tree {
+                true => FixedState::with_seed(0).hash_one((slot, record.profile.position)),
+                false => 0,
+            },
+        }
+    }
+
+    pub(super) fn replace(&mut self, before: Self, after: Self) {
+        self.view = self.view.wrapping_sub(before.view).wrapping_add(after.view);
+        self.live = self.live.wrapping_sub(before.live).wrapping_add(after.live);
+        self.meta = self.meta.wrapping_sub(before.meta).wrapping_add(after.meta);
+        self.ring = self.ring.wrapping_sub(before.ring).wrapping_add(after.ring);
+        self.legacy = self.legacy - before.legacy + after.legacy;
+        let place = |it: Self| (it.epoch, it.legacy);
+        self.epoch += u64::from(place(before) != place(after));
+    }
+}
