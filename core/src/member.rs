@@ -47,7 +47,7 @@ impl Versions {
         delegate_cur: 5,
     };
 
-    /// Whether who speaks these versions understands what another one speaks.
+    /// Returns `true` if a node with these versions can communicate with the other.
     pub(crate) const fn understands(self, other: Self) -> bool {
         self.protocol_min <= other.protocol_cur
             && other.protocol_cur <= self.protocol_max
@@ -55,7 +55,7 @@ impl Versions {
             && other.delegate_cur <= self.delegate_max
     }
 
-    /// What the six numbers say that are announced, in the order of the fields.
+    /// Decodes the six advertised numbers, in the order of the fields.
     #[inline(always)]
     pub(crate) const fn from_bytes(bytes: [u8; 6]) -> Self {
         let [protocol_min, protocol_max, protocol_cur, ..] = bytes;
@@ -82,10 +82,10 @@ impl Versions {
         ]
     }
 
-    /// The Serf protocol in which tags came: those who speak an older one announce a role only.
+    /// The first Serf protocol version with tags. Older ones advertise only a role.
     pub(crate) const TAGS_SINCE: u8 = 3;
 
-    /// The Serf protocol in which queries came: those who speak an older one ask none.
+    /// The first Serf protocol version with queries.
     pub(crate) const QUERIES_SINCE: u8 = 4;
 
     /// Returns the current versions with another Serf protocol, or `None` unless it is 2 to 5.
@@ -173,10 +173,10 @@ pub struct Profile {
     pub addr: SocketAddr,
     /// Its protocol versions.
     pub versions: Versions,
-    /// It understands the native wire.
+    /// True if it supports the native wire format.
     pub(crate) native: bool,
-    /// It understands, on that wire, what was added since the first release: digests, messages to one
-    /// member, and offers of events.
+    /// True if it supports the native messages added after the first release: digests, direct
+    /// messages and event offers.
     pub(crate) extended: bool,
     /// True if it supports the broadcast tree and delta repair. All others are legacy members.
     pub(crate) tree: bool,
@@ -186,7 +186,7 @@ pub struct Profile {
     pub(crate) position: u64,
     /// A 13-bit hash of its metadata, for repair. A restart can change tags without a new incarnation.
     pub(crate) meta_hash: u16,
-    /// Name, address, versions and the metadata, as they go over the wire.
+    /// The encoded name, address, versions and metadata.
     pub(crate) announced: Announcement,
 }
 
@@ -213,7 +213,7 @@ impl Profile {
     }
 }
 
-/// What a profile is made from, and saved as: name, address, versions, metadata.
+/// The serialised form of a profile: name, address, versions and metadata.
 type ProfileParts = (Name, SocketAddr, Versions, Vec<u8>);
 
 impl From<ProfileParts> for Profile {
@@ -372,7 +372,7 @@ pub(crate) fn name_hash(name: RawName<'_>) -> u64 {
     xxh3_64(name.as_bytes())
 }
 
-/// A member's place in the table. Stays the same while the member is known; reused afterwards.
+/// A member's index in the table. It is stable while the member is known, and reused afterwards.
 pub(crate) type Slot = u32;
 
 /// The bits of a position below those of the region.

@@ -7,28 +7,27 @@ use serde::{Deserialize, Serialize};
 use crate::config::Config;
 use crate::time::nanos;
 
-/// How often one message is sent: `mult * ceil(log10(members + 1))`, at least once.
+/// Returns the number of transmissions of a message: `mult * ceil(log10(members + 1))`, at least
+/// one.
 ///
-/// The logarithm of an integer rounded up is its number of decimal digits.
+/// The rounded logarithm equals the number of decimal digits.
 pub(crate) fn retransmit_limit(mult: u32, members: usize) -> u32 {
     let digits = members.checked_ilog10().map_or(0, |log| log + 1);
     (mult * digits).max(1)
 }
 
-/// What suspicion timeouts grow with: the common logarithm of the size of the cluster, at least one,
-/// in thousandths.
+/// The factor of suspicion timeouts: log10 of the cluster size, at least one, in thousandths.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Scale(u16);
 
 impl Scale {
-    /// That of a cluster of so many members.
     pub(crate) fn of(members: usize) -> Self {
         let scale = libm::log10(members.max(1) as f64).max(1.0);
         Self((scale * 1000.0) as u16)
     }
 }
 
-/// Shortest and longest suspicion timeout.
+/// Returns the minimum and maximum suspicion timeouts.
 pub(crate) fn suspicion_timeouts(config: &Config, scale: Scale) -> (Duration, Duration) {
     if config.suspicion_max_mult == 0 {
         let fixed = config.probe_interval.saturating_mul(config.suspicion_mult);
@@ -43,7 +42,7 @@ pub(crate) fn suspicion_timeouts(config: &Config, scale: Scale) -> (Duration, Du
     (Duration::from_nanos(min), Duration::from_nanos(max))
 }
 
-/// Time between state exchanges: unscaled to 32 members, then one step more per doubling.
+/// Returns the push/pull interval: unscaled up to 32 members, then one step longer per doubling.
 pub(crate) fn push_pull_interval(interval: Duration, members: usize) -> Duration {
     if members <= 32 {
         return interval;
