@@ -5,7 +5,7 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::{CEILING, LamportTime};
-use crate::member::Name;
+use crate::name::Name;
 
 /// A member's intent to join or leave, with its Lamport time.
 ///

@@ -1,6 +1,8 @@
 //! A member as applications see it.
 
 mod description;
+pub(crate) mod status;
+pub(crate) mod versions;
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -12,159 +14,18 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::intent::Intent;
-use crate::message::RawName;
+use crate::name::RawName;
 pub use crate::name::{InvalidName, Name};
 use crate::tags::Tags;
 use crate::wire::native::Announcement;
 use crate::wire::{Wire, understands_extensions, understands_native, understands_tree};
 use description::Description;
-
-/// The protocol versions a member speaks (wire-protocol reference, section 5).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Versions {
-    /// Oldest gossip protocol understood.
-    pub protocol_min: u8,
-    /// Newest gossip protocol understood.
-    pub protocol_max: u8,
-    /// Gossip protocol spoken.
-    pub protocol_cur: u8,
-    /// Oldest Serf protocol understood.
-    pub delegate_min: u8,
-    /// Newest Serf protocol understood.
-    pub delegate_max: u8,
-    /// Serf protocol spoken.
-    pub delegate_cur: u8,
-}
-
-impl Versions {
-    /// The versions of this implementation.
-    pub const CURRENT: Self = Self {
-        protocol_min: 1,
-        protocol_max: 5,
-        protocol_cur: 2,
-        delegate_min: 2,
-        delegate_max: 5,
-        delegate_cur: 5,
-    };
-
-    /// Returns `true` if a node with these versions can communicate with the other.
-    pub(crate) const fn understands(self, other: Self) -> bool {
-        self.protocol_min <= other.protocol_cur
-            && other.protocol_cur <= self.protocol_max
-            && self.delegate_min <= other.delegate_cur
-            && other.delegate_cur <= self.delegate_max
-    }
-
-    /// Decodes the six advertised numbers, in the order of the fields.
-    #[inline(always)]
-    pub(crate) const fn from_bytes(bytes: [u8; 6]) -> Self {
-        let [protocol_min, protocol_max, protocol_cur, ..] = bytes;
-        let [.., delegate_min, delegate_max, delegate_cur] = bytes;
-        Self {
-            protocol_min,
-            protocol_max,
-            protocol_cur,
-            delegate_min,
-            delegate_max,
-            delegate_cur,
-        }
-    }
-
-    #[inline(always)]
-    pub(crate) const fn to_bytes(self) -> [u8; 6] {
-        [
-            self.protocol_min,
-            self.protocol_max,
-            self.protocol_cur,
-            self.delegate_min,
-            self.delegate_max,
-            self.delegate_cur,
-        ]
-    }
-
-    /// The first Serf protocol version with tags. Older ones advertise only a role.
-    pub(crate) const TAGS_SINCE: u8 = 3;
-
-    /// The first Serf protocol version with queries.
-    pub(crate) const QUERIES_SINCE: u8 = 4;
-
-    /// Returns the current versions with another Serf protocol, or `None` unless it is 2 to 5.
-    ///
-    /// Below 4, a node cannot send queries. Below 3, it advertises only the `role` tag. It still
-    /// accepts all messages.
-    #[must_use]
-    pub fn speaking(protocol: u8) -> Option<Self> {
-        let current = Self::CURRENT;
-        (current.delegate_min..=current.delegate_max)
-            .contains(&protocol)
-            .then_some(Self {
-                delegate_cur: protocol,
-                ..current
-            })
-    }
-}
-
-/// The protocol versions that a set of members uses and supports (wire-protocol reference, section
-/// 5).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VersionRange {
-    /// Largest minimum and smallest maximum among the alive.
-    protocol: (u8, u8),
-    delegate: (u8, u8),
-    /// Smallest and largest version spoken among all.
-    protocol_spoken: (u8, u8),
-    delegate_spoken: (u8, u8),
-}
-
-impl VersionRange {
-    /// The range of an empty set.
-    pub const EMPTY: Self = Self {
-        protocol: (0, u8::MAX),
-        delegate: (0, u8::MAX),
-        protocol_spoken: (u8::MAX, 0),
-        delegate_spoken: (u8::MAX, 0),
-    };
-
-    /// Adds a member's versions.
-    pub fn add(&mut self, v: Versions, alive: bool) {
-        if alive {
-            let (min, max) = self.protocol;
-            self.protocol = (min.max(v.protocol_min), max.min(v.protocol_max));
-            let (min, max) = self.delegate;
-            self.delegate = (min.max(v.delegate_min), max.min(v.delegate_max));
-        }
-        let (min, max) = self.protocol_spoken;
-        self.protocol_spoken = (min.min(v.protocol_cur), max.max(v.protocol_cur));
-        let (min, max) = self.delegate_spoken;
-        self.delegate_spoken = (min.min(v.delegate_cur), max.max(v.delegate_cur));
-    }
-
-    /// Adds the members of another range.
-    pub fn merge(&mut self, other: Self) {
-        let narrow = |a: (u8, u8), b: (u8, u8)| (a.0.max(b.0), a.1.min(b.1));
-        let widen = |a: (u8, u8), b: (u8, u8)| (a.0.min(b.0), a.1.max(b.1));
-        self.protocol = narrow(self.protocol, other.protocol);
-        self.delegate = narrow(self.delegate, other.delegate);
-        self.protocol_spoken = widen(self.protocol_spoken, other.protocol_spoken);
-        self.delegate_spoken = widen(self.delegate_spoken, other.delegate_spoken);
-    }
-
-    /// Returns `true` if every live member supports every version in use.
-    #[must_use]
-    pub const fn is_compatible(&self) -> bool {
-        self.protocol.0 <= self.protocol_spoken.0
-            && self.protocol_spoken.1 <= self.protocol.1
-            && self.delegate.0 <= self.delegate_spoken.0
-            && self.delegate_spoken.1 <= self.delegate.1
-    }
-}
+pub use status::Status;
+pub use versions::{VersionRange, Versions};
 
 /// The immutable, shared data that a member advertises.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "ProfileParts", into = "ProfileParts")]
-// Keeps the count of its `Arc`, which each event changes, out of the cache lines that other cores read:
-// that costs some 90 bytes, and makes a simulation on two cores 6 % faster.
-#[repr(align(64))]
 pub struct Profile {
     /// Its name.
     pub name: Name,
@@ -240,20 +101,6 @@ impl fmt::Debug for Profile {
     }
 }
 
-/// The status of a member as operators see it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Status {
-    /// The member is alive, but may be [suspected](Member::suspected).
-    Alive,
-    /// The member has announced its intent to leave.
-    Leaving,
-    /// The member left gracefully, or was forced to leave.
-    Left,
-    /// The member stopped responding.
-    Failed,
-}
-
 impl Status {
     /// Returns the name used in command output and RPC.
     #[must_use]
@@ -264,12 +111,6 @@ impl Status {
             Self::Left => "left",
             Self::Failed => "failed",
         }
-    }
-}
-
-impl fmt::Display for Status {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.as_str())
     }
 }
 

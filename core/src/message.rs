@@ -3,14 +3,14 @@
 //! The state machine reads and writes these; only [`wire`](crate::wire) knows bytes. Fields
 //! borrow from the received packet, so that looking at a message allocates nothing.
 
-use core::fmt;
 use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
 use crate::clock::LamportTime;
 use crate::intent::Intent;
-use crate::member::{Name, VersionRange, Versions};
+use crate::member::versions::{VersionRange, Versions};
+pub use crate::name::RawName;
 pub(crate) use broadcast::{
     ChainedEvent, Fragment, HopItem, Payload, RepairMessage, RepairStep, Sender, SyncExtension,
     Topic, trailing,
@@ -25,50 +25,6 @@ pub use serf::{
 mod broadcast;
 mod kv;
 mod serf;
-
-/// An unvalidated member name from the network. Use [`Name::try_from`] to validate it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct RawName<'a>(
-    #[serde(borrow, serialize_with = "crate::wire::native::field::bytes")] &'a [u8],
-);
-
-impl<'a> RawName<'a> {
-    /// Wraps bytes without validating them.
-    #[must_use]
-    pub const fn new(bytes: &'a [u8]) -> Self {
-        Self(bytes)
-    }
-
-    /// Returns the raw bytes.
-    #[must_use]
-    pub const fn as_bytes(self) -> &'a [u8] {
-        self.0
-    }
-}
-
-impl<'a> From<&'a str> for RawName<'a> {
-    fn from(name: &'a str) -> Self {
-        Self(name.as_bytes())
-    }
-}
-
-impl<'a> From<&'a Name> for RawName<'a> {
-    fn from(name: &'a Name) -> Self {
-        Self(name.as_bytes())
-    }
-}
-
-impl PartialEq<Name> for RawName<'_> {
-    fn eq(&self, name: &Name) -> bool {
-        self.0 == name.as_bytes()
-    }
-}
-
-impl fmt::Debug for RawName<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "\"{}\"", self.0.escape_ascii())
-    }
-}
 
 /// One message in a datagram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

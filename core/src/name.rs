@@ -9,8 +9,6 @@ use core::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use smol_str::SmolStr;
 
-use crate::message::RawName;
-
 /// The name of a member: UTF-8 of 1 to [`Name::MAX_LEN`] bytes, cheap to clone.
 ///
 /// It compares with strings, and is found by them in maps.
@@ -177,6 +175,50 @@ impl fmt::Display for InvalidName {
 }
 
 impl core::error::Error for InvalidName {}
+
+/// An unvalidated member name from the network. Use [`Name::try_from`] to validate it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct RawName<'a>(
+    #[serde(borrow, serialize_with = "crate::wire::native::field::bytes")] &'a [u8],
+);
+
+impl<'a> RawName<'a> {
+    /// Wraps bytes without validating them.
+    #[must_use]
+    pub const fn new(bytes: &'a [u8]) -> Self {
+        Self(bytes)
+    }
+
+    /// Returns the raw bytes.
+    #[must_use]
+    pub const fn as_bytes(self) -> &'a [u8] {
+        self.0
+    }
+}
+
+impl<'a> From<&'a str> for RawName<'a> {
+    fn from(name: &'a str) -> Self {
+        Self(name.as_bytes())
+    }
+}
+
+impl<'a> From<&'a Name> for RawName<'a> {
+    fn from(name: &'a Name) -> Self {
+        Self(name.as_bytes())
+    }
+}
+
+impl PartialEq<Name> for RawName<'_> {
+    fn eq(&self, name: &Name) -> bool {
+        self.0 == name.as_bytes()
+    }
+}
+
+impl fmt::Debug for RawName<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "\"{}\"", self.0.escape_ascii())
+    }
+}
 
 #[cfg(test)]
 mod tests {

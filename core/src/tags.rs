@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::error::CommandError;
-use crate::member::Versions;
+use crate::member::versions::Versions;
 use crate::wire::msgpack::{Reader, append_map_len, append_text};
 use crate::wire::{Wire, Wires, append_spoken};
 

@@ -1,0 +1,25 @@
+//! The status of a member, as operators see it.
+
+use core::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The status of a member as operators see it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Status {
+    /// The member is alive, but may be [suspected](Member::suspected).
+    Alive,
+    /// The member has announced its intent to leave.
+    Leaving,
+    /// The member left gracefully, or was forced to leave.
+    Left,
+    /// The member stopped responding.
+    Failed,
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
