@@ -1,6 +1,6 @@
 //! How many instructions and heap allocations a node takes for what it does most.
 //!
-//! `cargo bench -p serf-core --bench instructions`, with valgrind installed. Unlike wall time
+//! `cargo bench -p serf-bench-core --bench instructions`, with valgrind installed. Unlike wall time
 //! the counts do not depend on what else the machine is doing. Each operation runs under
 //! callgrind twice, a few times and many times, and the difference is divided: what setting up
 //! costs falls out.

@@ -1,6 +1,6 @@
 //! How long a node takes for what it does most. Wall time is noisy: compare within one run.
 //!
-//! `cargo bench -p serf-core --bench node`
+//! `cargo bench -p serf-bench-core --bench node`
 
 #![expect(
     clippy::disallowed_methods,

@@ -2,8 +2,8 @@
 //! form from Serf's documentation.
 //!
 //! ```text
-//! cargo run --release -p serf-sim --example dissemination -- 100 1000
-//! cargo run --release -p serf-sim --example dissemination -- --seeds 1 10000
+//! cargo run --release -p serf-sim -F benchmarks --example dissemination -- 100 1000
+//! cargo run --release -p serf-sim -F benchmarks --example dissemination -- --seeds 1 10000
 //! ```
 //! Each line covers several seeds of an idle, pre-joined cluster. Times are medians over the seeds,
 //! except the last, which is the maximum. Traffic is the difference from the same run without the

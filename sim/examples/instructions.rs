@@ -2,7 +2,7 @@
 //! depend on the machine or its load.
 //!
 //! ```text
-//! cargo run --release -p serf-sim --example instructions -- 100 1000
+//! cargo run --release -p serf-sim -F benchmarks --example instructions -- 100 1000
 //! ```
 //! Needs valgrind. Each cluster runs under callgrind for two durations, and the difference cancels
 //! the cost of the setup.

@@ -2,7 +2,7 @@
 //! members seen as alive, the queued updates and the cost.
 //!
 //! ```text
-//! cargo run --release -p serf-sim --example partition -- 1000
+//! cargo run --release -p serf-sim -F benchmarks --example partition -- 1000
 //! ```
 #![expect(
     clippy::disallowed_methods,

@@ -4,7 +4,7 @@
 //! the third is a timer due within a second.
 //!
 //! ```text
-//! cargo run --release -p serf-sim --example queue
+//! cargo run --release -p serf-sim -F benchmarks --example queue
 //! ```
 #![expect(
     clippy::disallowed_methods,

@@ -5,9 +5,9 @@
 //! datagrams and a wake-up.
 //!
 //! ```text
-//! cargo run --release -p serf-sim --example throughput -- 100 1000 10000
-//! cargo run --release -p serf-sim --example throughput -- --join 1000
-//! cargo run --release -p serf-sim --example throughput -- --join 10000 all
+//! cargo run --release -p serf-sim -F benchmarks --example throughput -- 100 1000 10000
+//! cargo run --release -p serf-sim -F benchmarks --example throughput -- --join 1000
+//! cargo run --release -p serf-sim -F benchmarks --example throughput -- --join 10000 all
 //! ```
 //! Nodes start joined. With `--join` they join through one seed and share no memory, and the time
 //! for that is reported too. That needs a load with push/pull, to repair what gossip misses. A
