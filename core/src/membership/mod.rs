@@ -158,7 +158,7 @@ impl Members {
     pub(crate) fn twin(&self) -> Self {
         Self {
             pool: self.pool.clone(),
-            table: self.table.clone(),
+            table: self.table.fork(self.pool.as_ref()),
             intents: self.intents.clone(),
             suspicions: self.suspicions.clone(),
             unknown_names: self.unknown_names.clone(),
