@@ -1,5 +1,6 @@
 //! The actions that a [`Node`](crate::Node) produces, and the stream inputs that it consumes.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 use core::net::SocketAddr;
@@ -155,6 +156,10 @@ pub enum StreamFailure {
     QueueFull,
     /// The sender [cancelled](crate::Node::cancel_send) the message.
     Cancelled,
+    /// The receiver of a message or request was marked as failed, or left.
+    MemberGone,
+    /// The receiver's application does not handle requests.
+    NoHandler,
 }
 
 impl fmt::Display for StreamFailure {
@@ -175,6 +180,8 @@ impl fmt::Display for StreamFailure {
             Self::Busy => "too many large messages in progress",
             Self::QueueFull => "the receiver has too many unread messages",
             Self::Cancelled => "the message was cancelled",
+            Self::MemberGone => "the member has failed or left",
+            Self::NoHandler => "the member does not handle requests",
             Self::Other => "connection failed",
             Self::NotAdmitted => "the other side does not admit this node",
         })
@@ -209,4 +216,7 @@ pub enum Outcome {
     /// message, or else the reason why delivery over a stream failed. After an error, the message
     /// may still have arrived if only the ack was lost.
     Sent(Result<(), StreamFailure>),
+    /// The reply to a [request](crate::Node::request). After an error, the request may still have been
+    /// handled.
+    Replied(Result<Arc<[u8]>, StreamFailure>),
 }

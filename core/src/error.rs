@@ -141,7 +141,7 @@ impl fmt::Display for CommandError {
             Self::MemberGone { name, status } => write!(f, "the member '{name}' has {status}"),
             Self::NoMessages { name } => write!(
                 f,
-                "the member '{name}' does not take messages: it runs HashiCorp's agent or an older \
+                "the member '{name}' does not take this kind of message: it runs HashiCorp's agent or an older \
                  release, or its tags are too large for it to advertise support"
             ),
             Self::TooManyFilters { count, limit } => {

@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -141,6 +142,21 @@ pub enum Event {
     /// addresses to [`Node::dial_seeds`](crate::Node::dial_seeds). The runtimes do so, and do not
     /// publish this event.
     ResolveSeeds,
+    /// A member, possibly this node, sent a request. Answer it with [`Node::reply`](crate::Node::reply).
+    Request(Request),
+}
+
+/// A request to this node alone. Cheap to clone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Request {
+    /// The requester.
+    pub from: Name,
+    /// The application's payload.
+    pub payload: Arc<[u8]>,
+    /// How long the requester waits, counted from when it sent the request.
+    pub timeout: Duration,
+    pub(crate) id: u64,
 }
 
 /// The reason why a node is excluded from the membership.
@@ -199,7 +215,7 @@ pub enum MemberEventKind {
     /// It failed.
     #[serde(rename = "member-failed")]
     Failed,
-    /// Its tags or its address changed.
+    /// Its tags, address or run id changed.
     #[serde(rename = "member-update")]
     Update,
     /// The failed or departed member was removed from the member table.
@@ -259,4 +275,7 @@ pub enum Cause {
     Evicted,
     /// It was [banned](crate::Node::set_bans).
     Banned,
+    /// It announced another [run id](Member::run_id). This comes with an update if the restart was too quick
+    /// for a failure to be detected, and otherwise with a join.
+    Restarted,
 }

@@ -150,7 +150,7 @@ pub use clock::LamportTime;
 pub use config::{Config, ConfigError, Identity, Lifeguard, Params};
 pub use coordinates::Coordinate;
 pub use error::CommandError;
-pub use event::{Cause, Event, Exclusion, MemberEvent, MemberEventKind};
+pub use event::{Cause, Event, Exclusion, MemberEvent, MemberEventKind, Request};
 pub use events::coalesce;
 pub use intent::Intent;
 pub use keyring::report::{KeyOperation, KeyReport};

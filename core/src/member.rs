@@ -18,7 +18,7 @@ use crate::name::RawName;
 pub use crate::name::{InvalidName, Name};
 use crate::tags::Tags;
 use crate::wire::native::Announcement;
-use crate::wire::{Wire, understands_extensions, understands_native, understands_tree};
+use crate::wire::{CALLS, EXTENSIONS, TREE, Wire, advertises, run_id, understands_native};
 use description::Description;
 pub use status::Status;
 pub use versions::{VersionRange, Versions};
@@ -41,6 +41,8 @@ pub struct Profile {
     pub(crate) extended: bool,
     /// True if it supports the broadcast tree and delta repair. All others are legacy members.
     pub(crate) tree: bool,
+    /// True if it supports requests, and direct messages on links.
+    pub(crate) calls: bool,
     /// The hash of its name.
     pub(crate) id: u64,
     /// Its position on the ring.
@@ -56,8 +58,9 @@ impl Profile {
         Self {
             announced: Announcement::new((&name).into(), addr, versions, meta),
             native: understands_native(meta),
-            extended: understands_native(meta) && understands_extensions(meta),
-            tree: understands_native(meta) && understands_tree(meta),
+            extended: understands_native(meta) && advertises(meta, EXTENSIONS),
+            tree: understands_native(meta) && advertises(meta, TREE),
+            calls: understands_native(meta) && advertises(meta, TREE) && advertises(meta, CALLS),
             id: name_hash((&name).into()),
             position: ring_position(addr, meta),
             meta_hash: (xxh3_64(meta) >> 51) as u16,
@@ -155,6 +158,15 @@ impl Member {
     #[must_use]
     pub fn tag(&self, key: &str) -> Option<String> {
         self.tags().remove(key)
+    }
+
+    /// Returns a number that differs after each restart of the member. It has no order.
+    ///
+    /// `None` for HashiCorp's agents, for release da044f1 and older, for a node that has not
+    /// [set one](crate::Node::with_run_id), and if the encoded tags exceed 502 bytes.
+    #[must_use]
+    pub fn run_id(&self) -> Option<u32> {
+        run_id(self.profile.meta())
     }
 
     /// Returns the member's protocol versions.

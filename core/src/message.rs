@@ -4,6 +4,7 @@
 //! borrow from the received packet, so that looking at a message allocates nothing.
 
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -112,6 +113,44 @@ pub struct Direct<'a> {
     /// The application's payload.
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub payload: &'a [u8],
+}
+
+impl<'a> Direct<'a> {
+    pub(crate) fn new(id: u64, target: &'a Name, from: &'a Name, payload: &'a [u8]) -> Self {
+        let (target, from) = (target.into(), from.into());
+        Self {
+            id,
+            target,
+            from,
+            payload,
+        }
+    }
+}
+
+/// The purpose of a [`Direct`] message. The order of the variants is part of the wire format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum DirectKind {
+    /// It expects no reply.
+    Message,
+    /// It expects a reply.
+    Request {
+        /// How long the sender waits.
+        timeout: Duration,
+    },
+    /// It is a reply.
+    Reply {
+        /// The id of the request.
+        request: u64,
+        /// False if the application handles no requests.
+        handled: bool,
+    },
+}
+
+impl DirectKind {
+    pub(crate) const fn is_reply(self) -> bool {
+        matches!(self, Self::Reply { .. })
+    }
 }
 
 /// A probe of one member.
@@ -228,6 +267,8 @@ pub enum StreamMessage<'a> {
     StateVersions(&'a [u8]),
     /// A list of [`StateDelta`]s with the changes that the peer was missing.
     State(&'a [u8]),
+    /// A request or a reply, which is acknowledged like [`Direct`](Self::Direct).
+    Call(Direct<'a>, DirectKind),
 }
 
 /// A full state exchange (push/pull), readable one entry at a time.

@@ -138,9 +138,9 @@ counters! {
     dropped_late_responses,
     /// Query acks and responses relayed for peers.
     relayed,
-    /// Direct messages submitted.
+    /// Direct messages, requests and replies submitted.
     messages_sent,
-    /// Datagrams with such messages that were sent again, as no acknowledgement had come.
+    /// Direct messages that were sent again over a stream, because no acknowledgement had arrived.
     messages_resent,
     /// Direct messages that were not acknowledged.
     failed_messages,

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use crate::error::CommandError;
 use crate::member::versions::Versions;
 use crate::wire::msgpack::{Reader, append_map_len, append_text};
-use crate::wire::{Wire, Wires, append_spoken};
+use crate::wire::{Wire, Wires, append_run_id, append_spoken};
 
 /// Key-value pairs that a member announces about itself.
 pub type Tags = BTreeMap<String, String>;
@@ -80,6 +80,18 @@ pub fn announce(tags: &Tags, versions: Versions, wires: Wires) -> Result<Vec<u8>
     if wires.include(Wire::Native) {
         append_spoken(&mut meta);
     }
+    Ok(meta)
+}
+
+/// Like [`announce`], with a run id if there is one and it fits.
+pub(crate) fn announce_run(
+    tags: &Tags,
+    versions: Versions,
+    wires: Wires,
+    run_id: Option<u32>,
+) -> Result<Vec<u8>, CommandError> {
+    let mut meta = announce(tags, versions, wires)?;
+    run_id.inspect(|id| append_run_id(&mut meta, *id));
     Ok(meta)
 }
 

@@ -1,7 +1,7 @@
-//! What the example programs share, which is all but the runtime.
+//! The runtime-independent code of the example programs.
 //!
-//! - [`chat`]: people talk by user events.
-//! - [`cache`]: a sharded cache that follows the membership.
+//! - [`chat`]: a chat built on user events.
+//! - [`cache`]: a sharded cache that follows the membership, built on key ownership and requests.
 //! - [`service`]: a replicated service on tokio, which is tested in a simulation.
 //!
 //! The first two are there as `chat-tokio`, `chat-smol`, `chat-glommio` and so on, and they mix in one
@@ -26,10 +26,10 @@ use std::thread;
 use async_channel::{Receiver, bounded};
 use serf_runtime::{Config, Options};
 
-/// What a program ends with.
+/// A program's result.
 pub type Result<T = ()> = std::result::Result<T, Failure>;
 
-/// Why a program failed. `main` shows it in the same words, not in Rust's.
+/// A program's error. Its `Debug` output, which `main` prints, is the error's message.
 pub struct Failure(Box<dyn std::error::Error>);
 
 impl<E: Into<Box<dyn std::error::Error>>> From<E> for Failure {
@@ -57,15 +57,15 @@ pub struct Args {
     pub name: String,
     /// The address to bind.
     pub bind: String,
-    /// Whom to join; nobody, to be the first.
+    /// The addresses to join. The first node has none.
     pub seeds: Vec<String>,
 }
 
 impl Args {
-    /// Those that the program was started with.
+    /// Parses the command line.
     ///
     /// # Errors
-    /// Says what is expected.
+    /// Fails with the usage if arguments are missing.
     pub fn parse() -> Result<Self> {
         let mut args = std::env::args().skip(1);
         let (Some(name), Some(bind)) = (args.next(), args.next()) else {
@@ -75,7 +75,7 @@ impl Args {
         Ok(Self { name, bind, seeds })
     }
 
-    /// How to start the node.
+    /// Returns the node's options.
     #[must_use]
     pub fn options(&self) -> Options {
         Options::new(&self.name)
@@ -84,7 +84,7 @@ impl Args {
     }
 }
 
-/// What is typed, by the line. Reading a terminal blocks, so a thread does it.
+/// Returns the lines of standard input, which a thread reads.
 #[must_use]
 pub fn lines() -> Receiver<String> {
     let (sender, lines) = bounded(1);
@@ -101,6 +101,6 @@ pub fn lines() -> Receiver<String> {
 /// Prints a line at once, also into a pipe.
 pub fn say(line: impl fmt::Display) {
     let mut out = std::io::stdout().lock();
-    // Whoever listened may be gone.
+    // The pipe may be closed.
     let _ = writeln!(out, "{line}").and_then(|()| out.flush());
 }

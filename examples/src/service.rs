@@ -8,20 +8,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_channel::Receiver;
-use serf_runtime::{Answer, Event, Events, Handle, Member, QueryParams, View};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use serf_runtime::{Answer, Event, EventFilter, Handle, QueryParams};
 
 use crate::Result;
-
-/// Where a key belongs: of the instances that take work, to the one whose name scores highest with it.
-/// When one goes, only its own keys move.
-fn owner(view: &View, key: &str) -> Option<Member> {
-    let seed = xxh3_64(key.as_bytes());
-    let mut instances = view.alive();
-    instances.retain(|it| it.tag("draining").is_none());
-    let score = |it: &Member| xxh3_64_with_seed(it.name().as_bytes(), seed);
-    instances.into_iter().max_by_key(score)
-}
 
 /// Asks all instances how many keys they remember.
 async fn ask(node: Handle, say: impl Fn(String)) {
@@ -42,11 +31,15 @@ async fn ask(node: Handle, say: impl Fn(String)) {
 /// # Errors
 /// Fails if the node stops unexpectedly, or if a key has no owner.
 pub async fn serve(
-    (node, mut events): (Handle, Events),
+    node: Handle,
     seeds: &[String],
     commands: Receiver<String>,
     say: impl Fn(String) + Clone + Send + 'static,
 ) -> Result {
+    let mut events = node.subscribe([
+        EventFilter::user_event("changed"),
+        EventFilter::query("remembered"),
+    ]);
     let mut view = node.view().await?;
     // All instances can start at once, in any order.
     node.join_retrying(seeds, Duration::from_secs(1)).await?;
@@ -57,16 +50,15 @@ pub async fn serve(
             biased;
             Ok(()) = view.changed() => say(format!("{} instances", view.alive().len())),
             event = events.next() => match event {
-                Some(Ok(Event::User(event))) if &*event.name == "changed" => {
+                Some(Ok(Event::User(event))) => {
                     cache.remove(&*String::from_utf8_lossy(&event.payload));
                 }
-                // Invalidations may have been lost.
-                Some(Ok(Event::EventsMissed { .. }) | Err(_)) => cache.clear(),
                 Some(Ok(Event::Query(query))) => {
                     // Fails if the query has expired, which is no reason to stop.
                     let _ = node.respond(query.key, cache.len().to_string().as_bytes()).await;
                 }
-                Some(_) => {}
+                // `EventsMissed` or `Lagged`: invalidations may have been lost.
+                Some(_) => cache.clear(),
                 None => return Ok(node.ended().await?),
             },
             command = commands.recv() => {
@@ -77,7 +69,8 @@ pub async fn serve(
                 match command.split_once(' ').unwrap_or((&command, "")) {
                     ("get", key) => {
                         cache.insert(key.to_owned());
-                        let owner = owner(&view, key).ok_or("all instances are draining")?;
+                        let owners = view.owners_where(key, 1, |it| it.tag("draining").is_none());
+                        let owner = owners.first().ok_or("all instances are draining")?;
                         say(format!("{key} belongs to {}", owner.name()));
                     }
                     ("changed", key) => drop(node.user_event("changed", key.as_bytes(), false).await?),

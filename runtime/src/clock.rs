@@ -14,7 +14,7 @@ const WALL_TOLERANCE: Duration = Duration::from_millis(2);
 pub struct Clock {
     read: fn() -> SystemInstant,
     start: SystemInstant,
-    wall: fn() -> Duration,
+    pub(crate) wall: fn() -> Duration,
 }
 
 impl Clock {

@@ -10,7 +10,7 @@ use futures_lite::{StreamExt, future};
 use serf_core::keyring::Keyring;
 use serf_core::{
     Coordinate, KeyOperation, LamportTime, Member, Name, NoAnswer, NodeState, Outcome, QueryKey,
-    QueryParams, RespondError, StateBatch, StateScope, Tags,
+    QueryParams, Request, RespondError, StateBatch, StateScope, Tags,
 };
 use std::net::SocketAddr;
 
@@ -18,6 +18,7 @@ use crate::error::{CallError, Stopped};
 use crate::query::Answers;
 use crate::reload::StoredKeys;
 use crate::seeds::SeedList;
+use crate::sends::Message;
 use crate::state::States;
 use crate::stats::Stats;
 use crate::view::View;
@@ -37,6 +38,8 @@ pub(crate) enum Kind {
     Query(Question, Reply<Result<Answers, CallError>>),
     Respond(QueryKey, Vec<u8>, Reply<Result<(), RespondError>>),
     Decline(QueryKey, NoAnswer, Reply<Result<(), RespondError>>),
+    /// A reply to a request.
+    Reply(Request, Vec<u8>, Reply<Result<(), CallError>>),
     Coordinate(String, Reply<Option<Coordinate>>),
     SetBans(Vec<Name>, Reply<()>),
     SetBansSince(BTreeMap<Name, Duration>, Reply<()>),
@@ -87,11 +90,7 @@ pub(crate) enum Call {
     /// Each key with its new value, or without one to remove it.
     ChangeTags(Vec<(String, Option<String>)>),
     Keys(KeyOperation),
-    /// A message to one member.
-    Send {
-        member: String,
-        payload: Vec<u8>,
-    },
+    Send(Message),
 }
 
 /// A query to be asked.

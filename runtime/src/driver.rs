@@ -265,6 +265,10 @@ impl Driver {
             Kind::Decline(query, why, reply) => {
                 reply.send(self.node.decline(query, why, self.now));
             }
+            Kind::Reply(request, payload, reply) => {
+                let sent = self.node.reply(&request, Some(&payload), self.now);
+                reply.send(sent.map(drop).map_err(CallError::Refused));
+            }
             Kind::Coordinate(member, reply) => reply.send(self.node.coordinate(&member)),
             Kind::SetBansSince(bans, reply) => {
                 self.node.set_bans_since(&bans, self.now);
@@ -349,6 +353,11 @@ impl Driver {
                     self.seeds.resolve();
                     continue;
                 }
+                Action::Event(Event::Request(request)) if !self.publisher.takes_requests() => {
+                    // If this fails, the request times out.
+                    let _ = self.node.reply(&request, None, self.now);
+                    continue;
+                }
                 Action::Event(event) => {
                     log::event(&event);
                     self.note(&event);
@@ -372,6 +381,8 @@ impl Driver {
                 Action::Done { id, outcome } => {
                     match self.calls.remove(&id).or_else(|| self.sends.finish(id)) {
                         Some(reply) => reply.send(Ok(outcome)),
+                        // No caller waits for the delivery of a reply.
+                        None if matches!(outcome, Outcome::Sent(_)) => {}
                         None => self.end_rejoin(&outcome),
                     }
                     continue;
@@ -476,9 +487,7 @@ impl Driver {
                 node.set_tags(&tags, now)
             }
             Call::Keys(operation) => node.key_operation(&operation, now),
-            Call::Send { member, payload } => {
-                return self.sends.start(member, &payload, reply, node, now);
-            }
+            Call::Send(message) => return self.sends.start(message, reply, node, now),
         };
         match begun {
             Ok(id) => {

@@ -4,7 +4,9 @@ use std::fmt;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use serf_core::{CommandError, ConfigError, InvalidName, RespondError, StreamFailure, Versions};
+use serf_core::{
+    CommandError, ConfigError, InvalidName, RespondError, SizeError, StreamFailure, Versions,
+};
 
 use crate::address::AddressError;
 use crate::files::FileError;
@@ -100,11 +102,30 @@ pub struct Stopped;
 #[non_exhaustive]
 pub enum CallError {
     /// The node rejected the call, which had no effect.
-    #[error(transparent)]
-    Refused(#[from] CommandError),
+    #[error("{}{}", .0, size_hint(.0))]
+    Refused(CommandError),
     /// The node stopped before or during the call.
     #[error(transparent)]
     Stopped(#[from] Stopped),
+}
+
+impl From<CommandError> for CallError {
+    fn from(error: CommandError) -> Self {
+        Self::Refused(error)
+    }
+}
+
+/// Returns the size and the setting, which the core's wording omits to match HashiCorp Serf's.
+fn size_hint(error: &CommandError) -> String {
+    use SizeError::{EncodedUserEvent, InsaneUserEvent, UserEvent};
+    match error {
+        CommandError::TooLarge(
+            UserEvent { size, .. } | InsaneUserEvent { size, .. } | EncodedUserEvent { size, .. },
+        ) => {
+            format!(": it has {size} bytes; raise user_event_size_limit (up to 9216) or send less")
+        }
+        _ => String::new(),
+    }
 }
 
 /// An error from responding to a query.
@@ -129,6 +150,18 @@ pub enum SendError {
     /// No acknowledgement was received. The message may still have been delivered.
     #[error("the message was not acknowledged: {0}")]
     Unacknowledged(StreamFailure),
+}
+
+/// An error from [`Handle::request`](crate::Handle::request).
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RequestError {
+    /// The request was rejected locally, or the node has stopped.
+    #[error(transparent)]
+    Call(#[from] CallError),
+    /// No reply was received. The request may still have been handled.
+    #[error("the request got no reply: {0}")]
+    Unanswered(StreamFailure),
 }
 
 /// An error from a join that reached no member.

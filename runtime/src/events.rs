@@ -25,7 +25,7 @@ pub(crate) use self::queue::message_len;
 ///
 /// State notices do not count against the capacity, and are omitted while an equal one is unread.
 ///
-/// Direct messages are never dropped. While any subscriber has 1,024 unread messages (or the event
+/// Direct messages and requests are never dropped. While any subscriber has 1,024 unread ones (or the event
 /// capacity, if larger) or 64 MiB of them, the node accepts no more, so drop a subscription that you
 /// do not read. While no subscription selects messages, they wait for the next one that does.
 ///
@@ -170,6 +170,10 @@ impl Publisher {
         drop(queues);
         self.wakers.drain(..).for_each(Waker::wake);
         self.limit += 1;
+    }
+
+    pub(crate) fn takes_requests(&self) -> bool {
+        lock(&self.shared).any_selects(&EventFilter::Requests)
     }
 
     /// Returns true if the node should accept no more direct messages.

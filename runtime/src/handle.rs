@@ -13,7 +13,7 @@ use serf_core::{
 use crate::adapter::Resolver;
 use crate::command::{Asker, Call, Kind, Question, UserEvent};
 use crate::end::{End, EndError};
-use crate::error::{AnswerError, CallError, SendError, Stopped};
+use crate::error::{AnswerError, CallError, Stopped};
 use crate::events::{EventFilter, Events, Subscriptions};
 use crate::query::Answers;
 use crate::start::Machine;
@@ -187,38 +187,6 @@ impl Handle {
             results.push(reply.recv().await.unwrap_or_else(|_| Err(Stopped.into())));
         }
         results
-    }
-
-    /// Sends a message of up to 8 MiB to one member and waits for the acknowledgement.
-    ///
-    /// The member receives it once as [`Event::Message`](serf_core::Event::Message). A message that
-    /// fits in a packet takes one round trip, and a larger one uses a TCP connection. Concurrent
-    /// messages may arrive in any order.
-    ///
-    /// `Ok` means that the message is queued for the member's application and will not be evicted; see
-    /// [`Events`]. If you drop the future, the message is given up as soon as another needs its slot.
-    ///
-    /// ```no_run
-    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
-    /// node.send("web-2", b"take over shard 7").await?;
-    /// # Ok(()) }
-    /// ```
-    ///
-    /// # Errors
-    /// Fails if:
-    ///
-    /// - the member is unknown, has failed or has left;
-    /// - the member does not support direct messages (HashiCorp's agents and release d0ac3ab);
-    /// - the payload is too large, or 256 messages are in flight to this member;
-    /// - the member has too many unread messages;
-    /// - no acknowledgement arrives;
-    /// - the node is leaving or has stopped.
-    pub async fn send(&self, member: &str, payload: &[u8]) -> Result<(), SendError> {
-        let (member, payload) = (member.to_owned(), payload.to_owned());
-        match self.call(Call::Send { member, payload }).await? {
-            Outcome::Sent(result) => result.map_err(SendError::Unacknowledged),
-            _ => unreachable!("a message ends with its own kind of outcome"),
-        }
     }
 
     /// Sends a query to all members that match the filters in `params`, including this one.
@@ -407,7 +375,7 @@ impl Handle {
         self.shared.asker.ask(Kind::Stats).await
     }
 
-    /// Subscribes to future events. A slow subscriber does not block the node or other subscribers;
+    /// Subscribes to all future events except requests. A slow subscriber does not block the node or other subscribers;
     /// see [`Events`].
     ///
     /// To avoid missing a change, subscribe before calling [`members`](Self::members).

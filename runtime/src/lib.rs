@@ -11,7 +11,7 @@
 //! - `event_loop`, `streams`, `tasks`: the loop, one task per stream, and task tracking for
 //!   shutdown
 //! - `driver`: one loop iteration, with pending calls, subscribers, the clock and logging
-//! - `handle`, `join`, `command`, `query`, `events`, `view`, `state`, `end`, `options`, `error`,
+//! - `handle`, `direct`, `join`, `command`, `query`, `events`, `view`, `state`, `end`, `options`, `error`,
 //!   `stats`: the application API
 //! - `backpressure`, `sends`, `alarms`: callers that wait for capacity, an acknowledgement or a timer
 //! - `watch`: the channel behind live views
@@ -30,6 +30,7 @@ mod alarms;
 mod backpressure;
 mod clock;
 mod command;
+mod direct;
 mod driver;
 mod end;
 mod error;
@@ -60,8 +61,8 @@ pub use address::AddressError;
 pub use admission::Admission;
 pub use end::EndError;
 pub use error::{
-    AnswerError, BindError, CallError, JoinError, SeedFailure, SeedFailureReason, SendError,
-    Stopped,
+    AnswerError, BindError, CallError, JoinError, RequestError, SeedFailure, SeedFailureReason,
+    SendError, Stopped,
 };
 pub use events::{EventFilter, Events, Lagged};
 pub use files::{FileError, JournalLimits, SnapshotStatus};
@@ -82,7 +83,7 @@ pub use serf_core::{
     Versions,
 };
 pub use serf_core::{ClusterState, ClusterValue, NodeState, StateBatch, StateScope, StateValue};
-pub use serf_core::{Exclusion, QueryFilters, UnknownWires, Wire, Wires, tags};
+pub use serf_core::{Exclusion, QueryFilters, Request, UnknownWires, Wire, Wires, tags};
 pub use state::{StateChange, StateChanges, StateSnapshot, States};
 pub use stats::{SocketCounters, Stats};
 pub use view::View;

@@ -4,6 +4,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use serf_core::Node;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::adapter::{Resolver, Runtime};
 use crate::address::Host;
@@ -202,6 +203,8 @@ fn assemble<R: Runtime>(
         false => Node::new,
     };
     let mut node = make(identity, options.params, seed, clock.now()).map_err(BindError::Refused)?;
+    // The wall time tells runs apart even if their seed is fixed.
+    node = node.with_run_id(xxh3_64_with_seed(&seed, (clock.wall)().as_nanos() as u64) as u32);
     if options.admission.is_some() {
         node.enable_admission();
     }

@@ -101,6 +101,8 @@ macro_rules! conformance {
             a_burst_of_large_messages_arrives_whole
             a_hung_member_blocks_no_other_and_dropped_sends_free_their_slots
             a_node_with_a_fixed_seed_can_restart
+            a_request_gets_its_reply_or_an_error_with_the_cause
+            a_quick_restart_is_an_update_with_a_new_run_id
         );
         $crate::conformance!(@each $runtime, $needs, addresses:
             a_port_in_use_is_named

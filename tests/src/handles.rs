@@ -63,6 +63,11 @@ pub async fn a_user_event_that_is_too_large_is_refused_with_size_and_limit<R: Ru
     let (size, limit) = (606, 512);
     let too_large = CommandError::TooLarge(SizeError::UserEvent { size, limit });
     assert_eq!(refused, Err(CallError::Refused(too_large)));
+    let text = refused.unwrap_err().to_string();
+    assert!(
+        text.contains("it has 606 bytes; raise user_event_size_limit"),
+        "{text}"
+    );
     let time = node.stats().await.unwrap().event_time;
     assert_eq!(
         node.user_event("deploy", &[0; 400], false).await.unwrap(),

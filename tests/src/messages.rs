@@ -1,4 +1,4 @@
-//! Direct messages under load, on every adapter.
+//! Direct messages, requests and restarts, on every adapter.
 
 #![allow(missing_docs, reason = "the names of the tests say it")]
 
@@ -6,10 +6,13 @@ use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
 
-use futures_lite::future::poll_once;
-use serf_runtime::{Config, Event, Events, Handle, Options, SendError, StreamFailure};
+use futures_lite::future::{or, poll_once};
+use serf_runtime::{
+    Cause, Config, Event, EventFilter, Events, Handle, MemberEventKind, Options, RequestError,
+    SendError, StreamFailure,
+};
 
-use crate::harness::{Runtime, eventually, options, rebind, within};
+use crate::harness::{Runtime, eventually, hears, options, rebind, within};
 use crate::net::occupy;
 
 /// Returns options with which no member is declared failed during a test.
@@ -76,7 +79,7 @@ pub async fn every_acknowledged_message_reaches_a_slow_application<R: Runtime>()
 pub async fn a_burst_of_large_messages_arrives_whole<R: Runtime>() {
     let receiver = R::bind(patient("receiver")).await.unwrap();
     let sender = joined::<R>(patient("sender"), &receiver).await;
-    within::<R, _>("the burst", burst(&sender, "receiver", &[1; 2_000], 200)).await;
+    within::<R, _>("the burst", burst(&sender, "receiver", &[1; 20_000], 200)).await;
     let counters = receiver.stats().await.unwrap().counters;
     assert_eq!((counters.messages, counters.refused_streams), (200, 0));
 }
@@ -119,4 +122,71 @@ pub async fn a_node_with_a_fixed_seed_can_restart<R: Runtime>() {
         .await;
         node.shutdown().await;
     }
+}
+
+pub async fn a_request_gets_its_reply_or_an_error_with_the_cause<R: Runtime>() {
+    let server = R::bind(patient("server")).await.unwrap();
+    let client = joined::<R>(patient("client"), &server).await;
+    let mut default = server.events();
+    let request = async |payload: &[u8], timeout| {
+        within::<R, _>("the request", client.request("server", payload, timeout)).await
+    };
+    let unanswered = |why| Err(RequestError::Unanswered(why));
+    assert_eq!(
+        request(b"", Duration::MAX).await,
+        unanswered(StreamFailure::NoHandler)
+    );
+
+    let mut requests = server.subscribe([EventFilter::Requests]);
+    let brief = Duration::from_millis(50);
+    assert_eq!(
+        request(b"", brief).await,
+        unanswered(StreamFailure::TimedOut)
+    );
+    let echo = async {
+        while let Some(Ok(Event::Request(request))) = requests.next().await {
+            assert_eq!(request.from, "client");
+            server.reply(&request, &request.payload).await.unwrap();
+        }
+        panic!("only requests are selected");
+    };
+    let ask = async {
+        for size in [0, 2_000, 3_000_000] {
+            let payload = vec![7; size];
+            assert!(*request(&payload, Duration::MAX).await.unwrap() == *payload);
+        }
+    };
+    or(echo, ask).await;
+    let refused = request(&vec![0; 9 << 20], brief).await.unwrap_err();
+    assert_eq!(
+        refused.to_string(),
+        "message exceeds limit of 8388608 bytes"
+    );
+
+    server.shutdown().await;
+    while let Some(event) = default.next().await {
+        assert!(!matches!(event, Ok(Event::Request(_))));
+    }
+}
+
+pub async fn a_quick_restart_is_an_update_with_a_new_run_id<R: Runtime>() {
+    let peer = R::bind(patient("peer")).await.unwrap();
+    let options = patient("node").seed([7; 32]);
+    let first = joined::<R>(options.clone(), &peer).await;
+    let (view, mut events) = (peer.view().await.unwrap(), peer.events());
+    let first_id = view.members()["node"].run_id();
+    first.shutdown().await;
+
+    let (second, mut own) = rebind::<R>(options.bind(first.bind_addr().to_string())).await;
+    let id = hears::<R>(&mut own, MemberEventKind::Join, "node")
+        .await
+        .member
+        .run_id();
+    second.join_addrs(&[peer.bind_addr()]).await.unwrap();
+    let update = hears::<R>(&mut events, MemberEventKind::Update, "node").await;
+    assert_eq!(
+        (update.cause, update.member.run_id()),
+        (Cause::Restarted, id)
+    );
+    assert!(id.is_some() && id != first_id && id == view.members()["node"].run_id());
 }

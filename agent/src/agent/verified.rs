@@ -40,7 +40,11 @@ impl EventSender {
         for (outcome, sent) in outcomes.iter_mut().filter(|it| it.is_ok()).zip(sent) {
             if let Err(error) = sent {
                 tracing::warn!(target: "agent", "failed to send user event: {error}");
-                *outcome = Err(error.to_string());
+                *outcome = Err(match error {
+                    // Without the hint, this is the text of HashiCorp's agent.
+                    serf_tokio::CallError::Refused(refusal) => refusal.to_string(),
+                    error => error.to_string(),
+                });
             }
         }
         outcomes

@@ -56,6 +56,7 @@ pub(crate) struct Cx {
     pub(crate) timers: Timers,
     pub(crate) counters: Counters,
     next_command: u64,
+    pub(crate) run_id: Option<u32>,
     /// The last reading of the wall clock, and when it was taken.
     pub(crate) wall: Option<(Duration, Instant)>,
 }
@@ -83,6 +84,7 @@ impl Cx {
             timers: Timers::new(),
             counters: Counters::default(),
             next_command: 0,
+            run_id: None,
             wall: None,
             params,
         }

@@ -64,9 +64,7 @@ pub(crate) enum Output {
         accused: Option<Slot>,
         counts: bool,
     },
-    /// Send a message to one member.
-    Direct { to: Dest, id: u64 },
-    /// Acknowledge a direct message.
+    /// Acknowledge an older release's direct message.
     DirectAck { to: Dest, id: u64 },
     /// Send the next packet of a link.
     Transmit(PeerId),

@@ -1,388 +1,324 @@
-//! Acknowledged messages to one member.
+//! Acknowledged messages, requests and replies to one member.
 //!
-//! A message that fits in a packet is sent as a datagram and retransmitted. If that fails, or if it is
-//! larger, it uses a stream, whose result is final. The receiver discards duplicates, and acknowledges
-//! only what its application has room for. All of the sender's limits are per peer.
+//! A small message goes over the peer's link, which retransmits it. If no receipt arrives, or the message
+//! is large, or the peer runs an older release, it goes over a stream, whose result is final. The receiver
+//! discards duplicates, and acknowledges only what its application has room for. A request stays in
+//! flight until its reply arrives. All of the sender's limits are per peer.
 
-use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::mem;
 use core::net::SocketAddr;
+use core::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::action::{CommandId, Outcome, StreamFailure, StreamId};
+use crate::broadcast::Broadcast;
 use crate::context::Cx;
-use crate::context::dest::Dest;
 use crate::context::outbox::Output;
+use crate::context::peer::Peer;
 use crate::context::timers::Timer;
 use crate::error::CommandError;
-use crate::event::Event;
+use crate::event::{Event, Request};
 use crate::limits::{MAX_COMMANDS, MAX_MESSAGE, SizeError};
 use crate::member::Name;
 use crate::membership::Members;
-use crate::message;
+use crate::message::{self, DirectKind, Payload, StreamMessage};
 use crate::time::Instant;
 use crate::transport::streams::Streams;
-use crate::wire::Wire;
 
-/// Datagrams with a message before a stream is tried.
-const DATAGRAMS: u32 = 3;
+/// The largest message on a link, and the bytes in flight to a peer above which none uses it.
+const LINK_MESSAGE: usize = 16 << 10;
+const LINK_BYTES: usize = 1 << 20;
 
-/// Attempts in all. A stream is retried after a reset, which is how a peer sheds excess connections.
-const MAX_TRIES: u32 = DATAGRAMS + 4;
+/// Streams per message. Only a reset is retried, which is how a peer sheds excess connections.
+const MAX_ATTEMPTS: u32 = 4;
 
 /// Concurrent streams to one peer: well below its default `max_inbound_streams`.
 const STREAMS_PER_PEER: usize = 16;
 
-/// What a packet has at the most besides names and payload.
-const PACKET_ROOM: usize = 32;
+/// An upper bound on what a stream's frame adds to the payload.
+const FRAME_OVERHEAD: usize = 1024;
 
-/// The same for a frame on a stream, with names, label and seal.
-const FRAME_ROOM: usize = 1024;
+/// The bytes in flight to a peer, in messages of the largest size.
+const LARGEST_IN_FLIGHT: usize = 4;
 
-/// Messages of the largest size, or as many bytes of others, that may be under way at once.
-const LARGEST_AT_ONCE: usize = 4;
-
-/// Of how many messages a node remembers at the least that it has had them, and at the most of twice
-/// as many.
+/// Received messages per generation of the duplicate filter.
 const REMEMBERED: usize = 32_768;
 
-/// Messages to single members: those under way, and which ones came.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Direct {
-    /// A message's id is this plus the number of its command.
-    id_base: u64,
-    sending: BTreeMap<u64, Sending>,
-    peers: BTreeMap<Name, Load>,
+    /// Makes ids differ between runs.
+    salt: u64,
+    /// By id: a salted hash of the peer's name in the upper half, and the command in the lower.
+    in_flight: BTreeMap<u64, Outgoing>,
+    /// The streams of finished messages. The timer closes them, and opens the next.
+    released: Vec<StreamId>,
     /// True while the application has no room for messages.
     pub(crate) paused: bool,
-    /// What came of late, and what came before that.
-    had: [BTreeSet<u64>; 2],
+    /// Hashes of received messages: the current generation and the previous one.
+    received: [BTreeSet<u64>; 2],
 }
 
-/// What is in flight to one peer.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-struct Load {
-    messages: usize,
-    bytes: usize,
-    streams: usize,
-    /// The messages that wait for a stream.
-    waiting: VecDeque<u64>,
-}
-
-/// A message under way.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-struct Sending {
-    command: CommandId,
+pub(crate) struct Outgoing {
+    pub(crate) command: CommandId,
     to: Name,
-    /// The peer's address at the last attempt.
     addr: SocketAddr,
+    kind: DirectKind,
     payload: Arc<[u8]>,
-    /// Datagrams sent and streams opened.
-    tries: u32,
-    /// When the next try is due.
+    /// From when it needs a stream. Never, while it has one or awaits its reply.
     due: Instant,
     stream: Option<StreamId>,
+    attempts: u32,
+    was_sent: bool,
+    /// When a request times out.
+    deadline: Instant,
 }
 
 impl Direct {
-    pub(crate) const fn new(id_base: u64) -> Self {
-        Self {
-            id_base,
-            sending: BTreeMap::new(),
-            peers: BTreeMap::new(),
-            paused: false,
-            had: [BTreeSet::new(), BTreeSet::new()],
-        }
-    }
-
-    /// Makes the ids differ from those of another run with the same seed.
+    /// Mixes `salt` into the ids, unless a message is in flight.
     pub(crate) fn salt_ids(&mut self, salt: u64) {
-        if self.sending.is_empty() {
-            self.id_base = xxh3_64_with_seed(&salt.to_le_bytes(), self.id_base);
+        if self.in_flight.is_empty() {
+            self.salt = xxh3_64_with_seed(&salt.to_le_bytes(), self.salt);
         }
     }
 
-    pub(crate) const fn id_of(&self, command: CommandId) -> u64 {
-        self.id_base.wrapping_add(command.0)
+    /// Returns the ids of a peer's messages.
+    fn ids(&self, peer: &Name) -> RangeInclusive<u64> {
+        let first = xxh3_64_with_seed(peer.as_bytes(), self.salt) << 32;
+        first..=first | u64::from(u32::MAX)
     }
 
-    /// Refuses a message if it is too large, or if too much is in flight to its peer.
-    fn check(&self, to: &Name, len: usize, limit: usize) -> Result<(), CommandError> {
-        if len > limit {
-            let size = SizeError::Message { size: len, limit };
-            return Err(CommandError::TooLarge(size));
-        }
-        if let Some(load) = self.peers.get(to)
-            && (load.messages >= MAX_COMMANDS || load.bytes + len > LARGEST_AT_ONCE * limit)
-        {
-            return Err(CommandError::Busy {
-                limit: load.messages,
-            });
-        }
-        Ok(())
-    }
-
-    fn add(&mut self, sending: Sending) -> u64 {
-        let id = self.id_of(sending.command);
-        let load = self.peers.entry(sending.to.clone()).or_default();
-        load.messages += 1;
-        load.bytes += sending.payload.len();
-        self.sending.insert(id, sending);
-        id
-    }
-
-    fn remove(&mut self, id: u64) -> Option<Sending> {
-        let sending = self.sending.remove(&id)?;
-        let load = self.peers.get_mut(&sending.to)?;
-        load.messages -= 1;
-        load.bytes -= sending.payload.len();
-        load.streams -= usize::from(sending.stream.is_some());
-        load.waiting.retain(|it| *it != id);
-        if load.messages == 0 {
-            self.peers.remove(&sending.to);
-        }
-        Some(sending)
-    }
-
-    /// For whom a message is, and what it says.
-    pub(crate) fn get(&self, id: u64) -> Option<(Name, Arc<[u8]>)> {
-        let sending = self.sending.get(&id)?;
-        Some((sending.to.clone(), Arc::clone(&sending.payload)))
-    }
-
-    fn remember(&mut self, message: u64) {
-        let [young, old] = &mut self.had;
-        if young.len() >= REMEMBERED {
-            *old = mem::take(young);
-        }
-        young.insert(message);
-    }
-
-    /// Starts sending a message to one member.
+    /// Starts sending to one member.
     pub(crate) fn send(
         &mut self,
-        member: &str,
-        payload: &[u8],
-        packet_capacity: usize,
+        (member, payload, kind): (&str, &[u8], DirectKind),
         members: &Members,
-        streams: &mut Streams,
+        links: &mut Broadcast,
         cx: &mut Cx,
     ) -> Result<CommandId, CommandError> {
-        cx.check_running()?;
-        let table = members.table();
-        let known = table.find(member.into()).and_then(|slot| table.get(slot));
-        let Some(record) = known else {
-            let name = member.to_owned();
+        let Some(record) = members.named(member.into()) else {
+            let name = member.into();
             return Err(CommandError::UnknownMember { name });
         };
-        let to = record.profile.name.clone();
+        let (profile, name) = (&record.profile, record.profile.name.clone());
         if !record.state().is_live() {
             let status = record.status();
-            return Err(CommandError::MemberGone { name: to, status });
+            return Err(CommandError::MemberGone { name, status });
         }
-        let here = to == cx.name;
-        if !here && !cx.dest(&record.profile).extended {
-            return Err(CommandError::NoMessages { name: to });
+        let linked = profile.calls && members.own(cx).profile.calls;
+        let is_local = name == cx.name;
+        if !(is_local || linked || kind == DirectKind::Message && cx.dest(profile).extended) {
+            return Err(CommandError::NoMessages { name });
         }
-        let frame = cx.params.max_stream_message;
-        let limit = frame.saturating_sub(FRAME_ROOM).min(MAX_MESSAGE);
-        self.check(&to, payload.len(), limit)?;
+        let frame = cx.params.max_stream_message.saturating_sub(FRAME_OVERHEAD);
+        let (size, limit) = (payload.len(), frame.min(MAX_MESSAGE));
+        if size > limit {
+            return Err(CommandError::TooLarge(SizeError::Message { size, limit }));
+        }
+        // Replies have their own quota. Otherwise two nodes could use it up with requests to each other.
+        let (quota, mut count, mut bytes) = (1 + usize::from(kind.is_reply()), 0, size);
+        for (_, other) in self.in_flight.range(self.ids(&name)) {
+            if other.kind.is_reply() == kind.is_reply() {
+                (count, bytes) = (count + 1, bytes + other.payload.len());
+            }
+        }
+        if count >= quota * MAX_COMMANDS || bytes > quota * LARGEST_IN_FLIGHT * limit {
+            return Err(CommandError::Busy { limit: count });
+        }
 
-        let command = cx.take_command();
         cx.counters.messages_sent += 1;
-        if here {
-            let result = self.deliver(to, payload, cx);
-            cx.counters.failed_messages += u64::from(result.is_err());
-            cx.done(command, Outcome::Sent(result));
-            return Ok(command);
-        }
-        let names = to.len() + cx.name.len();
-        let fits = payload.len() + names + PACKET_ROOM <= packet_capacity;
-        let id = self.add(Sending {
+        let command = cx.take_command();
+        let id = self.ids(&name).start() | u64::from(command.0 as u32);
+        let outgoing = Outgoing {
             command,
-            to,
-            addr: record.profile.addr,
+            to: name,
+            addr: profile.addr,
+            kind,
             payload: payload.into(),
-            tries: if fits { 0 } else { DATAGRAMS },
             due: cx.now,
             stream: None,
-        });
-        self.try_message(id, members, streams, cx);
+            attempts: 0,
+            was_sent: false,
+            deadline: match kind {
+                DirectKind::Request { timeout } => cx.now + timeout,
+                _ => Instant::FAR_FUTURE,
+            },
+        };
+        let (own, outgoing) = (
+            cx.name.clone(),
+            self.in_flight.entry(id).or_insert(outgoing),
+        );
+        let message = message::Direct::new(id, &profile.name, &own, payload);
+        if linked && !is_local && size <= LINK_MESSAGE && bytes <= LINK_BYTES {
+            let peer = Peer::member(profile, cx);
+            links.send(&peer, &Payload::Direct(message, kind), cx);
+            (outgoing.due, outgoing.was_sent) = (cx.now + cx.params.probe_timeout * 3 / 2, true);
+        }
+        let wake = outgoing.due.min(outgoing.deadline);
+        cx.timers.set_earlier(Timer::Direct, wake);
+        if is_local {
+            let result = self.receive(&message, kind, members, cx);
+            self.on_result(id, result, cx);
+        }
         Ok(command)
     }
 
-    /// Sends a message, perhaps again.
-    fn try_message(&mut self, id: u64, members: &Members, streams: &mut Streams, cx: &mut Cx) {
-        let Some(sending) = self.sending.get_mut(&id) else {
+    /// Returns what a message's stream carries.
+    pub(crate) fn get<'a>(&'a self, id: u64, own: &'a Name) -> Option<StreamMessage<'a>> {
+        let outgoing = self.in_flight.get(&id)?;
+        let message = message::Direct::new(id, &outgoing.to, own, &outgoing.payload);
+        Some(match outgoing.kind {
+            DirectKind::Message => StreamMessage::Direct(message),
+            kind => StreamMessage::Call(message, kind),
+        })
+    }
+
+    /// Handles a message's receipt, or the end of its stream.
+    pub(crate) fn on_result(&mut self, id: u64, result: Result<(), StreamFailure>, cx: &mut Cx) {
+        let Some(outgoing) = self.in_flight.get_mut(&id) else {
             return;
         };
-        let table = members.table();
-        let slot = table.find((&sending.to).into());
-        let Some(record) = slot.and_then(|slot| table.get(slot)) else {
-            return self.end_message(id, Err(StreamFailure::Unreachable), streams, cx);
-        };
-        if sending.tries < DATAGRAMS {
-            // Most round trips take far less than a probe waits for.
-            let patience = cx.params.probe_timeout / 4 * (1 << sending.tries);
-            sending.due = cx.now + patience;
-            cx.counters.messages_resent += u64::from(sending.tries > 0);
-            sending.tries += 1;
-            let to = cx.dest(&record.profile);
-            cx.push(Output::Direct { to, id });
-            cx.timers.set_earlier(Timer::Direct, sending.due);
-        } else if let Some(load) = self.peers.get_mut(&sending.to) {
-            (sending.due, sending.addr) = (Instant::FAR_FUTURE, record.profile.addr);
-            load.waiting.push_back(id);
-            self.dial(&record.profile.name, streams, cx);
-        }
-    }
-
-    /// Opens streams for the messages that wait for one, up to the peer's limit.
-    fn dial(&mut self, peer: &Name, streams: &mut Streams, cx: &mut Cx) {
-        while let Some(load) = self.peers.get_mut(peer)
-            && load.streams < STREAMS_PER_PEER
-            && let Some(id) = load.waiting.pop_front()
-            && let Some(sending) = self.sending.get_mut(&id)
-        {
-            load.streams += 1;
-            sending.tries += 1;
-            sending.stream = Some(streams.direct(id, sending.addr, cx));
-        }
-    }
-
-    /// Ends or retries the message whose stream has closed.
-    pub(crate) fn on_stream_closed(
-        &mut self,
-        id: u64,
-        result: Result<(), StreamFailure>,
-        streams: &mut Streams,
-        cx: &mut Cx,
-    ) {
-        if let Some(sending) = self.sending.get_mut(&id)
-            && let Some(load) = self.peers.get_mut(&sending.to)
-        {
-            if result == Err(StreamFailure::Reset) && sending.tries < MAX_TRIES {
-                // The free slot stays unused until the retry, which relieves the peer.
-                load.streams -= 1;
-                sending.stream = None;
-                sending.due = cx.now + cx.params.probe_timeout / 128 * (1 << sending.tries);
-                return cx.timers.set_earlier(Timer::Direct, sending.due);
+        match result {
+            // The end of a stream that a receipt has made obsolete.
+            Err(_) if outgoing.was_sent && outgoing.stream.is_none() => {}
+            Ok(()) if matches!(outgoing.kind, DirectKind::Request { .. }) => {
+                (outgoing.due, outgoing.payload) = (Instant::FAR_FUTURE, Arc::default());
+                release(outgoing, &mut self.released, cx);
             }
-            if result == Err(StreamFailure::TimedOut) {
-                // Otherwise each of them would wait out a timeout of its own, in turn.
-                for waiting in mem::take(&mut load.waiting) {
-                    self.end_message(waiting, result, streams, cx);
-                }
+            Err(StreamFailure::Reset) if outgoing.attempts < MAX_ATTEMPTS => {
+                // Nothing is dialled in its place right away, which relieves the peer.
+                let backoff = cx.params.probe_timeout / 16 * (1 << outgoing.attempts);
+                (outgoing.due, outgoing.stream) = (cx.now + backoff, None);
+                cx.timers.set_earlier(Timer::Direct, outgoing.due);
             }
+            Err(why @ StreamFailure::TimedOut) => {
+                // Otherwise each waiting message would sit out a timeout of its own, in turn.
+                let (to, now) = (outgoing.to.clone(), cx.now);
+                outgoing.due = now;
+                self.fail_if(Some(&to), |it| it.due <= now, why, cx);
+            }
+            _ => self.end(id, result.map(|()| Arc::default()), cx),
         }
-        self.end_message(id, result, streams, cx);
     }
 
-    /// Sends again what nobody has acknowledged.
-    pub(crate) fn retry_messages(&mut self, members: &Members, streams: &mut Streams, cx: &mut Cx) {
+    /// Handles [`Timer::Direct`]: expires requests, and closes and opens streams.
+    pub(crate) fn on_timer(&mut self, streams: &mut Streams, cx: &mut Cx) {
         let now = cx.now;
-        let due = self.sending.iter().filter(|(_, it)| it.due <= now);
-        let due: alloc::vec::Vec<u64> = due.map(|(&id, _)| id).collect();
-        for id in due {
-            self.try_message(id, members, streams, cx);
+        self.fail_if(None, |it| it.deadline <= now, StreamFailure::TimedOut, cx);
+        self.released
+            .drain(..)
+            .for_each(|it| streams.abandon(it, cx));
+        let mut open = BTreeMap::<u64, usize>::new();
+        for (id, _) in self.in_flight.iter().filter(|(_, it)| it.stream.is_some()) {
+            *open.entry(id >> 32).or_default() += 1;
         }
-        let next = self.sending.values().map(|it| it.due).min();
+        for (&id, outgoing) in self.in_flight.iter_mut().filter(|(_, it)| it.due <= now) {
+            let open = open.entry(id >> 32).or_default();
+            if *open < STREAMS_PER_PEER {
+                (*open, outgoing.attempts) = (*open + 1, outgoing.attempts + 1);
+                outgoing.stream = Some(streams.direct(id, outgoing.addr, cx));
+                outgoing.due = Instant::FAR_FUTURE;
+                cx.counters.messages_resent += u64::from(outgoing.was_sent);
+                outgoing.was_sent = true;
+            }
+        }
+        let times = self.in_flight.values().flat_map(|it| [it.due, it.deadline]);
+        let next = times.filter(|at| *at > now).min();
         cx.timers.set_first(Timer::Direct, next);
     }
 
-    /// A message has arrived, or cannot.
-    pub(crate) fn end_message(
+    /// Fails the messages that `select` accepts, of those to one peer or of all.
+    pub(crate) fn fail_if(
         &mut self,
-        id: u64,
-        result: Result<(), StreamFailure>,
-        streams: &mut Streams,
+        peer: Option<&Name>,
+        select: impl Fn(&Outgoing) -> bool,
+        why: StreamFailure,
         cx: &mut Cx,
     ) {
-        let Some(sending) = self.remove(id) else {
-            return;
-        };
-        if let Some(stream) = sending.stream {
-            // Still open if a late ack to a datagram came first.
-            streams.abandon(stream, cx);
-        }
-        cx.counters.failed_messages += u64::from(result.is_err());
-        cx.done(sending.command, Outcome::Sent(result));
-        self.dial(&sending.to, streams, cx);
-    }
-
-    /// Gives up all messages, as this node stops.
-    pub(crate) fn end_messages(&mut self, streams: &mut Streams, cx: &mut Cx) {
-        self.peers.values_mut().for_each(|it| it.waiting.clear());
-        while let Some((&id, _)) = self.sending.first_key_value() {
-            self.end_message(id, Err(StreamFailure::Reset), streams, cx);
+        let all = self
+            .in_flight
+            .range(peer.map_or(0..=u64::MAX, |it| self.ids(it)));
+        let selected = all.filter(|(_, it)| peer.is_none_or(|peer| it.to == *peer) && select(it));
+        for id in selected.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.end(id, Err(why), cx);
         }
     }
 
-    /// A message came in a datagram.
-    #[inline(never)]
-    pub(crate) fn on_direct(
+    fn end(&mut self, id: u64, result: Result<Arc<[u8]>, StreamFailure>, cx: &mut Cx) {
+        if let Some(mut outgoing) = self.in_flight.remove(&id) {
+            cx.counters.failed_messages += u64::from(result.is_err());
+            let outcome = match outgoing.kind {
+                DirectKind::Request { .. } => Outcome::Replied(result),
+                _ => Outcome::Sent(result.map(drop)),
+            };
+            cx.done(outgoing.command, outcome);
+            release(&mut outgoing, &mut self.released, cx);
+        }
+    }
+
+    /// Delivers a message unless it is a duplicate. `Ok` means that it is to be acknowledged.
+    pub(crate) fn receive(
         &mut self,
         message: &message::Direct<'_>,
+        kind: DirectKind,
         members: &Members,
         cx: &mut Cx,
-    ) {
-        if let Ok(to) = self.take_message(message, members, cx) {
-            let id = message.id;
-            cx.push(Output::DirectAck { to, id });
-        }
-    }
-
-    /// Delivers a message unless it is a duplicate. Returns where to send the ack.
-    pub(crate) fn take_message(
-        &mut self,
-        message: &message::Direct<'_>,
-        members: &Members,
-        cx: &mut Cx,
-    ) -> Result<Dest, StreamFailure> {
+    ) -> Result<(), StreamFailure> {
         if message.target != cx.name {
             cx.counters.dropped_misdirected += 1;
             return Err(StreamFailure::Declined);
         }
-        let table = members.table();
-        let slot = table.find(message.from);
-        let Some(record) = slot.and_then(|slot| table.get(slot)) else {
+        let Some(sender) = members.named(message.from) else {
             cx.counters.dropped_unknown_member += 1;
             return Err(StreamFailure::Declined);
         };
-        let (from, addr) = (record.profile.name.clone(), record.profile.addr);
-        let identity = xxh3_64_with_seed(from.as_bytes(), message.id);
-        if self.had.iter().any(|had| had.contains(&identity)) {
+        let (id, from) = (message.id, sender.profile.name.clone());
+        let hash = xxh3_64_with_seed(from.as_bytes(), id);
+        if self.received.iter().any(|it| it.contains(&hash)) {
             cx.counters.duplicate_messages += 1;
-        } else {
-            self.deliver(from, message.payload, cx)?;
-            self.remember(identity);
+            return Ok(());
         }
-        Ok(Dest::unknown(addr, Wire::Native))
-    }
-
-    fn deliver(&self, from: Name, payload: &[u8], cx: &mut Cx) -> Result<(), StreamFailure> {
-        let event = || {
-            Box::new(Event::Message {
+        let payload = Arc::from(message.payload);
+        let event = match kind {
+            DirectKind::Message => Event::Message { from, payload },
+            DirectKind::Request { timeout } => Event::Request(Request {
                 from,
-                payload: payload.into(),
-            })
+                payload,
+                timeout,
+                id,
+            }),
+            // A reply ends its request, so it is idempotent and needs no room.
+            DirectKind::Reply { request, handled } => {
+                let result = handled.then_some(payload).ok_or(StreamFailure::NoHandler);
+                if self.in_flight.get(&request).is_some_and(|it| it.to == from) {
+                    self.end(request, result, cx);
+                }
+                return Ok(());
+            }
         };
-        if self.paused || !cx.outbox.push(Output::Event(event())) {
+        if self.paused || !cx.outbox.push(Output::Event(Box::new(event))) {
             cx.counters.refused_messages += 1;
             return Err(StreamFailure::QueueFull);
         }
         cx.counters.messages += 1;
+        let [current, previous] = &mut self.received;
+        if current.len() >= REMEMBERED {
+            *previous = mem::take(current);
+        }
+        current.insert(hash);
         Ok(())
     }
 }
 
-/// The number of the ack to a message with this id.
-pub(crate) const fn direct_seq(id: u64) -> u32 {
-    // The lower half is meant.
-    id as u32
+fn release(outgoing: &mut Outgoing, released: &mut Vec<StreamId>, cx: &mut Cx) {
+    if let Some(stream) = outgoing.stream.take() {
+        released.push(stream);
+        cx.timers.set_earlier(Timer::Direct, cx.now);
+    }
 }

@@ -19,6 +19,7 @@ use crate::keyring::report::KeyOperation;
 use crate::keyring::{Key, Keyring};
 use crate::kv::data::{ClusterState, NodeState, StateBatch, StateScope};
 use crate::member::{InvalidName, Name, Versions};
+use crate::message::DirectKind;
 use crate::push_pull::redial::Seeds;
 use crate::query::{NoAnswer, QueryKey, QueryParams};
 use crate::snapshot::{EventCursors, State};
@@ -276,6 +277,10 @@ pub enum Input<'a> {
     SetBansSince(Cow<'a, BTreeMap<Name, Duration>>),
     /// [`Node::dial_seeds`](crate::Node::dial_seeds).
     DialSeeds(Cow<'a, [SocketAddr]>),
+    /// [`Node::request`] or [`Node::reply`]: the receiver's name, the payload and the kind.
+    Call(&'a str, &'a [u8], DirectKind),
+    /// [`Node::with_run_id`].
+    WithRunId(u32),
 }
 
 impl<'a> Input<'a> {
@@ -327,7 +332,8 @@ impl<'a> Input<'a> {
             Self::Decline { .. } => "no answer",
             Self::WithKeyring(_) | Self::SetKeyring(_) | Self::WithSavedKeyring => "keyring",
             Self::KeyringSaved { .. } => "keyring saved",
-            Self::Send { .. } => "message",
+            Self::Send { .. } | Self::Call(..) => "message",
+            Self::WithRunId(_) => "run id",
             Self::AskOfNewcomers | Self::Admit { .. } | Self::SetBans(_) => "admission",
             Self::InstallKey(_) | Self::UseKey(_) | Self::RemoveKey(_) | Self::ListKeys => {
                 "key operation"

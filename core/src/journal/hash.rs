@@ -5,8 +5,8 @@ use core::net::{IpAddr, SocketAddr};
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_64_with_seed};
 
-use crate::action::Action;
-use crate::event::Event;
+use crate::action::{Action, Outcome};
+use crate::event::{Event, Request};
 
 /// Bytes of the hash of an action.
 pub const HASH_LEN: usize = 4;
@@ -22,9 +22,13 @@ pub fn hash_action(action: &Action, bytes: &[u8]) -> [u8; HASH_LEN] {
         Action::Wait(None) => numbered(6, 0),
         Action::Wait(Some(deadline)) => numbered(7, deadline.as_nanos()),
         // The payload can be megabytes, which would be slow to format.
-        Action::Event(Event::Message { from, payload }) => {
-            xxh3_64_with_seed(payload, xxh3_64(from.as_bytes()))
-        }
+        Action::Done {
+            id,
+            outcome: Outcome::Replied(Ok(payload)),
+        } => xxh3_64_with_seed(payload, id.0),
+        Action::Event(
+            Event::Message { from, payload } | Event::Request(Request { from, payload, .. }),
+        ) => xxh3_64_with_seed(payload, xxh3_64(from.as_bytes())),
         // Hashing the debug text of rare actions covers new fields automatically. It contains no
         // keys.
         Action::Event(_)

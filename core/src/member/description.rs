@@ -43,7 +43,8 @@ impl Member {
     /// # Errors
     /// They are larger than a member can announce.
     pub fn with_tags(self, tags: &Tags) -> Result<Self, CommandError> {
-        self.announcing(tags, Versions::CURRENT, Wires::Auto)
+        let run_id = self.run_id();
+        self.announcing(tags, Versions::CURRENT, Wires::Auto, run_id)
     }
 
     /// The same with this status.
@@ -57,9 +58,10 @@ impl Member {
         tags: &Tags,
         versions: Versions,
         wires: Wires,
+        run_id: Option<u32>,
     ) -> Result<Self, CommandError> {
         let Profile { name, addr, .. } = &*self.profile;
-        let meta = tags::announce(tags, versions, wires)?;
+        let meta = tags::announce_run(tags, versions, wires, run_id)?;
         let profile = Arc::new(Profile::new(name.clone(), *addr, versions, &meta));
         Ok(Self { profile, ..self })
     }
@@ -85,6 +87,8 @@ pub(super) struct Description {
     versions: Versions,
     #[serde(default = "native")]
     wire: Wire,
+    #[serde(default)]
+    run_id: Option<u32>,
 }
 
 const fn alive() -> Status {
@@ -111,6 +115,7 @@ impl From<Member> for Description {
             intent: member.intent,
             versions: member.versions(),
             wire: member.wire,
+            run_id: member.run_id(),
         }
     }
 }
@@ -131,7 +136,7 @@ impl TryFrom<Description> for Member {
             wire: it.wire,
             ..Self::new(it.name, it.addr)
         };
-        member.announcing(&it.tags, it.versions, wires)
+        member.announcing(&it.tags, it.versions, wires, it.run_id)
     }
 }
 

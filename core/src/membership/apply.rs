@@ -10,6 +10,7 @@ use crate::event::{Cause, Event, Exclusion};
 use crate::member::{Name, Slot, Status, Versions};
 use crate::message::{Accusation, Alive};
 use crate::tags::META_LIMIT;
+use crate::wire::run_id;
 
 /// The largest plausible step of an incarnation. Incarnations grow by one, so a larger step is
 /// corrupt or forged, and could leave the member no number to refute with.
@@ -84,6 +85,10 @@ impl Members {
         let flapping = before == State::Dead && !record.gone_for(cx.params.flap_timeout, cx.now);
         cx.counters.flaps += u64::from(flapping);
         let updated = moved || record.profile.meta() != alive.meta;
+        let cause = match (run_id(record.profile.meta()), run_id(alive.meta)) {
+            (Some(old), Some(new)) if old != new => Cause::Restarted,
+            _ => Cause::Announced,
+        };
         let same_form =
             record.profile.addr == alive.addr && record.profile.versions == alive.versions;
         if updated || !same_form {
@@ -97,6 +102,7 @@ impl Members {
             slot,
             before: Some(before),
             updated,
+            cause,
         }
     }
 
@@ -124,6 +130,7 @@ impl Members {
             slot,
             before: None,
             updated: true,
+            cause: Cause::Announced,
         }
     }
 

@@ -113,6 +113,7 @@ pub(crate) enum Change {
         slot: Slot,
         before: Option<State>,
         updated: bool,
+        cause: Cause,
     },
     /// It is suspected, on the word of `by`.
     Suspected { slot: Slot, by: Accuser },
@@ -304,12 +305,14 @@ impl Members {
         self.watch_suspicions(cx);
     }
 
-    /// Announces this node anew, with other tags if `profile` is given.
-    pub(crate) fn announce(&mut self, profile: Option<Profile>, cx: &mut Cx) {
+    pub(crate) fn set_own_profile(&mut self, profile: Profile, cx: &Cx) {
+        self.table.set_profile(cx.me, Arc::new(profile));
+    }
+
+    /// Changes this node's profile and raises its incarnation.
+    pub(crate) fn announce(&mut self, profile: Profile, cx: &mut Cx) {
         let incarnation = self.table.get(cx.me).map_or(0, |own| own.incarnation);
-        if let Some(profile) = profile {
-            self.table.set_profile(cx.me, Arc::new(profile));
-        }
+        self.set_own_profile(profile, cx);
         let incarnation = incarnation.saturating_add(1);
         self.transition(cx.me, Transition::Alive { incarnation }, cx);
     }

@@ -5,7 +5,7 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{Alive, Query, QueryResponse, RawName, StateDelta, UserEvent};
+use super::{Alive, Direct, DirectKind, Query, QueryResponse, RawName, StateDelta, UserEvent};
 use crate::clock::LamportTime;
 
 /// A batch of payloads for one peer, which acknowledges it with a [`HopAck`].
@@ -80,6 +80,10 @@ pub(crate) enum Payload<'a> {
         #[serde(serialize_with = "crate::wire::native::field::bytes")]
         changes: &'a [u8],
     },
+    /// A message to one member.
+    Direct(Direct<'a>, DirectKind),
+    /// The receiver's application has taken the message with this id.
+    Receipt(#[serde(with = "postcard::fixint::le")] u64),
 }
 
 impl<'a> Payload<'a> {

@@ -33,7 +33,8 @@ impl Node {
                 slot,
                 before,
                 updated,
-            } => self.on_announced(slot, before, updated),
+                cause,
+            } => self.on_announced(slot, before, updated, cause),
             Change::Suspected { slot, by } => {
                 self.rebroadcast(slot, by, by == me);
                 self.on_suspected(slot, by);
@@ -105,7 +106,7 @@ impl Node {
     }
 
     /// Handles an accepted announcement.
-    fn on_announced(&mut self, slot: Slot, before: Option<State>, updated: bool) {
+    fn on_announced(&mut self, slot: Slot, before: Option<State>, updated: bool, cause: Cause) {
         let came = before.is_none_or(|before| !before.is_live());
         let live = self.members.table().live();
         self.cx.counters.announcements += 1;
@@ -115,9 +116,9 @@ impl Node {
             self.push_pull.count_return(live, &self.cx);
         }
         if came {
-            self.report(slot, MemberEventKind::Join, Cause::Announced);
+            self.report(slot, MemberEventKind::Join, cause);
         } else if updated {
-            self.report(slot, MemberEventKind::Update, Cause::Announced);
+            self.report(slot, MemberEventKind::Update, cause);
         }
     }
 
@@ -162,6 +163,10 @@ impl Node {
     pub(super) fn report(&mut self, slot: Slot, kind: MemberEventKind, cause: Cause) {
         if let Some(record) = self.members.get(slot) {
             self.cx.member_event(record, kind, cause);
+            if !matches!(kind, MemberEventKind::Join | MemberEventKind::Update) {
+                let (peer, why) = (Some(&record.profile.name), StreamFailure::MemberGone);
+                self.direct.fail_if(peer, |_| true, why, &mut self.cx);
+            }
         }
     }
 
@@ -291,11 +296,12 @@ impl Node {
             Change::Alive {
                 before: Some(State::Alive),
                 updated,
+                cause,
                 ..
             } => {
                 self.cx.counters.announcements += 1;
                 if updated {
-                    self.report(slot, MemberEventKind::Update, Cause::Announced);
+                    self.report(slot, MemberEventKind::Update, cause);
                 }
             }
             change => self.changed(change),
@@ -385,12 +391,7 @@ impl Node {
             Role::Sync { purpose, wire } | Role::Identify { purpose, wire, .. } => {
                 self.on_dial_ended(purpose, peer, Some(result.map(|()| wire)));
             }
-            Role::Direct(message) => self.direct.on_stream_closed(
-                message,
-                result,
-                &mut self.transport.streams,
-                &mut self.cx,
-            ),
+            Role::Direct(message) => self.direct.on_result(message, result, &mut self.cx),
             Role::Ping { seq, .. } => {
                 self.detector.on_stream_ping_done(seq, result.is_ok());
                 if result == Err(StreamFailure::Refused) {

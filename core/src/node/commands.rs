@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Node;
-use crate::action::{CommandId, StreamFailure};
+use crate::action::CommandId;
 use crate::clock::LamportTime;
 use crate::error::CommandError;
 use crate::event::{Cause, Exclusion, MemberEventKind};
@@ -51,13 +51,13 @@ impl Node {
         self.broadcast.check_awaited()?;
         let me = self.cx.me;
         let old = &self.own_record().profile;
-        let meta = tags::announce(tags, old.versions, self.cx.params.wires)?;
+        let meta = tags::announce_run(tags, old.versions, self.cx.params.wires, self.cx.run_id)?;
         let changed = old.meta() != meta;
         let profile = Profile::new(old.name.clone(), old.addr, old.versions, &meta);
         // The tree cannot announce a change of its own shape.
         let same_place = (old.tree, old.position) == (profile.tree, profile.position);
         self.cx.tree = profile.tree;
-        self.members.announce(Some(profile), &mut self.cx);
+        self.members.announce(profile, &mut self.cx);
         if changed {
             self.report(me, MemberEventKind::Update, Cause::Announced);
         }
@@ -253,57 +253,6 @@ impl Node {
             &self.transport.envelope,
             &mut self.cx,
         )
-    }
-
-    /// Sends a direct message to one member, which delivers it once as
-    /// [`Event::Message`](crate::Event::Message), even if it is retransmitted. Completes with
-    /// [`Outcome::Sent`]. Messages may be reordered.
-    ///
-    /// # Errors
-    /// Fails if:
-    ///
-    /// - the member is unknown, has failed or has left;
-    /// - the member does not support direct messages, like HashiCorp's agents and the first
-    ///   release;
-    /// - the payload exceeds 8 MiB, or does not fit in
-    ///   [`max_stream_message`](crate::Config::max_stream_message);
-    /// - 256 messages, or four of the maximum size, are in flight to the member;
-    /// - the node is leaving.
-    ///
-    /// [`Outcome::Sent`]: crate::Outcome::Sent
-    pub fn send(
-        &mut self,
-        member: &str,
-        payload: &[u8],
-        now: Instant,
-    ) -> Result<CommandId, CommandError> {
-        self.tape
-            .input(Some(now), || Input::Send { member, payload });
-        self.cx.advance(now);
-        let room = self.packet_capacity();
-        let Self { cx, members, .. } = self;
-        let streams = &mut self.transport.streams;
-        self.direct
-            .send(member, payload, room, members, streams, cx)
-    }
-
-    /// Gives up a message and frees its slot. It ends with [`StreamFailure::Cancelled`], but may
-    /// already have been delivered. Does nothing if it has ended.
-    pub fn cancel_send(&mut self, command: CommandId, now: Instant) {
-        self.tape.input(Some(now), || Input::CancelSend(command));
-        self.cx.advance(now);
-        let (id, result) = (self.direct.id_of(command), Err(StreamFailure::Cancelled));
-        self.direct
-            .end_message(id, result, &mut self.transport.streams, &mut self.cx);
-    }
-
-    /// Stops or resumes accepting direct messages. Pause while the application has no room for more:
-    /// senders then retry, or fail with [`StreamFailure::QueueFull`].
-    pub fn pause_messages(&mut self, paused: bool) {
-        if self.direct.paused != paused {
-            self.tape.input(None, || Input::PauseMessages(paused));
-            self.direct.paused = paused;
-        }
     }
 
     /// Sets a key in this node's state, and returns the version of the change.

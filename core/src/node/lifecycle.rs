@@ -10,7 +10,7 @@ use core::mem;
 use serde::{Deserialize, Serialize};
 
 use super::Node;
-use crate::action::{CommandId, Outcome};
+use crate::action::{CommandId, Outcome, StreamFailure};
 use crate::context::Phase;
 use crate::context::timers::Timer;
 use crate::error::CommandError;
@@ -164,7 +164,7 @@ impl Node {
             .finish_commands(Instant::FAR_FUTURE, &mut self.cx);
         self.queries.end_queries(&self.members, &mut self.cx);
         self.direct
-            .end_messages(&mut self.transport.streams, &mut self.cx);
+            .fail_if(None, |_| true, StreamFailure::Reset, &mut self.cx);
         if let Some(leave) = mem::take(&mut self.leave) {
             let Leave {
                 id,

@@ -20,6 +20,7 @@ mod aliases;
 mod changed;
 mod clocks;
 mod commands;
+mod direct;
 mod join;
 mod lifecycle;
 mod merge;
@@ -53,7 +54,7 @@ use crate::error::CommandError;
 use crate::event::{Cause, MemberEventKind};
 use crate::events::Events;
 use crate::gossip::Gossip;
-use crate::journal::{Start, Tape};
+use crate::journal::{Input, Start, Tape};
 use crate::keyring::Keyring;
 use crate::kv::States;
 use crate::legacy::Legacy;
@@ -75,8 +76,8 @@ use crate::rng::{Purpose, Rng};
 use crate::tags;
 use crate::time::{Instant, nanos};
 use crate::transport::Transport;
-use crate::wire::Wires;
 use crate::wire::seal::PACKET_OVERHEAD;
+use crate::wire::{Wires, append_run_id};
 
 /// The protocol state machine of one cluster member. See the [crate documentation](crate) for how
 /// to drive it.
@@ -184,7 +185,8 @@ impl Node {
         // A random start keeps acks to an earlier run from matching this run's pings.
         let first_seq = setup.next_u32() >> 1;
         // The time keeps the message ids of two runs apart, even with the same seed.
-        let first_message = setup.next_u64().wrapping_add(now.as_nanos() << 20);
+        let mut direct = Direct::default();
+        direct.salt_ids(setup.next_u64().wrapping_add(now.as_nanos()));
 
         let mut cx = Cx::new(params, name, addr, me, first_seq, now);
         cx.tree = members.own(&cx).profile.tree;
@@ -210,13 +212,31 @@ impl Node {
             push_pull: PushPull::new(&cx.params, seed),
             joins: Joins::default(),
             redial,
-            direct: Direct::new(first_message),
+            direct,
             admission: None,
             bans: Bans::default(),
             leave: None,
             states: States::default(),
             cx,
         })
+    }
+
+    /// Advertises a [run id](crate::Member::run_id), by which peers notice a restart. It must differ from
+    /// that of the previous run. Call this directly after creating the node.
+    #[must_use]
+    pub fn with_run_id(mut self, id: u32) -> Self {
+        self.tape.input(None, || Input::WithRunId(id));
+        self.cx.run_id = Some(id);
+        let own = &self.own_record().profile;
+        let mut meta = own.meta().to_vec();
+        append_run_id(&mut meta, id);
+        let profile = Profile::new(own.name.clone(), own.addr, own.versions, &meta);
+        self.members.set_own_profile(profile, &self.cx);
+        // Replaces the node's own join event, which lacks the id.
+        if self.cx.outbox.pop().is_some() {
+            self.report(self.cx.me, MemberEventKind::Join, Cause::Announced);
+        }
+        self
     }
 
     /// Interns member profiles in `pool`, so that nodes in one process share them.

@@ -16,10 +16,8 @@ use crate::gossip::accusation;
 use crate::legacy::push_pull::{write_memberlist_state, write_memberlist_sync};
 use crate::legacy::write_versions;
 use crate::limits::RESPONSE_PACKET;
-use crate::member::Name;
 use crate::message::{
-    Ack, Direct, IndirectPing, Message, Nack, Payload, Ping, RawName, Relay, SerfMessage,
-    StreamMessage,
+    Ack, IndirectPing, Message, Nack, Payload, Ping, RawName, Relay, SerfMessage, StreamMessage,
 };
 use crate::push_pull::write::{write_state, write_sync};
 use crate::queries::respond::relayed;
@@ -269,17 +267,11 @@ impl Node {
                 let to = StreamWrite::reply(id, wire, key);
                 Some(self.transport.write_message(to, buf, &ack, &mut self.cx))
             }
-            Output::Direct { to, id } => {
-                let (target, payload) = self.direct.get(id)?;
-                let message = direct(id, &target, &name, &payload);
-                sent(self.pack(|it| it.lone_packet(to, buf, Message::Direct(message), false)))
-            }
             Output::DirectAck { to, id } => {
                 sent(self.pack(|it| it.lone_packet(to, buf, Message::DirectAck(id), false)))
             }
             Output::WriteDirect { id, message, key } => {
-                let (target, payload) = self.direct.get(message)?;
-                let message = StreamMessage::Direct(direct(message, &target, &name, &payload));
+                let message = self.direct.get(message, &name)?;
                 let to = StreamWrite::request(id, Wire::Native, key);
                 Some(
                     self.transport
@@ -396,15 +388,6 @@ impl Node {
             self.finish_sent();
         }
         to
-    }
-}
-
-fn direct<'a>(id: u64, target: &'a Name, from: &'a Name, payload: &'a [u8]) -> Direct<'a> {
-    Direct {
-        id,
-        target: target.into(),
-        from: from.into(),
-        payload,
     }
 }
 

@@ -9,13 +9,13 @@ use crate::action::{StreamFailure, StreamId, StreamInput};
 use crate::context::Phase;
 use crate::context::dest::{Dest, given_or};
 use crate::context::outbox::Output;
-use crate::direct::direct_seq;
 use crate::intent::Intent;
 use crate::journal::Input;
 use crate::legacy::{Legacy, answer_versions};
 use crate::member::Name;
 use crate::message::{
-    Ack, HopAck, IndirectPing, Message, Ping, RawName, SerfMessage, StateDelta, StreamMessage,
+    Ack, DirectKind, HopAck, IndirectPing, Message, Ping, RawName, SerfMessage, StateDelta,
+    StreamMessage,
 };
 use crate::probe::Acked;
 use crate::secret;
@@ -169,11 +169,18 @@ impl Node {
             Message::Recipient(_) => {}
             Message::Checksums(checksums) => self.repair.received = Some(*checksums),
             Message::Digest(digest) => self.legacy.digest = Some(*digest),
-            Message::Direct(message) => self.direct.on_direct(message, &self.members, &mut self.cx),
-            Message::DirectAck(id) => {
-                self.direct
-                    .end_message(*id, Ok(()), &mut self.transport.streams, &mut self.cx)
+            // Older releases send small messages as datagrams. This node does not, so it awaits no ack.
+            Message::Direct(message) => {
+                let Self { cx, members, .. } = self;
+                let result = self
+                    .direct
+                    .receive(message, DirectKind::Message, members, cx);
+                if let (Ok(()), Some(sender)) = (result, members.named(message.from)) {
+                    let (to, id) = (Dest::unknown(sender.profile.addr, Wire::Native), message.id);
+                    cx.push(Output::DirectAck { to, id });
+                }
             }
+            Message::DirectAck(_) => {}
             Message::StateDigest(digest) => self.legacy.on_state_digest(
                 digest,
                 self.states.state_digest(&self.members),
@@ -435,13 +442,12 @@ impl Node {
                 Ok(())
             }
             (Role::Inbound, Ok(StreamMessage::Direct(message))) => {
-                let Self { cx, members, .. } = self;
-                self.direct.take_message(&message, members, cx).map(|_| {
-                    let seq = direct_seq(message.id);
-                    cx.push(Output::WriteAck { id, seq, wire, key });
-                })
+                self.on_stream_direct(id, &message, DirectKind::Message)
             }
-            (Role::Direct(id), Ok(StreamMessage::Ack(ack))) if ack.seq == direct_seq(*id) => Ok(()),
+            (Role::Inbound, Ok(StreamMessage::Call(message, kind))) => {
+                self.on_stream_direct(id, &message, kind)
+            }
+            (Role::Direct(id), Ok(StreamMessage::Ack(ack))) if ack.seq == *id as u32 => Ok(()),
             (Role::Inbound, Ok(StreamMessage::Sync(sync))) => {
                 self.merge(&sync, peer, wire, false).map(|()| {
                     self.cx.counters.syncs_answered += 1;

@@ -177,6 +177,10 @@ impl Input<'_> {
                 let verdict = refusal.map_or(Ok(()), Err);
                 node.admit(member, verdict, now);
             }
+            Self::WithRunId(id) => *node = node.clone().with_run_id(*id),
+            Self::Call(member, payload, kind) => {
+                drop(node.send_direct((*member, *payload, *kind), now))
+            }
             Self::Send { member, payload } => {
                 let _ = node.send(member, payload, now);
             }

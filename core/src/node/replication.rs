@@ -90,6 +90,8 @@ impl Node {
             }
             Some(Payload::Tags(alive)) => self.on_tags(&alive),
             Some(Payload::Repair(message)) => self.on_repair(from, &message),
+            Some(Payload::Direct(message, kind)) => self.on_linked_message(&message, kind),
+            Some(Payload::Receipt(id)) => self.direct.on_result(id, Ok(()), cx),
             Some(Payload::Fragment(_)) | None => cx.counters.skipped_unknown += 1,
         }
     }

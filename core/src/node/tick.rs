@@ -70,7 +70,7 @@ impl Node {
             Timer::Prune => self.expire_prunes(),
             Timer::Query => self.expire_queries(),
             Timer::Reminder => self.queries.remind(members, cx),
-            Timer::Direct => self.direct.retry_messages(members, streams, cx),
+            Timer::Direct => self.direct.on_timer(streams, cx),
             Timer::State => self.states.expire_states(members, cx),
             Timer::LargeEvent => self.legacy.gateway.sync(members, streams, cx),
             Timer::Link => {

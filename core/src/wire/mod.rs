@@ -131,50 +131,60 @@ impl fmt::Display for UnknownWires {
 impl core::error::Error for UnknownWires {}
 
 /// Marks the capability list that follows the tags in a member's metadata: the first byte of each
-/// supported format, then [`EXTENSIONS`] and [`TREE`].
+/// supported format, then [`EXTENSIONS`], [`TREE`] and [`CALLS`]. A run id may follow.
 ///
 /// HashiCorp's agents ignore bytes after the tags but forward metadata verbatim, so the list
 /// reaches every member. No MessagePack value starts with this byte.
 const CAPABILITIES: u8 = 0xc1;
 
 /// Advertises the kinds from 16 on. No wire format starts with this byte.
-const EXTENSIONS: u8 = 0xd1;
+pub(crate) const EXTENSIONS: u8 = 0xd1;
 
 /// Advertises the broadcast tree and delta repair: kinds from 30 on.
-const TREE: u8 = 0xd2;
+pub(crate) const TREE: u8 = 0xd2;
+
+/// Advertises direct messages on links, and requests.
+pub(crate) const CALLS: u8 = 0xd3;
+
+/// The bytes of a run id. Each holds seven bits, so that none can be taken for a capability.
+const RUN_ID_LEN: usize = 5;
 
 /// Appends the capability list to encoded tags. Returns `false` and leaves `meta` unchanged if it
 /// does not fit, in which case peers use the memberlist format.
 pub(crate) fn append_spoken(meta: &mut alloc::vec::Vec<u8>) -> bool {
     let room = tags::META_LIMIT.saturating_sub(meta.len());
-    let spoken = [CAPABILITIES, native::FIRST_BYTE, EXTENSIONS, TREE];
+    let spoken = [CAPABILITIES, native::FIRST_BYTE, EXTENSIONS, TREE, CALLS];
     meta.extend_from_slice(match room {
         0 | 1 => &[],
-        2 | 3 => &spoken[..room],
+        2..5 => &spoken[..room],
         _ => &spoken,
     });
     room >= 2
 }
 
-/// Returns `true` if metadata advertises the native format.
+/// Returns `true` if the metadata's capability list has this byte.
+pub(crate) fn advertises(meta: &[u8], capability: u8) -> bool {
+    matches!(tags::trailer(meta), [CAPABILITIES, list @ ..] if list.contains(&capability))
+}
+
+/// Returns `true` if the metadata advertises the native format.
 pub(crate) fn understands_native(meta: &[u8]) -> bool {
-    match tags::trailer(meta) {
-        [CAPABILITIES, formats @ ..] => formats.contains(&native::FIRST_BYTE),
-        _ => false,
+    advertises(meta, native::FIRST_BYTE)
+}
+
+/// Appends a run id to metadata that ends with the capability list, if it fits.
+pub(crate) fn append_run_id(meta: &mut alloc::vec::Vec<u8>, id: u32) {
+    if advertises(meta, CALLS) && meta.len() + RUN_ID_LEN <= tags::META_LIMIT {
+        meta.extend((0..RUN_ID_LEN).rev().map(|n| (id >> (7 * n)) as u8 & 0x7f));
     }
 }
 
-/// Returns `true` if metadata advertises the kinds from 16 on.
-pub(crate) fn understands_extensions(meta: &[u8]) -> bool {
-    match tags::trailer(meta) {
-        [CAPABILITIES, formats @ ..] => formats.contains(&EXTENSIONS),
-        _ => false,
-    }
-}
-
-/// Returns true if metadata advertises the broadcast tree.
-pub(crate) fn understands_tree(meta: &[u8]) -> bool {
-    matches!(tags::trailer(meta), [CAPABILITIES, formats @ ..] if formats.contains(&TREE))
+/// Returns the run id in metadata.
+pub(crate) fn run_id(meta: &[u8]) -> Option<u32> {
+    let list = tags::trailer(meta).strip_prefix(&[CAPABILITIES])?;
+    let start = list.iter().position(|byte| *byte < 0x80)?;
+    let bytes = list.get(start..start + RUN_ID_LEN)?.iter();
+    Some(bytes.fold(0, |id, byte| id << 7 | u32::from(*byte)))
 }
 
 #[cfg(test)]
@@ -184,12 +194,23 @@ mod tests {
     use alloc::vec;
 
     #[test]
+    fn a_run_id_follows_the_capabilities_and_looks_like_none_of_them() {
+        let mut meta = vec![0xff, 0x80];
+        append_spoken(&mut meta);
+        assert_eq!(run_id(&meta), None);
+        append_run_id(&mut meta, 0xd4d5_d6d7);
+        assert_eq!(meta, b"\xff\x80\xc1\xb1\xd1\xd2\xd3\x0d\x26\x57\x2d\x57");
+        assert_eq!(run_id(&meta), Some(0xd4d5_d6d7));
+        assert_eq!(run_id(&meta[..meta.len() - 1]), None);
+    }
+
+    #[test]
     fn capabilities_follow_the_tags_without_changing_them() {
         let tags: Tags = [("role".into(), "web".into())].into();
         let mut meta = tags::encode(&tags).expect("small tags");
         assert!(!understands_native(&meta));
         assert!(append_spoken(&mut meta));
-        assert!(understands_native(&meta) && understands_extensions(&meta));
+        assert!(understands_native(&meta) && advertises(&meta, EXTENSIONS));
         assert_eq!(tags::decode(&meta), tags);
         meta.push(0xb7);
         assert!(understands_native(&meta), "and a later format");
@@ -216,7 +237,7 @@ mod tests {
         let mut meta = vec![0xff; META_LIMIT - 1];
         assert!(!append_spoken(&mut meta));
         assert_eq!(meta.len(), META_LIMIT - 1);
-        for free in [2, 3] {
+        for free in [2, 3, 4] {
             meta.truncate(META_LIMIT - free);
             assert!(append_spoken(&mut meta));
             assert_eq!(meta.len(), META_LIMIT);

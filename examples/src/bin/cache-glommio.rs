@@ -6,11 +6,9 @@ fn main() -> serf_examples::Result {
     use serf_examples::{Args, cache};
 
     let args = Args::parse()?;
-    let cache = cache::Cache::start(&args)?;
     serf_glommio::executor(LocalExecutorBuilder::default())?.run(async {
-        let (node, events) =
-            serf_glommio::bind_with_events(args.options().tags(cache.tags())).await?;
-        cache::run(args, cache, node.remote(), events).await
+        let node = serf_glommio::bind(args.options()).await?;
+        cache::run(args, node.remote()).await
     })
 }
 

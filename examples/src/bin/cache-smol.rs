@@ -4,9 +4,8 @@ use serf_examples::{Args, Result, cache};
 
 fn main() -> Result {
     let args = Args::parse()?;
-    let cache = cache::Cache::start(&args)?;
     smol::block_on(async {
-        let (node, events) = serf_smol::bind_with_events(args.options().tags(cache.tags())).await?;
-        cache::run(args, cache, node, events).await
+        let node = serf_smol::bind(args.options()).await?;
+        cache::run(args, node).await
     })
 }

@@ -11,6 +11,6 @@ use serf_examples::{Args, Result, lines, say};
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result {
     let args = Args::parse()?;
-    let started = serf_tokio::bind_with_events(args.options()).await?;
-    serve(started, &args.seeds, lines(), say).await
+    let node = serf_tokio::bind(args.options()).await?;
+    serve(node, &args.seeds, lines(), say).await
 }

@@ -105,7 +105,13 @@ fn main() -> Result {
                 Action::Event(Event::Member(change)) => {
                     say(format_args!("{} {}", change.kind, change.member.name()));
                 }
-                Action::Event(Event::User(event)) => say(String::from_utf8_lossy(&event.payload)),
+                Action::Event(Event::User(event)) => {
+                    let from = event.from.as_deref().unwrap_or("?");
+                    say(format_args!(
+                        "{from}: {}",
+                        String::from_utf8_lossy(&event.payload)
+                    ));
+                }
                 Action::Event(_) | Action::Answer { .. } | Action::QueryEnded { .. } => {}
                 Action::Done { outcome, .. } => say(format_args!("{outcome:?}")),
                 Action::Wait(Some(deadline)) => break deadline,

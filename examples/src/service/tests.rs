@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_channel::{Receiver, Sender, unbounded};
-use serf_turmoil::run_for;
 use serf_turmoil::turmoil::{Result, Sim};
+use serf_turmoil::{Faults, run_for, sweep};
 
 use super::serve;
 use crate::Args;
@@ -28,9 +28,9 @@ fn add_instance(sim: &mut Sim<'_>, name: &'static str) -> Terminal {
                 bind: name.into(),
                 seeds: NAMES.map(Into::into).into(),
             };
-            let started = serf_turmoil::bind_with_events(args.options()).await?;
+            let node = serf_turmoil::bind(args.options()).await?;
             let say = move |line| drop(print.try_send(line));
-            let served = serve(started, &args.seeds, input, say).await;
+            let served = serve(node, &args.seeds, input, say).await;
             served.map_err(|failure| failure.0)
         }
     });
@@ -84,8 +84,19 @@ fn survives_a_partition_and_a_crash(seed: u64) -> Result {
 
 #[test]
 fn instances_agree_after_a_partition_a_crash_and_a_restart() -> Result {
-    (0..3).try_for_each(|seed| {
-        println!("seed {seed}");
-        survives_a_partition_and_a_crash(seed)
-    })
+    Ok(sweep(0..3, survives_a_partition_and_a_crash)?)
+}
+
+#[test]
+fn instances_agree_after_random_faults() -> Result {
+    Ok(sweep(0..5, |seed| {
+        let sim = &mut serf_turmoil::builder(seed).build();
+        let all = NAMES.map(|name| add_instance(sim, name));
+        Faults::new(seed, NAMES).run(sim)?;
+        assert_eq!(ask(sim, &all, "get key", "belongs")?.len(), 1);
+        ask(sim, &all[..1], "changed key", "")?;
+        let forgotten = NAMES.map(|it| format!("{it} remembers 0"));
+        assert_eq!(ask(sim, &all, "remembered", "remembers")?, forgotten.into());
+        Ok(())
+    })?)
 }

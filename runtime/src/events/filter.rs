@@ -18,6 +18,8 @@ pub enum EventFilter {
     Query(String),
     /// [`Event::Message`].
     Messages,
+    /// [`Event::Request`]. A node refuses requests while no subscription has this filter.
+    Requests,
     /// [`Event::StateChanged`] and [`Event::ClusterStateChanged`].
     State,
     /// All other events, such as suspicions, name conflicts and health changes.
@@ -60,6 +62,7 @@ impl EventFilter {
             Event::User(_) | Event::EventsMissed { .. } => Self::UserEvents,
             Event::Query(_) => Self::Queries,
             Event::Message { .. } => Self::Messages,
+            Event::Request(_) => Self::Requests,
             Event::StateChanged { .. } | Event::ClusterStateChanged => Self::State,
             _ => Self::Diagnostics,
         }

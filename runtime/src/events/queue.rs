@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 use std::task::Waker;
 
-use serf_core::{Event, Name};
+use serf_core::{Event, Name, Request};
 
 use super::{EventFilter, Lagged};
 
@@ -101,7 +101,9 @@ impl Queue {
 /// Returns the payload size of an event that must not be dropped.
 pub(crate) fn message_len(event: &Event) -> Option<usize> {
     match event {
-        Event::Message { payload, .. } => Some(payload.len()),
+        Event::Message { payload, .. } | Event::Request(Request { payload, .. }) => {
+            Some(payload.len())
+        }
         _ => None,
     }
 }

@@ -4,7 +4,8 @@ use alloc::vec;
 
 use super::*;
 use crate::keyring::{Key, Keyring};
-use crate::{CommandError, SizeError, Wires};
+use crate::message::Direct;
+use crate::{Cause, CommandError, Request, SizeError, Wires};
 
 impl Cluster {
     /// Has `from` send a message to `to`; the payload's first byte is all that tells it apart.
@@ -35,13 +36,14 @@ impl Cluster {
 }
 
 #[test]
-fn a_small_message_takes_a_datagram_and_its_ack() {
+fn a_small_message_takes_one_round_trip_and_no_stream() {
     let mut cluster = Cluster::joined(3, Config::lan());
     let streams = cluster.nodes[1].counters().stream_bytes_received;
     cluster.send_to(0, 1, b"a");
+    cluster.send_to(0, 1, &[b'b'; 10_000]);
     cluster.run(Duration::from_millis(3));
-    assert_eq!(cluster.sent_by(0), [Ok(())]);
-    assert_eq!(cluster.messages_at(1), [(name(0), b'a')]);
+    assert_eq!(cluster.sent_by(0), [Ok(()); 2]);
+    assert_eq!(cluster.messages_at(1), [(name(0), b'a'), (name(0), b'b')]);
     assert_eq!(cluster.messages_at(2), []);
     assert_eq!(
         cluster.nodes[1].counters().stream_bytes_received,
@@ -51,7 +53,7 @@ fn a_small_message_takes_a_datagram_and_its_ack() {
 }
 
 #[test]
-fn a_large_message_goes_over_a_stream_encrypted_or_not() {
+fn a_large_message_arrives_encrypted_or_not() {
     for encrypted in [false, true] {
         let mut cluster = Cluster::new(2, Config::lan());
         if encrypted {
@@ -64,7 +66,7 @@ fn a_large_message_goes_over_a_stream_encrypted_or_not() {
         let now = cluster.now;
         cluster.nodes[1].join(&[addr(0)], now).expect("accepted");
         cluster.run(5 * SECOND);
-        for size in [1_300, 1_400, 70_000, 8 << 20] {
+        for size in [1_300, 1_400, 16_384, 16_385, 70_000, 8 << 20] {
             cluster.events.clear();
             cluster.outcomes.clear();
             cluster.send_to(0, 1, &vec![b'x'; size]);
@@ -90,7 +92,8 @@ fn a_lost_message_is_sent_again() {
     cluster.run(SECOND / 2);
     assert_eq!(cluster.messages_at(1), [(name(0), b'a')]);
     assert_eq!(cluster.sent_by(0), [Ok(())]);
-    assert_eq!(cluster.nodes[0].counters().messages_resent, 1);
+    let counters = cluster.nodes[0].counters();
+    assert!(counters.link_retransmits > 0 && counters.messages_resent == 0);
 }
 
 #[test]
@@ -101,7 +104,8 @@ fn a_message_whose_acks_are_lost_is_told_once_and_ends_well_over_a_stream() {
     cluster.run(2 * SECOND);
     assert_eq!(cluster.messages_at(1), [(name(0), b'a')]);
     assert_eq!(cluster.sent_by(0), [Ok(())]);
-    assert_eq!(cluster.nodes[1].counters().duplicate_messages, 3);
+    assert_eq!(cluster.nodes[0].counters().messages_resent, 1);
+    assert!(cluster.nodes[1].counters().duplicate_messages > 0);
 }
 
 #[test]
@@ -237,7 +241,7 @@ fn slots_are_per_peer_and_cancelling_frees_one() {
     let mut cluster = Cluster::joined(3, Config::lan());
     let (now, sender) = (cluster.now, &mut cluster.nodes[0]);
     let sent: Vec<_> = (0..300)
-        .flat_map(|_| sender.send("node-1", &[0; 2_000], now))
+        .flat_map(|_| sender.send("node-1", &[0; 20_000], now))
         .collect();
     assert!(sender.send("node-2", b"a", now).is_ok());
     sender.cancel_send(sent[255], now);
@@ -256,7 +260,7 @@ fn a_stream_that_is_reset_is_retried_three_times() {
         ..Config::lan()
     };
     let mut cluster = Cluster::joined(2, config);
-    cluster.send_to(0, 1, &[0; 2_000]);
+    cluster.send_to(0, 1, &[0; 20_000]);
     let (sender, mut now, mut streams) = (&mut cluster.nodes[0], cluster.now, 0);
     let outcome = loop {
         match sender.poll_action(&mut Vec::new()) {
@@ -274,4 +278,179 @@ fn a_stream_that_is_reset_is_retried_three_times() {
     };
     assert_eq!(outcome, Outcome::Sent(Err(StreamFailure::Reset)));
     assert_eq!(streams, 4);
+}
+
+impl Cluster {
+    fn request(&mut self, from: usize, to: usize, payload: &[u8], timeout: Duration) {
+        self.nodes[from]
+            .request(&name(to), payload, timeout, self.now)
+            .unwrap();
+    }
+
+    /// Takes the requests that have been delivered, with their receivers.
+    fn take_requests(&mut self) -> Vec<(usize, Request)> {
+        let requests = self.events.drain(..).filter_map(|(at, event)| match event {
+            Event::Request(request) => Some((at, request)),
+            _ => None,
+        });
+        requests.collect()
+    }
+
+    fn echo_requests(&mut self) {
+        for (at, request) in self.take_requests() {
+            self.nodes[at]
+                .reply(&request, Some(&request.payload), self.now)
+                .unwrap();
+        }
+    }
+
+    /// Takes the outcomes of requests, with the size of each reply.
+    fn take_replies(&mut self) -> Vec<Result<usize, StreamFailure>> {
+        let replies = self
+            .outcomes
+            .drain(..)
+            .filter_map(|(_, outcome)| match outcome {
+                Outcome::Replied(result) => Some(result.map(|it| it.len())),
+                _ => None,
+            });
+        replies.collect()
+    }
+}
+
+#[test]
+fn a_request_of_any_size_gets_its_reply_also_without_datagrams() {
+    let mut cluster = Cluster::joined(2, Config::lan());
+    for deaf in [vec![], vec![(0, 1), (1, 0)]] {
+        cluster.deaf.extend(deaf);
+        for (to, size) in [(0, 1), (1, 0), (1, 2_000), (1, 8 << 20)] {
+            cluster.request(0, to, &vec![7; size], Duration::MAX);
+            for _ in 0..2 {
+                cluster.run(SECOND);
+                cluster.echo_requests();
+            }
+            assert_eq!(cluster.take_replies(), [Ok(size)]);
+        }
+    }
+}
+
+#[test]
+fn a_request_times_out_once_and_a_late_reply_is_ignored() {
+    let mut cluster = Cluster::joined(2, Config::lan());
+    cluster.request(0, 1, b"a", 2 * SECOND);
+    cluster.run(2 * SECOND);
+    assert_eq!(cluster.take_replies(), []);
+    cluster.run(SECOND / 100);
+    assert_eq!(cluster.take_replies(), [Err(StreamFailure::TimedOut)]);
+    cluster.echo_requests();
+    cluster.run(SECOND);
+    assert_eq!(cluster.sent_by(1), [Ok(())]);
+    assert_eq!(cluster.take_replies(), []);
+}
+
+#[test]
+fn nodes_that_fill_their_quotas_with_requests_to_each_other_can_still_reply() {
+    let mut cluster = Cluster::joined(2, Config::lan());
+    for _ in 0..256 {
+        cluster.request(0, 1, &[0; 2_000], 10 * SECOND);
+        cluster.request(1, 0, &[0; 2_000], 10 * SECOND);
+    }
+    cluster.run(SECOND);
+    cluster.nodes[0].pause_messages(true);
+    cluster.echo_requests();
+    cluster.run(SECOND);
+    assert_eq!(cluster.take_replies(), [Ok(2_000); 512]);
+    assert_eq!(cluster.nodes[0].counters().messages_resent, 0);
+}
+
+#[test]
+fn a_leaving_node_can_reply() {
+    let mut cluster = Cluster::joined(2, Config::lan());
+    cluster.request(0, 1, b"a", SECOND);
+    cluster.run(SECOND / 10);
+    cluster.nodes[1].leave(cluster.now).unwrap();
+    cluster.echo_requests();
+    cluster.run(SECOND);
+    assert_eq!(cluster.take_replies(), [Ok(1)]);
+}
+
+#[test]
+fn a_request_ends_when_its_member_fails() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.request(0, 1, b"a", Duration::MAX);
+    cluster.request(0, 2, b"a", Duration::MAX);
+    cluster.run(SECOND);
+    cluster.down.insert(1);
+    cluster.run(DETECTION);
+    assert_eq!(cluster.take_replies(), [Err(StreamFailure::MemberGone)]);
+}
+
+#[test]
+fn an_older_release_exchanges_messages_in_its_own_forms_and_takes_no_request() {
+    for meta in [&b"\xff\x80\xc1\xb1\xd1"[..], b"\xff\x80\xc1\xb1\xd1\xd2"] {
+        let mut cluster = Cluster::joined(2, Config::lan());
+        let (own, old, now) = (name(0), name(1), cluster.now);
+        let alive = Alive {
+            incarnation: 9,
+            name: (&old).into(),
+            addr: addr(1),
+            versions: Versions::CURRENT,
+            meta,
+        };
+        for message in [
+            Message::Alive(alive),
+            Message::Direct(Direct::new(7, &old, &own, b"x")),
+        ] {
+            cluster.nodes[0].handle_datagram(addr(1), &packet(&message), now);
+        }
+        let message = Message::Direct(Direct::new(7, &own, &old, b"a"));
+        cluster.nodes[0].handle_datagram(addr(1), &packet(&message), now);
+        let refused = cluster.nodes[0].request(&old, b"", SECOND, now);
+        assert_eq!(refused, Err(CommandError::NoMessages { name: old }));
+        cluster.send_to(0, 1, b"b");
+        cluster.deaf.insert((0, 1));
+        cluster.record = true;
+        cluster.run(SECOND / 100);
+        assert_eq!(cluster.messages_at(0), [(name(1), b'a')]);
+        assert!(
+            cluster
+                .recorded
+                .iter()
+                .any(|it| it.2 == packet(&Message::DirectAck(7)))
+        );
+        assert_eq!(cluster.sent_by(0), [Ok(())]);
+    }
+}
+
+#[test]
+fn a_restart_is_reported_once_whether_or_not_the_failure_was_detected() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    let mut restart = |run: u8, down: Duration| {
+        cluster.down.insert(2);
+        cluster.run(down);
+        cluster.down.clear();
+        cluster.events.clear();
+        cluster.nodes[2] = node(2, Config::lan(), run, cluster.now).with_run_id(run.into());
+        cluster.nodes[2].join(&[addr(0)], cluster.now).unwrap();
+        cluster.run(10 * SECOND);
+        cluster.nodes[2]
+            .set_tags(&Tags::new(), cluster.now)
+            .unwrap();
+        cluster.run(SECOND);
+        let changes = cluster.events.iter().filter_map(|(at, event)| match event {
+            Event::Member(it) if *at == 1 => Some((it.kind, it.cause.clone(), it.member.run_id())),
+            _ => None,
+        });
+        changes.collect::<Vec<_>>()
+    };
+    let (join, update) = (MemberEventKind::Join, MemberEventKind::Update);
+    // The first run had no id.
+    assert_eq!(
+        restart(2, Duration::ZERO),
+        [(update, Cause::Announced, Some(2))]
+    );
+    assert_eq!(
+        restart(3, Duration::ZERO),
+        [(update, Cause::Restarted, Some(3))]
+    );
+    assert_eq!(restart(4, DETECTION), [(join, Cause::Restarted, Some(4))]);
 }

@@ -84,6 +84,7 @@ pub fn write_stream_message(
         }
         // Native-only messages have no encoding in this format.
         StreamMessage::Direct(_)
+        | StreamMessage::Call(..)
         | StreamMessage::BatchRequest(_)
         | StreamMessage::Batch(_)
         | StreamMessage::StateVersions(_)

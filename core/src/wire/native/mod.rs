@@ -57,6 +57,7 @@
 //! | 30 | hop | seq (u32), target (u32), source address, list of span, members, payload; see `message/broadcast.rs` |
 //! | 31 | hop ack | seq (u32), partial |
 //! | 32 | checksums | one for each topic of repair, then the query clock |
+//! | 33 | call | on streams only: as in direct, then 1 and a timeout (request), or 2, the request's id and whether it was handled (reply) |
 //! | 34 | recipient | hash of the receiver's name (u16); precedes gossip that has no ping or ack |
 //!
 //! Kinds from 30 on go only to members that advertise the broadcast tree. They supersede kinds 16, 20
@@ -189,6 +190,7 @@ mod kind {
     pub(super) const HOP: u8 = 30;
     pub(super) const HOP_ACK: u8 = 31;
     pub(super) const CHECKSUMS: u8 = 32;
+    pub(super) const CALL: u8 = 33;
     pub(super) const RECIPIENT: u8 = 34;
 }
 

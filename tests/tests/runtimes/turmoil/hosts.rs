@@ -197,3 +197,22 @@ fn a_replaced_keyring_file_is_reloaded() -> Result {
     });
     sim.run()
 }
+
+#[test]
+fn a_send_to_a_host_that_is_off_ends_when_its_member_fails() -> serf_turmoil::turmoil::Result {
+    use serf_turmoil::{SendError, StreamFailure};
+
+    let mut sim = serf_turmoil::builder(1).build();
+    sim.host("off", || async {
+        Ok(bind(Options::new("off")).await?.ended().await?)
+    });
+    sim.client("sender", async {
+        let node = bind(Options::new("sender")).await?;
+        node.join_retrying(&["off"], Duration::ZERO).await?;
+        serf_turmoil::turmoil::partition("sender", "off");
+        let gone = SendError::Unacknowledged(StreamFailure::MemberGone);
+        assert_eq!(node.send("off", b"request").await, Err(gone));
+        Ok(())
+    });
+    sim.run()
+}

@@ -1,0 +1,142 @@
+//! The commands for messages, requests and replies to one member.
+
+use core::time::Duration;
+
+use super::Node;
+use crate::action::{CommandId, StreamFailure, StreamId};
+use crate::context::Phase;
+use crate::context::outbox::Output;
+use crate::context::peer::Peer;
+use crate::error::CommandError;
+use crate::event::Request;
+use crate::journal::Input;
+use crate::message::{Direct, DirectKind, Payload};
+use crate::time::Instant;
+use crate::wire::Wire;
+
+impl Node {
+    /// Sends a direct message to one member, which delivers it once as
+    /// [`Event::Message`](crate::Event::Message), even if it is retransmitted. Messages may be reordered.
+    /// Completes with [`Outcome::Sent`](crate::Outcome::Sent), at the latest when the member fails or leaves.
+    ///
+    /// # Errors
+    /// Fails if:
+    ///
+    /// - the member is unknown, has failed or has left;
+    /// - the member does not support direct messages, like HashiCorp's agents and the first
+    ///   release;
+    /// - the payload exceeds 8 MiB, or does not fit in
+    ///   [`max_stream_message`](crate::Config::max_stream_message);
+    /// - 256 messages and requests, or four of the maximum size, are in flight to the member;
+    /// - the node is leaving.
+    pub fn send(
+        &mut self,
+        member: &str,
+        payload: &[u8],
+        now: Instant,
+    ) -> Result<CommandId, CommandError> {
+        self.send_direct((member, payload, DirectKind::Message), now)
+    }
+
+    /// Sends a request to one member, which delivers it once as [`Event::Request`](crate::Event::Request).
+    /// Completes with [`Outcome::Replied`](crate::Outcome::Replied), at the latest after `timeout`.
+    ///
+    /// # Errors
+    /// Fails for the same reasons as [`send`](Self::send), or if the member runs release da044f1 or older.
+    pub fn request(
+        &mut self,
+        member: &str,
+        payload: &[u8],
+        timeout: Duration,
+        now: Instant,
+    ) -> Result<CommandId, CommandError> {
+        self.send_direct((member, payload, DirectKind::Request { timeout }), now)
+    }
+
+    /// Replies to a request, also while the node is leaving. `None` reports that the application handles no
+    /// requests. Completes with [`Outcome::Sent`](crate::Outcome::Sent).
+    ///
+    /// The requester takes the first reply, and ignores a late one.
+    ///
+    /// # Errors
+    /// Fails if the requester is gone, the payload exceeds the limit of [`send`](Self::send), 512 replies to
+    /// it are in flight, or the node has stopped.
+    pub fn reply(
+        &mut self,
+        to: &Request,
+        payload: Option<&[u8]>,
+        now: Instant,
+    ) -> Result<CommandId, CommandError> {
+        let (request, handled) = (to.id, payload.is_some());
+        let kind = DirectKind::Reply { request, handled };
+        self.send_direct((to.from.as_str(), payload.unwrap_or_default(), kind), now)
+    }
+
+    pub(super) fn send_direct(
+        &mut self,
+        message @ (member, payload, kind): (&str, &[u8], DirectKind),
+        now: Instant,
+    ) -> Result<CommandId, CommandError> {
+        self.tape.input(Some(now), || match kind {
+            DirectKind::Message => Input::Send { member, payload },
+            _ => Input::Call(member, payload, kind),
+        });
+        let Self { cx, members, .. } = self;
+        cx.advance(now);
+        if !(kind.is_reply() && cx.phase == Phase::Leaving) {
+            cx.check_running()?;
+        }
+        self.direct.send(message, members, &mut self.broadcast, cx)
+    }
+
+    /// Gives up a message or request and frees its slot. It ends with [`StreamFailure::Cancelled`], but may
+    /// already have been delivered. Does nothing if it has ended.
+    pub fn cancel_send(&mut self, command: CommandId, now: Instant) {
+        self.tape.input(Some(now), || Input::CancelSend(command));
+        let (why, cx) = (StreamFailure::Cancelled, &mut self.cx);
+        cx.advance(now);
+        self.direct
+            .fail_if(None, |it| it.command == command, why, cx);
+    }
+
+    /// Stops or resumes accepting direct messages and requests. Pause while the application has no room for
+    /// more: senders then retry, or fail with [`StreamFailure::QueueFull`].
+    pub fn pause_messages(&mut self, paused: bool) {
+        if self.direct.paused != paused {
+            self.tape.input(None, || Input::PauseMessages(paused));
+            self.direct.paused = paused;
+        }
+    }
+
+    /// Handles a message from a stream. The ack carries the lower half of its id.
+    pub(super) fn on_stream_direct(
+        &mut self,
+        id: StreamId,
+        message: &Direct<'_>,
+        kind: DirectKind,
+    ) -> Result<(), StreamFailure> {
+        self.direct
+            .receive(message, kind, &self.members, &mut self.cx)?;
+        let (seq, wire, key) = (
+            message.id as u32,
+            Wire::Native,
+            self.transport.envelope.key_in_hand,
+        );
+        self.cx.push(Output::WriteAck { id, seq, wire, key });
+        Ok(())
+    }
+
+    /// Handles a message from a link. A refusal is silent; the sender learns the reason from its stream.
+    pub(super) fn on_linked_message(&mut self, message: &Direct<'_>, kind: DirectKind) {
+        let Self { cx, members, .. } = self;
+        if self.direct.receive(message, kind, members, cx).is_ok()
+            && let Some(sender) = members.named(message.from).filter(|it| it.profile.tree)
+        {
+            let (peer, receipt) = (
+                Peer::member(&sender.profile, cx),
+                Payload::Receipt(message.id),
+            );
+            self.broadcast.send(&peer, &receipt, cx);
+        }
+    }
+}
