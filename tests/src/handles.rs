@@ -111,8 +111,9 @@ pub async fn a_slow_subscriber_is_told_what_it_missed_and_holds_nobody_up<R: Run
         within::<R, _>("leaving", node.leave()).await.unwrap();
     }
     sees::<R>(&a, "d", Status::Left).await;
-    // Simultaneous events are kept together, but each of these is a batch of its own.
+    // Simultaneous events are kept together, but a write returns only once its batch has ended.
     for _ in 0..100 {
+        a.user_event("filler", b"", false).await.unwrap();
         a.set_state("key", "").await.unwrap();
     }
     a.shutdown().await;
@@ -127,7 +128,7 @@ pub async fn a_slow_subscriber_is_told_what_it_missed_and_holds_nobody_up<R: Run
     }
     assert!(
         missed + kept >= 106,
-        "three joins, three leaves and the writes"
+        "three joins, three leaves and the user events"
     );
     assert!(
         (1..10).contains(&kept),

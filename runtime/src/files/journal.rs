@@ -88,7 +88,9 @@ impl JournalWriter {
         }
         let (pieces, queue) = sync_channel(QUEUE);
         let (running, ended) = async_channel::bounded(1);
+        let span = tracing::Span::current();
         let write = move || {
+            let _span = span.enter();
             if queue.iter().all(|piece| files.write(piece).is_ok()) {
                 files.close();
             }
