@@ -45,6 +45,17 @@ impl Events {
         poll_fn(|cx| self.poll(cx)).await
     }
 
+    /// Returns the number of user events that this subscription has yielded or missed, for use with
+    /// [`Checkpoints`](crate::files::Checkpoints).
+    #[must_use]
+    pub fn position(&self) -> u64 {
+        let queues = lock(&self.shared);
+        queues
+            .by_subscriber
+            .get(&self.id)
+            .map_or(0, |queue| queue.position)
+    }
+
     fn poll(&self, cx: &Context<'_>) -> Poll<Option<Result<Event, Lagged>>> {
         let mut queues = lock(&self.shared);
         let closed = queues.closed;
@@ -257,6 +268,22 @@ mod tests {
             assert_eq!(slow.next().await, Some(Err(Lagged { missed: 2 })));
             assert_eq!(slow.next().await, Some(Ok(event(2))));
         });
+    }
+
+    #[test]
+    fn the_position_counts_read_and_dropped_user_events_only() {
+        let (mut publisher, subscriptions) = channel(2);
+        let mut events = subscriptions.subscribe();
+        let user = Event::User(UserEvent::new("deploy", b""));
+        for next in [user.clone(), Event::ClusterStateChanged, event(0), user] {
+            publisher.publish(next);
+            publisher.end_batch();
+        }
+        // The lag report, the notice, the other event and the second user event.
+        for position in [1, 1, 1, 2] {
+            block_on(events.next());
+            assert_eq!(events.position(), position);
+        }
     }
 
     #[test]

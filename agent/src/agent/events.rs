@@ -1,165 +1,138 @@
-//! Takes the node's events: writes them to the log, coalesces them, and passes them on to handlers
-//! and subscribers.
+//! Logs and coalesces the node's events, and passes them to handlers and subscribers.
+//!
+//! The jobs that a user event causes are committed together with the cursor that marks it as delivered.
+//! After a crash, the event is therefore either still queued or delivered again, and never both.
 
-use std::collections::BTreeMap;
+use std::mem;
 use std::sync::Arc;
-use std::time::Duration;
 
-use serf_core::coalesce::{MemberBurst, MemberCoalescer, Periods, UserCoalescer};
-use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, NoAnswer, Status, UserEvent};
-use serf_tokio::{Events, Member};
+use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, NoAnswer, Status};
+use serf_tokio::files::{Checkpoint, Checkpoints};
+use serf_tokio::{Events, Lagged, Member};
 
 use super::Agent;
-use crate::event::AgentEvent;
-use crate::signing::Signed;
+use super::pipeline::Pipeline;
+use crate::event::{AgentEvent, Loss};
 
-/// How long events of either kind wait for others.
-const PERIODS: Periods = Periods {
-    coalesce: Duration::from_secs(3),
-    quiescent: Duration::from_secs(1),
-};
-
-/// Runs until the node has stopped.
-pub(crate) async fn follow(agent: Arc<Agent>, mut events: Events) {
-    let mut pipeline = Pipeline::new();
+/// Runs until the node has stopped. `events` must be the node's first subscription.
+pub(crate) async fn follow(
+    agent: Arc<Agent>,
+    mut events: Events,
+    checkpoints: Option<Checkpoints>,
+) {
+    let mut checkpoints = checkpoints.filter(|_| agent.handlers.store().is_some());
     let start = tokio::time::Instant::now();
     let now = || Instant::ZERO + start.elapsed();
+    let mut follower = Follower {
+        agent: &agent,
+        pipeline: Pipeline::new(Arc::clone(&agent.handlers)),
+        staged: Vec::new(),
+        needs_checkpoint: false,
+    };
+    let mut ready = follower.pipeline.restore(agent.handle.name(), now());
     loop {
-        let deadline = pipeline.deadline();
-        let due = async {
-            match deadline {
-                Some(deadline) => {
-                    let deadline = start + deadline.since(Instant::ZERO);
-                    tokio::time::sleep_until(deadline).await;
-                }
-                None => std::future::pending().await,
-            }
-        };
-        let ready = tokio::select! {
-            event = events.next() => match event {
-                Some(Ok(event)) => {
-                    let Some((event, signed)) = agent.verify(event).await else {
-                        continue;
-                    };
-                    log(&event);
-                    agent.note(&event);
-                    count(&agent, &event);
-                    pipeline.push(event, signed, now())
-                }
-                Some(Err(lagged)) => {
-                    tracing::warn!(target: "agent", "{lagged}; resynchronising from the member list");
-                    agent.catalogue.refresh();
-                    let members = agent.handle.members().await.unwrap_or_default();
-                    let own = members.iter().find(|it| it.name() == agent.handle.name());
-                    if let Some(own) = own {
-                        agent.handlers.set_tags(own.tags());
-                    }
-                    let known = members.into_iter().map(as_it_is);
-                    known.flat_map(|event| pipeline.push(event, None, now())).collect()
-                }
-                None => break,
-            },
-            () = due => pipeline.flush(now()),
-        };
-        publish(&agent, ready).await;
+        follower.publish(mem::take(&mut ready)).await;
+        if !follower.needs_checkpoint || checkpoints.is_none() {
+            follower.commit(None);
+        }
         // During a burst, subscribers on this thread need their turn before their queues overflow.
         if agent.events.len().max(agent.accepted.len()) >= super::EVENTS_KEPT / 8 {
             tokio::task::yield_now().await;
         }
-    }
-    publish(&agent, pipeline.drain()).await;
-}
-
-/// What holds events back for a while, so that bursts become one event.
-struct Pipeline {
-    members: MemberCoalescer,
-    users: UserCoalescer,
-    /// The signers of the events in `users`.
-    signers: BTreeMap<UserEvent, Signed>,
-}
-
-impl Pipeline {
-    fn new() -> Self {
-        Self {
-            members: MemberCoalescer::new(PERIODS),
-            users: UserCoalescer::new(PERIODS),
-            signers: BTreeMap::new(),
-        }
-    }
-
-    fn deadline(&self) -> Option<Instant> {
-        let deadlines = [self.members.deadline(), self.users.deadline()];
-        deadlines.into_iter().flatten().min()
-    }
-
-    /// Answers what is not held back.
-    fn push(&mut self, event: Event, signed: Option<Signed>, now: Instant) -> Vec<AgentEvent> {
-        let at_once = match event {
-            // The reap that follows a ban must not supersede its leave, which handlers rely on.
-            Event::Member(event)
-                if event.cause == Cause::Banned && event.kind == MemberEventKind::Reap =>
-            {
-                let leaves = self.members.drain();
-                let overflow = self.members.push(event, now);
-                debug_assert!(overflow.is_none(), "the coalescer was just emptied");
-                return leaves.into_iter().map(members).collect();
-            }
-            Event::Member(event) => {
-                let Some(MemberEvent { kind, member, .. }) = self.members.push(event, now) else {
-                    return Vec::new();
+        let (deadline, position) = (follower.pipeline.deadline(), events.position());
+        let due = async {
+            tokio::time::sleep_until(start + deadline?.since(Instant::ZERO)).await;
+            Some(())
+        };
+        let reached = async { Some(checkpoints.as_mut()?.reached(position).await) };
+        tokio::select! {
+            event = events.next() => {
+                while let Some(reached) = checkpoints.as_mut().and_then(|it| it.try_reached(position)) {
+                    follower.commit(Some(reached));
+                }
+                ready = match event {
+                    Some(Ok(event)) => follower.receive(event, now()).await,
+                    Some(Err(lagged)) => follower.resynchronise(lagged, now()).await,
+                    None => break,
                 };
-                // As many wait as can. If each of those that follow were an event of its own,
-                // nobody could keep up.
-                let members = vec![member];
-                let waiting = self.members.drain().into_iter();
-                let mut ready: Vec<_> = waiting.map(self::members).collect();
-                ready.push(AgentEvent::Member { kind, members });
-                return ready;
             }
-            Event::User(event) => {
-                self.signers
-                    .extend(signed.map(|signed| (event.clone(), signed)));
-                let ready = self.users.push(event, now);
-                return self.with_signers(ready);
-            }
-            Event::Query(query) => Some(AgentEvent::Query(query, signed)),
-            _ => None,
-        };
-        at_once.into_iter().collect()
-    }
-
-    /// Attaches the signers to events that leave the coalescer.
-    fn with_signers(&mut self, events: impl IntoIterator<Item = UserEvent>) -> Vec<AgentEvent> {
-        let attach = |event| {
-            let signed = self.signers.remove(&event);
-            AgentEvent::User(event, signed)
-        };
-        let events = events.into_iter().map(attach).collect();
-        if self.users.deadline().is_none() {
-            // The rest belong to superseded events.
-            self.signers.clear();
+            Some(reached) = reached => follower.commit(Some(reached)),
+            Some(()) = due => ready = follower.pipeline.flush(now()),
         }
+    }
+    let rest = follower.pipeline.drain();
+    follower.publish(rest).await;
+    follower.commit(None);
+}
+
+struct Follower<'a> {
+    agent: &'a Arc<Agent>,
+    pipeline: Pipeline,
+    /// Events for handlers that wait for the next commit.
+    staged: Vec<Arc<AgentEvent>>,
+    /// Whether a user event follows the last checkpoint.
+    needs_checkpoint: bool,
+}
+
+impl Follower<'_> {
+    async fn receive(&mut self, event: Event, now: Instant) -> Vec<AgentEvent> {
+        self.needs_checkpoint |= matches!(event, Event::User(_));
+        let Some((event, signed)) = self.agent.verify(event).await else {
+            return Vec::new();
+        };
+        log(&event);
+        self.agent.note(&event);
+        count(self.agent, &event);
+        self.pipeline.push(event, signed, now)
+    }
+
+    async fn resynchronise(&mut self, lagged: Lagged, now: Instant) -> Vec<AgentEvent> {
+        let agent = self.agent;
+        tracing::warn!(target: "agent", "{lagged}; resynchronising from the member list");
+        agent.telemetry.count("agent.lagged");
+        agent.signs.note_lost_events();
+        agent.catalogue.refresh();
+        let members = agent.handle.members().await.unwrap_or_default();
+        if let Some(own) = members.iter().find(|it| it.name() == agent.handle.name()) {
+            agent.handlers.set_tags(own.tags());
+        }
+        let events = members.into_iter().map(latest_event);
+        let events = events.flat_map(|event| self.pipeline.push(event, None, now));
         events
+            .chain([AgentEvent::Loss(Loss::Lagged(lagged.missed))])
+            .collect()
     }
 
-    /// Answers what is due.
-    fn flush(&mut self, now: Instant) -> Vec<AgentEvent> {
-        let members = self.members.flush(now).into_iter().map(members);
-        let users = self.users.flush(now);
-        members.chain(self.with_signers(users)).collect()
+    /// Sends events to subscribers, and stages them for handlers.
+    async fn publish(&mut self, events: Vec<AgentEvent>) {
+        for event in events {
+            if !matches!(event, AgentEvent::Loss(_)) {
+                tracing::info!(target: "agent", "Received event: {event}");
+            }
+            let event = Arc::new(event);
+            // Subscribers can answer queries, too.
+            let has_subscribers = self.agent.events.send(Arc::clone(&event)).is_ok();
+            if self.agent.handlers.wants(&event) {
+                self.staged.push(event);
+            } else if !has_subscribers && let AgentEvent::Query(query, _) = &*event {
+                // In the background, because a stopping node takes no calls until it has its checkpoint.
+                let (node, key) = (self.agent.handle.clone(), query.key);
+                tokio::spawn(async move { node.decline(key, NoAnswer::Nothing).await });
+            }
+        }
     }
 
-    /// Answers all that is held back.
-    fn drain(&mut self) -> Vec<AgentEvent> {
-        let members = self.members.drain().into_iter().map(members);
-        let users = self.users.drain();
-        members.chain(self.with_signers(users)).collect()
+    fn commit(&mut self, checkpoint: Option<Checkpoint>) {
+        let batch = mem::take(&mut self.pipeline.batch);
+        self.agent
+            .handlers
+            .push(&mem::take(&mut self.staged), batch, checkpoint);
+        self.needs_checkpoint = false;
     }
 }
 
-/// What happened to a member last, as far as its status tells. If that has been passed on before,
-/// it is not again.
-fn as_it_is(member: Member) -> Event {
+/// Returns the event that led to a member's status. The coalescer drops it if it was reported before.
+fn latest_event(member: Member) -> Event {
     let (kind, cause) = match member.status() {
         Status::Alive => (MemberEventKind::Join, Cause::Announced),
         Status::Leaving | Status::Left => (MemberEventKind::Leave, Cause::Departed),
@@ -176,30 +149,6 @@ fn as_it_is(member: Member) -> Event {
         member,
         cause,
     })
-}
-
-fn members(burst: MemberBurst) -> AgentEvent {
-    AgentEvent::Member {
-        kind: burst.kind,
-        members: burst.events.into_iter().map(|event| event.member).collect(),
-    }
-}
-
-async fn publish(agent: &Agent, events: Vec<AgentEvent>) {
-    for event in events {
-        tracing::info!(target: "agent", "Received event: {event}");
-        let event = Arc::new(event);
-        let handled = agent.handlers.push(&event);
-        // Clients that listen can answer queries, too.
-        let heard = agent.events.send(Arc::clone(&event)).is_ok();
-        if !handled
-            && !heard
-            && let AgentEvent::Query(query, _) = &*event
-        {
-            // Its asker may have gone.
-            let _ = agent.handle.decline(query.key, NoAnswer::Nothing).await;
-        }
-    }
 }
 
 fn count(agent: &Agent, event: &Event) {
@@ -219,7 +168,7 @@ fn count(agent: &Agent, event: &Event) {
                 .count_one_of("serf.events.by_name", "name", name);
         }
         Event::Query(query) => {
-            // The node itself counts all of them.
+            // The node counts the total.
             let name = &query.name;
             agent
                 .telemetry
@@ -229,7 +178,7 @@ fn count(agent: &Agent, event: &Event) {
     }
 }
 
-/// In the words of the reference system wherever it has any: operators look for them.
+/// Uses HashiCorp Serf's wording where it has any, because operators search for it.
 fn log(event: &Event) {
     match event {
         Event::Member(MemberEvent {

@@ -1,4 +1,4 @@
-//! Whether the node does what it is there for, for load balancers and supervisors.
+//! The agent's health, for load balancers and supervisors.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Mutex;
@@ -9,6 +9,11 @@ use serf_core::{Event, Name};
 use serf_tokio::Stats;
 use tokio::time::Instant;
 
+use crate::handler::HandlerStats;
+
+/// How long a lost event stays in the warnings.
+const LOSS_SHOWN: Duration = Duration::from_secs(600);
+
 /// How long a probe that was answered only over TCP is remembered, and how many are.
 const REMEMBERED: Duration = Duration::from_secs(60);
 const KEPT: usize = 256;
@@ -16,20 +21,20 @@ const KEPT: usize = 256;
 /// How many such probes indicate a filter. A member that restarts during a probe causes one.
 const ONE_WAY_PROBES: usize = 3;
 
-/// A local health score from which on a node is of doubtful use: half of what it can be.
+/// The local health score from which the node is degraded: half of the maximum.
 const UNWELL: u8 = 4;
 
-/// How a node is.
+/// The body of `/healthz`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Health {
     /// `ready` or `degraded`.
     pub(crate) status: &'static str,
     /// Why it is not ready; empty if it is.
     pub(crate) reasons: Vec<String>,
-    /// What should be seen to soon, although it is ready; not there if there is nothing.
+    /// Problems that need attention but do not affect readiness.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
-    /// Members that take part, this one included.
+    /// Live members, including this node.
     pub(crate) alive: usize,
     /// Members that failed.
     pub(crate) failed: usize,
@@ -40,7 +45,7 @@ impl Health {
         self.reasons.is_empty()
     }
 
-    /// With one more reason, if there is one.
+    /// Adds a reason for being degraded, if any.
     pub(super) fn with(mut self, reason: Option<String>) -> Self {
         if let Some(reason) = reason {
             self.status = "degraded";
@@ -49,26 +54,54 @@ impl Health {
         self
     }
 
-    /// With one more warning, if there is one.
+    /// Adds a warning, if any.
     pub(super) fn warning(mut self, warning: Option<String>) -> Self {
         self.warnings.extend(warning);
         self
     }
+
+    /// Adds the problems of one event handler.
+    pub(super) fn with_handler(self, command: &str, stats: &HandlerStats) -> Self {
+        let late = stats.slow_since.map(|since| {
+            let seconds = since.elapsed().as_secs();
+            format!("handler-late: the others have gone on without '{command}' for {seconds} s")
+        });
+        let (dropped, interrupted) = (stats.dropped, stats.interrupted);
+        let loss = is_recent(stats.last_loss).then(|| {
+            format!("handler-loss: '{command}' had {dropped} events dropped and {interrupted} runs interrupted")
+        });
+        self.with(late).warning(loss)
+    }
 }
 
-/// Signs of trouble that no number tells of.
+fn is_recent(loss: Option<Instant>) -> bool {
+    loss.is_some_and(|at| at.elapsed() < LOSS_SHOWN)
+}
+
+/// Problems that the node's statistics do not show.
 #[derive(Debug, Default)]
 pub(crate) struct Signs {
     /// The latest probes that were answered only over TCP, oldest first.
     unreached: Mutex<VecDeque<(Name, Instant)>>,
+    /// When the agent last lost events before they reached a handler's queue.
+    lost_events: Mutex<Option<Instant>>,
 }
 
 impl Signs {
-    /// Takes note of an event, if it is a sign of trouble.
+    /// Records an event that indicates a problem.
     pub(crate) fn note(&self, event: &Event) {
-        if let Event::DatagramsLost { member } = event {
-            self.record(member.name().clone(), Instant::now());
+        match event {
+            Event::DatagramsLost { member } => self.record(member.name().clone(), Instant::now()),
+            Event::EventsMissed { .. } => self.note_lost_events(),
+            _ => {}
         }
+    }
+
+    pub(super) fn note_lost_events(&self) {
+        *self
+            .lost_events
+            .lock()
+            .expect("nothing panics with this lock") = Some(Instant::now());
     }
 
     fn record(&self, member: Name, now: Instant) {
@@ -99,8 +132,13 @@ impl Signs {
             .len()
     }
 
-    /// The health of a node with these numbers.
+    /// Returns the health of a node with these statistics.
     pub(crate) fn judge(&self, stats: &Stats, leaving: bool) -> Health {
+        let lost = *self
+            .lost_events
+            .lock()
+            .expect("nothing panics with this lock");
+        let lost = is_recent(lost).then(|| "events-missed: the log has the details".to_owned());
         judge(&State {
             alive: stats.alive,
             failed: stats.failed,
@@ -109,6 +147,7 @@ impl Signs {
             cannot_decrypt: stats.cannot_decrypt,
             leaving,
         })
+        .warning(lost)
     }
 }
 

@@ -9,6 +9,7 @@ pub(crate) mod join;
 pub(crate) mod key_age;
 mod lossy;
 pub(crate) mod pings;
+mod pipeline;
 pub(crate) mod state;
 pub(crate) mod storage;
 pub(crate) mod story;
@@ -89,7 +90,7 @@ impl Agent {
             handle,
             log,
             events: broadcast::Sender::new(EVENTS_KEPT),
-            handlers: Arc::new(handlers),
+            handlers: Arc::new(handlers.with_store(node_store.clone())),
             verifier: Verifier::new(node_store),
             accepted: broadcast::Sender::new(EVENTS_KEPT),
             rpc_auth: settings.rpc_auth.clone(),
@@ -168,11 +169,8 @@ impl Agent {
         let leaving = self.leaving.load(Ordering::Relaxed);
         let doubt = self.catalogue.current().and_then(|it| it.trust.reason());
         let mut health = self.signs.judge(stats, leaving).with(doubt);
-        for (command, since) in self.handlers.late() {
-            let seconds = since.as_secs();
-            health = health.with(Some(format!(
-                "handler-late: the others have gone on without '{command}' for {seconds} s"
-            )));
+        for (command, handler) in self.handlers.stats() {
+            health = health.with_handler(&command, &handler);
         }
         for destination in self.telemetry.failing_templates() {
             let warning = format!("template: updating {destination} fails; the log has the cause");
@@ -196,6 +194,9 @@ impl Agent {
     pub(crate) fn read(&self, node: &Stats) -> Vec<Reading> {
         let mut readings = self.telemetry.read(node, self.key_age.used(node));
         readings.extend(self.store.iter().flat_map(crate::telemetry::of_store));
+        for (command, handler) in self.handlers.stats() {
+            readings.extend(crate::telemetry::of_handler(&command, &handler));
+        }
         readings.extend(crate::telemetry::of_lossy(&self.losses.members()));
         readings.extend(of_services(
             &self.announcer.instances(),

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_tokio::files::load_keyring;
+use serf_tokio::files::{Store, load_keyring};
 use serf_tokio::{Keyring, Options};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -70,8 +70,6 @@ pub(super) struct Started {
     pub(super) agent: Arc<Agent>,
     /// Ends when all events of the node have been passed on.
     events: JoinHandle<()>,
-    /// Ends when all handlers have run.
-    handlers: JoinHandle<()>,
     reloads: mpsc::Receiver<server::ReloadReply>,
     pub(super) console: Console,
     pub(super) loaded: Loaded,
@@ -106,6 +104,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
         discovery.services_file.as_deref(),
     );
     let store = store.map_err(|error| format!("Failed to start the Serf agent: {error}"))?;
+    let checkpoints = store.as_ref().map(Store::checkpoints);
     let offered = discovery.services.clone();
     let services = Services::start(offered, discovery.services_file.clone(), store.clone()).await;
     let services = services.map_err(|error| error.to_string())?;
@@ -157,7 +156,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     agent.bans.start().await;
     agent.verifier.set_policy(loaded.signing.clone()).await;
     let agent = Arc::new(agent);
-    let events = tokio::spawn(events::follow(Arc::clone(&agent), node_events));
+    let events = tokio::spawn(events::follow(Arc::clone(&agent), node_events, checkpoints));
     Arc::clone(&agent.announcer).start().await;
     let mut templates = Templates::new(Arc::clone(&agent.telemetry));
     templates.follow(agent.catalogue(), discovery.templates.clone());
@@ -199,7 +198,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     let handlers = Arc::clone(&agent.handlers);
     let (telemetry, node) = (Arc::clone(&agent.telemetry), agent.handle.clone());
     let handlers = handlers.run(telemetry, node, agent.events.clone());
-    let handlers = tokio::spawn(handlers);
+    tokio::spawn(handlers);
     if let Some(addr) = &settings.http_addr {
         http::start(addr, &agent, discovery, demo).await?;
     }
@@ -216,7 +215,6 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     Ok(Started {
         agent,
         events,
-        handlers,
         reloads,
         console,
         loaded,
@@ -332,12 +330,12 @@ impl Started {
     async fn end(&mut self, code: ExitCode) -> ExitCode {
         supervisor::stopping();
         self.tell_what_waits().await;
+        self.agent.handlers.close();
         tracing::info!(target: "agent", "requesting serf shutdown");
         self.agent.handle.shutdown().await;
         // The last events are those of the end itself: they are logged, and handled.
         let _ = (&mut self.events).await;
-        self.agent.handlers.close();
-        let _ = tokio::time::timeout(HANDLERS_LIMIT, &mut self.handlers).await;
+        self.agent.handlers.finish(HANDLERS_LIMIT).await;
         if let Some(store) = &self.agent.store {
             // The store logs a failure.
             let _ = tokio::time::timeout(STORE_LIMIT, store.flush()).await;

@@ -1,83 +1,208 @@
-//! Events that wait for handlers.
+//! The events that wait for one handler, and their entries in the store.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use serf_core::MemberEventKind;
 use serf_tokio::Member;
+use serf_tokio::files::Batch;
+use tokio::time::Instant;
 
 use crate::event::AgentEvent;
 
-/// User events and queries that may wait.
-pub(super) const WAITING: usize = 512;
+/// The table of jobs. A key is the job's [`Order`] followed by its command.
+pub(super) const TABLE: &str = "handler-jobs";
 
-/// Events in the order in which they came.
+/// Limits on the user events that wait for one handler. Repair releases its whole history at once,
+/// which is 2 MiB or about 10,000 events.
+pub(super) const MAX_EVENTS: usize = 32_768;
+const MAX_BYTES: usize = 32 << 20;
+
+/// The limit on queries, which soon expire.
+const MAX_QUERIES: usize = 512;
+
+/// The number of the event, and the handler's position in the configuration.
+pub(super) type Order = (u64, u64);
+
+/// One run of one handler.
+#[derive(Debug, Clone)]
+pub(super) struct Job {
+    pub(super) order: Order,
+    pub(super) command: Arc<str>,
+    pub(super) event: Arc<AgentEvent>,
+    pub(super) queued: Instant,
+    /// Whether it has an entry in the store.
+    pub(super) durable: bool,
+}
+
+/// The entry of a job.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Saved {
+    Waiting(Arc<AgentEvent>),
+    /// Holds the event's description.
+    Started(String),
+}
+
+impl Job {
+    pub(super) fn save_waiting(&self, batch: &mut Batch) {
+        self.save(|| Saved::Waiting(Arc::clone(&self.event)), batch);
+    }
+
+    pub(super) fn save_started(&self, batch: &mut Batch) {
+        self.save(|| Saved::Started(self.event.to_string()), batch);
+    }
+
+    pub(super) fn delete(&self, batch: &mut Batch) {
+        if self.durable {
+            batch.delete(TABLE, self.key());
+        }
+    }
+
+    fn save(&self, entry: impl FnOnce() -> Saved, batch: &mut Batch) {
+        if self.durable {
+            let json = serde_json::to_vec(&entry()).expect("a durable event has a JSON form");
+            batch.put(TABLE, self.key(), json);
+        }
+    }
+
+    fn key(&self) -> Vec<u8> {
+        let (event, script) = (self.order.0.to_be_bytes(), self.order.1.to_be_bytes());
+        [&event, &script, self.command.as_bytes()].concat()
+    }
+
+    fn user_bytes(&self) -> Option<usize> {
+        match &*self.event {
+            AgentEvent::User(event, _) => Some(event.name.len() + event.payload.len()),
+            _ => None,
+        }
+    }
+
+    fn members(&self, wanted: MemberEventKind) -> Option<&[Member]> {
+        match &*self.event {
+            AgentEvent::Member { kind, members } if *kind == wanted => Some(members),
+            _ => None,
+        }
+    }
+}
+
+/// Decodes an entry of [`TABLE`].
+pub(super) fn decode<'a>(mut key: &'a [u8], value: &[u8]) -> Option<(Order, &'a str, Saved)> {
+    let mut number = || Some(u64::from_be_bytes(*key.split_off(..8)?.first_chunk()?));
+    let order = (number()?, number()?);
+    Some((
+        order,
+        str::from_utf8(key).ok()?,
+        serde_json::from_slice(value).ok()?,
+    ))
+}
+
+/// The jobs of one handler, in order.
 ///
-/// None about members is ever refused: what happened to several members in a row becomes one event,
-/// and of what happened to one member more than once only the latest of each kind is kept. So this
-/// grows no further than the member table.
+/// Member events are never refused. Consecutive ones of a kind are merged, and only the latest of each
+/// kind is kept for a member, so they are bounded by the member table.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    events: VecDeque<Arc<AgentEvent>>,
-    /// Those that are not about members.
-    others: usize,
+    events: VecDeque<Job>,
+    /// Kept apart so that they can overtake events.
+    queries: VecDeque<Job>,
+    user_events: usize,
+    user_bytes: usize,
 }
 
 impl Backlog {
-    /// Lets an event wait. False if it is refused, because too many wait.
-    pub(super) fn push(&mut self, event: &Arc<AgentEvent>) -> bool {
-        if let AgentEvent::Member { kind, members } = &**event {
-            self.push_members(*kind, members, event);
+    /// Queues and saves a job. Returns `false` if the backlog is full.
+    pub(super) fn push(&mut self, job: Job, batch: &mut Batch) -> bool {
+        if let AgentEvent::Query(..) = *job.event {
+            let fits = self.queries.len() < MAX_QUERIES;
+            self.queries.extend(fits.then_some(job));
+            return fits;
+        }
+        if let Some(bytes) = job.user_bytes() {
+            if self.user_events >= MAX_EVENTS || self.user_bytes + bytes > MAX_BYTES {
+                return false;
+            }
+            self.user_events += 1;
+            self.user_bytes += bytes;
+        }
+        if let AgentEvent::Member { kind, members } = &*job.event
+            && self.merge(*kind, members, batch)
+        {
             return true;
         }
-        if self.others >= WAITING {
-            return false;
-        }
-        self.others += 1;
-        self.events.push_back(Arc::clone(event));
+        job.save_waiting(batch);
+        self.events.push_back(job);
         true
     }
 
-    /// The event that has waited longest.
-    pub(super) fn pop(&mut self) -> Option<Arc<AgentEvent>> {
-        let event = self.events.pop_front()?;
-        if !matches!(*event, AgentEvent::Member { .. }) {
-            self.others -= 1;
-        }
-        Some(event)
+    pub(super) fn len(&self) -> usize {
+        self.events.len() + self.queries.len()
     }
 
-    fn push_members(&mut self, kind: MemberEventKind, members: &[Member], event: &Arc<AgentEvent>) {
+    pub(super) fn first(&self) -> Option<&Job> {
+        let firsts = self.events.front().into_iter().chain(self.queries.front());
+        firsts.min_by_key(|job| job.order)
+    }
+
+    pub(super) fn queries(&self) -> impl Iterator<Item = &Job> {
+        self.queries.iter()
+    }
+
+    /// Removes the first event or a query. Its entry stays in the store.
+    pub(super) fn take(&mut self, order: Order) -> Option<Job> {
+        if self.events.front().is_none_or(|job| job.order != order) {
+            let index = self.queries.iter().position(|job| job.order == order)?;
+            return self.queries.remove(index);
+        }
+        let job = self.events.pop_front()?;
+        if let Some(bytes) = job.user_bytes() {
+            self.user_events -= 1;
+            self.user_bytes -= bytes;
+        }
+        Some(job)
+    }
+
+    pub(super) fn pop(&mut self) -> Option<Job> {
+        self.take(self.first()?.order)
+    }
+
+    /// Leaves the user events to the next run, which finds them in the store.
+    pub(super) fn forget_user_events(&mut self) -> usize {
+        self.events.retain(|job| job.user_bytes().is_none());
+        self.user_bytes = 0;
+        std::mem::take(&mut self.user_events)
+    }
+
+    /// Removes `members` from earlier events of this kind. Returns `true` if the last job took them.
+    fn merge(&mut self, kind: MemberEventKind, members: &[Member], batch: &mut Batch) -> bool {
         let names: BTreeSet<_> = members.iter().map(Member::name).collect();
-        // What is told again need not be told before.
-        self.events.retain_mut(|waiting| {
-            let same = |of: &Member| names.contains(of.name());
-            match &**waiting {
-                AgentEvent::Member {
-                    kind: known,
-                    members,
-                } if *known == kind && members.iter().any(same) => {}
-                _ => return true,
-            }
-            let AgentEvent::Member { members, .. } = Arc::make_mut(waiting) else {
+        let is_other = |member: &&Member| !names.contains(member.name());
+        let rewrite = |job: &mut Job, members: Vec<Member>, batch: &mut Batch| {
+            job.event = Arc::new(AgentEvent::Member { kind, members });
+            job.save_waiting(batch);
+        };
+        self.events.retain_mut(|job| {
+            let Some(earlier) = job.members(kind) else {
                 return true;
             };
-            members.retain(|member| !same(member));
-            !members.is_empty()
-        });
-        match self.events.back_mut() {
-            Some(last) if is_of(last, kind) => {
-                if let AgentEvent::Member { members: known, .. } = Arc::make_mut(last) {
-                    known.extend_from_slice(members);
-                }
+            let others: Vec<_> = earlier.iter().filter(is_other).cloned().collect();
+            if others.is_empty() {
+                job.delete(batch);
+                return false;
             }
-            _ => self.events.push_back(Arc::clone(event)),
-        }
+            if others.len() < earlier.len() {
+                rewrite(job, others, batch);
+            }
+            true
+        });
+        let Some(last) = self.events.back_mut() else {
+            return false;
+        };
+        let merged = last
+            .members(kind)
+            .map(|earlier| [earlier, members].concat());
+        merged.map(|merged| rewrite(last, merged, batch)).is_some()
     }
-}
-
-fn is_of(event: &AgentEvent, wanted: MemberEventKind) -> bool {
-    matches!(event, AgentEvent::Member { kind, .. } if *kind == wanted)
 }
 
 #[cfg(test)]
@@ -86,17 +211,28 @@ mod tests {
     use crate::handler::fixture::{member, member_event, user_event};
     use MemberEventKind::{Failed, Join};
 
-    async fn push(backlog: &mut Backlog, kind: MemberEventKind, names: &[&str]) {
+    fn push(backlog: &mut Backlog, event: AgentEvent) -> bool {
+        let job = Job {
+            order: (0, 0),
+            command: "x".into(),
+            event: Arc::new(event),
+            queued: Instant::now(),
+            durable: false,
+        };
+        backlog.push(job, &mut Batch::new())
+    }
+
+    async fn push_members(backlog: &mut Backlog, kind: MemberEventKind, names: &[&str]) {
         let mut members = Vec::new();
         for name in names {
             members.push(member(name, &[]).await);
         }
-        assert!(backlog.push(&Arc::new(member_event(kind, members))));
+        assert!(push(backlog, member_event(kind, members)));
     }
 
-    /// What comes out, as `kind name name`.
-    fn told(mut backlog: Backlog) -> Vec<String> {
-        let show = |event: Arc<AgentEvent>| match &*event {
+    /// Returns the events as `kind name name`.
+    fn drain(mut backlog: Backlog) -> Vec<String> {
+        let show = |job: Job| match &*job.event {
             AgentEvent::Member { kind, members } => {
                 let names = members.iter().map(|member| format!(" {}", member.name()));
                 format!("{kind}{}", names.collect::<String>())
@@ -107,38 +243,39 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn members_to_whom_the_same_happens_in_a_row_come_together() {
+    async fn consecutive_member_events_of_one_kind_are_merged() {
         let mut backlog = Backlog::default();
-        push(&mut backlog, Join, &["a", "b"]).await;
-        push(&mut backlog, Join, &["c"]).await;
-        backlog.push(&Arc::new(user_event("x", "")));
-        push(&mut backlog, Join, &["d"]).await;
+        push_members(&mut backlog, Join, &["a", "b"]).await;
+        push_members(&mut backlog, Join, &["c"]).await;
+        push(&mut backlog, user_event("x", ""));
+        push_members(&mut backlog, Join, &["d"]).await;
         let expected = ["member-join a b c", "user-event: x", "member-join d"];
-        assert_eq!(told(backlog), expected);
+        assert_eq!(drain(backlog), expected);
     }
 
     #[tokio::test]
-    async fn a_member_that_comes_and_goes_waits_once_for_each_kind_and_ends_as_it_is() {
+    async fn a_flapping_member_waits_once_for_each_kind_and_ends_with_its_status() {
         let mut backlog = Backlog::default();
-        push(&mut backlog, Join, &["a", "b"]).await;
+        push_members(&mut backlog, Join, &["a", "b"]).await;
         for _ in 0..3 {
-            push(&mut backlog, Failed, &["a"]).await;
-            push(&mut backlog, Join, &["a"]).await;
+            push_members(&mut backlog, Failed, &["a"]).await;
+            push_members(&mut backlog, Join, &["a"]).await;
         }
         let expected = ["member-join b", "member-failed a", "member-join a"];
-        assert_eq!(told(backlog), expected);
+        assert_eq!(drain(backlog), expected);
     }
 
     #[tokio::test]
-    async fn user_events_have_a_limit_and_members_are_taken_beyond_it() {
-        let mut backlog = Backlog::default();
-        let event = Arc::new(user_event("x", ""));
-        for _ in 0..WAITING {
-            assert!(backlog.push(&event));
+    async fn user_events_are_limited_in_number_and_bytes_and_member_events_are_not() {
+        for (payload, limit) in [(0, MAX_EVENTS), (MAX_BYTES / 4 - 1, 4)] {
+            let (mut backlog, event) = (Backlog::default(), user_event("x", &"y".repeat(payload)));
+            for _ in 0..limit {
+                assert!(push(&mut backlog, event.clone()));
+            }
+            assert!(!push(&mut backlog, event.clone()));
+            push_members(&mut backlog, Join, &["a"]).await;
+            assert!(backlog.pop().is_some() && push(&mut backlog, event));
+            assert_eq!(backlog.len(), limit + 1);
         }
-        assert!(!backlog.push(&event));
-        push(&mut backlog, Join, &["a"]).await;
-        assert!(backlog.pop().is_some() && backlog.push(&event));
-        assert_eq!(told(backlog).len(), WAITING + 1);
     }
 }

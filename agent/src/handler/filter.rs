@@ -15,6 +15,8 @@ pub(crate) enum EventFilter {
     User(String),
     /// As for user events.
     Query(String),
+    /// Loss reports, which only streams can ask for. `*` does not include them.
+    Loss,
 }
 
 /// Not an event filter. Holds the text.
@@ -28,6 +30,16 @@ impl EventFilter {
             "" => Ok(vec![Self::All]),
             list => list.split(',').map(Self::parse).collect(),
         }
+    }
+
+    /// Reads a stream's list, which may also contain `loss`.
+    pub(crate) fn parse_stream_list(text: &str) -> Result<Vec<Self>, UnknownFilter> {
+        let parse = |element| match element {
+            "loss" => Ok(Self::Loss),
+            "" if text.is_empty() => Ok(Self::All),
+            element => Self::parse(element),
+        };
+        text.split(',').map(parse).collect()
     }
 
     fn parse(element: &str) -> Result<Self, UnknownFilter> {
@@ -51,6 +63,7 @@ impl EventFilter {
 
     pub(crate) fn passes(&self, event: &AgentEvent) -> bool {
         match (self, event) {
+            (_, AgentEvent::Loss(_)) => *self == Self::Loss,
             (Self::All, _) => true,
             (Self::Member(wanted), AgentEvent::Member { kind, .. }) => wanted == kind,
             (Self::User(name), AgentEvent::User(event, _)) => {
@@ -59,7 +72,7 @@ impl EventFilter {
             (Self::Query(name), AgentEvent::Query(query, _)) => {
                 name.is_empty() || **name == *query.name
             }
-            (Self::Member(_) | Self::User(_) | Self::Query(_), _) => false,
+            (Self::Member(_) | Self::User(_) | Self::Query(_) | Self::Loss, _) => false,
         }
     }
 }
@@ -69,6 +82,7 @@ impl fmt::Display for EventFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::All => f.write_str("*:"),
+            Self::Loss => f.write_str("loss:"),
             Self::Member(kind) => write!(f, "{kind}:"),
             Self::User(name) => write!(f, "user:{name}"),
             Self::Query(name) => write!(f, "query:{name}"),
@@ -113,6 +127,7 @@ mod tests {
             ("member-join:x", "member-join:x"),
             ("Member-Join", "Member-Join"),
             ("*:", "*:"),
+            ("loss", "loss"),
             ("user,", ""),
             (",", ""),
         ] {

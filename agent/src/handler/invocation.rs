@@ -36,7 +36,7 @@ pub(super) fn variables(local: &Local, event: &AgentEvent) -> Vec<(String, Strin
     set("SERF_SELF_NAME", name);
     set("SERF_SELF_ROLE", role);
     match event {
-        AgentEvent::Member { .. } => {}
+        AgentEvent::Member { .. } | AgentEvent::Loss(_) => {}
         AgentEvent::User(event, _) => {
             set("SERF_USER_EVENT", &event.name);
             set("SERF_USER_LTIME", &event.ltime.to_string());
@@ -76,6 +76,7 @@ pub(super) fn input(event: &AgentEvent) -> Vec<u8> {
         }
         AgentEvent::User(event, _) => terminated(&event.payload),
         AgentEvent::Query(query, _) => terminated(&query.payload),
+        AgentEvent::Loss(_) => Vec::new(),
     }
 }
 

@@ -1,8 +1,13 @@
 //! Event handlers: commands that the agent runs on events.
 //!
-//! They run one at a time, in the order of the events and then of the configuration, in a task of
-//! their own. One that takes long delays those after it for a while, and then only itself: it runs
-//! on, and is told afterwards what it missed. What waits is bounded, see [`backlog`].
+//! They run one at a time, in the order of the events and then of the configuration. A handler that
+//! holds up the others for too long continues on its own. With a snapshot, the jobs are in the store.
+//!
+//! - `script`, `filter`: the configuration
+//! - `queue`, `backlog`: jobs for all handlers and for one, their limits, and their entries in the store
+//! - `schedule`: which job starts when
+//! - `runner`: the task that starts them
+//! - `command`, `invocation`, `output`: one process, its input and its output
 
 mod backlog;
 mod command;
@@ -10,10 +15,13 @@ mod filter;
 mod invocation;
 mod output;
 mod queue;
+mod runner;
+mod schedule;
 mod script;
 
 pub(crate) use filter::{EventFilter, UnknownFilter};
-pub(crate) use queue::{Handlers, Patience};
+pub(crate) use queue::HandlerStats;
+pub(crate) use runner::{Handlers, Patience};
 pub use script::{EventScript, InvalidScript};
 
 #[cfg(test)]

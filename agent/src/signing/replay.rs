@@ -53,7 +53,10 @@ impl ReplayGuard {
         let Some(store) = &guard.store else {
             return guard;
         };
-        let stored = store.load(TABLE).remove(LATEST);
+        // A reload can get here while a commit is in flight.
+        let loading = store.clone();
+        let stored = tokio::task::spawn_blocking(move || loading.load(TABLE)).await;
+        let stored = stored.ok().and_then(|mut table| table.remove(LATEST));
         let stored = stored.and_then(|bytes| Some(i64::from_le_bytes(bytes.try_into().ok()?)));
         let file = replay_file(store);
         let in_file = match load_json::<Stored>(FILE_KIND, &file) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 use serf_core::{Event, Name};
 use serf_tokio::files::Store;
 use ssh_key::{Algorithm, Signature, SshSig};
@@ -16,7 +17,7 @@ use super::replay::ReplayGuard;
 use super::signers::{self, Patterns, Signer};
 
 /// The origin of a verified message.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Signed {
     /// The first field of the signer's line in `allowed_signers`.
     pub(crate) signer: String,

@@ -6,6 +6,7 @@ use serf_core::Counters;
 pub(super) fn help(name: &str) -> &'static str {
     match name {
         "agent.invoke" => "Run time of event handlers, by command line.",
+        "agent.lagged" => "Times that the agent fell behind its node and lost events.",
         "agent.ipc.accept" => "RPC connections accepted.",
         "agent.ipc.command" => "RPC commands received.",
         "serf.events" => "User events received.",
@@ -32,6 +33,9 @@ pub(super) fn help(name: &str) -> &'static str {
         "accept_errors" => "Failed accepts, for example when out of file descriptors.",
         "cannot_decrypt" => "Whether all recent incoming traffic failed to decrypt (1).",
         "coordinate_resets" => "Resets of the network coordinate.",
+        "handler_backlog" => "Events and queries that wait for a handler, by command line.",
+        "handler_dropped" => "Events and queries that a handler will not run on, by command line.",
+        "handler_interrupted" => "Handler runs that the last stop or crash interrupted.",
         "health_score" => "Lifeguard's local health score; 0 is healthy.",
         "key_used_ratio" => {
             "Estimated fraction of the primary key's safe message count that has been used."

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use crate::handler::HandlerStats;
 use serf_core::Status;
 use serf_tokio::Stats;
 use serf_tokio::files::Store;
@@ -271,6 +272,20 @@ pub(crate) fn dump(readings: &[Reading]) -> String {
         };
     }
     text
+}
+
+/// Returns the metrics of an event handler.
+pub(crate) fn of_handler(command: &str, stats: &HandlerStats) -> [Reading; 3] {
+    [
+        ("handler_backlog", Value::Gauge(stats.waiting as f64)),
+        ("handler_dropped", Value::Counter(stats.dropped)),
+        ("handler_interrupted", Value::Counter(stats.interrupted)),
+    ]
+    .map(|(name, value)| {
+        let label = Some(("script", command.to_owned()));
+        let key = Key { name, label };
+        Reading { key, value }
+    })
 }
 
 /// Returns the metrics of a store.

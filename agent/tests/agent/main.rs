@@ -12,6 +12,7 @@ mod eviction;
 mod files;
 mod foreign_text;
 mod handler_input;
+mod handler_restarts;
 mod handlers;
 mod http;
 mod http_clients;

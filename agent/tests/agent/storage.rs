@@ -1,8 +1,9 @@
 //! The store: migration, damage and a full disk.
 
-use std::fs;
+use std::fs::{self, Permissions};
 use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
+use std::net::{Ipv4Addr, TcpStream};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -12,6 +13,36 @@ use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip, stdou
 
 fn ask(agent: &Agent, command: &str, args: &[&str]) -> String {
     stdout(&agent.run(Which::Ours, command, args))
+}
+
+/// Starts an agent that ignores SIGXFSZ, so that a file size limit makes writes fail as a full disk does.
+fn start_for_limits(wrapper: &str, ip: Ipv4Addr, args: &[&str]) -> Agent {
+    let (script, rpc_addr) = (
+        format!("trap '' XFSZ; exec {wrapper} \"$@\""),
+        format!("{ip}:7373"),
+    );
+    let mut command = Command::new("sh");
+    command.args([
+        "-c",
+        &script,
+        "sh",
+        Which::Ours.program(),
+        "agent",
+        "-node=a",
+    ]);
+    command.args(["-bind", &ip.to_string(), "-rpc-addr", &rpc_addr]);
+    let process = Process::of(command.args(args));
+    process.wait_for("Log data will now stream in");
+    Agent {
+        process,
+        ip,
+        rpc_addr,
+    }
+}
+
+fn limit_file_size(agent: &Agent, current: Option<u64>) {
+    let (pid, maximum) = (Pid::from_raw(agent.process.id().cast_signed()), None);
+    prlimit(pid, Resource::Fsize, Rlimit { current, maximum }).unwrap();
 }
 
 /// Waits until an HTTP response contains `text`.
@@ -101,44 +132,17 @@ fn damaged_files_are_set_aside_and_the_agent_learns_from_its_peers() {
 fn a_failed_write_is_reported_and_retried() {
     let scratch = Scratch::new("full-disk");
     let (ip, snapshot) = (fresh_ip(), scratch.path("snapshot"));
-    let (rpc_addr, http_addr) = (format!("{ip}:7373"), format!("{ip}:7374"));
+    let http_addr = format!("{ip}:7374");
     let args = ["-snapshot", &snapshot, "-http-addr", &http_addr];
-    // With the signal ignored, a file size limit makes writes fail as a full disk does.
-    let mut command = Command::new("sh");
-    command.args([
-        "-c",
-        "trap '' XFSZ; exec \"$@\"",
-        "sh",
-        Which::Ours.program(),
-    ]);
-    command.args([
-        "agent",
-        "-node=a",
-        "-bind",
-        &ip.to_string(),
-        "-rpc-addr",
-        &rpc_addr,
-    ]);
-    let process = Process::of(command.args(args));
-    process.wait_for("Log data will now stream in");
-    let mut agent = Agent {
-        process,
-        ip,
-        rpc_addr,
-    };
-    let pid = Pid::from_raw(agent.process.id().cast_signed());
-    let limit = |current| {
-        let maximum = None;
-        prlimit(pid, Resource::Fsize, Rlimit { current, maximum }).unwrap();
-    };
+    let mut agent = start_for_limits("", ip, &args);
     ask(&agent, "state", &["-set", "max=old", "-set", "gone=back"]);
-    limit(Some(0));
+    limit_file_size(&agent, Some(0));
     ask(&agent, "state", &["-set", "max=new", "-delete", "gone"]);
     ask(&agent, "ban", &["stray"]);
     agent.process.wait_for("cannot write store");
     wait_for_page(&agent, "/healthz", "store: cannot write store");
     wait_for_page(&agent, "/metrics", "serf_store_failing 1");
-    limit(None);
+    limit_file_size(&agent, None);
     wait_for_page(&agent, "/metrics", "serf_store_failing 0");
     agent.process.signal("TERM");
     agent.process.exit_code();
@@ -146,4 +150,32 @@ fn a_failed_write_is_reported_and_retried() {
     assert_eq!(ask(&agent, "state", &["-get", "max"]), "new\n");
     assert_eq!(ask(&agent, "state", &["-get", "gone"]), "");
     assert!(ask(&agent, "ban", &["-list"]).contains("stray"));
+}
+
+#[serf_test_macros::needs(namespaces)]
+#[test]
+fn a_keyring_in_a_read_only_directory_survives_a_failed_write() {
+    let scratch = Scratch::new("in-place");
+    let (old, new) = ("AAAAAAAAAAAAAAAAAAAAAA==", "AQEBAQEBAQEBAQEBAQEBAQ==");
+    let keyring = scratch.write("keyring", &format!("[{old:?}]"));
+    let set_mode = |mode| fs::set_permissions(scratch.path(""), Permissions::from_mode(mode));
+    let keys = || serde_json::from_slice::<Vec<String>>(&fs::read(&keyring).unwrap()).unwrap();
+    // In a user namespace, not even root overrides permissions.
+    let agent = start_for_limits("unshare --user", fresh_ip(), &["-keyring-file", &keyring]);
+    set_mode(0o555).unwrap();
+    for limit in [0, 10, 40] {
+        limit_file_size(&agent, Some(limit));
+        assert!(
+            !agent
+                .run(Which::Ours, "keys", &["-install", new])
+                .status
+                .success()
+        );
+        assert_eq!(keys(), [old]);
+        limit_file_size(&agent, None);
+        ask(&agent, "keys", &["-remove", new]);
+    }
+    ask(&agent, "keys", &["-install", new]);
+    assert_eq!(keys(), [old, new]);
+    set_mode(0o755).unwrap();
 }

@@ -34,6 +34,8 @@ pub(super) struct Queue {
     /// The bound on `others`: the capacity plus the largest batch.
     limit: usize,
     missed: u64,
+    /// The number of user events that were read or dropped.
+    pub(super) position: u64,
 }
 
 impl Queue {
@@ -79,6 +81,7 @@ impl Queue {
     }
 
     fn release(&mut self, event: &Event) {
+        self.position += u64::from(matches!(event, Event::User(_)));
         self.message_bytes -= message_len(event).unwrap_or(0);
         if let Some(subject) = notice_subject(event) {
             self.noticed.remove(&subject);

@@ -50,7 +50,8 @@ pub(super) fn save(subject: Subject<'_>, text: &[u8]) -> Result<(), FileError> {
         // The file may be writable where the directory is not, or be mounted on its own into a
         // container. HashiCorp Serf always writes in place.
         Err(refused) if forbids_rename(&refused) => {
-            write_in_place(path, text).map_err(|_| error(refused))
+            let file = OpenOptions::new().read(true).write(true).open(path);
+            write_in_place(file.map_err(|_| error(refused))?, text).map_err(error)
         }
         Err(other) => Err(error(other)),
     }
@@ -66,8 +67,7 @@ fn forbids_rename(error: &io::Error) -> bool {
 
 /// Overwrites a JSON file. Trailing spaces reserve the space first and keep the file valid at its old
 /// length, so a full disk or a size limit leaves the old contents.
-fn write_in_place(path: &Path, text: &[u8]) -> io::Result<()> {
-    let mut file = OpenOptions::new().read(true).write(true).open(path)?;
+fn write_in_place(mut file: File, text: &[u8]) -> io::Result<()> {
     let mut old = Zeroizing::new(Vec::new());
     file.read_to_end(&mut old)?;
     let length = old.len().max(text.len());

@@ -31,7 +31,7 @@ pub(super) struct Cursors {
     uncommitted: (Sender<Infallible>, Receiver<Infallible>),
     last: Option<(Option<EventCursors>, u64)>,
     entries: Entries,
-    /// The number of events that were published.
+    /// The number of user events that were published.
     position: u64,
     /// Whether a user event follows the last checkpoint.
     owed: bool,
@@ -44,12 +44,16 @@ impl Cursors {
         store.import(".events", |bytes| {
             let clock = serde_json::from_slice::<Value>(bytes).ok()?["event_clock"].as_u64()?;
             let entries = encode(Some(&serde_json::from_slice(bytes).ok()?), clock);
+            store.mark_outdated();
             let mut batch = Batch::new();
             batch.update(TABLE, &mut store.load(TABLE), entries);
             Some(batch)
         });
         let entries = store.load(TABLE);
         let saved = decode(&entries).filter(|(_, clock)| *clock >= snapshot.event_clock());
+        if saved.is_none() && snapshot.event_clock() > 0 {
+            store.mark_outdated();
+        }
         let saved = saved.and_then(|(cursors, clock)| {
             snapshot.apply(&Record::EventClock(clock));
             cursors
@@ -69,7 +73,7 @@ impl Cursors {
 
     /// Counts a published event.
     pub(super) fn advance(&mut self, is_user_event: bool) {
-        self.position += 1;
+        self.position += u64::from(is_user_event);
         self.owed |= is_user_event;
     }
 

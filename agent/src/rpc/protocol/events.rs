@@ -58,6 +58,21 @@ records! {
         "Payload" => payload: Option<Bytes>,
     }
 
+    /// Record of `stream` for lost events, if the filter includes `loss`. An extension.
+    pub struct LossRecord {
+        /// `loss`.
+        "Event" => event: String,
+        /// `missed` if the node could not recover user events, or `lagged` if the agent or this client
+        /// fell behind.
+        "Reason" => reason: String,
+        /// For `lagged`, the number of dropped events, whether or not they match the filter.
+        "Count" => count: u64,
+        /// For `missed`, the first Lamport time that may be affected.
+        "From" => from: u64,
+        /// For `missed`, the first later Lamport time that is not.
+        "Until" => until: u64,
+    }
+
     /// Body of `query`.
     pub struct QueryRequest {
         /// Names of the nodes asked; none means all.

@@ -10,12 +10,12 @@ use tokio::task::spawn_blocking;
 use zeroize::Zeroizing;
 
 use super::query::Pending;
-use crate::event::AgentEvent;
+use crate::event::{AgentEvent, Loss};
 use crate::handler::EventFilter;
 use crate::log::{Level, Line};
 use crate::rpc::codec::{Bytes, Encode};
 use crate::rpc::protocol::{
-    LogRecord, Member, MemberEventRecord, QueryEventRecord, UserEventRecord, response,
+    LogRecord, LossRecord, Member, MemberEventRecord, QueryEventRecord, UserEventRecord, response,
 };
 use crate::rpc::stream::Sink;
 
@@ -94,6 +94,11 @@ pub(super) async fn stream(
         let Some(event) = events.next(&mut stop).await else {
             return output.write(&batch).await;
         };
+        if let count @ 1.. = std::mem::take(&mut events.skipped)
+            && filters.contains(&EventFilter::Loss)
+        {
+            batch.extend(loss_record(seq, &Loss::Lagged(count)));
+        }
         if !filters.iter().any(|filter| filter.passes(&event)) {
             continue;
         }
@@ -114,6 +119,7 @@ pub(super) async fn stream(
                 };
                 batch.extend(record);
             }
+            AgentEvent::Loss(loss) => batch.extend(loss_record(seq, loss)),
             AgentEvent::Query(query, _) => {
                 let record = QueryEventRecord {
                     event: event.kind().to_owned(),
@@ -136,6 +142,21 @@ pub(super) async fn stream(
             }
         }
     }
+}
+
+fn loss_record(seq: u64, loss: &Loss) -> Vec<u8> {
+    let (reason, count, from, until) = match loss {
+        Loss::Missed(times) => ("missed", 0, times.start.get(), times.end.get()),
+        Loss::Lagged(count) => ("lagged", *count, 0, 0),
+    };
+    let record = LossRecord {
+        event: "loss".to_owned(),
+        reason: reason.to_owned(),
+        count,
+        from,
+        until,
+    };
+    response(seq, "", Some(&record))
 }
 
 /// A payload, if it is not empty.
@@ -176,6 +197,8 @@ struct Feed<T> {
     what: &'static str,
     /// Records that were lost since this was last logged.
     lost: u64,
+    /// Records that were lost since the client last had a report.
+    skipped: u64,
 }
 
 impl<T> Feed<T> {
@@ -184,6 +207,7 @@ impl<T> Feed<T> {
             records,
             what,
             lost: 0,
+            skipped: 0,
         }
     }
 
@@ -204,7 +228,10 @@ impl<T> Feed<T> {
             match received {
                 Ok(record) => return Some(record),
                 Err(broadcast::error::RecvError::Closed) => return None,
-                Err(broadcast::error::RecvError::Lagged(lost)) => self.lost += lost,
+                Err(broadcast::error::RecvError::Lagged(lost)) => {
+                    self.lost += lost;
+                    self.skipped += lost;
+                }
             }
         }
     }
@@ -266,6 +293,42 @@ mod tests {
         }
         received.retain(|text| !text.is_empty());
         assert_eq!(received, ["line 6", "line 7", "line 8", "line 9"]);
+    }
+
+    #[tokio::test]
+    async fn only_a_stream_that_asks_gets_loss_reports() {
+        for (filter, expected) in [
+            ("*", &[][..]),
+            ("user,loss", &[("lagged", 3), ("missed", 0)]),
+        ] {
+            let (events, receiver) = broadcast::channel(1);
+            for _ in 0..4 {
+                let times = serf_core::LamportTime::new(5)..serf_core::LamportTime::new(7);
+                events
+                    .send(Arc::new(AgentEvent::Loss(Loss::Missed(times))))
+                    .unwrap();
+            }
+            drop(events);
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let client = TcpStream::connect(listener.local_addr().unwrap())
+                .await
+                .unwrap();
+            let output = Output::new(Box::new(listener.accept().await.unwrap().0.into_split().1));
+            let (_stop, stopped) = oneshot::channel();
+            let filters = EventFilter::parse_stream_list(filter).unwrap();
+            stream(7, filters, receiver, Pending::default(), output, stopped)
+                .await
+                .unwrap();
+            let mut frames = FrameReader::new(client, Limits::RESPONSE);
+            while frames.fill().await.unwrap() {}
+            // Each record follows a header.
+            let values = std::iter::from_fn(|| frames.buffered().unwrap())
+                .skip(1)
+                .step_by(2);
+            let records: Vec<_> = values.map(|it| LossRecord::decode(it).unwrap()).collect();
+            let found: Vec<_> = records.iter().map(|it| (&*it.reason, it.count)).collect();
+            assert_eq!(found, expected);
+        }
     }
 
     #[tokio::test]

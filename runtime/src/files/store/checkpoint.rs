@@ -10,7 +10,7 @@ use super::{Batch, Store};
 #[derive(Debug)]
 #[must_use = "every checkpoint must be committed, in order"]
 pub struct Checkpoint {
-    /// The number of events that precede it.
+    /// The number of user events that precede it.
     pub(crate) position: u64,
     pub(crate) cursors: Batch,
     pub(crate) store: Store,
@@ -29,8 +29,8 @@ impl Checkpoint {
 
 /// The checkpoints of a node, returned by [`Store::checkpoints`].
 ///
-/// A position is the number of events that the node's first subscription has yielded, plus those that
-/// it missed by lagging. A checkpoint follows every user event within milliseconds.
+/// Positions are [those](crate::Events::position) of the subscription that starts with the node. A
+/// checkpoint follows every user event within milliseconds.
 #[derive(Debug)]
 pub struct Checkpoints {
     pub(super) queue: Receiver<Checkpoint>,
@@ -39,7 +39,8 @@ pub struct Checkpoints {
 
 impl Checkpoints {
     /// Returns the next checkpoint if it is at or before `position`. Call this between receiving an
-    /// event and processing it, so that no work is committed without its cursor.
+    /// event and processing it, with the position before the event, so that no work is committed
+    /// without its cursor.
     pub fn try_reached(&mut self, position: u64) -> Option<Checkpoint> {
         self.next = self.next.take().or_else(|| self.queue.try_recv().ok());
         self.next.take_if(|next| next.position <= position)

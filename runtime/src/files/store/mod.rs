@@ -84,6 +84,9 @@ pub struct StoreStatus {
     pub failures: u64,
     /// Why changes are not being saved, if the last commit failed or the current one has stalled.
     pub trouble: Option<String>,
+    /// Whether the node found, when it started, that it has handled events without this store, for
+    /// example after a rollback. Work that an application saved for earlier events may be obsolete.
+    pub outdated: bool,
     /// The event clock of the latest cursors that this process has committed.
     pub(crate) event_clock: u64,
 }
@@ -206,6 +209,10 @@ impl Store {
         let (sender, queue) = async_channel::bounded(CHECKPOINTS);
         *lock(&self.0.checkpoints) = Some(sender);
         Checkpoints { queue, next: None }
+    }
+
+    pub(crate) fn mark_outdated(&self) {
+        self.0.writer.mark_outdated();
     }
 
     pub(crate) fn take_checkpoint_sender(&self) -> Option<Sender<Checkpoint>> {

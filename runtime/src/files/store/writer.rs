@@ -113,6 +113,10 @@ impl Writer {
         status
     }
 
+    pub(super) fn mark_outdated(&self) {
+        lock(&self.state).status.outdated = true;
+    }
+
     /// Ends [`run`](Self::run) after a last commit.
     pub(super) fn close(&self) {
         lock(&self.state).closed = true;

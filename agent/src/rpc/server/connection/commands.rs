@@ -129,7 +129,7 @@ impl Connection {
             let text = format!("{}: more than {MAX_FILTER} bytes", error::INVALID_FILTER);
             return self.reply(&text).await;
         }
-        let Ok(filters) = EventFilter::parse_list(&request.filter) else {
+        let Ok(filters) = EventFilter::parse_stream_list(&request.filter) else {
             return self.reply(error::INVALID_FILTER).await;
         };
         if let Some(full) = self.full() {

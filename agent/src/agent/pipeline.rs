@@ -1,0 +1,192 @@
+//! Coalesces events, and saves those that wait so that a crash loses none.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serf_core::coalesce::{MemberBurst, MemberCoalescer, Periods, UserCoalescer};
+use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, UserEvent};
+use serf_tokio::files::Batch;
+
+use crate::event::{AgentEvent, Loss};
+use crate::handler::Handlers;
+use crate::signing::Signed;
+
+/// The events in the coalescers, in order of arrival.
+const TABLE: &str = "coalescing";
+
+const PERIODS: Periods = Periods {
+    coalesce: Duration::from_secs(3),
+    quiescent: Duration::from_secs(1),
+};
+
+pub(super) struct Pipeline {
+    members: MemberCoalescer,
+    users: UserCoalescer,
+    /// The signers of the events in `users`.
+    signers: BTreeMap<UserEvent, Signed>,
+    handlers: Arc<Handlers>,
+    /// Changes that must commit together with the jobs of the returned events.
+    pub(super) batch: Batch,
+    next_key: u64,
+    /// The keys of the entries for `members` and for `users`.
+    member_keys: Vec<u64>,
+    user_keys: Vec<u64>,
+}
+
+impl Pipeline {
+    pub(super) fn new(handlers: Arc<Handlers>) -> Self {
+        Self {
+            members: MemberCoalescer::new(PERIODS),
+            users: UserCoalescer::new(PERIODS),
+            signers: BTreeMap::new(),
+            handlers,
+            batch: Batch::new(),
+            next_key: 0,
+            member_keys: Vec::new(),
+            user_keys: Vec::new(),
+        }
+    }
+
+    /// Takes over the events of the previous run. User events wait again, so that catching up can
+    /// supersede them. Returns the others.
+    pub(super) fn restore(&mut self, local: &str, now: Instant) -> Vec<AgentEvent> {
+        let Some(store) = self.handlers.store().cloned() else {
+            return Vec::new();
+        };
+        let saved = store.load(TABLE);
+        saved
+            .keys()
+            .for_each(|key| self.batch.delete(TABLE, key.as_slice()));
+        let mut ready = Vec::new();
+        for bytes in saved.values() {
+            let event = serde_json::from_slice::<AgentEvent>(bytes).ok();
+            match event.and_then(|event| event.after_restart(local)) {
+                Some(event) if store.status().outdated => tracing::warn!(
+                    target: "agent",
+                    "Dropped event '{event}': the agent has since run without its store"
+                ),
+                Some(AgentEvent::User(event, signed)) => {
+                    ready.extend(self.push(Event::User(event), signed, now));
+                }
+                other => ready.extend(other),
+            }
+        }
+        ready
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let deadlines = [self.members.deadline(), self.users.deadline()];
+        deadlines.into_iter().flatten().min()
+    }
+
+    /// Returns the events that do not wait.
+    pub(super) fn push(
+        &mut self,
+        event: Event,
+        signed: Option<Signed>,
+        now: Instant,
+    ) -> Vec<AgentEvent> {
+        match event {
+            Event::Member(event) => self.push_member(event, now),
+            Event::User(event) => {
+                self.signers
+                    .extend(signed.clone().map(|signed| (event.clone(), signed)));
+                let ready = self.users.push(event.clone(), now);
+                if ready.is_none() {
+                    let key = self.save(&AgentEvent::User(event, signed));
+                    self.user_keys.extend(key);
+                }
+                self.release_users(ready)
+            }
+            Event::Query(query) => vec![AgentEvent::Query(query, signed)],
+            Event::EventsMissed { from, until } => {
+                vec![AgentEvent::Loss(Loss::Missed(from..until))]
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the events that are due.
+    pub(super) fn flush(&mut self, now: Instant) -> Vec<AgentEvent> {
+        let (members, users) = (self.members.flush(now), self.users.flush(now));
+        [self.release_members(members), self.release_users(users)].concat()
+    }
+
+    /// Returns all events that wait.
+    pub(super) fn drain(&mut self) -> Vec<AgentEvent> {
+        let (members, users) = (self.members.drain(), self.users.drain());
+        [self.release_members(members), self.release_users(users)].concat()
+    }
+
+    fn push_member(&mut self, event: MemberEvent, now: Instant) -> Vec<AgentEvent> {
+        // The reap that follows a ban must not supersede its leave, which handlers rely on.
+        let follows_ban = event.cause == Cause::Banned && event.kind == MemberEventKind::Reap;
+        let mut ready = if follows_ban {
+            self.drain_members()
+        } else {
+            Vec::new()
+        };
+        let alone = AgentEvent::Member {
+            kind: event.kind,
+            members: vec![event.member.clone()],
+        };
+        if self.members.push(event, now).is_none() {
+            let key = self.save(&alone);
+            self.member_keys.extend(key);
+        } else {
+            // The coalescer is full. Emptying it keeps the following events from passing one by one.
+            ready.extend(self.drain_members());
+            ready.push(alone);
+        }
+        ready
+    }
+
+    fn drain_members(&mut self) -> Vec<AgentEvent> {
+        let bursts = self.members.drain();
+        self.release_members(bursts)
+    }
+
+    /// Saves an event that a handler would miss after a crash, and returns its key.
+    fn save(&mut self, event: &AgentEvent) -> Option<u64> {
+        if self.handlers.store().is_none() || !event.is_durable() || !self.handlers.wants(event) {
+            return None;
+        }
+        self.next_key += 1;
+        let json = serde_json::to_vec(event).expect("a durable event has a JSON form");
+        self.batch.put(TABLE, self.next_key.to_be_bytes(), json);
+        Some(self.next_key)
+    }
+
+    fn release_members(&mut self, bursts: Vec<MemberBurst>) -> Vec<AgentEvent> {
+        if self.members.deadline().is_none() {
+            delete(&mut self.member_keys, &mut self.batch);
+        }
+        let merge = |burst: MemberBurst| AgentEvent::Member {
+            kind: burst.kind,
+            members: burst.events.into_iter().map(|event| event.member).collect(),
+        };
+        bursts.into_iter().map(merge).collect()
+    }
+
+    /// Attaches the signers to events that leave the coalescer.
+    fn release_users(&mut self, events: impl IntoIterator<Item = UserEvent>) -> Vec<AgentEvent> {
+        let attach = |event| {
+            let signed = self.signers.remove(&event);
+            AgentEvent::User(event, signed)
+        };
+        let events = events.into_iter().map(attach).collect();
+        if self.users.deadline().is_none() {
+            // The rest belong to superseded events.
+            self.signers.clear();
+            delete(&mut self.user_keys, &mut self.batch);
+        }
+        events
+    }
+}
+
+fn delete(keys: &mut Vec<u64>, batch: &mut Batch) {
+    for key in keys.drain(..) {
+        batch.delete(TABLE, key.to_be_bytes());
+    }
+}

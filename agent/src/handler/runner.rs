@@ -1,0 +1,287 @@
+//! Runs the queued jobs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use serf_tokio::files::{Batch, Checkpoint, Store};
+use serf_tokio::{Handle, NoAnswer, Tags};
+use tokio::sync::{broadcast, watch};
+use tokio::time::Instant;
+
+use super::EventScript;
+use super::backlog::Job;
+use super::command::{self, Local};
+use super::queue::{HandlerStats, Queue};
+use crate::agent::storage::flush_unless_failing;
+use crate::event::AgentEvent;
+use crate::telemetry::Telemetry;
+
+/// How long handlers may take.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Patience {
+    /// How long one handler may hold up the others.
+    pub(crate) wait: Duration,
+    /// The time after which a handler is killed, if any.
+    pub(crate) limit: Option<Duration>,
+}
+
+/// The handlers of an agent, and the events that wait for them.
+#[derive(Debug)]
+pub(crate) struct Handlers {
+    state: Mutex<State>,
+    changed: watch::Sender<()>,
+    store: Option<Store>,
+}
+
+#[derive(Debug)]
+struct State {
+    queue: Queue,
+    patience: Patience,
+    local: Local,
+    /// Jobs that are marked as started, but whose process waits for the commit.
+    starting: BTreeMap<Arc<str>, Job>,
+    /// The queries in progress to which a handler's response was too large.
+    too_large: BTreeSet<u64>,
+    /// Whether user events are left in the store for the next run.
+    deferring: bool,
+    deferred: usize,
+}
+
+impl Handlers {
+    /// Creates the handlers of a node with this name and these tags.
+    pub(crate) fn new(
+        scripts: Vec<EventScript>,
+        patience: Patience,
+        name: &str,
+        tags: Tags,
+    ) -> Self {
+        let state = State {
+            queue: Queue::new(scripts),
+            patience,
+            local: Local {
+                name: name.to_owned(),
+                tags,
+                rpc_addr: None,
+            },
+            starting: BTreeMap::new(),
+            too_large: BTreeSet::new(),
+            deferring: false,
+            deferred: 0,
+        };
+        Self {
+            state: Mutex::new(state),
+            changed: watch::Sender::new(()),
+            store: None,
+        }
+    }
+
+    /// Keeps the jobs in the store of a node that has started, and resumes those that it holds.
+    pub(crate) fn with_store(mut self, store: Option<Store>) -> Self {
+        if let Some(store) = &store {
+            let State { queue, local, .. } = &mut *self.lock();
+            store.write(queue.restore(store, &local.name));
+        }
+        self.store = store;
+        self
+    }
+
+    pub(crate) fn store(&self) -> Option<&Store> {
+        self.store.as_ref()
+    }
+
+    /// Changes the handlers. Events that wait for a removed one go to the added ones.
+    pub(crate) fn replace(&self, scripts: Vec<EventScript>, patience: Patience) {
+        self.update(|state, batch| {
+            state.patience = patience;
+            state.queue.replace(scripts, batch);
+        });
+    }
+
+    /// Sets the local tags that handlers see.
+    pub(crate) fn set_tags(&self, tags: Tags) {
+        self.lock().local.tags = tags;
+    }
+
+    /// Sets the address at which handlers reach the agent.
+    pub(crate) fn set_rpc_addr(&self, addr: String) {
+        self.lock().local.rpc_addr = Some(addr);
+    }
+
+    /// Returns each filter with its last command.
+    pub(crate) fn list(&self) -> BTreeMap<String, String> {
+        let pair = |script: &EventScript| (script.filter.to_string(), script.command.clone());
+        self.lock().queue.scripts.iter().map(pair).collect()
+    }
+
+    pub(crate) fn stats(&self) -> BTreeMap<Arc<str>, HandlerStats> {
+        self.lock().queue.stats()
+    }
+
+    pub(crate) fn wants(&self, event: &AgentEvent) -> bool {
+        self.lock().queue.scripts.iter().any(|it| it.wants(event))
+    }
+
+    /// Queues events, and commits their jobs together with `batch` and the checkpoint that covers them.
+    pub(crate) fn push(
+        &self,
+        events: &[Arc<AgentEvent>],
+        mut batch: Batch,
+        checkpoint: Option<Checkpoint>,
+    ) {
+        let mut state = self.lock();
+        for event in events {
+            state.queue.push(event, &mut batch);
+        }
+        match (checkpoint, &self.store) {
+            (Some(checkpoint), _) => checkpoint.commit(batch),
+            (None, Some(store)) => store.write(batch),
+            (None, None) => {}
+        }
+        if !events.is_empty() {
+            self.changed.send_replace(());
+        }
+    }
+
+    /// Starts jobs as they become due. A query that no handler answers is declined, unless one of
+    /// `clients` may answer it.
+    pub(crate) async fn run(
+        self: Arc<Self>,
+        telemetry: Arc<Telemetry>,
+        node: Handle,
+        clients: broadcast::Sender<Arc<AgentEvent>>,
+    ) {
+        let mut changed = self.changed.subscribe();
+        loop {
+            match self.start_next() {
+                Ok(job) => {
+                    let (this, telemetry) = (Arc::clone(&self), Arc::clone(&telemetry));
+                    let (node, clients) = (node.clone(), clients.clone());
+                    tokio::spawn(async move {
+                        if let Some(why) = this.invoke(&job, &telemetry, &node).await
+                            && let AgentEvent::Query(query, _) = &*job.event
+                            && clients.receiver_count() == 0
+                        {
+                            // Refused if a handler has answered.
+                            let _ = node.decline(query.key, why).await;
+                        }
+                    });
+                }
+                Err(Some(at)) => drop(tokio::time::timeout_at(at, changed.changed()).await),
+                Err(None) => drop(changed.changed().await),
+            }
+        }
+    }
+
+    /// Begins the shutdown. With a working store, no more user events start, because the exit would
+    /// interrupt them; the next run finds them there.
+    pub(crate) fn close(&self) {
+        self.lock().deferring = self
+            .store
+            .as_ref()
+            .is_some_and(|it| it.status().trouble.is_none());
+    }
+
+    /// Waits up to `limit` for the remaining jobs, then starts no more and reports those that are left.
+    pub(crate) async fn finish(&self, limit: Duration) {
+        let mut changed = self.changed.subscribe();
+        let idle = async {
+            while !self.lock().is_idle() {
+                let _ = changed.changed().await;
+            }
+        };
+        let _ = tokio::time::timeout(limit, idle).await;
+        self.update(|state, batch| {
+            let mut left = state.queue.schedule.remove_except(&BTreeSet::new());
+            for job in std::mem::take(&mut state.starting).into_values() {
+                job.save_waiting(batch);
+                left.push(job);
+            }
+            for job in left {
+                match job.durable {
+                    true => state.deferred += 1,
+                    false => (state.queue).drop_event(&job.event, &job.command, "the agent is stopping"),
+                }
+            }
+            if let count @ 1.. = state.deferred {
+                tracing::info!(target: "agent", "{count} handler runs are saved for the next start");
+            }
+        });
+    }
+
+    fn start_next(&self) -> Result<Job, Option<Instant>> {
+        let state = &mut *self.lock();
+        state.defer();
+        let job = state
+            .queue
+            .schedule
+            .start(state.patience.wait, Instant::now())?;
+        if let Some(store) = &self.store {
+            let mut batch = Batch::new();
+            job.save_started(&mut batch);
+            store.write(batch);
+        }
+        state.starting.insert(Arc::clone(&job.command), job.clone());
+        Ok(job)
+    }
+
+    /// Runs a job. After the last job of a query, returns the reason to give if none has answered.
+    async fn invoke(&self, job: &Job, telemetry: &Telemetry, node: &Handle) -> Option<NoAnswer> {
+        if let Some(store) = self.store.as_ref().filter(|_| job.durable) {
+            // So that no crash makes it run twice.
+            flush_unless_failing(store).await;
+        }
+        let (local, limit) = {
+            let mut state = self.lock();
+            state.starting.remove(&job.command)?;
+            (state.local.clone(), state.patience.limit)
+        };
+        let began = Instant::now();
+        let too_large = command::invoke(&job.command, limit, node, &local, &job.event).await;
+        telemetry.measure("agent.invoke", "script", &job.command, began.elapsed());
+        self.update(|state, batch| {
+            job.delete(batch);
+            state.queue.schedule.finish(&job.command, Instant::now());
+            let number = job.order.0;
+            state.too_large.extend(too_large.then_some(number));
+            if state.queue.schedule.has_query(number) {
+                return None;
+            }
+            Some(match state.too_large.remove(&number) {
+                true => NoAnswer::TooLarge,
+                false => NoAnswer::Nothing,
+            })
+        })
+    }
+
+    /// Changes the state and the store together, and wakes the tasks that wait for a change.
+    fn update<T>(&self, change: impl FnOnce(&mut State, &mut Batch) -> T) -> T {
+        let (mut state, mut batch) = (self.lock(), Batch::new());
+        let result = change(&mut state, &mut batch);
+        if let Some(store) = &self.store {
+            store.write(batch);
+        }
+        self.changed.send_replace(());
+        result
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("nothing panics with this lock")
+    }
+}
+
+impl State {
+    fn defer(&mut self) {
+        if self.deferring {
+            let lanes = self.queue.schedule.lanes.values_mut();
+            self.deferred += lanes
+                .map(|it| it.backlog.forget_user_events())
+                .sum::<usize>();
+        }
+    }
+
+    fn is_idle(&mut self) -> bool {
+        self.defer();
+        self.queue.schedule.is_idle()
+    }
+}
