@@ -73,6 +73,12 @@ impl Agent {
             applied::respond(Arc::clone(self), query.clone());
             return None;
         }
+        if let Event::User(event) = &event
+            && self.bans.refuses(event).await
+        {
+            tracing::warn!(target: "agent", "Refused event '{}': its sender is banned", event.name);
+            return None;
+        }
         let signed = match self.verifier.verify(&mut event).await {
             Ok(signed) => signed,
             Err(refusal) => {

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serf_core::{Name, Status};
+use serf_core::{Name, Status, UserEvent};
 use serf_tokio::files::{Batch, Entries, Store};
 use serf_tokio::{CallError, Handle, States, Stopped};
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::agent::storage::flush_unless_failing;
 use list::BanList;
@@ -32,11 +32,16 @@ const SCAN_PAUSE: Duration = Duration::from_millis(100);
 /// The longest time between two checks, by one agent, of the number of publishers.
 const MAX_CHECK_SECONDS: usize = 60;
 
+/// The time that a restarted agent has to learn of new bans. Its snapshot may list a banned member,
+/// whose events can arrive first.
+const CATCH_UP: Duration = Duration::from_secs(1);
+
 #[derive(Debug)]
 pub(crate) struct Bans {
     node: Handle,
     store: Option<Store>,
     list: Mutex<BanList>,
+    started: Instant,
 }
 
 impl Bans {
@@ -45,6 +50,7 @@ impl Bans {
             node,
             store,
             list: Mutex::default(),
+            started: Instant::now(),
         })
     }
 
@@ -61,6 +67,17 @@ impl Bans {
             self.adopt(&mut *self.list.lock().await, stored).await;
         }
         tokio::spawn(Arc::clone(self).follow());
+    }
+
+    /// Returns true if the event's sender is banned. Shortly after a restart, it first waits for bans.
+    pub(crate) async fn refuses(&self, event: &UserEvent) -> bool {
+        let Some(sender) = event.from.as_ref().filter(|it| *it != self.node.name()) else {
+            return false;
+        };
+        if self.store.is_some() && self.started.elapsed() < CATCH_UP {
+            sleep_until(self.started + CATCH_UP).await;
+        }
+        self.list.lock().await.is_banned(sender)
     }
 
     /// Returns the banned names, each with the time of its ban in milliseconds since 1970.
