@@ -12,14 +12,11 @@ use crate::journal::Input;
 use crate::member::{Name, Status};
 use crate::membership::order::Order;
 use crate::push_pull::join::{JoinMode, MAX_SEEDS};
-use crate::push_pull::redial::{Seeds, identify, is_candidate};
+use crate::push_pull::redial::{Seeds, identify, is_candidate, max_exchanges};
 use crate::snapshot::{EventCursors, State as Snapshot};
 use crate::time::Instant;
 use crate::transport::streams::{Purpose, Role};
 use crate::wire::Wire;
-
-/// Concurrent push/pulls with members that were found again. One is usually enough.
-const MAX_EXCHANGES: usize = 4;
 
 impl Node {
     /// Joins a cluster by a push/pull with each of `seeds`. Completes with
@@ -211,7 +208,8 @@ impl Node {
         let streams = &mut self.transport.streams;
         let status = self.members.named(name.into()).map(|it| it.status());
         let is_lost = purpose != Purpose::Reconnect || status.is_none_or(|it| it == Status::Failed);
-        if is_lost && self.cx.is_running() && streams.count(purpose) < MAX_EXCHANGES {
+        let limit = max_exchanges(&self.members);
+        if is_lost && self.cx.is_running() && streams.count(purpose) < limit {
             streams.dial(Role::Sync { purpose, wire }, addr, &mut self.cx);
         } else {
             self.on_dial_ended(purpose, addr, None);

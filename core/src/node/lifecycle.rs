@@ -24,11 +24,11 @@ use crate::membership::suspicion::accuser::Accuser;
 use crate::message::{MemberTime, RawName};
 use crate::time::Instant;
 
-/// The leave under way.
+/// The leave in progress.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Leave {
     id: CommandId,
-    /// When to stop waiting for the second.
+    /// The deadline for broadcasting the departure.
     deadline: Instant,
     complete: bool,
     packets: u32,
@@ -99,7 +99,7 @@ impl Node {
         Ok(id)
     }
 
-    /// Ends the command once everybody has been told, or now if there is nobody else.
+    /// Completes the command once its message has been gossiped, or at once without peers.
     pub(super) fn await_sent(&mut self, id: CommandId, subject: Subject, deadline: Instant) {
         let Self { cx, members, .. } = self;
         if let Some(sent) = self.gossip.await_sent(id, subject, deadline, members, cx) {
@@ -107,7 +107,7 @@ impl Node {
         }
     }
 
-    /// Ends the commands whose message has just been sent as often as it should.
+    /// Completes the commands whose message has reached its retransmit limit.
     pub(super) fn finish_sent(&mut self) {
         while let Some(sent) = self.gossip.next_sent(&self.members, &mut self.cx) {
             self.on_sent(sent);
@@ -137,7 +137,7 @@ impl Node {
         }
     }
 
-    /// Everybody knows that this node will go: it goes.
+    /// Broadcasts the departure, after the leave intent has spread.
     fn depart(&mut self) {
         let Some(Leave { id, deadline, .. }) = self.leave else {
             return;
@@ -149,7 +149,7 @@ impl Node {
         self.await_sent(id, Subject::Update(me), deadline);
     }
 
-    /// The end: of a leave, or as others keep this node's name.
+    /// Stops the node after a leave or a lost name conflict, and completes all commands.
     pub(super) fn stop(&mut self) {
         self.cx.phase = Phase::Stopped;
         self.transport.streams.abandon_all(&mut self.cx);
@@ -176,7 +176,7 @@ impl Node {
         }
     }
 
-    /// An intent came by gossip.
+    /// Handles a gossiped intent.
     pub(super) fn on_intent(&mut self, name: RawName<'_>, intent: Intent, prune: bool) {
         if !self.member_clock.witness(intent.ltime()) {
             self.cx.counters.dropped_implausible += 1;
@@ -204,8 +204,7 @@ impl Node {
         }
     }
 
-    /// Takes over an intent that a peer told in a state exchange. It is not passed on: whoever
-    /// missed it gets it the same way.
+    /// Applies an intent from a push/pull. It is not rebroadcast, because other nodes get it the same way.
     pub(super) fn on_exchanged_intent(&mut self, slot: Slot, intent: Intent) {
         if self.member_clock.witness(intent.ltime()) {
             self.take_intent(slot, intent, Cause::Departed);
@@ -214,9 +213,8 @@ impl Node {
         }
     }
 
-    /// Takes over what a peer of the reference system tells: the time of the latest intent, and
-    /// whether the member has left. One that is about to leave looks like one that stays, so a
-    /// time that is known already says nothing.
+    /// Applies an intent from a memberlist push/pull. That format does not distinguish a leaving member
+    /// from one that stays, so a known time is ignored.
     pub(super) fn on_member_time(&mut self, member: &MemberTime<'_>) {
         let Some(slot) = self.members.table().find(member.name) else {
             return;
@@ -231,8 +229,7 @@ impl Node {
         }
     }
 
-    /// Believes an intent about a known member, unless one that counts more is known. True if it
-    /// is news, which are to be passed on.
+    /// Applies an intent about a known member. Returns true if it is new and should be rebroadcast.
     fn take_intent(&mut self, slot: Slot, intent: Intent, cause: Cause) -> bool {
         match self.members.on_intent(slot, intent, cause, &mut self.cx) {
             IntentOutcome::Old => false,
@@ -252,22 +249,21 @@ impl Node {
         }
     }
 
-    /// Tells everybody that this node is here to stay.
+    /// Broadcasts this node's join intent.
     pub(super) fn announce_join(&mut self) {
         let intent = Intent::join(self.member_clock.tick());
         self.members.set_own_intent(intent, &mut self.cx);
         self.queue_intent(self.cx.name.clone(), intent, false);
     }
 
-    /// Tells everybody that this node leaves. Who hears of its silence later knows why.
+    /// Broadcasts this node's leave intent.
     fn announce_leave(&mut self) {
         let intent = Intent::leave(self.member_clock.tick());
         self.members.set_own_intent(intent, &mut self.cx);
         self.queue_intent(self.cx.name.clone(), intent, false);
     }
 
-    /// Tells everybody that a member is to be treated as having left. It may be this node, who does
-    /// not.
+    /// Broadcasts a leave intent for a member. If that is this node, it refutes the intent.
     fn announce_removal(&mut self, name: &str, prune: bool) -> Result<Name, CommandError> {
         let name = Name::new(name).map_err(CommandError::InvalidName)?;
         let slot = self.members.table().find((&name).into());
@@ -303,7 +299,7 @@ impl Node {
         self.gossip.queue_intent(queued, &mut self.cx);
     }
 
-    /// Forgets a member that is gone, or, if it is about to go, once it should be.
+    /// Removes a departed member. A leaving one is removed after its departure.
     pub(super) fn prune(&mut self, name: &Name) {
         let Some(slot) = self.members.prune(name, &mut self.cx) else {
             return;
@@ -311,7 +307,7 @@ impl Node {
         let intent = self.members.get(slot).map(|record| record.intent);
         let by = self.cx.name.clone();
         self.forget(&[slot], &Cause::ForceLeft { by });
-        // Or the same intent, coming round again, would pass for news.
+        // Otherwise another copy of the intent would be rebroadcast.
         if let Some(intent) = intent {
             let _ = self.members.keep_intent(name.into(), intent, &self.cx);
         }

@@ -18,26 +18,26 @@ use super::PushPull;
 use crate::context::Cx;
 use crate::time::Instant;
 
-/// In a cluster of any size, fewer members than this are not a part of it that was cut off.
+/// The fewest members that count as a side of a partition.
 const MANY_RETURNS: usize = 64;
 
-/// A part that was cut off is at least one in so many of all members.
+/// A side of a partition has at least one in this many members.
 const PARTS: usize = 16;
 
-/// What a node has noticed of the end of a cut.
+/// The signs that a partition has ended.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Healing {
-    /// Until when it is taken to be recent.
+    /// The end of the healing period.
     until: Instant,
-    /// How many of the dead have returned, and since when they are counted.
+    /// Dead members that have returned since `counted_since`.
     returned: usize,
     counted_since: Instant,
-    /// When it last heard that it had been given up.
+    /// When this node last reacted to being declared dead.
     came_back: Option<Instant>,
 }
 
 impl PushPull {
-    /// True if a cut has ended a short time ago.
+    /// Returns true if a partition has ended recently.
     pub(crate) fn is_healing(&self, cx: &Cx) -> bool {
         cx.now < self.healing.until
     }
@@ -46,7 +46,7 @@ impl PushPull {
         self.healing.until = cx.now + healing_time(cx);
     }
 
-    /// Somebody has returned from the dead; `live` members take part.
+    /// Counts a dead member that has returned to a cluster of `live` members.
     pub(crate) fn count_return(&mut self, live: usize, cx: &Cx) {
         if cx.now.since(self.healing.counted_since) > healing_time(cx) {
             self.healing.counted_since = cx.now;
@@ -68,8 +68,8 @@ impl PushPull {
         }
     }
 
-    /// A peer accuses so many whom this node holds for alive, and holds for alive so many whom this node
-    /// holds for dead. True if all that shows is a cut, so that nobody is to be suspected for it.
+    /// Returns true if a peer's view differs only because of a partition, and should raise no suspicions.
+    /// The peer accuses `accused` live members, and lists `returned` dead ones as alive.
     pub(crate) fn indicates_partition(
         &mut self,
         accused: usize,
@@ -85,7 +85,7 @@ impl PushPull {
     }
 }
 
-/// A node takes part in the gossip that heals for as long as the freshly dead are gossiped to.
+/// Healing lasts as long as gossip to a member that has just failed.
 fn healing_time(cx: &Cx) -> Duration {
     cx.params.gossip_to_dead
 }

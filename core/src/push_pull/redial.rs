@@ -247,6 +247,15 @@ impl Redial {
     }
 }
 
+/// Returns the limit on concurrent push/pulls with members that were found again. They may be separate
+/// islands, but in a large cluster each push/pull is expensive and other nodes have turns, too.
+pub(crate) fn max_exchanges(members: &Members) -> usize {
+    match members.table().live() {
+        ..=ACTIVE_NODES => GROUP_SIZE,
+        _ => 1,
+    }
+}
+
 /// Returns true for a failed member, except for this node under an earlier name.
 pub(crate) fn is_candidate(record: &Record, cx: &Cx) -> bool {
     record.status() == Status::Failed && record.profile.addr != cx.addr

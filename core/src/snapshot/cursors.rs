@@ -23,6 +23,14 @@ pub struct EventCursors {
     pub(crate) gossiped: GossipCursor,
 }
 
+impl EventCursors {
+    /// Returns the [event clock](super::State::event_clock) of the snapshot to which they belong.
+    #[must_use]
+    pub const fn event_clock(&self) -> u64 {
+        self.event_clock
+    }
+}
+
 /// The position in the events that have no origin.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GossipCursor {

@@ -121,7 +121,11 @@ impl Disk {
 
     /// The node starts again and reads what there is.
     pub(crate) fn open(&mut self) -> State {
-        let state = self.read();
+        let mut state = self.read();
+        if let Some(cursors) = &self.cursors {
+            let clock = cursors.event_clock().max(state.event_clock());
+            state.apply(&Record::EventClock(clock));
+        }
         self.recorder = Recorder::new(&state);
         self.left = false;
         state

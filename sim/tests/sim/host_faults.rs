@@ -81,15 +81,12 @@ fn mistakes_are_named() {
     }
 }
 
-/// The snapshot's event clock passes the event of an isolated sender. Only the cursors, which a
-/// crash does not save, show that it is still missing.
+/// The snapshot's event clock passes the event of an isolated sender. Only the cursors show
+/// that it is still missing.
 #[test]
-fn a_shutdown_saves_the_event_cursors_and_a_crash_does_not() -> Result<(), Failure> {
+fn the_event_cursors_survive_a_shutdown_and_a_crash() -> Result<(), Failure> {
     let second = Duration::from_secs(1);
-    for (stop, expected) in [
-        (World::shut_down as fn(&mut World, _), 1),
-        (World::crash, 0),
-    ] {
+    for stop in [World::shut_down as fn(&mut World, _), World::crash] {
         let mut world = World::builder(1).build();
         for _ in 0..3 {
             let node = world.add();
@@ -113,7 +110,7 @@ fn a_shutdown_saves_the_event_cursors_and_a_crash_does_not() -> Result<(), Failu
         let delivered = world.events().iter().filter(|it| {
             it.node == 2 && matches!(&it.event, Event::User(event) if &*event.name == "isolated")
         });
-        assert_eq!(delivered.count(), expected);
+        assert_eq!(delivered.count(), 1);
     }
     Ok(())
 }

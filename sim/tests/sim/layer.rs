@@ -249,7 +249,7 @@ fn s_27_a_snapshot_tells_what_was_heard_and_what_comes_after_is_told_or_named()
 }
 
 #[test]
-fn s_27_who_left_or_was_started_anew_goes_on_from_nothing() -> Result<(), Failure> {
+fn s_27_a_leave_keeps_the_event_clock_and_an_empty_start_does_not() -> Result<(), Failure> {
     let mut world = World::builder(22).build();
     for node in 0..4 {
         world.add();
@@ -265,9 +265,8 @@ fn s_27_who_left_or_was_started_anew_goes_on_from_nothing() -> Result<(), Failur
     assert_eq!(world.state(2), State::Left);
     world.restart(3);
     world.restore(2);
-    // Its snapshot names nobody any more, so that it joins as a new node does.
     let knows = |node: usize| world.node(node).map(|it| it.event_time().get());
-    assert_eq!((knows(2), knows(3)), (Some(1), Some(1)));
+    assert_eq!((knows(2), knows(3)), (Some(2), Some(1)));
     world.run_for(5 * SECOND)?;
     let knows = world.node(2).and_then(|it| it.member("node-0"));
     assert_eq!(knows.map(|it| it.status()), Some(Status::Alive));

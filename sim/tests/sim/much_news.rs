@@ -65,3 +65,20 @@ fn a_newcomer_does_not_tell_a_cluster_of_its_own_members() -> Result<(), Failure
     );
     Ok(())
 }
+
+#[test]
+fn seeds_that_leave_and_restart_reunite_with_a_large_cluster() -> Result<(), Failure> {
+    for by_name in [false, true] {
+        let mut world = cluster();
+        (0..NODES).for_each(|node| world.set_seeds(node, &[0, 1], by_name));
+        world.run_for(20 * SECOND)?;
+        (0..2).for_each(|seed| drop(world.leave(seed)));
+        world.run_for(30 * SECOND)?;
+        (0..2).for_each(|seed| world.restore(seed));
+        world.run_for(10 * SECOND)?;
+        for node in 0..NODES {
+            assert_eq!(world.node(node).map(|it| it.alive_count()), Some(NODES));
+        }
+    }
+    Ok(())
+}

@@ -72,6 +72,7 @@ scenarios_hold! {
     a_reused_address_does_not_connect_two_clusters: "143780-address-reused-during-a-join",
     nodes_without_a_common_key_are_not_connected: "158143-missed-a-key-rotation",
     timed_out_requests_do_not_congest_a_slow_link: "159234-repair-on-a-slow-link",
+    a_legacy_event_that_shares_a_time_is_reported: "900171-legacy-event-shares-a-time",
     newcomers_keep_a_seed_across_a_partition: "160651-newcomers-behind-a-partition",
     alone_among_many: "1-alone-among-many",
     equal_halves: "3-equal-halves",

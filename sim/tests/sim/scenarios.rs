@@ -33,6 +33,17 @@ fn no_member_at_all_fails_behind_a_brief_firewall_or_a_bad_link() {
     }
 }
 
+#[test]
+fn a_reused_address_merges_no_clusters_even_without_labels() {
+    let builtin = builtins().iter().find(|it| it.name == "s17-address-reuse");
+    let unlabelled = [("group.0.label", ""), ("group.1.label", "")];
+    let trial = Trial::parse_with(builtin.unwrap().toml, &unlabelled).unwrap();
+    for seed in 0..3 {
+        let report = trial.run(seed);
+        assert!(report.held(), "{report}");
+    }
+}
+
 const VIEWS: &str = "all views agree within";
 const DELIVERY: &str = "user events are delivered to all, once";
 const NO_CATCH_UP: &str = "there are nodes that come back";
@@ -55,7 +66,6 @@ fn built_in_scenarios_fail_without_what_they_rely_on() {
         ("s14-name-taken", "config.resolve_conflicts=false", VIEWS),
         // One side is the majority.
         ("s14-equal-halves", "fault.0.partition.side=0..6 fault.0.partition.other=6..20", "0 nodes do not run"),
-        ("s17-address-reuse", "group.0.label= group.1.label=", VIEWS),
         ("s22-joins-and-leaves", no_repair, VIEWS),
         ("s27-away", "fault.0.crash.back=empty fault.1.crash.back=empty", NO_CATCH_UP),
         ("s27-replay", "fault.0.join.replay=false", NO_CATCH_UP),
