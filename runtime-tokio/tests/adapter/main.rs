@@ -8,6 +8,7 @@ mod joins;
 mod partition;
 #[cfg(target_os = "linux")]
 mod stall;
+mod state;
 #[cfg(target_os = "linux")]
 mod tls;
 mod virtual_time;

@@ -3,25 +3,23 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-use serf_core::{ClusterState, Instant, LamportTime, Node, NodeState};
+use serde::Deserialize;
+use serf_core::{ClusterState, Instant, LamportTime, Node, NodeState, StateValue};
 use tracing::warn;
 
 use crate::files::{Batch, Entries, Store};
 
+/// Each local key, with its [`StateValue`] as JSON.
 const LOCAL: &str = "local-keys";
+
+/// Each cluster key, with its [entry](ClusterState::entry).
 const CLUSTER: &str = "cluster-keys";
 
-#[derive(Serialize, Deserialize)]
-struct LocalValue {
+/// A value in the `.state` file of an earlier release.
+#[derive(Deserialize)]
+struct ReleasedValue {
     value: String,
     version: LamportTime,
-}
-
-impl LocalValue {
-    fn encode(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("text and numbers have a JSON form")
-    }
 }
 
 /// The keys as they were last saved.
@@ -29,38 +27,43 @@ impl LocalValue {
 pub(super) struct Keys {
     local: Option<Arc<NodeState>>,
     local_entries: Entries,
-    cluster: Option<Arc<ClusterState>>,
+    cluster: Arc<ClusterState>,
 }
 
 impl Keys {
     /// Restores the cluster keys. Call this before the snapshot is restored.
-    pub(super) fn restore_cluster(store: &Store, node: &mut Node, now: Instant) {
+    pub(super) fn restore_cluster(&mut self, store: &Store, node: &mut Node, now: Instant) {
         store.import(".cluster", |bytes| {
-            ClusterState::from_bytes(bytes)?;
             let mut batch = Batch::new();
-            batch.put(CLUSTER, "", bytes);
+            save_cluster(
+                &ClusterState::from_bytes(bytes)?,
+                &ClusterState::default(),
+                &mut batch,
+            );
             Some(batch)
         });
-        let saved = store.load(CLUSTER).into_values().next();
-        if let Some(cluster) = saved.and_then(|bytes| ClusterState::from_bytes(&bytes)) {
-            node.restore_cluster_state(&cluster, now);
+        let entries: Vec<u8> = store.load(CLUSTER).into_values().flatten().collect();
+        self.cluster = Arc::new(ClusterState::from_entries(&entries));
+        if !entries.is_empty() {
+            node.restore_cluster_state(&self.cluster, now);
         }
     }
 
     /// Restores the local keys. Call this after the snapshot is restored.
     pub(super) fn restore_local(&mut self, store: &Store, node: &mut Node, now: Instant) {
         store.import(".state", |bytes| {
-            let saved: BTreeMap<String, LocalValue> = serde_json::from_slice(bytes).ok()?;
+            let saved: BTreeMap<String, ReleasedValue> = serde_json::from_slice(bytes).ok()?;
+            let saved = saved
+                .into_iter()
+                .map(|(key, it)| (key, it.value, it.version));
             let mut batch = Batch::new();
-            for (key, value) in saved {
-                batch.put(LOCAL, key, value.encode());
-            }
+            batch.update(LOCAL, &mut Entries::new(), local_entries(&saved.collect()));
             Some(batch)
         });
         self.local_entries = store.load(LOCAL);
         let saved = self.local_entries.iter().filter_map(|(key, bytes)| {
-            let LocalValue { value, version } = serde_json::from_slice(bytes).ok()?;
-            Some((String::from_utf8(key.clone()).ok()?, value, version))
+            let value: StateValue = serde_json::from_slice(bytes).ok()?;
+            Some((String::from_utf8(key.clone()).ok()?, value))
         });
         if !self.local_entries.is_empty()
             && let Err(error) = node.restore_state(&saved.collect(), now)
@@ -71,22 +74,121 @@ impl Keys {
 
     /// Adds what has changed since the last call to `batch`.
     pub(super) fn save(&mut self, node: &Node, batch: &mut Batch) {
-        if let Some(local) = changed(&mut self.local, node.own_state()) {
-            let entries = local.durable().map(|(key, it)| {
-                let (value, version) = (it.text().to_owned(), it.version());
-                (key.into(), LocalValue { value, version }.encode())
-            });
-            batch.update(LOCAL, &mut self.local_entries, entries.collect());
+        if let Some(local) = node.own_state()
+            && self
+                .local
+                .as_ref()
+                .is_none_or(|saved| !Arc::ptr_eq(saved, &local))
+        {
+            batch.update(LOCAL, &mut self.local_entries, local_entries(&local));
+            self.local = Some(local);
         }
-        if let Some(cluster) = changed(&mut self.cluster, node.cluster_state()) {
-            batch.put(CLUSTER, "", cluster.to_bytes());
+        // A node with a limit of zero has not restored the keys, and must not erase them.
+        if let Some(cluster) = node
+            .cluster_state()
+            .filter(|_| node.params().state_size_limit > 0)
+        {
+            save_cluster(&cluster, &self.cluster, batch);
+            self.cluster = cluster;
         }
     }
 }
 
-/// Updates `saved`, and returns the current state if it is a different one.
-fn changed<T>(saved: &mut Option<Arc<T>>, current: Option<Arc<T>>) -> Option<Arc<T>> {
-    let current = current?;
-    let before = saved.replace(Arc::clone(&current));
-    (!before.is_some_and(|before| Arc::ptr_eq(&before, &current))).then_some(current)
+fn local_entries(state: &NodeState) -> Entries {
+    let encode = |value| serde_json::to_vec(value).expect("text and numbers have a JSON form");
+    let values = state.durable();
+    values
+        .map(|(key, value)| (key.into(), encode(value)))
+        .collect()
+}
+
+fn save_cluster(state: &ClusterState, saved: &ClusterState, batch: &mut Batch) {
+    for key in state.changed_since(saved) {
+        match state.entry(key) {
+            Some(entry) => batch.put(CLUSTER, key, entry),
+            None => batch.delete(CLUSTER, key),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serf_core::{Config, Identity, Name, Params, StateBatch, StateScope};
+
+    use super::*;
+
+    fn node() -> Node {
+        let identity = Identity::new(Name::new("a").unwrap(), ([127, 0, 0, 1], 1).into());
+        let params = Params::new(Config::local()).unwrap();
+        Node::new(identity, params, [0; 32], Instant::ZERO).unwrap()
+    }
+
+    fn write(node: &mut Node, scope: StateScope, batch: &StateBatch) {
+        node.write_state(scope, batch, Instant::ZERO).unwrap();
+    }
+
+    fn saved(keys: &mut Keys, node: &Node) -> Batch {
+        let mut batch = Batch::new();
+        keys.save(node, &mut batch);
+        batch
+    }
+
+    #[test]
+    fn a_write_saves_only_its_own_entries_in_a_stable_format() {
+        let (mut node, mut keys) = (node(), Keys::default());
+        let many = (0..100).fold(StateBatch::new(), |it, n| it.set(n.to_string(), "x"));
+        write(&mut node, StateScope::Both, &many);
+        saved(&mut keys, &node);
+        write(
+            &mut node,
+            StateScope::Both,
+            &StateBatch::new().set("k", "v"),
+        );
+        let mut expected = Batch::new();
+        let local = r#"{"text":"v","version":3,"expires":null,"is_default":false,"is_copy":true}"#;
+        expected.put(LOCAL, "k", local);
+        expected.put(CLUSTER, "k", *b"\x0a\x01k\x00\x01\x01\x01a\x01v\x03");
+        assert_eq!(
+            format!("{:?}", saved(&mut keys, &node)),
+            format!("{expected:?}")
+        );
+        assert!(saved(&mut keys, &node).is_empty());
+    }
+
+    #[test]
+    fn a_restart_saves_nothing_again_and_keeps_the_scope_of_each_write() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&dir.path().join("snapshot")).unwrap().unwrap();
+        let mut first = node();
+        write(
+            &mut first,
+            StateScope::Local,
+            &StateBatch::new().set("own", "1"),
+        );
+        write(
+            &mut first,
+            StateScope::Cluster,
+            &StateBatch::new().remove("own"),
+        );
+        write(
+            &mut first,
+            StateScope::Both,
+            &StateBatch::new().set("both", "1"),
+        );
+        store.write(saved(&mut Keys::default(), &first));
+        futures_lite::future::block_on(store.flush()).unwrap();
+
+        let (mut node, mut keys) = (node(), Keys::default());
+        keys.restore_cluster(&store, &mut node, Instant::ZERO);
+        keys.restore_local(&store, &mut node, Instant::ZERO);
+        assert_eq!(node.cluster_state(), first.cluster_state());
+        assert!(saved(&mut keys, &node).is_empty());
+        write(
+            &mut node,
+            StateScope::Cluster,
+            &StateBatch::new().remove("both"),
+        );
+        let own = node.own_state().unwrap();
+        assert_eq!((own.get("own"), own.get("both")), (Some("1"), None));
+    }
 }

@@ -73,7 +73,7 @@ impl Persistence {
         let tables = store.map(|store| {
             let mut keys = Keys::default();
             let (cursors, saved) = Cursors::open(store.clone(), &mut state);
-            Keys::restore_cluster(&store, node, now);
+            keys.restore_cluster(&store, node, now);
             node.restore(&state);
             if let Some(saved) = &saved {
                 node.restore_event_cursors(saved);

@@ -151,12 +151,16 @@ impl Disk {
         }
         let values = self.own_state.as_ref()?.durable();
         let own: NodeState = values
-            .map(|(key, it)| (key.to_owned(), it.text().to_owned(), it.version()))
+            .map(|(key, it)| (key.to_owned(), it.clone()))
             .collect();
         node.restore_state(&own, now).ok()?;
-        Some(own.iter().fold(StateBatch::new(), |batch, (key, it)| {
-            batch.set(key, it.text())
-        }))
+        Some(
+            node.own_state()?
+                .iter()
+                .fold(StateBatch::new(), |batch, (key, it)| {
+                    batch.set(key, it.text())
+                }),
+        )
     }
 
     fn append(&mut self, records: &[Record], now: Instant) {
