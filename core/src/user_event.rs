@@ -21,7 +21,7 @@ use crate::message;
 /// time, name and payload. In a mixed cluster, a gossiped copy can overtake an earlier event.
 ///
 /// `Ord` compares by time, name and payload. This is not the delivery order. Comparisons and hashes
-/// ignore the sender, which not every copy of an event names.
+/// ignore the sender and the send time, which not every copy of an event has.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct UserEvent {
@@ -39,6 +39,13 @@ pub struct UserEvent {
     /// da044f1 or older.
     #[serde(default)]
     pub from: Option<Name>,
+    /// When a coalesced event was sent, in microseconds since 1970. It is later than that of the events
+    /// that its sender had received.
+    ///
+    /// `None` where [`from`](Self::from) is, and if the sender's wall clock and this node's differ by
+    /// more than a minute.
+    #[serde(default)]
+    pub sent_micros: Option<u64>,
 }
 
 impl UserEvent {
@@ -51,6 +58,7 @@ impl UserEvent {
             payload: payload.into(),
             coalesce: false,
             from: None,
+            sent_micros: None,
         }
     }
 
@@ -104,6 +112,7 @@ impl From<&message::UserEvent<'_>> for UserEvent {
             payload: Arc::from(event.payload),
             coalesce: event.coalesce,
             from: None,
+            sent_micros: None,
         }
     }
 }

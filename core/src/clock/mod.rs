@@ -53,6 +53,9 @@ impl fmt::Display for LamportTime {
 /// The largest step that a clock takes: 50 days at 1,000 events per second.
 pub(crate) const MAX_LEAP: u64 = 1 << 32;
 
+/// How far two wall clocks may differ before one of them counts as wrong, in microseconds.
+pub(crate) const MAX_CLOCK_SKEW: u64 = 60_000_000;
+
 /// The highest time. It is half of the range, so that arithmetic on accepted times cannot overflow.
 pub(crate) const CEILING: LamportTime = LamportTime(1 << 63);
 

@@ -206,6 +206,12 @@ impl EventBuffer {
         self.by_time.values().flatten()
     }
 
+    /// Returns true if an event is new, and the latest stored event of its name is coalesced.
+    pub(crate) fn is_coalesced(&self, event: &message::UserEvent<'_>) -> bool {
+        let mut named = self.iter().filter(|it| *it.name == *event.name);
+        self.find(id(&event.into())).is_none() && named.next_back().is_some_and(|it| it.coalesce)
+    }
+
     /// Returns the event with this id, if it is stored.
     pub(crate) fn find(&self, id: EventId) -> Option<&UserEvent> {
         let events = self.by_time.get(&id.ltime)?;

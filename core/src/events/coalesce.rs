@@ -7,9 +7,10 @@
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 use core::time::Duration;
 
-use crate::clock::LamportTime;
+use crate::clock::{LamportTime, MAX_CLOCK_SKEW};
 use crate::event::{MemberEvent, MemberEventKind};
 use crate::member::Name;
 use crate::time::Instant;
@@ -162,15 +163,20 @@ impl MemberCoalescer {
     }
 }
 
-/// Coalesces user events that allow it, keeping those with the latest Lamport time for each name.
+/// Coalesces user events that allow it, keeping the newest of each name.
+///
+/// Two events are ordered by their [send times](UserEvent::sent_micros) if both have one, and otherwise
+/// by their Lamport times. Events that rank equally are all kept.
 #[derive(Debug, Clone)]
 pub struct UserCoalescer {
     burst: Burst,
-    /// For each name the events of its latest time.
+    /// The newest events of each name.
     waiting: BTreeMap<Arc<str>, Vec<UserEvent>>,
     count: usize,
-    /// The time of the newest event of each name, so that a late older one is never handed out.
-    newest: BTreeMap<Arc<str>, LamportTime>,
+    /// The times of the newest event of each name, so that a late older one is never emitted.
+    newest: BTreeMap<Arc<str>, (LamportTime, Option<u64>)>,
+    /// Later send times are from a clock that has been corrected since.
+    horizon: u64,
 }
 
 impl UserCoalescer {
@@ -182,7 +188,20 @@ impl UserCoalescer {
             waiting: BTreeMap::new(),
             count: 0,
             newest: BTreeMap::new(),
+            horizon: u64::MAX,
         }
+    }
+
+    /// Supplies the time since 1970. Call it before a push, or else an event that was sent while this
+    /// host's clock was ahead supersedes later ones until that time has come.
+    pub fn set_wall_time(&mut self, since_epoch: Duration) {
+        self.horizon = (since_epoch.as_micros() as u64).saturating_add(MAX_CLOCK_SKEW);
+    }
+
+    /// Returns true if a newer event of this name is known.
+    #[must_use]
+    pub fn is_superseded(&self, event: &UserEvent) -> bool {
+        event.coalesce && self.rank(event).is_lt()
     }
 
     /// Holds an event back, or drops it if a newer one of its name has been pushed. Returns the event
@@ -190,11 +209,16 @@ impl UserCoalescer {
     #[must_use = "an event that comes back does not wait"]
     pub fn push(&mut self, event: UserEvent, now: Instant) -> Option<UserEvent> {
         if self.burst.periods.off() || !event.coalesce {
+            // An event without a sender may have lost its flag in a legacy push/pull.
+            if event.from.is_none() {
+                self.remember(&event);
+            }
             return Some(event);
         }
-        if self.record_newest(&event) {
-            let waiting = self.waiting.get(&event.name);
-            if waiting.is_some_and(|events| events[0].ltime < event.ltime) {
+        let rank = self.rank(&event);
+        if rank.is_ge() {
+            self.remember(&event);
+            if rank.is_gt() {
                 let outdated = self.waiting.remove(&event.name);
                 self.count -= outdated.map_or(0, |events| events.len());
             }
@@ -232,17 +256,30 @@ impl UserCoalescer {
         waiting.into_values().flatten().collect()
     }
 
-    /// Returns false if a newer event of this name is known.
-    fn record_newest(&mut self, event: &UserEvent) -> bool {
+    /// Drops older events of this name from now on. After a restart, call it with the last event of
+    /// each name that was emitted.
+    pub fn remember(&mut self, event: &UserEvent) {
         if self.newest.len() >= 3 * MAX_WAITING {
             let mut times: Vec<_> = self.newest.values().copied().collect();
             let cutoff = *times.select_nth_unstable(2 * MAX_WAITING).1;
             self.newest
                 .retain(|name, time| *time > cutoff || self.waiting.contains_key(name));
         }
-        let newest = self.newest.entry(Arc::clone(&event.name)).or_default();
-        *newest = event.ltime.max(*newest);
-        *newest == event.ltime
+        if self.rank(event).is_gt() {
+            self.newest
+                .insert(Arc::clone(&event.name), (event.ltime, event.sent_micros));
+        }
+    }
+
+    /// Compares an event with the newest of its name.
+    fn rank(&self, event: &UserEvent) -> Ordering {
+        match (self.newest.get(&event.name), event.sent_micros) {
+            (Some(&(ltime, Some(newest))), Some(sent)) if newest <= self.horizon => {
+                (sent, event.ltime).cmp(&(newest, ltime))
+            }
+            (Some((ltime, _)), _) => event.ltime.cmp(ltime),
+            (None, _) => Ordering::Greater,
+        }
     }
 }
 
@@ -320,6 +357,21 @@ mod tests {
             coalescer.drain().len()
         });
         assert_eq!(handed_out, [1, 0, 1]);
+    }
+
+    #[test]
+    fn a_remembered_event_supersedes_older_ones_unless_its_time_is_in_the_future() {
+        let sent = |ltime, seconds: u64| UserEvent {
+            sent_micros: Some(seconds * 1_000_000),
+            ..user_event("deploy", ltime, "")
+        };
+        let mut coalescer = UserCoalescer::new(PERIODS);
+        coalescer.remember(&sent(2, 1_000));
+        assert!(coalescer.is_superseded(&sent(3, 900)));
+        assert!(coalescer.is_superseded(&user_event("deploy", 1, "")));
+        assert!(!coalescer.is_superseded(&sent(1, 1_001)));
+        coalescer.set_wall_time(Duration::from_secs(900));
+        assert!(!coalescer.is_superseded(&sent(3, 900)));
     }
 
     #[test]

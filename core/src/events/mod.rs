@@ -9,6 +9,7 @@ pub mod coalesce;
 mod gossiped;
 mod log;
 mod resume;
+mod send_time;
 mod time_set;
 
 use alloc::vec::Vec;
@@ -20,6 +21,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use self::buffer::EventBuffer;
 use self::gossiped::GossipedEvents;
 use self::log::{EventLog, LogItem, Logged, Released, seen_at};
+use self::send_time::SendClock;
 use crate::clock::window::Refused;
 use crate::clock::{LamportClock, LamportTime};
 use crate::config::Params;
@@ -52,6 +54,7 @@ impl Past {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Events {
     pub(crate) clock: LamportClock,
+    pub(crate) send_clock: SendClock,
     pub(crate) buffer: EventBuffer,
     pub(crate) log: EventLog,
     pub(crate) gossiped: GossipedEvents,
@@ -65,6 +68,7 @@ impl Events {
     pub(crate) fn new(params: &Params) -> Self {
         Self {
             clock: LamportClock::new(),
+            send_clock: SendClock::default(),
             buffer: EventBuffer::new(params.event_buffer),
             log: EventLog::new((params.event_buffer as usize).saturating_mul(HISTORY_PER_TIME)),
             gossiped: GossipedEvents::default(),
@@ -122,12 +126,13 @@ impl Events {
         }
     }
 
-    /// Adds an event to the log. Call [`deliver_events`](Self::deliver_events) afterwards.
+    /// Adds an event that is `age` milliseconds old to the log. Call
+    /// [`deliver_events`](Self::deliver_events) afterwards.
     pub(crate) fn on_chained_event(
         &mut self,
         chained: &ChainedEvent<'_>,
         sender: Sender<'_>,
-        seen: Option<Instant>,
+        age: Option<u32>,
         cx: &mut Cx,
     ) {
         let ChainedEvent {
@@ -141,12 +146,13 @@ impl Events {
             let buffered = self.buffer.insert(&event, self.clock.time());
             let mut event = buffered.unwrap_or_else(|_| UserEvent::from(&event));
             event.from = sender.name.and_then(|name| name.try_into().ok());
+            event.sent_micros = self.send_clock.witness(sender.sent, age, cx);
             self.log.insert(
                 Logged {
                     origin,
                     previous,
                     event,
-                    seen,
+                    seen: seen_at(age, cx.now),
                 },
                 cx.now,
             );
@@ -159,6 +165,10 @@ impl Events {
     /// [`deliver_events`](Self::deliver_events) afterwards.
     pub(crate) fn apply_log(&mut self, delta: &[u8], past: Past, cx: &mut Cx) {
         for item in Items::<LogItem<'_>>::new(delta) {
+            // This node's next event must also follow those that it ignores.
+            if let Ok(LogItem::Event(_, age, sender)) = item {
+                self.send_clock.witness(sender.sent, age, cx);
+            }
             match item {
                 Ok(LogItem::Event(it, age, _)) if past.contains(it.event.ltime, age, cx) => self
                     .log
@@ -167,9 +177,7 @@ impl Events {
                     self.log
                         .ignore(it.origin, it.last, seen_at(it.age, cx.now), cx.now)
                 }
-                Ok(LogItem::Event(it, age, sender)) => {
-                    self.on_chained_event(&it, sender, seen_at(age, cx.now), cx)
-                }
+                Ok(LogItem::Event(it, age, sender)) => self.on_chained_event(&it, sender, age, cx),
                 Ok(LogItem::Omitted(it)) if self.clock.witness(it.last) => {
                     self.log.on_omitted(it, cx.now);
                 }

@@ -7,9 +7,9 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::data::{self, ClusterChange, ClusterState, MAX_CLOCK_SKEW, StateBatch, StateScope};
+use super::data::{self, ClusterChange, ClusterState, StateBatch, StateScope};
 use super::{States, state_limit};
-use crate::clock::LamportTime;
+use crate::clock::{LamportTime, MAX_CLOCK_SKEW};
 use crate::context::Cx;
 use crate::error::CommandError;
 use crate::event::Event;

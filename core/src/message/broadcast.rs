@@ -125,6 +125,9 @@ pub(crate) struct ChainedEvent<'a> {
 pub(crate) struct Sender<'a> {
     #[serde(borrow, deserialize_with = "trailing")]
     pub(crate) name: Option<RawName<'a>>,
+    /// When a coalesced event was sent, in microseconds since 1970.
+    #[serde(deserialize_with = "trailing")]
+    pub(crate) sent: Option<u64>,
 }
 
 /// Reads an optional field that may be missing at the end of the input.

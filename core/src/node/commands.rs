@@ -129,14 +129,13 @@ impl Node {
         if self.sends_by_tree() {
             let chained = self.events.chain(event, &mut self.queries.rng, &self.cx);
             let own = self.cx.name.clone();
-            let name = Some((&own).into());
-            self.send_to_all(&Payload::Event(chained, Sender { name }));
-            self.events.on_chained_event(
-                &chained,
-                Sender { name },
-                Some(self.cx.now),
-                &mut self.cx,
-            );
+            let sender = Sender {
+                name: Some((&own).into()),
+                sent: self.events.send_clock.next(&self.cx).filter(|_| coalesce),
+            };
+            self.send_to_all(&Payload::Event(chained, sender));
+            self.events
+                .on_chained_event(&chained, sender, Some(0), &mut self.cx);
             self.deliver_events();
         } else {
             self.on_user_event(&event);
@@ -361,7 +360,7 @@ impl Node {
 
     /// Supplies the time since 1970 at `now`. Call it at the start, and when the system clock jumps.
     ///
-    /// It orders concurrent writes to cluster keys, and tells runs with the same seed apart. Without
+    /// It orders concurrent writes to cluster keys and coalesced events, and tells runs with the same seed apart. Without
     /// it, a write to a cluster key is only known to follow the writes that this node has seen.
     pub fn set_wall_time(&mut self, since_epoch: Duration, now: Instant) {
         self.tape.input(Some(now), || Input::WallTime(since_epoch));

@@ -310,7 +310,11 @@ impl Node {
         arrival: Arrival,
         tree_peer: bool,
     ) {
-        for entry in entries {
+        for mut entry in entries {
+            // A legacy push/pull does not carry the flag, so other events of that name supply it.
+            if let (false, Ok(StateEntry::Event(event))) = (tree_peer, &mut entry) {
+                event.coalesce |= self.events.buffer.is_coalesced(event);
+            }
             match entry {
                 Ok(StateEntry::Clocks(clocks)) => {
                     self.merge_clocks(&clocks, arrival);

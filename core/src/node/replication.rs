@@ -50,7 +50,7 @@ impl Node {
         } = self;
         match payload {
             Some(Payload::Event(chained, sender)) => {
-                events.on_chained_event(&chained, sender, Some(cx.now), cx);
+                events.on_chained_event(&chained, sender, Some(0), cx);
                 self.deliver_events();
             }
             Some(Payload::GossipedEvent(event)) => {

@@ -121,11 +121,12 @@ impl EventLog {
                 wanted.remove(&logged.origin);
                 continue;
             }
+            let sent = logged.event.sent_micros;
             let name = logged.event.from.as_ref().map(Into::into);
             out.push(&LogItem::Event(
                 logged.message(),
                 logged.seen.map(age),
-                Sender { name },
+                Sender { name, sent },
             ));
             chain.after = time;
         }

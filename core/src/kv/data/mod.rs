@@ -30,7 +30,7 @@ pub use self::batch::{StateBatch, StateScope};
 pub(crate) use self::cluster::ClusterChange;
 pub use self::cluster::{ClusterState, ClusterValue};
 pub(crate) use self::merge::{Merged, is_plausible};
-pub(crate) use self::stamp::{MAX_CLOCK_SKEW, Stamp};
+pub(crate) use self::stamp::Stamp;
 pub use self::value::StateValue;
 use crate::clock::LamportTime;
 use crate::message::StateChange;

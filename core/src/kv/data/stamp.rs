@@ -12,10 +12,7 @@ use core::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
-use crate::clock::MAX_LEAP;
-
-/// How far two wall clocks may differ before one of them counts as wrong, in microseconds.
-pub(crate) const MAX_CLOCK_SKEW: u64 = 60_000_000;
+use crate::clock::{MAX_CLOCK_SKEW, MAX_LEAP};
 
 /// The epochs that stand for a time, in seconds since 1970. Release da044f1 counts epochs from one,
 /// and rejects those above [`MAX_LEAP`].

@@ -7,6 +7,7 @@ mod broadcast;
 mod checkpoints;
 mod claims;
 mod cluster_keys;
+mod coalescing;
 mod departures;
 mod digests;
 mod direct;
