@@ -1,8 +1,9 @@
 //! Coalesces events, and saves those that wait so that a crash loses none.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use serf_core::coalesce::{MemberBurst, MemberCoalescer, Periods, UserCoalescer};
 use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, UserEvent};
@@ -14,6 +15,10 @@ use crate::signing::Signed;
 
 /// The events in the coalescers, in order of arrival.
 const TABLE: &str = "coalescing";
+
+/// The last coalesced event of each name that went to a handler, without its payload. The key is a
+/// 16-bit hash of the name, which bounds the table.
+const NEWEST: &str = "newest-events";
 
 const PERIODS: Periods = Periods {
     coalesce: Duration::from_secs(3),
@@ -54,6 +59,12 @@ impl Pipeline {
         let Some(store) = self.handlers.store().cloned() else {
             return Vec::new();
         };
+        for (key, bytes) in store.load(NEWEST) {
+            match serde_json::from_slice(&bytes) {
+                Ok(event) if !store.status().outdated => self.users.remember(&event),
+                _ => self.batch.delete(NEWEST, key),
+            }
+        }
         let saved = store.load(TABLE);
         saved
             .keys()
@@ -90,6 +101,13 @@ impl Pipeline {
         match event {
             Event::Member(event) => self.push_member(event, now),
             Event::User(event) => {
+                self.users
+                    .set_wall_time(UNIX_EPOCH.elapsed().unwrap_or_default());
+                if self.users.is_superseded(&event) {
+                    let (name, ltime) = (&event.name, event.ltime);
+                    tracing::info!(target: "agent", "Skipping event '{name}' of time {ltime}: a later one supersedes it");
+                    return Vec::new();
+                }
                 self.signers
                     .extend(signed.clone().map(|signed| (event.clone(), signed)));
                 let ready = self.users.push(event.clone(), now);
@@ -158,6 +176,21 @@ impl Pipeline {
         Some(self.next_key)
     }
 
+    /// Saves the times of a coalesced event, so that no older one runs after a restart.
+    fn save_newest(&mut self, released: &AgentEvent) {
+        if let AgentEvent::User(event, _) = released
+            && event.coalesce
+            && self.handlers.store().is_some()
+            && self.handlers.wants(released)
+        {
+            let mut event = event.clone();
+            event.payload = Arc::default();
+            let key = BuildHasherDefault::<DefaultHasher>::default().hash_one(&event.name) as u16;
+            let json = serde_json::to_vec(&event).expect("an event has a JSON form");
+            self.batch.put(NEWEST, key.to_be_bytes(), json);
+        }
+    }
+
     fn release_members(&mut self, bursts: Vec<MemberBurst>) -> Vec<AgentEvent> {
         if self.members.deadline().is_none() {
             delete(&mut self.member_keys, &mut self.batch);
@@ -175,7 +208,8 @@ impl Pipeline {
             let signed = self.signers.remove(&event);
             AgentEvent::User(event, signed)
         };
-        let events = events.into_iter().map(attach).collect();
+        let events: Vec<_> = events.into_iter().map(attach).collect();
+        events.iter().for_each(|event| self.save_newest(event));
         if self.users.deadline().is_none() {
             // The rest belong to superseded events.
             self.signers.clear();

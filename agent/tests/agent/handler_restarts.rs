@@ -63,6 +63,27 @@ fn queued_events_survive_a_stop_or_crash_and_an_interrupted_run_is_only_reported
 }
 
 #[test]
+fn an_older_deploy_does_not_run_after_a_restart() {
+    let scratch = Scratch::new("older-deploy");
+    let (ran, snapshot) = (scratch.path("ran"), scratch.path("s"));
+    let handler = format!("user:deploy=cat >> {ran}");
+    let args = ["-snapshot", &snapshot, "-event-handler", &handler];
+    let busy = Agent::start(Which::Ours, "busy", &[]);
+    (0..3).for_each(|_| send(&busy, &["other"]));
+    send(&busy, &["deploy", "v1"]);
+    let mut agent = Agent::start(Which::Ours, "a", &args);
+    send(&agent, &["deploy", "v2"]);
+    wait_for_file(&ran, |text| text == "v2\n");
+    agent.process.signal("TERM");
+    agent.process.exit_code();
+    let agent = Agent::start_at(Which::Ours, agent.ip, "a", &args);
+    agent.run(Which::Ours, "join", &["-replay", &busy.ip.to_string()]);
+    agent.process.wait_for("Skipping event 'deploy'");
+    send(&busy, &["deploy", "v3"]);
+    wait_for_file(&ran, |text| text == "v2\nv3\n");
+}
+
+#[test]
 fn an_event_in_the_coalescer_survives_a_crash() {
     let scratch = Scratch::new("coalescer-crash");
     let (ran, snapshot) = (scratch.path("ran"), scratch.path("s"));
