@@ -62,8 +62,8 @@ impl Bench {
 
 fn join(reply: Reply<Result<Outcome, CallError>>) -> Kind {
     let seeds = vec!["127.0.0.1:2".parse().unwrap()];
-    let replay = false;
-    Kind::Call(Call::Join { seeds, replay }, reply)
+    let (replay, any) = (false, false);
+    Kind::Call(Call::Join { seeds, replay, any }, reply)
 }
 
 #[test]
