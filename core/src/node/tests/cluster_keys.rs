@@ -145,6 +145,29 @@ fn a_wrong_clock_gives_later_writes_no_advantage_over_a_node_that_never_saw_it()
 }
 
 #[test]
+fn the_later_write_wins_when_both_sides_have_overruled_a_wrong_clock() {
+    let (now, hour) = (YEAR * 56, 60 * MINUTE);
+    for (wrong, writers) in [now + hour, now - hour]
+        .into_iter()
+        .flat_map(|it| [(it, [0, 2]), (it, [2, 0])])
+    {
+        let mut cluster = Cluster::with_clocks(&[now, wrong, now, wrong]);
+        for side in [0, 2] {
+            cluster.join_to(side + 1, side);
+            cluster.write_max(side, "first");
+            cluster.write_max(side + 1, "skewed");
+        }
+        for (writer, value) in writers.into_iter().zip(["earlier", "later"]) {
+            cluster.run(2 * SECOND);
+            cluster.write_max(writer, value);
+        }
+        cluster.join_to(1, 3);
+        cluster.run(30 * SECOND);
+        cluster.assert_max("later");
+    }
+}
+
+#[test]
 fn an_overruled_value_does_not_return_when_its_time_has_come() {
     let now = YEAR * 56;
     let mut cluster = Cluster::with_clocks(&[now, now + 2 * MINUTE, now]);
