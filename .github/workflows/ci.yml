@@ -72,4 +72,11 @@ jobs:
         run: |
           first=$((GITHUB_RUN_NUMBER * 10000))
           cargo run --release --locked -p serf-sim-cli -- \
-            explore --seeds "$first..$((first + 10000))" --shard ${{ matrix.shard }}/8
+            explore --seeds "$first..$((first + 10000))" --shard ${{ matrix.shard }}/8 \
+            --baseline sim/baseline.json
+      - name: Run the regression scenarios on new seeds
+        run: |
+          first=$((GITHUB_RUN_NUMBER * 200))
+          for file in sim/tests/regressions/*.toml; do
+            target/release/serf-sim explore "$file" --seeds "$first..$((first + 200))" --shard ${{ matrix.shard }}/8
+          done

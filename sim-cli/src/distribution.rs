@@ -32,7 +32,7 @@ impl Distribution {
     }
 
     /// Returns the number of samples.
-    fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.sizes.values().sum()
     }
 
@@ -53,6 +53,11 @@ impl Distribution {
         TAIL.iter()
             .map(|(_, share)| self.quantile(*share))
             .collect()
+    }
+
+    pub(crate) fn count_above(&self, limit: f64) -> u64 {
+        let first = (limit * 1_000.0).round() as u64 + 1;
+        self.sizes.range(first..).map(|(_, count)| count).sum()
     }
 }
 
@@ -136,6 +141,13 @@ impl Numbers {
             (name.as_str(), all)
         });
         of.chain(faults).collect()
+    }
+
+    /// Returns the statistics that have one value per seed, unlike the pooled latencies.
+    pub(crate) fn per_seed(&self) -> impl Iterator<Item = (&str, &Distribution)> {
+        let pooled = Report::default().times().map(|(name, _)| name);
+        let all = self.of.iter().map(|(name, it)| (name.as_str(), it));
+        all.filter(move |(name, _)| !pooled.contains(&name.trim_end_matches(" [s]")))
     }
 }
 

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::arguments::{count, seeds, shard, time};
+use crate::baseline::Baseline;
 use crate::pool::{Limits, name_panics, run_all};
 use crate::results::{Part, Results};
 use crate::run::{json, repeat};
@@ -36,11 +37,20 @@ pub(crate) struct Args {
     /// Also print each check's counters
     #[arg(long)]
     checks: bool,
+    /// Fail if a statistic is distributed worse than in this baseline
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<String>,
+    /// Write a baseline of this sweep to this file
+    #[arg(long, value_name = "FILE")]
+    save_baseline: Option<String>,
 }
 
 pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
     let scenarios = args.source.load()?;
-    args.junit.as_deref().map_or(Ok(()), check_writable)?;
+    for path in args.junit.iter().chain(&args.save_baseline) {
+        check_writable(path)?;
+    }
+    let baseline = args.baseline.as_deref().map(Baseline::load).transpose()?;
     let (nth, of) = args.shard.unwrap_or((0, 1));
     let part = Part {
         first: args.seeds.start,
@@ -80,6 +90,16 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
         }
     }
     let verdict = report(&results, (args.json, args.checks), args.junit.as_deref())?;
+    if let Some(path) = &args.save_baseline {
+        write(path, &(json(&Baseline::of(&results.numbers)) + "\n"))?;
+    }
+    let regressions = baseline.map_or(Vec::new(), |it| it.regressions(&results.numbers));
+    for regression in &regressions {
+        errln!("worse than the baseline: {regression}");
+    }
+    if !regressions.is_empty() {
+        return Ok(Verdict::Failed);
+    }
     if let (Verdict::Held, false) = (verdict, args.json) {
         say_required(&scenarios);
     }

@@ -13,6 +13,7 @@
 mod output;
 
 mod arguments;
+mod baseline;
 mod bench;
 mod compare;
 mod coverage;

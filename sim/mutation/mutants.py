@@ -27,8 +27,9 @@ TREE = OUT / "tree"
 
 FEATURES = "broadcast clock context coordinates direct events gossip kv legacy membership probe push_pull queries repair"
 PROTOCOL = [f"{folder}/**" for folder in f"{FEATURES} keyring node snapshot transport".split()]
-# The agent's coalescing, parsers of operator input, and cache hints.
-NOT_PROTOCOL = ["coalesce.rs", "pattern.rs", "keyring.rs", "prefetch.rs"]
+# What only the agent calls, parsers of operator input, cache hints, journals and the invariants themselves.
+NOT_PROTOCOL = ["coalesce.rs", "lossy.rs", "pattern.rs", "prefetch.rs"]
+NOT_PROTOCOL += [f"core/src/node/{name}.rs" for name in ("aliases", "invariants", "replay")]
 
 SEEDS_PER_RUN = 10
 MEMORY_LIMIT = 8 << 30
@@ -42,6 +43,8 @@ COSTS = [
     "datagrams per node and second",
     "event delivered after [s]",
     "events that did not reach everybody",
+    "events reported as missed",
+    "operator interventions",
     "converged after [s]",
     "crash noticed last after [s]",
     "running nodes taken for failed",
@@ -99,7 +102,7 @@ def body_start(text: str, function: int) -> int:
 
 def shuffled_mutants(sample: int, count: int) -> list[Mutant]:
     """Returns `count` random mutants. An edit to one function leaves the order of the others as it is."""
-    command = ["cargo", "mutants", "--list", "--json", "--package=serf-core", "--exclude-re=fmt::"]
+    command = ["cargo", "mutants", "--list", "--json", "--package=serf-core", "--exclude-re=fmt::|is_consistent"]
     command += [f"--file=core/src/{glob}" for glob in PROTOCOL] + [f"--exclude={glob}" for glob in NOT_PROTOCOL]
     seen: Counter[str] = Counter()
     ranked = []

@@ -99,4 +99,6 @@ faults! {
     wrong_wall_clocks,
     /// Times that a node's message queue became full.
     full_queues,
+    /// Times that a node's disk became full.
+    full_disks,
 }

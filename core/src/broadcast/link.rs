@@ -327,4 +327,8 @@ impl Link {
         let in_flight = self.in_flight.iter().flat_map(|packet| &packet.items);
         in_flight.chain(&self.queue)
     }
+
+    pub(super) fn is_consistent(&self) -> bool {
+        self.queued_bytes == self.queue.iter().map(|item| item.size).sum::<usize>()
+    }
 }

@@ -190,6 +190,10 @@ impl Links {
         let oldest = idle.min();
         oldest.is_some_and(|(_, peer)| self.by_peer.remove(&peer).is_some())
     }
+
+    pub(super) fn is_consistent(&self) -> bool {
+        self.by_peer.values().all(|link| link.is_consistent())
+    }
 }
 
 /// Arranges the link's next transmission and timeout. The packet is assembled only when the node is

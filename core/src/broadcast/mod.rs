@@ -310,6 +310,11 @@ impl Broadcast {
         self.forwarded.rotate();
         self.links.reap(cx);
     }
+
+    /// Returns `true` if each link's byte count matches its queue.
+    pub(crate) fn is_consistent(&self) -> bool {
+        self.links.is_consistent()
+    }
 }
 
 fn item(payload: &[u8], cx: &Cx) -> Item {

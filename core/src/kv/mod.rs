@@ -193,6 +193,12 @@ impl States {
             store.forget(slot);
         }
     }
+
+    /// Returns `true` if the total size matches the states.
+    pub(crate) fn is_consistent(&self) -> bool {
+        let total = |store: &Store| store.states.values().map(|it| it.size()).sum::<usize>();
+        self.store.as_deref().is_none_or(|it| it.size == total(it))
+    }
 }
 
 /// Returns the maximum size of one state, which must fit in one stream message.

@@ -14,6 +14,7 @@
 //! - `merge`, `clocks`: merging a push/pull or a batch of updates
 //! - `output`, `packet`: encoding actions and datagrams
 //! - `replay`: applying journals
+//! - `invariants`: what the simulator verifies inside a node
 //! - `aliases`: released names of renamed methods
 
 mod aliases;
@@ -21,6 +22,7 @@ mod changed;
 mod clocks;
 mod commands;
 mod direct;
+mod invariants;
 mod join;
 mod lifecycle;
 mod merge;

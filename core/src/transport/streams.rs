@@ -285,4 +285,12 @@ impl Streams {
             self.abandon(StreamId(id), cx);
         }
     }
+
+    /// Returns `true` if the counts and deadlines match the open streams.
+    pub(crate) fn is_consistent(&self) -> bool {
+        let open = || self.open.values();
+        self.by_deadline.len() == self.open.len()
+            && self.inbound == open().filter(|it| it.role == Role::Inbound).count()
+            && self.held == open().map(|it| it.received.len()).sum::<usize>()
+    }
 }

@@ -11,7 +11,7 @@ use serf_core::{Config, Event, Instant, Lifeguard, MemberEventKind, Params};
 
 use crate::Failure;
 use crate::Op;
-use crate::check::{Check, Observation, Wants, What};
+use crate::check::{Check, Observation, What, describe};
 use crate::engine::rng::{Domain, below, generator};
 use crate::world::World;
 
@@ -216,13 +216,7 @@ struct Failures {
 }
 
 impl Check for Failures {
-    fn name(&self) -> &'static str {
-        "failures are counted"
-    }
-
-    fn wants(&self) -> Wants {
-        Wants::EVENTS
-    }
+    describe! { "failures are counted", EVENTS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         if let What::Event(Event::Member(change)) = seen.what

@@ -54,7 +54,6 @@ pub use observation::{NetworkChange as NetworkDeed, Operation as Deed};
 pub(crate) use phase::Phase;
 pub use phase::settling_time;
 pub use safety::*;
-pub(crate) use views::Truth;
 pub use views::{Views, Wrong};
 
 /// A check's named counters.

@@ -254,6 +254,13 @@ pub enum Op {
         /// Whether the queue is full.
         full: bool,
     },
+    /// See [`World::set_disk_full`](crate::World::set_disk_full).
+    SetDiskFull {
+        /// The node's index.
+        node: usize,
+        /// Whether the disk is full.
+        full: bool,
+    },
 }
 
 const _: () = assert!(size_of::<Occurrence>() <= 32, "an event is four words");

@@ -52,6 +52,7 @@ fn kind(op: &Op) -> (Discriminant<Op>, usize) {
         | Op::SetClockRate { node, .. }
         | Op::SetWallClockOffset { node, .. }
         | Op::SetQueueFull { node, .. }
+        | Op::SetDiskFull { node, .. }
         | Op::SetUplink { node, .. }
         | Op::SetTranslated { node, .. } => (discriminant(op), *node),
         network => (discriminant(network), 0),

@@ -30,6 +30,8 @@ pub(crate) struct Disk {
     cursors: Option<EventCursors>,
     /// Whether a user event was delivered since the cursors were saved.
     delivered: bool,
+    /// While this is set nothing is saved. Pending records wait for space, or for a crash.
+    pub(crate) full: bool,
 }
 
 impl Disk {
@@ -48,6 +50,7 @@ impl Disk {
             cluster_state: None,
             cursors: None,
             delivered: false,
+            full: false,
         }
     }
 
@@ -80,6 +83,9 @@ impl Disk {
 
     /// The node has nothing more to do for now.
     pub(crate) fn settled(&mut self, node: &Node, now: Instant) {
+        if self.full {
+            return;
+        }
         let is_due = now.since(self.clocks_at) >= CLOCKS;
         // As in the runtime, the snapshot's event clock is never ahead of the cursors.
         if std::mem::take(&mut self.delivered) || is_due {
@@ -106,9 +112,11 @@ impl Disk {
 
     /// Writes what is pending, and the event cursors.
     pub(crate) fn close(&mut self, node: &Node, now: Instant) {
-        self.save_key_values(node);
         self.end(true, now);
-        self.cursors = self.recorder.cursors(node);
+        if !self.full {
+            self.save_key_values(node);
+            self.cursors = self.recorder.cursors(node);
+        }
     }
 
     /// The process ends: without a word, or after everything has been written.
@@ -187,6 +195,9 @@ impl Disk {
     }
 
     fn flush(&mut self, now: Instant) {
+        if self.full {
+            return;
+        }
         self.flushed = now;
         self.file.push_str(&self.buffer);
         self.buffer.clear();
@@ -245,6 +256,19 @@ mod tests {
         record(&mut disk, 3, at(1_550));
         disk.end(false, at(1_551));
         assert_eq!(disk.open().event_clock(), 2);
+    }
+
+    #[test]
+    fn a_full_disk_loses_its_backlog_only_in_a_crash() {
+        for (is_freed, clock) in [(false, 1), (true, 2)] {
+            let mut disk = Disk::empty();
+            record(&mut disk, 1, at(1_000));
+            disk.full = true;
+            record(&mut disk, 2, at(5_000));
+            disk.full = !is_freed;
+            disk.end(true, at(9_000));
+            assert_eq!(disk.open().event_clock(), clock);
+        }
     }
 
     #[test]

@@ -83,7 +83,9 @@ impl Hosts {
             recovered.keys = disk.and_then(|disk| disk.restore(&mut node, snapshot, now));
             recovered.has_no_peers = node.rejoin(now).is_err();
         } else if let Some(disk) = &mut host.disk {
+            let full = disk.full;
             **disk = Disk::of(&node);
+            disk.full = full;
         }
         host.node = Some(Box::new(node));
         recovered

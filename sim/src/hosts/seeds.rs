@@ -1,8 +1,9 @@
 //! The seeds in a host's configuration. The node dials them by itself, as a real one does.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use serf_core::{Instant, Seeds};
+use serf_core::{Instant, Node, Seeds};
 
 use super::{Directory, Hosts};
 
@@ -41,6 +42,23 @@ impl Hosts {
         let (addrs, now) = (self.seed_addresses(node), self[node].clock.local(now));
         if let Some(node) = &mut self[node].node {
             node.dial_seeds(&addrs, now);
+        }
+    }
+
+    /// Connects the nodes with seeds that have equal views. A redial merges clusters without a
+    /// command, so no outcome reports it.
+    pub(crate) fn note_reunions(&mut self) {
+        let mut firsts = BTreeMap::new();
+        for index in 0..self.len() {
+            let node = self[index].seeds.as_ref().and(self[index].node.as_deref());
+            if let Some(view) = node
+                .filter(|it| it.alive_count() > 1)
+                .map(Node::view_digest)
+            {
+                let first = *firsts.entry(view).or_insert(index);
+                self.clusters.join(first, index);
+                self[index].rejoin.joined = Some(true);
+            }
         }
     }
 }

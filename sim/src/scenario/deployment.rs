@@ -8,13 +8,24 @@ use crate::World;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Deployment {
+    /// The seeds of every node. With them, a node that restarts gets no other help.
+    pub(super) seeds: Option<Nodes>,
+    /// Whether the seeds are names, which follow a node that moves.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub(super) by_name: bool,
     /// The nodes that keep a snapshot.
     pub(super) snapshots: Option<Nodes>,
 }
 
 impl Deployment {
     pub(super) fn validate(&self, count: usize) -> Result<(), Invalid> {
-        let mut snapshots = self.snapshots.iter();
+        if self.by_name && self.seeds.is_none() {
+            return Err(Invalid(
+                "deployment.by_name requires deployment.seeds".to_owned(),
+            ));
+        }
+        let (mut seeds, mut snapshots) = (self.seeds.iter(), self.snapshots.iter());
+        seeds.try_for_each(|it| it.validate("deployment.seeds", count))?;
         snapshots.try_for_each(|it| it.validate("deployment.snapshots", count))
     }
 
@@ -23,6 +34,21 @@ impl Deployment {
         let (count, rng) = (world.len(), &mut super::run::draws(seed, self));
         for node in self.snapshots.iter().flat_map(|it| it.pick(count, rng)) {
             world.keep_snapshot(node);
+        }
+    }
+
+    /// Gives every node its seeds, through which the running ones join. A cluster that is set apart
+    /// and has none of them uses its first node.
+    pub(super) fn set_seeds(&self, world: &mut World, seeds: &Nodes) {
+        let all = seeds.pick(world.len(), &mut super::run::draws(world.seed(), seeds));
+        for node in 0..world.len() {
+            let mut own = all.clone();
+            own.retain(|&seed| world.is_together(node, seed));
+            own.extend(
+                own.is_empty()
+                    .then(|| world.hosts.first_peer(node).min(node)),
+            );
+            world.set_seeds(node, &own, self.by_name);
         }
     }
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use serf_core::{Answer, Node, Outcome, QueryParams, StateBatch, StateScope, Status};
 
-use crate::check::Truth;
 use crate::engine::rng::{Domain, below, generator};
+use crate::world::Truth;
 use crate::{Cut, Failure, Op, World};
 
 /// Long enough for the periodic checks to run.
@@ -60,6 +60,10 @@ pub(super) fn run(world: &mut World, limit: Duration) -> Step {
     work.world.run_until_converged(limit).map(drop)
 }
 
+fn wait(world: &mut World, limit: Duration, what: &str, done: impl Fn(&World) -> bool) -> Step {
+    world.run_until(limit, what, done).map(drop)
+}
+
 impl FreshWork<'_> {
     fn pick<T: Copy>(&mut self, from: &[T]) -> T {
         from[below(&mut self.rng, from.len() as u64) as usize]
@@ -74,7 +78,7 @@ impl FreshWork<'_> {
         let nodes = &self.nodes;
         let at = |world: &World, index| world.node(index).is_some_and(|it| holds(index, it));
         let done = |world: &World| nodes.iter().all(|&index| at(world, index));
-        self.world.run_until(self.limit, what, done).map(drop)
+        wait(self.world, self.limit, what, done)
     }
 
     fn events(&mut self, is_tree: bool) -> Step {
@@ -90,13 +94,8 @@ impl FreshWork<'_> {
             .collect();
         let senders = [self.any_node(), self.any_node()];
         for nth in 0..count {
-            let (node, name, payload) =
-                (senders[nth % 2], format!("fresh-{nth}"), vec![b'x'; size]);
-            self.world.apply(Op::UserEvent {
-                node,
-                name,
-                payload,
-            });
+            let (name, payload) = (format!("fresh-{nth}"), vec![b'x'; size]);
+            let _ = self.world.user_event(senders[nth % 2], &name, &payload);
         }
         // Gossip with so few retransmissions is not meant to reach every node.
         let reaches_all = is_tree || self.world.params.retransmit_mult > 1;
@@ -107,11 +106,8 @@ impl FreshWork<'_> {
 
     /// Changes tags, a node's keys and the cluster's keys, and sends a direct message.
     fn updates(&mut self) -> Step {
-        let (node, peer, size) = (
-            self.any_node(),
-            self.any_node(),
-            self.pick(&[1, 200, 2_000]),
-        );
+        let (node, peer) = (self.any_node(), self.any_node());
+        let size = self.pick(&[1, 200, 2_000]);
         let (name, value) = (self.world.name(node).clone(), "x".repeat(size));
         let mut tags = self.world.hosts[node].identity.tags.clone();
         tags.insert("fresh".to_owned(), "tag".to_owned());
@@ -122,20 +118,15 @@ impl FreshWork<'_> {
         }
         let message = self.world.send(peer, &name, value.as_bytes());
         self.until_all("fresh tags and keys reach all nodes", |_, it| {
-            let (own, shared) = (
-                it.state(&name).unwrap_or_default(),
-                it.cluster_state().unwrap_or_default(),
-            );
-            let tagged = it
-                .member(&name)
-                .is_some_and(|it| it.tags().contains_key("fresh"));
+            let own = it.state(&name).unwrap_or_default();
+            let shared = it.cluster_state().unwrap_or_default();
+            let tags = it.member(&name).map(|it| it.tags()).unwrap_or_default();
+            let tagged = tags.contains_key("fresh");
             tagged && [own.get("fresh"), shared.get("fresh")] == [Some(&*value); 2]
         })?;
         let outcome = |world: &World| world.outcome(peer, message.clone().ok()?).cloned();
         let arrived = |world: &World| matches!(outcome(world), Some(Outcome::Sent(Ok(()))));
-        self.world
-            .run_until(self.limit, "a fresh message arrives", arrived)
-            .map(drop)
+        wait(self.world, self.limit, "a fresh message arrives", arrived)
     }
 
     /// Sends a query. Queries are not repaired, so only a retransmission makes up for `lose_first`.
@@ -157,24 +148,20 @@ impl FreshWork<'_> {
         cut.into_iter().for_each(|cut| self.world.heal(cut));
         let answered = |world: &World| {
             let answers = query.iter().flat_map(|&query| world.answers(node, query));
-            answers
-                .filter(|it| matches!(it, Answer::Response { .. }))
-                .count()
-                == self.nodes.len()
+            let responses = answers.filter(|it| matches!(it, Answer::Response { .. }));
+            responses.count() == self.nodes.len()
         };
         let what = match lose_first {
             true => "all nodes answer a query whose first copies were lost",
             false => "all nodes answer a fresh query",
         };
-        self.world.run_until(self.limit, what, answered).map(drop)
+        wait(self.world, self.limit, what, answered)
     }
 
     /// Stops one node for good, and prunes it once all have noticed.
     fn lone_failure(&mut self) -> Step {
-        let (victim, stop) = (
-            self.any_node(),
-            self.pick(&[Op::Crash, Op::PowerOff, Op::Leave]),
-        );
+        let victim = self.any_node();
+        let stop = self.pick(&[Op::Crash, Op::PowerOff, Op::Leave]);
         let name = self.world.name(victim).clone();
         self.nodes.retain(|&it| it != victim);
         self.world.apply(stop(victim));
@@ -190,11 +177,9 @@ impl FreshWork<'_> {
                 .node(node)
                 .is_some_and(|it| it.member(&name).is_none())
         };
-        self.world
-            .run_until(PAUSE, "a pruned member is forgotten", |it| {
-                pruned && forgot(it)
-            })
-            .map(drop)
+        wait(self.world, PAUSE, "a pruned member is forgotten", |it| {
+            pruned && forgot(it)
+        })
     }
 
     /// Restarts a node from its snapshot, and sends an event while it is down.
@@ -208,6 +193,7 @@ impl FreshWork<'_> {
             let keys = world.node(node).and_then(Node::cluster_state);
             keys.is_some_and(|it| it.get("fresh").is_some())
         };
+        self.world.set_disk_full(node, false);
         self.world.shut_down(node);
         let sent = self.world.user_event(sender, "missed", b"").is_ok();
         self.world.run_for(PAUSE)?;

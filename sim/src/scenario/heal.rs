@@ -1,6 +1,6 @@
 //! The heal step: ends the background faults, and does what no cluster can do for itself.
 
-use crate::check::Truth;
+use crate::world::Truth;
 use crate::{Link, Op, World};
 
 /// What an operator had to do, by name and count.

@@ -1,4 +1,4 @@
-//! `[[fault]]` entries that [`Fault`] has no field for: wrong wall clocks and full message queues.
+//! `[[fault]]` entries that [`Fault`] has no field for: wrong wall clocks, full queues and full disks.
 
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -7,7 +7,7 @@ use super::plan::Plan;
 use super::{Fault, Invalid, Network, Nodes, Span, Whom};
 use crate::{Op, World};
 
-/// A `[[fault]]` entry with `wall_clock` or `full_queue`. Neither affects membership.
+/// A `[[fault]]` entry with `wall_clock`, `full_queue` or `full_disk`. None affects membership.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct HostFault {
@@ -22,10 +22,11 @@ pub struct HostFault {
 pub(super) struct HostFaultKind {
     pub(super) wall_clock: Option<WallClock>,
     pub(super) full_queue: Option<Whom>,
+    pub(super) full_disk: Option<Whom>,
 }
 
 impl HostFaultKind {
-    pub(super) const KEYS: &[&str] = &["wall_clock", "full_queue"];
+    pub(super) const KEYS: &[&str] = &["wall_clock", "full_queue", "full_disk"];
 }
 
 /// Sets wall clocks forward or back.
@@ -41,15 +42,22 @@ impl HostFault {
     /// Returns the kind, as a scenario file names it.
     #[must_use]
     pub fn kind(&self) -> &'static str {
-        match self.kind.wall_clock {
-            Some(_) => "wall_clock",
-            None => "full_queue",
-        }
+        self.kinds().next().map_or("full_queue", |it| it.0)
+    }
+
+    /// Returns the keys that are set, with their nodes.
+    fn kinds(&self) -> impl Iterator<Item = (&'static str, &Nodes)> {
+        let all = [
+            self.kind.wall_clock.as_ref().map(|it| &it.nodes),
+            self.kind.full_queue.as_ref().map(|it| &it.nodes),
+            self.kind.full_disk.as_ref().map(|it| &it.nodes),
+        ];
+        let named = HostFaultKind::KEYS.iter().zip(all);
+        named.filter_map(|(key, nodes)| Some((*key, nodes?)))
     }
 
     fn nodes(&self) -> Option<&Nodes> {
-        let wrong = self.kind.wall_clock.as_ref().map(|it| &it.nodes);
-        wrong.or(self.kind.full_queue.as_ref().map(|it| &it.nodes))
+        self.kinds().next().map(|it| it.1)
     }
 
     /// Returns a fault with the same schedule and nodes, for validation. A pause stands in for it.
@@ -67,19 +75,14 @@ impl HostFault {
             return Ok(());
         };
         let kind = self.kind();
-        let both = self.kind.wall_clock.is_some() && self.kind.full_queue.is_some();
-        if both || !self.schedule.kind().is_empty() {
+        if self.kinds().count() > 1 || !self.schedule.kind().is_empty() {
             return Err(Invalid(format!(
                 "{key}: `{kind}` needs a [[fault]] entry of its own"
             )));
         }
         nodes.validate(&format!("{key}.{kind}"), count)?;
-        match self
-            .kind
-            .wall_clock
-            .as_ref()
-            .map(|it| (it.ahead, it.behind))
-        {
+        let wall_clock = self.kind.wall_clock.as_ref();
+        match wall_clock.map(|it| (it.ahead, it.behind)) {
             None => Ok(()),
             Some((Some(offset), None) | (None, Some(offset))) if offset.0.as_millis() > 0 => Ok(()),
             Some(_) => Err(Invalid(format!(
@@ -95,6 +98,9 @@ impl HostFault {
                 let millis = |span: Option<Span>| span.unwrap_or_default().0.as_millis() as i64;
                 let offset = |millis| Op::SetWallClockOffset { node, millis };
                 plan.during(offset(millis(ahead) - millis(behind)), offset(0));
+            } else if self.kind.full_disk.is_some() {
+                let full = |full| Op::SetDiskFull { node, full };
+                plan.during(full(true), full(false));
             } else {
                 let full = |full| Op::SetQueueFull { node, full };
                 plan.during(full(true), full(false));

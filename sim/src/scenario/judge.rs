@@ -7,8 +7,8 @@ use serf_core::Outcome;
 use super::run::WRONG_VIEWS;
 use super::{Report, Standard, Trial, quantile};
 use crate::Failure;
-use crate::check::{Freshness, Truth};
-use crate::world::World;
+use crate::check::Freshness;
+use crate::world::{Truth, World};
 
 pub(super) const ONE_CLUSTER: &str = "nodes that can reach each other are one cluster in the end";
 

@@ -12,10 +12,9 @@ use super::{
 };
 use crate::Failure;
 use crate::Op;
-use crate::check::Truth;
 use crate::chronicle::{Hop, News, Ripples};
 use crate::hosts::State;
-use crate::world::World;
+use crate::world::{Truth, World};
 
 /// The delay of an intervention after the current time or the previous intervention. It gives each
 /// one a distinct time that a scenario can express.

@@ -7,7 +7,7 @@ use serf_core::Tags;
 
 use super::reach::Reach;
 use super::{Standard, Trial};
-use crate::check::{Check, Observation, Wants, What};
+use crate::check::{Check, Observation, What, describe};
 use crate::engine::rng::{Domain, below, generator};
 use crate::{Cut, Failure, World};
 
@@ -236,13 +236,7 @@ struct Crossings {
 }
 
 impl Check for Crossings {
-    fn name(&self) -> &'static str {
-        "traffic between regions"
-    }
-
-    fn wants(&self) -> Wants {
-        Wants::DATAGRAMS | Wants::STREAMS
-    }
+    describe! { "traffic between regions", DATAGRAMS | STREAMS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let (to, bytes) = match seen.what {

@@ -108,6 +108,14 @@ impl Report {
         };
         note("joined after [s]", self.joined_after);
         note("converged after [s]", self.converged_after);
+        note(
+            "typical event latency [s]",
+            quantile(&self.delivered_after, 0.5),
+        );
+        note(
+            "typical detection time [s]",
+            quantile(&self.noticed_last, 0.5),
+        );
         for name in COUNTED {
             note(name, self.tally(name).map(|count| count as f64));
         }

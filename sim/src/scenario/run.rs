@@ -13,10 +13,10 @@ use super::report::Report;
 use super::{Recorder, Scenario, Trial, fresh_work, heal, keys};
 use crate::Failure;
 use crate::Op;
-use crate::check::{Check, Queries, Truth, settling_time};
+use crate::check::{Check, Queries, settling_time};
 use crate::engine::rng::{Domain, generator};
 use crate::hosts::Usage;
-use crate::world::World;
+use crate::world::{Truth, World};
 
 /// The progress of a run, in simulated time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -162,6 +162,9 @@ impl Trial {
 
     /// Schedules a join of each running node through the first of its cluster, one per millisecond.
     pub(super) fn join(&self, world: &mut World) {
+        if let Some(seeds) = &self.deployment.seeds {
+            return self.deployment.set_seeds(world, seeds);
+        }
         if self.cluster.knows_itself() {
             return;
         }

@@ -9,8 +9,8 @@ use serf_core::{
     RespondError, StateBatch, StateScope, Tags,
 };
 
-use super::{World, trace_number};
-use crate::check::{Deed, What};
+use super::World;
+use crate::check::{Operation, What};
 use crate::engine::trace::Entry;
 
 impl World {
@@ -31,7 +31,7 @@ impl World {
     /// [`Node::join`].
     pub fn join(&mut self, node: usize, seeds: &[usize]) -> Result<CommandId, CommandError> {
         let addresses: Vec<SocketAddr> = seeds.iter().map(|seed| self.address_of(*seed)).collect();
-        self.command(node, Deed::Join, |it, now| it.join(&addresses, now))
+        self.command(node, Operation::Join, |it, now| it.join(&addresses, now))
     }
 
     /// Like [`World::join`], but also replays the user events that the cluster still has.
@@ -44,7 +44,7 @@ impl World {
         seeds: &[usize],
     ) -> Result<CommandId, CommandError> {
         let addresses: Vec<SocketAddr> = seeds.iter().map(|seed| self.address_of(*seed)).collect();
-        self.command(node, Deed::JoinReplaying, |it, now| {
+        self.command(node, Operation::JoinReplaying, |it, now| {
             it.join_replaying(&addresses, now)
         })
     }
@@ -57,7 +57,7 @@ impl World {
     pub fn leave(&mut self, node: usize) -> Result<CommandId, CommandError> {
         // Set first, because a node without peers stops while the command is drained.
         let before = std::mem::replace(&mut self.hosts[node].leaving, true);
-        let accepted = self.command(node, Deed::Leave, Node::leave);
+        let accepted = self.command(node, Operation::Leave, Node::leave);
         if accepted.is_err() {
             self.hosts[node].leaving = before;
         }
@@ -75,7 +75,7 @@ impl World {
         member: &str,
         prune: bool,
     ) -> Result<CommandId, CommandError> {
-        self.command(node, Deed::ForceLeave, |it, now| {
+        self.command(node, Operation::ForceLeave, |it, now| {
             it.force_leave(member, prune, now)
         })
     }
@@ -97,7 +97,7 @@ impl World {
                 stored: true,
             },
         );
-        self.command(node, Deed::SetTags, |it, now| it.set_tags(tags, now))
+        self.command(node, Operation::SetTags, |it, now| it.set_tags(tags, now))
     }
 
     /// Sets a key in a node's state, optionally with a TTL, and returns its version.
@@ -142,7 +142,7 @@ impl World {
     ) -> Result<LamportTime, CommandError> {
         let version = self.call(node, |it, now| it.write_state(scope, batch, now))?;
         self.observe(node, What::Wrote { scope, batch });
-        self.record_deed(node, Deed::SetState);
+        self.record_operation(node, Operation::SetState);
         self.drain(node, false);
         Ok(version)
     }
@@ -158,7 +158,7 @@ impl World {
             let (scope, batch) = (StateScope::Local, &StateBatch::new().remove(key));
             self.observe(node, What::Wrote { scope, batch });
         }
-        self.record_deed(node, Deed::RemoveState);
+        self.record_operation(node, Operation::RemoveState);
         self.drain(node, false);
         Ok(removed)
     }
@@ -197,7 +197,7 @@ impl World {
             payload,
         };
         self.observe(node, sent);
-        let number = trace_number(Deed::UserEvent);
+        let number = Operation::UserEvent as u64;
         self.engine.record(Entry::Op, node, number);
         self.drain(node, false);
         Ok(ltime)
@@ -219,7 +219,7 @@ impl World {
         let id = self.call(node, |it, now| it.send(member, payload, now))?;
         let to = member;
         self.observe(node, What::MessageSent { id, to, payload });
-        self.record_deed(node, Deed::Send);
+        self.record_operation(node, Operation::Send);
         self.drain(node, false);
         Ok(id)
     }
@@ -230,7 +230,7 @@ impl World {
         self.hosts[node].keyring = Some(keys.clone());
         if let Some(running) = self.hosts[node].running() {
             running.set_keyring(keys, now);
-            self.record_deed(node, Deed::SetKeyring);
+            self.record_operation(node, Operation::SetKeyring);
             self.drain(node, false);
         }
     }
@@ -245,13 +245,13 @@ impl World {
         node: usize,
         operation: &KeyOperation,
     ) -> Result<CommandId, CommandError> {
-        let deed = match operation {
-            KeyOperation::Install(_) => Deed::InstallKey,
-            KeyOperation::Use(_) => Deed::UseKey,
-            KeyOperation::Remove(_) => Deed::RemoveKey,
-            KeyOperation::List => Deed::ListKeys,
+        let kind = match operation {
+            KeyOperation::Install(_) => Operation::InstallKey,
+            KeyOperation::Use(_) => Operation::UseKey,
+            KeyOperation::Remove(_) => Operation::RemoveKey,
+            KeyOperation::List => Operation::ListKeys,
         };
-        self.command(node, deed, |it, now| it.key_operation(operation, now))
+        self.command(node, kind, |it, now| it.key_operation(operation, now))
     }
 
     /// Sends a query from a node, and returns the key for [`World::answers`].
@@ -278,7 +278,7 @@ impl World {
     ) -> Result<QueryKey, CommandError> {
         let query = self.call(node, |it, now| it.query(name, payload, params, now))?;
         self.note_message(node, name.len() + payload.len());
-        self.record_deed(node, Deed::Query);
+        self.record_operation(node, Operation::Query);
         // The node's own answer comes at once.
         self.observe(node, What::Asked { query, name });
         self.observe(node, What::Addressed { query, params });
@@ -299,7 +299,7 @@ impl World {
     ) -> Result<(), RespondError> {
         self.note_message(node, payload.len());
         let mut result = Err(RespondError::PastDeadline);
-        let _ = self.command(node, Deed::Respond, |it, now| {
+        let _ = self.command(node, Operation::Respond, |it, now| {
             result = it.respond(query, payload, now);
             Ok(())
         });
@@ -309,11 +309,11 @@ impl World {
     pub(super) fn command<T>(
         &mut self,
         node: usize,
-        deed: Deed,
+        operation: Operation,
         run: impl FnOnce(&mut Node, Instant) -> Result<T, CommandError>,
     ) -> Result<T, CommandError> {
         let id = self.call(node, run)?;
-        self.record_deed(node, deed);
+        self.record_operation(node, operation);
         self.drain(node, false);
         Ok(id)
     }

@@ -6,7 +6,7 @@ use serf_core::snapshot::State as Snapshot;
 use serf_core::{Instant, StateScope};
 
 use super::World;
-use crate::check::{Deed, What};
+use crate::check::{Operation, What};
 use crate::engine::event::Occurrence;
 use crate::hosts::{Memory, SeedList};
 use crate::network::link::nanos;
@@ -31,7 +31,7 @@ impl World {
         self.network.faults.restarts += u64::from(!is_first);
         self.network.faults.late_starts += u64::from(is_first && now > Instant::ZERO);
         let recovered = self.hosts.start(node, memory, self.seed, now);
-        self.record_deed(node, Deed::Start);
+        self.record_operation(node, Operation::Start);
         let (params, snapshot) = (&self.hosts[node].params.clone(), memory.snapshot());
         self.observe(node, What::Started { params, snapshot });
         if let Some(batch) = &recovered.keys {
@@ -81,7 +81,7 @@ impl World {
     }
 
     fn kill(&mut self, node: usize) {
-        self.record_deed(node, Deed::Crash);
+        self.record_operation(node, Operation::Crash);
         self.hosts.prepare_crash(node, &self.directory);
         self.stop(node, State::Down);
         self.hosts[node].node = None;
@@ -149,13 +149,13 @@ impl World {
             return false;
         };
         let addrs = self.hosts.seed_addresses(node);
-        let deed = if replay {
-            Deed::JoinReplaying
+        let operation = if replay {
+            Operation::JoinReplaying
         } else {
-            Deed::Join
+            Operation::Join
         };
         // If this attempt fails, the node redials by itself.
-        let _ = self.command(node, deed, |it, now| {
+        let _ = self.command(node, operation, |it, now| {
             it.set_seeds(seeds);
             it.join_any(&addrs, replay, now)
         });
@@ -248,7 +248,7 @@ impl World {
     /// socket buffer.
     pub fn pause(&mut self, node: usize) {
         if self.state(node) == State::Running {
-            self.record_deed(node, Deed::Pause);
+            self.record_operation(node, Operation::Pause);
             self.network.faults.pauses += 1;
             self.hosts[node].state = State::Paused;
         }
@@ -260,7 +260,7 @@ impl World {
         if self.state(node) != State::Paused {
             return;
         }
-        self.record_deed(node, Deed::Resume);
+        self.record_operation(node, Operation::Resume);
         self.hosts[node].state = State::Running;
         self.hosts[node].sync_wall_clock(self.engine.now());
         if self.hosts[node].blocked {
@@ -277,7 +277,7 @@ impl World {
     pub fn block(&mut self, node: usize) {
         let up = self.hosts[node].is_up();
         if up && !self.hosts[node].blocked {
-            self.record_deed(node, Deed::Block);
+            self.record_operation(node, Operation::Block);
             self.network.faults.blocks += 1;
             self.hosts[node].blocked = true;
         }
@@ -288,7 +288,7 @@ impl World {
         if !self.hosts[node].blocked {
             return;
         }
-        self.record_deed(node, Deed::Unblock);
+        self.record_operation(node, Operation::Unblock);
         self.sockets().release(node);
         if self.state(node) == State::Running {
             self.read_backlog(node);
@@ -300,7 +300,7 @@ impl World {
     /// Datagrams queue up to the size of a socket buffer. Timers run when the queue is empty, or
     /// after 128 inputs.
     pub fn set_cpu(&mut self, node: usize, per_input: Option<Duration>) {
-        self.record_deed(node, Deed::SetCpu);
+        self.record_operation(node, Operation::SetCpu);
         self.network.faults.slow_downs += u64::from(per_input.is_some());
         self.hosts[node].cpu = per_input.map(nanos);
         if per_input.is_none() && self.hosts[node].is_reading() {
@@ -334,7 +334,7 @@ impl World {
 
     /// Sets a node's clock drift in parts per million, from -900,000 (slow) to 1,000,000 (fast).
     pub fn set_clock_rate(&mut self, node: usize, ppm: i32) {
-        self.record_deed(node, Deed::SetClockRate);
+        self.record_operation(node, Operation::SetClockRate);
         self.network.faults.clock_drifts += u64::from(ppm != 0);
         let now = self.engine.now();
         self.hosts[node].clock.set_rate(now, ppm);

@@ -4,7 +4,7 @@
 //! - `dispatch`: the main loop
 //! - `setup`, `lifecycle`: configuring hosts; starting, stopping and slowing their nodes
 //! - `commands`, `operations`: commands to nodes; network faults and scheduled operations
-//! - `inspect`, `facts`: read-only access, for users and for the checks
+//! - `inspect`, `facts`, `truth`: read-only access, for users and for the checks
 //! - `builder`, `observers`, `failure`: types of their own
 
 mod builder;
@@ -17,6 +17,7 @@ mod lifecycle;
 mod observers;
 mod operations;
 mod setup;
+mod truth;
 
 use std::time::Duration;
 
@@ -26,8 +27,9 @@ pub use builder::{Builder, MAX_COORDINATES};
 pub use failure::Failure;
 pub use observers::Logged;
 use observers::Observers;
+pub(crate) use truth::Truth;
 
-use crate::check::{Check, Checks, Deed, NetworkDeed, Observation, Tally, Truth, What};
+use crate::check::{Check, Checks, NetworkChange, Observation, Operation, Tally, What};
 use crate::engine::Engine;
 use crate::engine::lasting::Lasting;
 use crate::engine::trace::Entry;
@@ -139,6 +141,7 @@ impl World {
     }
 
     fn sample(&mut self) {
+        self.hosts.note_reunions();
         let full = self.observers.count_sample();
         self.run_checks(|checks, world| {
             checks.sample(world);
@@ -165,26 +168,26 @@ impl World {
     }
 
     /// Records a command or fault at a node, in the trace and for the checks.
-    fn record_deed(&mut self, node: usize, deed: Deed) {
+    fn record_operation(&mut self, node: usize, operation: Operation) {
         self.observers.views_changed = true;
         let (host, now) = (&mut self.hosts[node], self.engine.now());
-        if is_disruptive(deed) {
+        if is_disruptive(operation) {
             host.disturbed = now;
         }
-        if deed == Deed::Join {
+        if operation == Operation::Join {
             host.rejoin.joined.get_or_insert(false);
         }
-        if let (Deed::Leave, Some(disk), Some(it)) = (deed, &mut host.disk, &host.node) {
+        if let (Operation::Leave, Some(disk), Some(it)) = (operation, &mut host.disk, &host.node) {
             disk.leaves(it, now);
         }
-        self.engine.record(Entry::Op, node, trace_number(deed));
-        self.observe(node, What::Done(deed));
+        self.engine.record(Entry::Op, node, operation as u64);
+        self.observe(node, What::Done(operation));
     }
 
     /// Records a change to the network, for the checks.
-    fn record_network(&mut self, deed: NetworkDeed) {
+    fn record_network(&mut self, operation: NetworkChange) {
         self.network.disturbed = self.engine.now();
-        self.observe(self.len(), What::Network(deed));
+        self.observe(self.len(), What::Network(operation));
     }
 
     /// Advances the simulation by `time`.
@@ -336,46 +339,16 @@ impl World {
     }
 }
 
-/// Returns `true` if the checks must allow a node time to recover from this deed. That includes
+/// Returns `true` if the checks must allow a node time to recover from this operation. That includes
 /// key changes, because nodes without a common key cannot communicate.
-fn is_disruptive(deed: Deed) -> bool {
+fn is_disruptive(operation: Operation) -> bool {
     !matches!(
-        deed,
-        Deed::SetTags
-            | Deed::SetState
-            | Deed::RemoveState
-            | Deed::Query
-            | Deed::Respond
-            | Deed::Send
+        operation,
+        Operation::SetTags
+            | Operation::SetState
+            | Operation::RemoveState
+            | Operation::Query
+            | Operation::Respond
+            | Operation::Send
     )
-}
-
-/// Returns the number of a deed in the trace hash.
-fn trace_number(deed: Deed) -> u64 {
-    match deed {
-        Deed::Start => 1,
-        Deed::Crash => 2,
-        Deed::Pause => 3,
-        Deed::Resume => 4,
-        Deed::Join => 5,
-        Deed::Leave => 6,
-        Deed::ForceLeave => 7,
-        Deed::SetTags => 8,
-        Deed::SetCpu => 9,
-        Deed::SetClockRate => 10,
-        Deed::UserEvent => 11,
-        Deed::Query => 12,
-        Deed::Respond => 13,
-        Deed::SetKeyring => 14,
-        Deed::Block => 15,
-        Deed::Unblock => 16,
-        Deed::InstallKey => 17,
-        Deed::UseKey => 18,
-        Deed::RemoveKey => 19,
-        Deed::ListKeys => 20,
-        Deed::JoinReplaying => 21,
-        Deed::Send => 22,
-        Deed::SetState => 23,
-        Deed::RemoveState => 24,
-    }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::World;
-use crate::check::NetworkDeed;
+use crate::check::NetworkChange;
 use crate::engine::event::Planned;
 use crate::engine::lasting::LastingId;
 use crate::network::{Cut, CutId, Forgery, Link, Regions, Route, RouteId, Uplink};
@@ -13,13 +13,13 @@ impl World {
     /// Limits a node's outgoing bandwidth. `None` removes the limit.
     pub fn set_uplink(&mut self, node: usize, uplink: Option<Uplink>) {
         self.network.set_uplink(node, uplink);
-        self.record_network(NetworkDeed::SetUplink);
+        self.record_network(NetworkChange::SetUplink);
     }
 
     /// Assigns nodes to regions. `None` removes the regions.
     pub fn set_regions(&mut self, regions: Option<Regions>) {
         self.network.set_regions(regions);
-        self.record_network(NetworkDeed::SetRegions);
+        self.record_network(NetworkChange::SetRegions);
     }
 
     /// Changes the size of stream reads; see
@@ -31,27 +31,27 @@ impl World {
     /// Replaces all links except those set by [`World::set_link`].
     pub fn set_links(&mut self, link: Link) {
         self.network.set_default(link);
-        self.record_network(NetworkDeed::SetLinks);
+        self.record_network(NetworkChange::SetLinks);
     }
 
     /// Replaces the link from one node to another, in this direction.
     pub fn set_link(&mut self, from: usize, to: usize, link: Link) {
         self.network.set_link(from, to, link);
-        self.record_network(NetworkDeed::SetLink);
+        self.record_network(NetworkChange::SetLink);
     }
 
     /// Overrides the links between two sets of nodes. Routes take precedence over
     /// [`World::set_links`], and later routes over earlier ones.
     pub fn add_route(&mut self, route: Route) -> RouteId {
         let id = self.network.add_route(route);
-        self.record_network(NetworkDeed::SetLinks);
+        self.record_network(NetworkChange::SetLinks);
         id
     }
 
     /// Removes a route.
     pub fn remove_route(&mut self, route: RouteId) {
         self.network.remove_route(route);
-        self.record_network(NetworkDeed::SetLinks);
+        self.record_network(NetworkChange::SetLinks);
     }
 
     /// Partitions the network until [`World::heal`]. Partitions can overlap.
@@ -69,7 +69,7 @@ impl World {
     pub fn cut(&mut self, cut: Cut) -> CutId {
         self.observers.views_changed = true;
         let id = self.network.cut(cut);
-        self.record_network(NetworkDeed::Cut);
+        self.record_network(NetworkChange::Cut);
         id
     }
 
@@ -84,14 +84,14 @@ impl World {
     pub fn heal(&mut self, cut: CutId) {
         self.observers.views_changed = true;
         self.network.heal(cut);
-        self.record_network(NetworkDeed::Heal);
+        self.record_network(NetworkChange::Heal);
     }
 
     /// Heals all partitions.
     pub fn heal_all(&mut self) {
         self.observers.views_changed = true;
         self.network.heal_all();
-        self.record_network(NetworkDeed::Heal);
+        self.record_network(NetworkChange::Heal);
     }
 
     /// Injects a forged datagram that appears to come from `by`.
@@ -101,7 +101,7 @@ impl World {
     pub fn forge(&mut self, by: usize, to: usize, forgery: Forgery) {
         let mut packet = self.network.buffers.take();
         forgery.write(&mut packet, &self.hosts, by, self.params.packet_budget);
-        self.record_network(NetworkDeed::Forge);
+        self.record_network(NetworkChange::Forge);
         self.network.faults.forged_datagrams += 1;
         let to = self.address_of(to);
         self.sockets().transmit(by, to, packet);
@@ -158,6 +158,7 @@ impl World {
             Op::ShutDown(node) => self.shut_down(node),
             Op::SetWallClockOffset { node, millis } => self.set_wall_clock_offset(node, millis),
             Op::SetQueueFull { node, full } => self.set_queue_full(node, full),
+            Op::SetDiskFull { node, full } => self.set_disk_full(node, full),
             Op::Pause(node) => self.pause(node),
             Op::Resume(node) => self.resume(node),
             Op::Block(node) => self.block(node),

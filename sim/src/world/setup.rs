@@ -47,6 +47,15 @@ impl World {
         disk.get_or_insert_with(|| Box::new(Disk::empty()));
     }
 
+    /// Sets whether the disk of a node that [keeps a snapshot](World::keep_snapshot) is full. Nothing
+    /// is saved meanwhile, so a restart finds an old snapshot.
+    pub fn set_disk_full(&mut self, node: usize, full: bool) {
+        if let Some(disk) = &mut self.hosts[node].disk {
+            self.network.faults.full_disks += u64::from(full);
+            disk.full = full;
+        }
+    }
+
     /// Makes a node record a [journal](World::journal) from its next start.
     pub fn record(&mut self, node: usize) {
         self.hosts[node].journal.get_or_insert_default();

@@ -225,6 +225,8 @@ fn random_scenarios_cover_the_workloads_and_survive_a_round_trip() {
         "[admission]",
         "wall_clock",
         "full_queue",
+        "full_disk",
+        "by_name",
     ] {
         assert!(all.contains(key), "{key}");
     }

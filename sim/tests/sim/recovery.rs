@@ -57,3 +57,23 @@ fn a_recoverable_split_that_does_not_heal_is_not_excused() {
     let expected = report.failure.unwrap().expected;
     assert!(expected.starts_with("all views agree within"), "{expected}");
 }
+
+#[test]
+fn seeds_that_restart_empty_need_no_operator() {
+    let text = "cluster.nodes = 8\ndeployment.seeds = [0, 1]
+        fault = [{ for = '1m', leave.nodes = [0, 1] }]";
+    for seed in 0..4 {
+        assert_eq!(interventions(text, seed), [0; 3]);
+    }
+}
+
+#[test]
+fn a_seed_that_moves_is_found_by_name_but_not_by_address() {
+    for (by_name, splits) in [(true, 0), (false, 1)] {
+        let text = format!(
+            "cluster.nodes = 4\ndeployment = {{ seeds = 0, by_name = {by_name} }}
+             fault = [{{ for = '1m', move.nodes = 0 }}]"
+        );
+        assert_eq!(interventions(&text, 0), [0, 0, splits]);
+    }
+}

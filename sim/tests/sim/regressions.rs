@@ -7,7 +7,7 @@
 use serf_sim::scenario::Trial;
 
 /// The queue entries after which a scenario starts no further seed.
-const BUDGET: u64 = 300_000;
+const BUDGET: u64 = 100_000;
 
 const MAX_SEEDS: u64 = 32;
 

@@ -322,6 +322,14 @@ impl EventLog {
             self.raise_floor(last.after(1), now);
         }
     }
+
+    /// Returns `true` if the byte counts match the stored events, and respect the capacity.
+    pub(crate) fn is_consistent(&self) -> bool {
+        let held = self.gaps.values().flat_map(|gap| gap.held.values());
+        self.held_bytes == held.map(Logged::size).sum::<usize>()
+            && self.history_bytes == self.history.iter().map(Logged::size).sum::<usize>()
+            && self.held_bytes.max(self.history_bytes) <= self.capacity
+    }
 }
 
 const fn entry(origin: u64, last: LamportTime) -> Entry {

@@ -7,7 +7,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use serf_core::{Cause, Instant, MemberEvent, Name, Node};
 
-use crate::check::{Deed, Observation};
+use crate::check::{Observation, Operation};
 use crate::hosts::{Host, State};
 use crate::network::Ratio;
 use crate::network::Traffic;
@@ -111,7 +111,7 @@ pub(super) struct Incidents {
     all: Vec<Incident>,
     counts: BTreeMap<Excuse, u64>,
     /// The last operation on each node that can have an after-effect.
-    deeds: Vec<Option<(f64, Deed)>>,
+    operations: Vec<Option<(f64, Operation)>>,
     /// When a message was last forged.
     forged: Option<f64>,
 }
@@ -138,18 +138,18 @@ impl Incidents {
         self.open.is_empty()
     }
 
-    pub(super) fn done(&mut self, seen: &Observation<'_>, deed: Deed) {
+    pub(super) fn done(&mut self, seen: &Observation<'_>, operation: Operation) {
         let (at, node) = (seen.at, seen.node);
         // A node that starts joined at time zero is not a recent starter.
         let known = seen.world.node(node).map_or(0, Node::alive_count);
-        let always_there = deed == Deed::Start && at == Instant::ZERO && known > 1;
-        if aftermath(deed).is_some() && !always_there {
-            if self.deeds.len() <= node {
-                self.deeds.resize(node + 1, None);
+        let always_there = operation == Operation::Start && at == Instant::ZERO && known > 1;
+        if aftermath(operation).is_some() && !always_there {
+            if self.operations.len() <= node {
+                self.operations.resize(node + 1, None);
             }
-            self.deeds[node] = Some((super::seconds(at), deed));
+            self.operations[node] = Some((super::seconds(at), operation));
         }
-        if matches!(deed, Deed::Crash | Deed::Start) {
+        if matches!(operation, Operation::Crash | Operation::Start) {
             self.suspected.remove(&node);
             self.open.remove(&node);
         }
@@ -344,24 +344,26 @@ impl Incidents {
         if host.clock.error() > Host::TOLERATED_PPM {
             return Some("had a drifting clock".to_owned());
         }
-        let (at, deed) = self.deeds.get(node).copied().flatten()?;
+        let (at, operation) = self.operations.get(node).copied().flatten()?;
         let ago = super::seconds(now) - at;
-        let what = aftermath(deed).filter(|_| ago <= AFTERMATH_SECS)?;
+        let what = aftermath(operation).filter(|_| ago <= AFTERMATH_SECS)?;
         Some(format!("{what} {ago:.1} s before"))
     }
 }
 
 /// Describes the after-effect of a recent operation, if it has one.
-fn aftermath(deed: Deed) -> Option<&'static str> {
-    match deed {
-        Deed::Resume => Some("resumed after a pause"),
-        Deed::Unblock => Some("had been blocked"),
-        Deed::Start => Some("was started"),
-        Deed::SetCpu => Some("had been slow"),
-        Deed::SetClockRate => Some("had its clock changed"),
-        Deed::Leave => Some("started to leave"),
-        Deed::SetKeyring => Some("was given other keys"),
-        Deed::InstallKey | Deed::UseKey | Deed::RemoveKey => Some("started a key operation"),
+fn aftermath(operation: Operation) -> Option<&'static str> {
+    match operation {
+        Operation::Resume => Some("resumed after a pause"),
+        Operation::Unblock => Some("had been blocked"),
+        Operation::Start => Some("was started"),
+        Operation::SetCpu => Some("had been slow"),
+        Operation::SetClockRate => Some("had its clock changed"),
+        Operation::Leave => Some("started to leave"),
+        Operation::SetKeyring => Some("was given other keys"),
+        Operation::InstallKey | Operation::UseKey | Operation::RemoveKey => {
+            Some("started a key operation")
+        }
         _ => None,
     }
 }

@@ -13,7 +13,7 @@ mod views;
 
 use serf_core::{Event, Instant, MemberEvent, MemberEventKind};
 
-use crate::check::{Check, NetworkDeed, Observation, Tally, Wants, What};
+use crate::check::{Check, NetworkChange, Observation, Tally, What, describe};
 use crate::hosts::State;
 use crate::world::World;
 
@@ -106,13 +106,13 @@ impl Chronicle {
         }
     }
 
-    fn network(&mut self, at: Instant, deed: NetworkDeed, cut: bool) {
+    fn network(&mut self, at: Instant, operation: NetworkChange, cut: bool) {
         let open = self.cuts.last().is_some_and(|(_, end)| end.is_none());
-        match deed {
-            NetworkDeed::Cut if !open && self.cuts.len() < CUTS => {
+        match operation {
+            NetworkChange::Cut if !open && self.cuts.len() < CUTS => {
                 self.cuts.push((seconds(at), None));
             }
-            NetworkDeed::Heal if open && !cut => {
+            NetworkChange::Heal if open && !cut => {
                 if let Some((_, end)) = self.cuts.last_mut() {
                     *end = Some(seconds(at));
                 }
@@ -123,13 +123,7 @@ impl Chronicle {
 }
 
 impl Check for Chronicle {
-    fn name(&self) -> &'static str {
-        "what happened is written down"
-    }
-
-    fn wants(&self) -> Wants {
-        Wants::STARTED | Wants::EVENTS | Wants::SENT | Wants::WAITS | Wants::DEEDS
-    }
+    describe! { "what happened is written down", STARTED | EVENTS | SENT | WAITS | OPERATIONS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let (at, node, world) = (seen.at, seen.node, seen.world);
@@ -142,13 +136,13 @@ impl Check for Chronicle {
             What::Event(Event::Member(change)) if change.kind == MemberEventKind::Failed => {
                 self.noticed(seen, change);
             }
-            What::Network(deed) => self.network(at, deed, world.network().is_cut()),
+            What::Network(operation) => self.network(at, operation, world.network().is_cut()),
             _ => {}
         }
         Ok(())
     }
 
-    fn glance(&mut self, world: &World) {
+    fn sample(&mut self, world: &World) {
         if self.samples.due(world.now()) {
             self.samples.take(world, &mut self.verdicts.views);
         }

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serf_core::{Event, MemberEventKind};
 
 use super::views::FailureViews;
-use crate::check::{Check, Deed, Observation, Tally, Wants, What};
+use crate::check::{Check, Observation, Operation, Tally, What, describe};
 
 /// A node's first receipt of an update.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
@@ -91,24 +91,18 @@ impl Ripples {
 }
 
 impl Check for Ripples {
-    fn name(&self) -> &'static str {
-        "news is followed"
-    }
-
-    fn wants(&self) -> Wants {
-        Wants::STARTED | Wants::EVENTS | Wants::WAITS | Wants::DEEDS
-    }
+    describe! { "news is followed", STARTED | EVENTS | WAITS | OPERATIONS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let (node, world) = (seen.node, seen.world);
         match seen.what {
             What::Started { .. } => self.views.start(node, world.name(node)),
             What::Waits { until: None, .. } => self.views.forget(node),
-            What::Done(Deed::Crash) => {
+            What::Done(Operation::Crash) => {
                 self.views.forget(node);
                 self.note(seen, News::Stopped, node);
             }
-            What::Done(Deed::Start) => self.note(seen, News::Started, node),
+            What::Done(Operation::Start) => self.note(seen, News::Started, node),
             What::Event(Event::User(_)) => self.note(seen, News::Event, node),
             What::Event(Event::Refuted { .. }) => self.note(seen, News::Refuted, node),
             What::Event(Event::Suspected { member, .. }) => {

@@ -5,9 +5,8 @@ use std::time::Duration;
 use serf_core::Instant;
 
 use super::views::FailureViews;
-use crate::check::Truth;
 use crate::hosts::State;
-use crate::world::World;
+use crate::world::{Truth, World};
 
 /// The state of the whole cluster at one moment, and its traffic since the one before.
 #[derive(Debug, Clone, Default)]

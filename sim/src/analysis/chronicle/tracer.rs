@@ -4,7 +4,7 @@ use std::fmt;
 
 use serf_core::{Cause, Event, Name};
 
-use crate::check::{Check, Observation, Tally, Wants, What};
+use crate::check::{Check, Observation, Tally, What, describe};
 
 /// Emits one line per state change, with columns for time, node, change, subject and cause.
 pub struct Tracer<W> {
@@ -23,13 +23,7 @@ impl<W> Tracer<W> {
 }
 
 impl<W: FnMut(&str) + Send + 'static> Check for Tracer<W> {
-    fn name(&self) -> &'static str {
-        "changes are traced"
-    }
-
-    fn wants(&self) -> Wants {
-        Wants::EVENTS | Wants::SENT | Wants::DEEDS
-    }
+    describe! { "changes are traced", EVENTS | SENT | OPERATIONS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let world = seen.world;
@@ -38,8 +32,8 @@ impl<W: FnMut(&str) + Send + 'static> Check for Tracer<W> {
             What::Sent { ltime, name, .. } => {
                 ("sends".to_owned(), name.to_owned(), time(ltime.get()))
             }
-            What::Done(deed) => (format!("* {deed:?}"), String::new(), String::new()),
-            What::Network(deed) => (format!("* {deed:?}"), String::new(), String::new()),
+            What::Done(operation) => (format!("* {operation:?}"), String::new(), String::new()),
+            What::Network(operation) => (format!("* {operation:?}"), String::new(), String::new()),
             _ => return Ok(()),
         };
         let node: &dyn fmt::Display = match seen.node < world.len() {

@@ -4,7 +4,7 @@ use serf_core::{Event, MemberEvent, MemberEventKind};
 
 use super::incidents::{Excuse, Incidents};
 use super::views::FailureViews;
-use crate::check::{Deed, NetworkDeed, Observation, What};
+use crate::check::{NetworkChange, Observation, Operation, What};
 
 /// Tracks failure verdicts. The counts depend only on the observations.
 #[derive(Debug, Clone, Default)]
@@ -36,13 +36,13 @@ impl Verdicts {
                     self.views.forget(node);
                 }
             }
-            What::Done(deed) => {
-                if deed == Deed::Crash {
+            What::Done(operation) => {
+                if operation == Operation::Crash {
                     self.views.forget(node);
                 }
-                self.incidents.done(seen, deed);
+                self.incidents.done(seen, operation);
             }
-            What::Network(NetworkDeed::Forge) => self.incidents.forged(at),
+            What::Network(NetworkChange::Forge) => self.incidents.forged(at),
             _ => {}
         }
         None

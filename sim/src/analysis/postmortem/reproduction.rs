@@ -6,7 +6,7 @@ use serf_core::{Event, MemberEventKind, Name};
 
 use super::outage::Kind;
 use super::{Case, Postmortem};
-use crate::check::{Check, Observation, Wants, What};
+use crate::check::{Check, Observation, What, describe};
 use crate::scenario::{Invalid, Scenario, Standard, Trial};
 
 /// Detection is randomised, so up to this many seeds are tried.
@@ -236,13 +236,7 @@ struct Observer {
 }
 
 impl Check for Observer {
-    fn name(&self) -> &'static str {
-        "failures seen by the witnesses"
-    }
-
-    fn wants(&self) -> Wants {
-        Wants::EVENTS
-    }
+    describe! { "failures seen by the witnesses", EVENTS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let What::Event(Event::Member(change)) = seen.what else {

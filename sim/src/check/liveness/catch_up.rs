@@ -7,6 +7,7 @@ use serf_core::Instant;
 
 use super::delivery::SPREAD_TIME;
 use crate::check::{Ledger, Observation, Operation, Verdict, What};
+use crate::node_set::NodeSet;
 use crate::world::World;
 
 /// Bounds the cost of a mass join.
@@ -23,6 +24,8 @@ pub(super) struct CatchUp {
     fresh: Option<(usize, Instant)>,
     /// When each node last joined without replay, which skips earlier events for good.
     pub(super) joined: BTreeMap<usize, Instant>,
+    /// The nodes whose snapshot shows that they have been in a cluster.
+    resumed: NodeSet,
     pub(super) returns: u64,
     pub(super) delivered: u64,
     pub(super) missed: u64,
@@ -43,16 +46,22 @@ impl CatchUp {
         let (world, node, at) = (seen.world, seen.node, seen.at);
         // Only the first join after a start decides about a replay.
         let is_fresh = self.fresh == Some((node, at));
+        let has_joined = |node: usize| world.hosts[node].rejoin.joined == Some(true);
         match seen.what {
             What::Started { snapshot, .. } => {
                 self.fresh = Some((node, at));
                 self.declined.remove(&node);
-                if let Some(snapshot) = snapshot {
+                self.resumed.remove(node);
+                if let Some(snapshot) =
+                    snapshot.filter(|it| it.alive().len() + it.failed().len() > 1)
+                {
+                    self.resumed.insert(node);
                     self.expect(ledger, seen, Some(snapshot.event_clock()));
                 }
             }
             What::Done(Operation::JoinReplaying) if is_fresh => self.expect(ledger, seen, None),
-            What::Done(Operation::Join) => {
+            // Only a node without a history skips events.
+            What::Done(Operation::Join) if !self.resumed.contains(node) && !has_joined(node) => {
                 self.joined.insert(node, at);
                 self.pending.retain(|it| it.node != node);
                 // A seed that is behind cannot tell the newcomer which events are old.
@@ -68,7 +77,7 @@ impl CatchUp {
             What::Sent { ltime, .. } => {
                 let oldest = ltime.before(world.params.event_buffer);
                 for it in &mut self.pending {
-                    if it.replay && world.hosts[it.node].rejoin.joined != Some(true) {
+                    if it.replay && !has_joined(it.node) {
                         it.events.retain(|&id| ledger.events[id].ltime > oldest);
                     }
                 }

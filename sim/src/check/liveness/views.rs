@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serf_core::{Instant, Member, Node, Status};
 
-use crate::check::{Check, Tally, Truth, Verdict};
-use crate::world::World;
+use crate::check::{Check, Tally, Verdict};
+use crate::world::{Truth, World};
 
 /// Checks that all [views](crate::check::Views) are correct once the world has been
 /// [healed](World::healed_since) for the [settling time](crate::check::settling_time), and stay so.

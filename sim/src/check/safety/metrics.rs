@@ -1,6 +1,6 @@
 //! A node's counters agree with what the simulator saw it do.
 
-use serf_core::{Answer, Cause, Counters, Event, Params, Wire};
+use serf_core::{Answer, Cause, Counters, Event};
 
 use crate::check::{Check, Observation, Tally, Verdict, What};
 use crate::hosts::Usage;
@@ -8,43 +8,13 @@ use crate::world::World;
 
 /// Checks each node's [`Counters`] against its traffic and its events since it started.
 ///
-/// It also checks that they are consistent with each other, and that no node counts invalid input
-/// unless the network has damaged a packet.
+/// It also checks the node's internal invariants, which cover its counters and cached totals, and that
+/// no node counts invalid input unless the network has damaged a packet.
 #[derive(Debug, Clone, Default)]
 pub struct Metrics {
     /// By node. Only the counters that are compared are filled in.
     expected: Vec<(Usage, Counters)>,
     comparisons: u64,
-}
-
-/// Returns a relation between a node's counters that does not hold.
-fn contradiction(it: &Counters, params: &Params) -> Option<&'static str> {
-    macro_rules! rules {
-        ($($rule:expr),* $(,)?) => { [$((stringify!($rule), $rule)),*] };
-    }
-    let native = params.wires.include(Wire::Native);
-    let unread = it.dropped_other_cluster
-        + it.dropped_undecryptable
-        + it.dropped_foreign
-        + it.dropped_corrupt
-        + it.dropped_empty;
-    let rules = rules![
-        it.memberlist_datagram_bytes_sent <= it.datagram_bytes_sent,
-        it.memberlist_datagram_bytes_sent >= it.memberlist_datagrams_sent,
-        it.memberlist_datagram_bytes_received <= it.datagram_bytes_received,
-        it.memberlist_datagram_bytes_received >= it.memberlist_datagrams_received,
-        it.memberlist_stream_bytes_sent <= it.stream_bytes_sent,
-        it.memberlist_stream_bytes_received <= it.stream_bytes_received,
-        native || it.memberlist_datagrams_sent == it.datagrams_sent,
-        native || it.memberlist_datagrams_received + unread >= it.datagrams_received,
-        it.failed_probes + it.probes_saved_by_helpers + it.probes_saved_by_stream <= it.probes,
-        it.refused_probes <= it.failed_probes,
-        it.round_trips <= it.probes,
-        it.round_trip_micros + it.zero_round_trips >= it.round_trips,
-        it.verification_pings > 0 || it.verification_acks == 0,
-        it.event_gaps <= it.differences,
-    ];
-    rules.into_iter().find(|rule| !rule.1).map(|rule| rule.0)
 }
 
 impl Check for Metrics {
@@ -119,8 +89,8 @@ impl Check for Metrics {
             if let Some((name, counted, least)) = minimums.iter().find(|it| it.1 < it.2) {
                 bail!("node {index} reports {name} = {counted}, expected at least {least}");
             }
-            if let Some(rule) = contradiction(counters, node.params()) {
-                bail!("node {index} violates `{rule}`: {counters:?}");
+            if let Some(invariant) = node.violated_invariant() {
+                bail!("node {index} violates `{invariant}`");
             }
             // Only damaged input raises these.
             let invalid = compare!(

@@ -142,10 +142,14 @@ impl Draw {
         })
     }
 
-    /// Draws which nodes keep a snapshot.
+    /// Draws one to three seeds among the first nodes, and snapshots for all nodes or none.
     pub(super) fn deployment(&mut self) -> Deployment {
-        let snapshots = self.one_in(2).then_some(Nodes::All);
-        Deployment { snapshots }
+        let count = 1 + self.below(self.nodes.min(3) as u64) as usize;
+        Deployment {
+            seeds: Some(Nodes::range(0, count)),
+            by_name: self.one_in(2),
+            snapshots: self.one_in(2).then_some(Nodes::All),
+        }
     }
 
     /// Draws faults that overlap with the work that they affect.
@@ -172,6 +176,11 @@ impl Draw {
                 at: Span(work.from.0 + self.span(0, 5_000).0),
                 ..self.period()
             };
+            faults.push(HostFault { schedule, kind });
+        }
+        if self.nodes > 1 && self.one_in(6) {
+            let (schedule, mut kind) = (self.period(), HostFaultKind::default());
+            kind.full_disk = Some(Whom { nodes: Nodes::All });
             faults.push(HostFault { schedule, kind });
         }
         faults

@@ -110,7 +110,7 @@ impl Draw {
             namesake: Some(Namesake {
                 nodes: Nodes::these(&[self.nodes]),
                 of: of.into(),
-                through: self.one_in(2).then(|| through.into()),
+                through: (self.one_in(2) && !self.heals).then(|| through.into()),
             }),
             ..Fault::default()
         }

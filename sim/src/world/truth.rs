@@ -1,0 +1,170 @@
+//! The ground truth about which nodes belong in one view.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serf_core::{Node, Status};
+
+use super::World;
+use crate::check::{Views, Wrong};
+
+/// Which nodes run, and which of them belong in one view.
+#[derive(Debug)]
+pub(crate) struct Truth {
+    /// By node: the first node of its part.
+    parts: Vec<usize>,
+    /// By part: the number of nodes that must be listed.
+    sizes: Vec<usize>,
+    /// By node: whether it must be listed as alive, must not, or may have any status.
+    alive: Vec<Option<bool>>,
+}
+
+impl Truth {
+    /// Divides the nodes by the network's partitions.
+    pub(crate) fn of(world: &World) -> Self {
+        // No partition separates the nodes of a group, so its first node stands for all.
+        let (groups, mut sets) = (world.network.groups(world.len()), Sets::new(world.len()));
+        let mut firsts = BTreeMap::new();
+        for (node, &group) in groups.iter().enumerate() {
+            firsts
+                .entry((world.hosts[node].apart, group))
+                .or_insert(node);
+        }
+        for node in 0..world.len() {
+            for &first in firsts.values().filter(|&&it| world.is_together(node, it)) {
+                if world.network.connects(node, first) {
+                    sets.join(node, first);
+                }
+            }
+        }
+        Self::with_parts(world, sets)
+    }
+
+    /// Divides the nodes by which of them can find each other: `finds` decides that for a node and a
+    /// running member of its list. A configured seed is always found. Takes quadratic time.
+    pub(crate) fn by_knowledge(world: &World, finds: impl Fn(usize, usize) -> bool) -> Self {
+        let (reachable, mut sets) = (Self::of(world), Sets::new(world.len()));
+        let label = |node: usize| &world.hosts[node].identity.label;
+        for (index, node) in world.nodes() {
+            let members = node.members().filter(|it| it.status() != Status::Left);
+            let known = members.filter_map(|it| world.host_of(&it));
+            let seeds = world.hosts.seed_addresses(index);
+            let seeds = seeds.into_iter().filter_map(|it| world.node_at(it));
+            for other in known.filter(|&it| finds(index, it)).chain(seeds) {
+                let connected = reachable.parts[index] == reachable.parts[other];
+                if connected && world.hosts[other].is_up() && label(index) == label(other) {
+                    sets.join(index, other);
+                }
+            }
+        }
+        Self::with_parts(world, sets)
+    }
+
+    fn with_parts(world: &World, mut sets: Sets) -> Self {
+        let parts: Vec<usize> = (0..world.len()).map(|node| sets.first(node)).collect();
+        let (mut sizes, mut alive) = (vec![0; parts.len()], Vec::new());
+        for (host, &part) in world.hosts.iter().zip(&parts) {
+            let listed = host.is_reading() && !host.leaving && !host.refused;
+            sizes[part] += usize::from(listed);
+            alive.push((listed || !host.is_up()).then_some(listed));
+        }
+        Self {
+            parts,
+            sizes,
+            alive,
+        }
+    }
+
+    fn listed(&self) -> impl Iterator<Item = usize> {
+        (0..self.alive.len()).filter(|&node| self.alive[node] == Some(true))
+    }
+
+    /// Returns the nodes of each part, largest part first.
+    pub(crate) fn clusters(&self) -> Vec<Vec<usize>> {
+        let mut clusters = vec![Vec::new(); self.parts.len()];
+        self.listed()
+            .for_each(|it| clusters[self.parts[it]].push(it));
+        clusters.retain(|it| !it.is_empty());
+        clusters.sort_by_key(|it| std::cmp::Reverse(it.len()));
+        clusters
+    }
+
+    /// Returns `true` if two nodes are in one part.
+    pub(crate) fn connects(&self, one: usize, other: usize) -> bool {
+        self.parts[one] == self.parts[other]
+    }
+
+    /// Returns `false` if some view is wrong, judging by its size alone.
+    pub(crate) fn numbers_match(&self, world: &World) -> bool {
+        let (running, matching) = self.matching(world);
+        running == matching || self.alive.contains(&None)
+    }
+
+    /// Returns the number of running nodes, and of those whose view has a plausible size.
+    pub(crate) fn matching(&self, world: &World) -> (usize, usize) {
+        let undecided = self.alive.iter().filter(|it| it.is_none()).count();
+        let plausible = |&node: &usize| {
+            let least = self.sizes[self.parts[node]];
+            (least..=least + undecided).contains(&world.node(node).map_or(0, Node::alive_count))
+        };
+        (
+            self.listed().count(),
+            self.listed().filter(plausible).count(),
+        )
+    }
+
+    pub(crate) fn judge(&self, world: &World) -> Views {
+        let mut views = Views::default();
+        // Equal views get equal verdicts.
+        let mut verdicts = BTreeMap::<_, Option<Wrong>>::new();
+        for node in self.listed() {
+            views.looked_at += 1;
+            let view = (self.parts[node], world.node(node).map(Node::view_digest));
+            let verdict = verdicts.entry(view);
+            let wrong = verdict.or_insert_with(|| self.judge_node(world, node));
+            views
+                .wrong
+                .extend(wrong.clone().map(|it| Wrong { node, ..it }));
+        }
+        views
+    }
+
+    fn judge_node(&self, world: &World, node: usize) -> Option<Wrong> {
+        let peers = self.listed().filter(|&it| self.connects(node, it));
+        let (mut missing, mut surplus) = (peers.collect::<BTreeSet<_>>(), Vec::new());
+        let members = world.node(node)?.members();
+        for member in members.filter(|it| it.status() == Status::Alive) {
+            let host = world.host_of(&member);
+            if !host.is_some_and(|it| self.alive[it].is_none() || missing.remove(&it)) {
+                surplus.push(member);
+            }
+        }
+        surplus.sort_by(|one, other| one.name().cmp(other.name()));
+        (!missing.is_empty() || !surplus.is_empty()).then_some(Wrong {
+            node,
+            missing,
+            surplus,
+        })
+    }
+}
+
+/// Disjoint sets of nodes.
+struct Sets(Vec<usize>);
+
+impl Sets {
+    fn new(nodes: usize) -> Self {
+        Self((0..nodes).collect())
+    }
+
+    fn first(&mut self, mut node: usize) -> usize {
+        while self.0[node] != node {
+            self.0[node] = self.0[self.0[node]];
+            node = self.0[node];
+        }
+        node
+    }
+
+    fn join(&mut self, one: usize, other: usize) {
+        let (one, other) = (self.first(one), self.first(other));
+        self.0[one.max(other)] = one.min(other);
+    }
+}
