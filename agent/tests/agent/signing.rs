@@ -313,7 +313,11 @@ fn a_replay_is_refused_after_a_reload_and_after_a_crash() {
             agent.process.signal("HUP")
         });
         refused(&agent, "it is a replay", "event", &event);
-        drop(agent);
+        let peer = Agent::start(Which::Ours, "peer", &["-join", &agent.ip.to_string()]);
+        logs(&agent, "it is a replay", || {
+            drop(send(&peer, "event", &event))
+        });
+        drop((peer, agent));
         let agent = site.agent(&config);
         refused(&agent, "it may be a replay", "event", &event);
         send(

@@ -3,14 +3,22 @@ const MAX_LINES = 200;
 // Within this time, only the first few changes of one kind get a line each.
 const BURST = { duration: 10000, lines: 3 };
 const bursts = new Map();
+// The stream drops events in a larger burst, so its count is a lower bound.
+const EXACT_COUNT = 250;
 
-function addActivity({ time, kind, state, subject, text, detail }) {
+function addActivity({ time, kind, state, subject, node, text, detail }) {
   const at = new Date(time).getTime();
   for (const [key, burst] of bursts) if (at - burst.start > BURST.duration) bursts.delete(key);
-  if (!bursts.has(kind)) bursts.set(kind, { start: at, count: 0 });
-  const burst = bursts.get(kind), omitted = ++burst.count - BURST.lines;
-  if (kind && omitted > 0) { burst.note.textContent = `and ${omitted} more like this`; return; }
-  burst.note = make("small");
+  if (!bursts.has(kind)) bursts.set(kind, { start: at, omitted: 0, shown: new Set() });
+  const burst = bursts.get(kind), identity = `${subject} ${node}`;
+  // Whatever has a line gets another, or its last line would be out of date.
+  const hasLine = [...bursts.values()].some(it => it.shown.has(identity));
+  if (kind && burst.shown.size >= BURST.lines && !hasLine) {
+    burst.note.textContent = `and ${++burst.omitted > EXACT_COUNT ? "at least " : ""}${burst.omitted} more like this`;
+    return;
+  }
+  burst.shown.add(identity);
+  Object.assign(burst, { note: make("small"), omitted: 0 });
   $("news").prepend(coloured(state, make("li", "", make("time", "", when(time)), make("span", "text",
     make("b", "", bdi(subject)), " ", bdi(text), ...detail ? [make("span", "soft", " — ", bdi(shorten(detail, 300)))] : [], burst.note))));
   while ($("news").children.length > MAX_LINES) $("news").lastChild.remove();
@@ -34,7 +42,7 @@ function memberChange({ time, node, service, id, tag, from, to, reason }) {
     return addActivity({ time, kind: `tag ${tag} ${to}`, state: "event", subject: node, text });
   }
   const text = !to ? `was removed from ${node}` : from ? `is ${to} on ${node}` : `was added on ${node} and is ${to}`;
-  addActivity({ time, kind: `service ${service} ${to}`, state: to ?? "left", subject: id === service ? id : `${service} (${id})`, text, detail: reason });
+  addActivity({ time, kind: `service ${service} ${to}`, state: to ?? "left", node, subject: id === service ? id : `${service} (${id})`, text, detail: reason });
 }
 
 async function loadActivity() {
