@@ -40,6 +40,9 @@ pub(super) fn parse(text: &str) -> (Vec<Signer>, Vec<String>) {
             Err(reason) => skipped.push(format!("line {number} is ignored: {reason}")),
         }
     }
+    if signers.is_empty() {
+        skipped.push("no line grants a key".to_owned());
+    }
     (signers, skipped)
 }
 

@@ -248,6 +248,10 @@ fn a_local_time_expires_in_the_same_second_as_in_openssh() {
 fn an_ignored_line_is_reported_with_its_number_and_cause() {
     const KEY: &str =
         "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILM+rvN+ot98qgEN796jTiQfZfG1KaT0PtFDJ/XFSqti";
+    assert_eq!(
+        parse(&format!("# CR only\ra {KEY}\r")).1,
+        ["no line grants a key"]
+    );
     for (line, reason) in [
         (KEY.to_owned(), "name must precede"),
         ("a ssh-rsa AAAA".to_owned(), "ssh-ed25519 KEY"),
