@@ -90,7 +90,7 @@ impl Demo {
         let mut nodes = self.nodes.lock().await;
         let node = find(&mut nodes, name)?;
         if node.handle.is_some() {
-            return Err(format!("{name} runs"));
+            return Err(format!("{name} is already running"));
         }
         let handle = bind(name, node.addr, &node.tags).await?;
         let joined = handle.join(&[self.agent.to_string()]).await;

@@ -86,7 +86,7 @@ fn describe(
         Some(Ok(status)) if status.success() => return Ok(()),
         Some(Ok(status)) => status.to_string(),
         Some(Err(error)) => error.to_string(),
-        None => format!("it took longer than {limit:?}"),
+        None => format!("timed out after {limit:?}"),
     };
     match String::from_utf8_lossy(said).trim() {
         "" => Err(how),
@@ -113,10 +113,7 @@ mod tests {
         let scratch = std::env::temp_dir().join(format!("serf-shell-{}", std::process::id()));
         let command = format!("sleep 600 & echo $! > {}; wait", scratch.display());
         let failure = run(&command, Duration::from_millis(500)).await.unwrap_err();
-        assert!(
-            failure.starts_with("it took longer than 500ms"),
-            "{failure}"
-        );
+        assert!(failure.starts_with("timed out after 500ms"), "{failure}");
         let pid = std::fs::read_to_string(&scratch).unwrap();
         std::fs::remove_file(&scratch).unwrap();
         // Gone, or dead and not yet collected by whoever collects orphans.

@@ -171,8 +171,7 @@ impl fmt::Display for CommandError {
             }
             Self::StateTooLarge { size, limit } => write!(
                 f,
-                "the state of the node would have {size} bytes, at most {limit} are accepted \
-                 (with 32 for each key)"
+                "this node's keys would take {size} bytes, including 32 per key, but the limit is {limit}"
             ),
             Self::ClusterStateTooLarge { size, limit } => write!(
                 f,

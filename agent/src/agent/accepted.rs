@@ -5,7 +5,7 @@ use serf_tokio::{Events, Handle, Lagged};
 use tokio::sync::broadcast::{self, error::RecvError};
 
 /// Creates subscriptions.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct AcceptedEvents {
     pub(super) node: Handle,
     pub(super) user_events: broadcast::Sender<UserEvent>,

@@ -97,7 +97,7 @@ pub(crate) async fn watch(agent: Arc<Agent>) {
 /// What to do, if so much of a key has been used that it is time.
 pub(super) fn warning(used: Option<f64>) -> Option<String> {
     used.filter(|used| *used >= 1.0).map(|_| {
-        "old-key: the members have sent about as many messages with this key as it is good for; \
+        "old-key: the primary key is near its safe message limit; \
          change it (serf keys)"
             .to_owned()
     })

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use serf_core::{Cause, Event, Name};
+use serf_core::{Cause, Event, MemberEventKind, Name};
 
 /// Entries kept of all members together.
 const KEPT: usize = 1024;
@@ -114,6 +114,12 @@ impl Stories {
 /// Whom an event is about, what it is, and why it happened.
 pub(crate) fn tell(local: &Name, event: &Event) -> Option<(Name, &'static str, String)> {
     Some(match event {
+        Event::Member(event)
+            if event.kind == MemberEventKind::Update && event.cause == Cause::Announced =>
+        {
+            let cause = "its tags or address changed".to_owned();
+            (event.member.name().clone(), event.kind.as_str(), cause)
+        }
         Event::Member(event) => (
             event.member.name().clone(),
             event.kind.as_str(),
@@ -143,9 +149,9 @@ pub(crate) fn tell(local: &Name, event: &Event) -> Option<(Name, &'static str, S
             lost,
         } => {
             let end = if *lost {
-                "this node yields"
+                "this node shuts down"
             } else {
-                "it stays"
+                "this node keeps the name"
             };
             let cause = format!("{for_me} votes for this node, {for_rival} for {rival}: {end}");
             (local.clone(), "name-vote", cause)
@@ -163,7 +169,7 @@ pub(crate) fn tell(local: &Name, event: &Event) -> Option<(Name, &'static str, S
             (local.clone(), "keyring-changed", cause)
         }
         Event::DatagramsLost { member } => {
-            let cause = "it responded over TCP but not UDP; datagrams may be filtered";
+            let cause = "responded over TCP but not UDP; a firewall may be dropping datagrams";
             (member.name().clone(), "datagrams-lost", cause.to_owned())
         }
         _ => return None,
@@ -172,19 +178,19 @@ pub(crate) fn tell(local: &Name, event: &Event) -> Option<(Name, &'static str, S
 
 fn because(cause: &Cause, subject: &Name) -> String {
     match cause {
-        Cause::Announced => "it announced itself".to_owned(),
-        Cause::Departed => "it announced a leave, or an operator forced one".to_owned(),
-        Cause::LeaveWithdrawn => "it had rejoined since its leave was announced".to_owned(),
+        Cause::Announced => "alive message received".to_owned(),
+        Cause::Departed => "graceful or forced leave".to_owned(),
+        Cause::LeaveWithdrawn => "rejoined after a leave".to_owned(),
         Cause::SuspicionExpired { accusers } => {
             let accusers: Vec<&str> = accusers.iter().map(Name::as_str).collect();
             let accusers = accusers.join(", ");
             format!("suspicion timed out (suspected by {accusers})")
         }
-        Cause::Declared { by } if by == subject => "it announced its departure".to_owned(),
+        Cause::Declared { by } if by == subject => "graceful leave".to_owned(),
         Cause::Declared { by } => format!("suspicion timed out at {by}"),
-        Cause::ForceLeft { by } => format!("an operator at {by} forced it to leave"),
-        Cause::Expired => "its retention period expired".to_owned(),
-        Cause::Banned => "it was banned".to_owned(),
+        Cause::ForceLeft { by } => format!("forced to leave by an operator at {by}"),
+        Cause::Expired => "retention period expired".to_owned(),
+        Cause::Banned => "banned by an operator".to_owned(),
         Cause::Evicted => {
             "evicted from the full member table as the longest-departed member".to_owned()
         }

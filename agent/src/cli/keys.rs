@@ -12,9 +12,8 @@ use super::remote::Remote;
 use crate::rpc::client::KeyFailure;
 use crate::rpc::protocol::KeyResponse;
 
-/// Changes the encryption keys of all members. To rotate: install the new key, use it, remove the
-/// old one, each when the step before has succeeded. Ends with 0 only if every member did what was
-/// asked for.
+/// Changes the encryption keys of all members. To rotate, install the new key, use it, then remove the
+/// old one. Each step exits with status 0 only if it succeeded on every member.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf keys")]
 pub(super) struct Keys {

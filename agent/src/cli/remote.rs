@@ -67,7 +67,8 @@ pub(crate) fn failed(what: &'static str) -> impl Fn(ClientError) -> Failure {
 pub(crate) fn failed_unless_known(what: &'static str) -> impl Fn(ClientError) -> Failure {
     move |failure| match failure {
         ClientError::Server(text) if text == error::UNSUPPORTED_COMMAND => {
-            let reason = "this agent does not know the command (HashiCorp's does not)";
+            let reason =
+                "the agent does not support this command (it is HashiCorp's, or an older release)";
             Failure::Message(format!("{what}: {reason}"))
         }
         failure => failed(what)(failure),

@@ -10,7 +10,7 @@ use crate::rpc::frame::Limits;
 use crate::rpc::protocol::RenderRequest;
 use crate::template;
 
-/// Prints what a running agent would make of a template now. Nothing is written or run.
+/// Renders a template with a running agent's current data. Nothing is written or run.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf render")]
 pub(super) struct Render {
@@ -26,7 +26,7 @@ impl Run for Render {
     async fn run(self) -> Result<ExitCode, Failure> {
         let [file] = self.file.as_slice() else {
             return Err(Failure::Usage(
-                "Exactly one template must be named".to_owned(),
+                "Exactly one template must be specified".to_owned(),
             ));
         };
         let template = template::read(file.as_ref()).map_err(|why| format!("Error: {why}"))?;
@@ -50,7 +50,7 @@ fn check_size(file: &str, template: &str) -> Result<(), String> {
     let (size, limit) = (encoded.len(), Limits::REQUEST.bytes);
     if size > limit {
         return Err(format!(
-            "Error: {file} needs a request of {size} bytes, and an agent accepts {limit}"
+            "Error: {file} needs a request of {size} bytes, which exceeds the limit of {limit}"
         ));
     }
     Ok(())

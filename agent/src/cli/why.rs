@@ -126,7 +126,7 @@ impl Run for Why {
             Format::Text => {
                 if let (Some(node), Some(status)) = (&story.node, &story.status) {
                     let status = match status.as_str() {
-                        "" => "not a member any more",
+                        "" => "no longer a member",
                         status => status,
                     };
                     say(format_args!("{node} is {status}"));

@@ -189,7 +189,7 @@ impl RawDiscovery {
                 .any(|it| it.destination == template.destination)
             {
                 let name = template.destination.display();
-                return Err(format!("Invalid templates: '{name}' is there twice"));
+                return Err(format!("Invalid templates: '{name}' is listed twice"));
             }
             templates.push(template);
         }
@@ -229,7 +229,7 @@ impl RawTemplate {
         };
         let invalid = |why: &str| format!("Invalid templates: '{shown}': {why}");
         if self.source.is_empty() || self.destination.is_empty() {
-            return Err(invalid("source and destination are needed"));
+            return Err(invalid("source and destination are required"));
         }
         if self.source == self.destination {
             return Err(invalid("it would replace its own source"));
@@ -355,7 +355,7 @@ mod tests {
             (
                 r#"{"templates": [{"source": "a", "destination": "b"}, {"source": "c", "destination": "b"}]}"#
                     .to_owned(),
-                "'b' is there twice",
+                "'b' is listed twice",
             ),
             (
                 r#"{"templates": [{"source": "a", "destination": "a"}]}"#.to_owned(),
@@ -365,7 +365,7 @@ mod tests {
             (template(r#""perms": "rw""#), "'b': perms is 'rw'"),
             (
                 r#"{"templates": [{"source": "a"}]}"#.to_owned(),
-                "destination are needed",
+                "destination are required",
             ),
             (r#"{"doubt_below": 2}"#.to_owned(), "expected 0 to 1"),
             (

@@ -51,7 +51,7 @@ pub(super) fn object(given: &str) -> serde_json::Result<Object> {
         let why = match value {
             _ if NEWER.contains(&key.as_str()) => "has no effect",
             Value::String(text) if is_negative(text) && is_duration(key) => {
-                "is below zero. Using the default"
+                "is negative. Using the default"
             }
             _ => return true,
         };

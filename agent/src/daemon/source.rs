@@ -89,7 +89,7 @@ impl Loaded {
             told.push(format!("Changes that need a restart: {}", later.join(", ")));
         }
         if !self.discovery.templates.is_empty() {
-            told.push("Templates are read again".to_owned());
+            told.push("Reloaded the templates".to_owned());
         }
         if self
             .signing

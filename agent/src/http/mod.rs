@@ -66,25 +66,22 @@ pub(crate) struct Backend {
 pub(crate) fn start(listener: TcpListener, backend: Backend, access: Access) -> io::Result<()> {
     let (runtime, listener) = worker::start("serf-http", listener)?;
     let distance_cache = Arc::new(DistanceCache::new(backend.node.clone()));
-    let roster = Arc::new(Roster::new(backend.snapshots, backend.stories));
+    let roster = Arc::new(Roster::new(
+        backend.snapshots.clone(),
+        Arc::clone(&backend.stories),
+    ));
     let feed = Arc::new(Feed::new(
         backend.node.name().clone(),
         Arc::clone(&roster),
         Arc::clone(&distance_cache),
     ));
-    runtime.spawn(follow::publish(Arc::clone(&feed), backend.events));
+    runtime.spawn(follow::publish(Arc::clone(&feed), backend.events.clone()));
     let activity = Arc::<Activity>::default();
     runtime.spawn(Arc::clone(&activity).record(roster.snapshots.clone(), Arc::clone(&feed)));
     let server = Server {
         activity,
-        sender: backend.sender,
-        bans: backend.bans,
-        node: backend.node,
-        announcer: backend.announcer,
-        health: backend.health,
-        metrics: backend.metrics,
+        backend,
         access,
-        demo: backend.demo,
         distance_cache,
         roster,
         feed,

@@ -283,7 +283,7 @@ fn has_tags(tags: &Tags, params: &Params) -> bool {
 async fn trusted(roster: &Roster) -> Result<Arc<Snapshot>, Reply> {
     let reason = match roster.snapshot().await {
         Some(snapshot) if snapshot.trust != Trust::Alone => return Ok(snapshot),
-        Some(_) => "this agent has met no other member since it started",
+        Some(_) => "this agent has not joined its cluster yet",
         None => "the node has stopped",
     };
     Err(failed(StatusCode::SERVICE_UNAVAILABLE, reason))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
-use serf_tokio::{Handle, Stats};
+use serf_tokio::Stats;
 
 use super::activity::Activity;
 use super::answer::{Answer, Reply, failed, json, not_allowed, respond, text};
@@ -12,29 +12,18 @@ use super::follow::{self, Feed};
 use super::guard::Access;
 use super::limits::Limits;
 use super::roster::Roster;
-use super::{page, read, send, services, watch};
-use crate::agent::announcer::Announcer;
-use crate::agent::health::Health;
-use crate::agent::verified::EventSender;
-use crate::bans::Bans;
-use crate::demo::Demo;
+use super::{Backend, page, read, send, services, watch};
 use crate::distance::DistanceCache;
-use crate::telemetry::{self, Reading};
+use crate::telemetry;
 
 /// Derives a report from the node's statistics.
 pub(crate) type Report<T> = Box<dyn Fn(&Stats) -> T + Send + Sync>;
 
-/// What connections share.
+/// State that connections share.
 pub(super) struct Server {
-    pub(super) node: Handle,
-    pub(super) sender: EventSender,
-    pub(super) bans: Arc<Bans>,
+    pub(super) backend: Backend,
     pub(super) activity: Arc<Activity>,
-    pub(super) announcer: Arc<Announcer>,
-    pub(super) health: Report<Health>,
-    pub(super) metrics: Report<Vec<Reading>>,
     pub(super) access: Access,
-    pub(super) demo: Option<Arc<Demo>>,
     pub(super) distance_cache: Arc<DistanceCache>,
     pub(super) roster: Arc<Roster>,
     pub(super) feed: Arc<Feed>,
@@ -74,7 +63,8 @@ const DEMO: &str = "/v1/demo";
 
 pub(super) async fn answer(request: Request<Incoming>, server: &Server) -> Answer {
     let path = request.uri().path().to_owned();
-    let demo = server.demo.as_ref().filter(|_| path == DEMO);
+    let backend = &server.backend;
+    let demo = backend.demo.as_ref().filter(|_| path == DEMO);
     let changes = CHANGES.contains(&path.as_str()) || demo.is_some();
     let accepted = match *request.method() {
         Method::GET | Method::HEAD => !changes,
@@ -106,9 +96,9 @@ pub(super) async fn answer(request: Request<Incoming>, server: &Server) -> Answe
     if let Some(demo) = demo {
         return send::demo(demo, query).await.into();
     }
-    let (node, limits) = (&server.node, &server.limits);
+    let (node, limits) = (&backend.node, &server.limits);
     match path.as_str() {
-        "/" => page::page(server.demo.as_ref().map_or("", |demo| &demo.token)).into(),
+        "/" => page::page(backend.demo.as_ref().map_or("", |demo| &demo.token)).into(),
         "/v1/members" => read::members(&server.roster, &server.distance_cache, query)
             .await
             .into(),
@@ -117,34 +107,34 @@ pub(super) async fn answer(request: Request<Incoming>, server: &Server) -> Answe
         "/v1/targets" => read::targets(&server.roster, query).await.into(),
         "/v1/why" => read::why(&server.roster, query).await.into(),
         "/v1/activity" => server.activity.reply().into(),
-        "/v1/bans" => read::bans(&server.bans).await.into(),
+        "/v1/bans" => read::bans(&backend.bans).await.into(),
         "/v1/changes" => follow::changes(&server.feed, &limits.followers, request.method()),
         "/v1/states/changes" => {
             watch::states(node, &limits.followers, request.method(), query).await
         }
-        "/v1/event" => send::event(&server.sender, request).await.into(),
+        "/v1/event" => send::event(&backend.sender, request).await.into(),
         "/v1/query" => send::query(node, &limits.queries, request).await,
         "/v1/state" => send::state(node, request).await.into(),
-        _ => services::change(&server.announcer, request).await.into(),
+        _ => services::change(&backend.announcer, request).await.into(),
     }
 }
 
 /// How the node itself is. Collectors and balancers ask this, by whatever name.
 async fn own(path: &str, server: &Server) -> Reply {
     let _turn = server.limits.stats.lock().await;
-    let node = match server.node.stats().await {
+    let node = match server.backend.node.stats().await {
         Ok(node) => node,
         Err(stopped) => return text(StatusCode::SERVICE_UNAVAILABLE, format!("{stopped}\n")),
     };
     if path == "/metrics" {
         let kind = "text/plain; version=0.0.4; charset=utf-8";
-        let mut readings = (server.metrics)(&node);
+        let mut readings = (server.backend.metrics)(&node);
         let snapshot = Arc::clone(&server.roster.snapshots.borrow());
         readings.extend(telemetry::of_members(&snapshot.directory.hosts));
         readings.extend(telemetry::of_catalogue(&snapshot));
         return respond(StatusCode::OK, kind, telemetry::render(&readings));
     }
-    let health = (server.health)(&node);
+    let health = (server.backend.health)(&node);
     let status = match health.is_ready() {
         true => StatusCode::OK,
         false => StatusCode::SERVICE_UNAVAILABLE,

@@ -41,9 +41,9 @@ pub(crate) enum Error {
     TooLong { template: String, tokens: usize },
     #[error("cannot start a thread to render on: {0}")]
     Thread(io::Error),
-    #[error("not changed, as `{command}` fails: {output}")]
+    #[error("not changed because `{command}` failed: {output}")]
     Check { command: String, output: String },
-    #[error("written, but `{command}` fails: {output}")]
+    #[error("written, but `{command}` failed: {output}")]
     Command { command: String, output: String },
     #[error(transparent)]
     Task(#[from] tokio::task::JoinError),

@@ -143,7 +143,10 @@ fn a_query_says_on_standard_error_who_did_not_answer() {
     let agent = Agent::start(Which::Ours, "alpha", &["-event-handler=query:q=echo x"]);
     for (name, expected) in [
         ("q", ""),
-        ("other", "No answer from alpha: no handler said anything\n"),
+        (
+            "other",
+            "No answer from alpha: no handler produced a response\n",
+        ),
     ] {
         eventually("an answer in time", || {
             let text = stderr(&agent.run(Which::Ours, "query", &["-timeout=1s", name]));

@@ -138,7 +138,7 @@ fn an_agent_that_has_met_nobody_says_so_instead_of_listing_nobody() {
     for path in ["members", "services", "states", "targets"] {
         let (status, why) = ask(&agent, "GET", &format!("/v1/{path}"), &[]);
         assert_eq!(status, 503, "{path}: {why}");
-        assert!(why.contains("has met no other member"), "{why}");
+        assert!(why.contains("has not joined its cluster"), "{why}");
     }
 }
 

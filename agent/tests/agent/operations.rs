@@ -127,7 +127,7 @@ fn why_tells_what_happened_to_a_member() {
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines[0], "beta is failed");
     for (line, words) in lines[1..].iter().zip([
-        "member-join    it announced itself",
+        "member-join    alive message received",
         "suspected      direct and indirect probes failed",
         "member-failed  suspicion timed out (suspected by alpha)",
     ]) {
@@ -152,7 +152,7 @@ fn why_tells_what_happened_to_a_member() {
         let reference = Agent::start(Which::Reference, "alpha", &[]);
         let output = reference.run(Which::Ours, "why", &["alpha"]);
         assert_eq!(output.status.code(), Some(1));
-        assert!(stderr(&output).contains("does not know the command"));
+        assert!(stderr(&output).contains("does not support this command"));
     }
 }
 

@@ -268,6 +268,8 @@ fn an_outage_comes_first_with_its_reason_also_if_it_began_before_the_page_was_op
     browser.shows("news", "host added tag version=2");
     on(&agent, "state", &["-delete=config/max"]);
     browser.shows("news", "config/max was deleted");
+    on(&host, "service", &["-out-all", "-reason=kernel upgrade"]);
+    browser.shows("outage", "2 drained on host: kernel upgrade");
     on(&host, "leave", &[]);
     browser.shows("outage", "2 left on host");
 }

@@ -196,7 +196,7 @@ fn a_search_for_members_is_bounded_and_says_what_is_wrong_with_it() {
     };
     for (request, reason) in [
         (wanted(1, "("), "unclosed group"),
-        (wanted(500, "a"), "500 patterns: at most 64"),
+        (wanted(500, "a"), "500 patterns exceed the limit of 64"),
         (wanted(64, r"(\pL{40}\pN{40}){4}"), "its share of"),
     ] {
         raw.send("members-filtered", 7, Some(&request));

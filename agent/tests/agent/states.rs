@@ -83,7 +83,7 @@ fn a_configuration_reaches_late_joiners_and_their_files() {
     assert_eq!(state(&second, &["-delete", "config/max"]), done);
     wait_for_state(&late, &["-node=second"], "");
     let large = format!("a={}", "x".repeat(70_000));
-    assert!(state(&second, &["-set", &large]).contains("at most 65536 are accepted"));
+    assert!(state(&second, &["-set", &large]).contains("the limit is 65536"));
 }
 
 #[test]

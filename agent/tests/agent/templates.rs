@@ -71,7 +71,7 @@ fn a_file_follows_the_services_and_its_command_runs_only_when_it_changed() {
     );
     let large = scratch.write("large.j2", &"x".repeat(1 << 20));
     let said = stdout(&lb.run(Which::Ours, "render", &[&large]));
-    assert!(said.contains("an agent accepts 1048576"), "{said}");
+    assert!(said.contains("the limit of 1048576"), "{said}");
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn a_hangup_takes_up_changed_services_and_templates() {
     write(&[], "new\n");
     agent.process.signal("HUP");
     wait_for_content(&list, "new\n");
-    agent.process.wait_for("==> Templates are read again");
+    agent.process.wait_for("==> Reloaded the templates");
 }
 
 #[test]

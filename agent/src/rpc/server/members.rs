@@ -64,7 +64,7 @@ impl MemberFilter {
         let count = count + request.tags.len();
         if count > MAX_PATTERNS {
             return Err(format!(
-                "{count} patterns: at most {MAX_PATTERNS} are accepted"
+                "{count} patterns exceed the limit of {MAX_PATTERNS}"
             ));
         }
         let compile = |pattern: &str| anchored(pattern, MAX_COMPILED / count.max(1));
@@ -100,7 +100,7 @@ impl MemberFilter {
 fn anchored(pattern: &str, room: usize) -> Result<Regex, String> {
     if pattern.len() > MAX_PATTERN {
         return Err(format!(
-            "Failed to compile regex: it has {} bytes, at most {MAX_PATTERN} are accepted",
+            "Failed to compile regex: {} bytes exceed the limit of {MAX_PATTERN}",
             pattern.len()
         ));
     }

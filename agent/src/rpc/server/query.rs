@@ -65,14 +65,14 @@ impl Pending {
 }
 
 /// Why there is no answer from a member that was not heard.
-pub(crate) const SILENT: &str = "nothing came in time";
+pub(crate) const SILENT: &str = "timed out";
 
 /// Why there is none from one that said so.
 pub(crate) const fn declined(why: NoAnswer) -> &'static str {
     match why {
-        NoAnswer::TooLarge => "it is too large",
+        NoAnswer::TooLarge => "the response is too large",
         NoAnswer::Unauthorized => "signature missing or refused (see that agent's log)",
-        _ => "no handler said anything",
+        _ => "no handler produced a response",
     }
 }
 
@@ -152,7 +152,7 @@ pub(super) async fn pass_on(
     }
     if answers.lost() > 0 {
         let lost = answers.lost();
-        tracing::warn!(target: "agent.ipc", "Dropped {lost} answers to a query of a slow client");
+        tracing::warn!(target: "agent.ipc", "Dropped {lost} answers to a query for a slow client");
     }
     let done = QueryRecord {
         kind: query::DONE.to_owned(),
