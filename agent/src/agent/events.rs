@@ -295,7 +295,7 @@ fn log(event: &Event) {
         }
         Event::EventsMissed { from, until } => tracing::warn!(
             target: "serf",
-            "Missed the user events of the times {from} to {}: it is too late to take them",
+            "Missed the user events with Lamport times {from} to {}: they are too old to deliver",
             until.before(1)
         ),
         // `publish` logs it, without the payload.

@@ -64,7 +64,7 @@ impl Health {
     pub(super) fn with_handler(self, command: &str, stats: &HandlerStats) -> Self {
         let late = stats.slow_since.map(|since| {
             let seconds = since.elapsed().as_secs();
-            format!("handler-late: the others have gone on without '{command}' for {seconds} s")
+            format!("handler-late: '{command}' is still running, {seconds} s after the other handlers continued")
         });
         let (dropped, interrupted) = (stats.dropped, stats.interrupted);
         let loss = is_recent(stats.last_loss).then(|| {
@@ -173,15 +173,15 @@ fn judge(state: &State) -> Health {
     } = state;
     let mut reasons = Vec::new();
     if leaving {
-        reasons.push("leaving: the node is on its way out".to_owned());
+        reasons.push("leaving: the node is leaving the cluster".to_owned());
     }
     if cannot_decrypt {
-        let text = "cannot-decrypt: others send what no key of this node decrypts; \
-                    give it a key that they have";
+        let text = "cannot-decrypt: none of this node's keys decrypts incoming traffic; \
+                    install the cluster's key";
         reasons.push(text.to_owned());
     }
     if alive <= 1 {
-        reasons.push("alone: no other member takes part".to_owned());
+        reasons.push("alone: no other member is alive".to_owned());
     }
     if unreached > 0 {
         reasons.push(format!(
@@ -190,7 +190,7 @@ fn judge(state: &State) -> Health {
     }
     if score >= UNWELL {
         reasons.push(format!(
-            "slow: the local health score is {score}, so answers come late or not at all"
+            "slow: the local health score is {score}, because probes are late or unanswered"
         ));
     }
     Health {

@@ -151,7 +151,7 @@ impl Agent {
         self.signs.note(event);
         if let Some(member) = self.catalogue.record(event) {
             let cause = format!(
-                "it failed again soon after it returned; discovery leaves it out until it is stable \
+                "it failed again soon after recovering; discovery excludes it until it is stable \
                  for {STABLE_AFTER:?}"
             );
             tracing::warn!(target: "agent", "Member {member} is flapping: {cause}");

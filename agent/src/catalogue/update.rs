@@ -96,12 +96,12 @@ fn publish(sender: &watch::Sender<Arc<Snapshot>>, new: &Snapshot) {
     match (old.trust.reason(), new.trust.reason()) {
         (None, Some(reason)) => tracing::warn!(target: "agent", "{reason}"),
         (Some(_), None) => {
-            tracing::info!(target: "agent", "No more doubt: no failed member is listed")
+            tracing::info!(target: "agent", "No more doubt: self-preservation has ended")
         }
         _ => {}
     }
     if old.directory.hosts.is_empty() && new.trust == Trust::Alone {
-        tracing::info!(target: "agent", "Discovery waits until this agent meets another member");
+        tracing::info!(target: "agent", "Discovery waits until this agent has joined its cluster");
     }
     let unchanged = old.trust == new.trust
         && Arc::ptr_eq(&old.directory, &new.directory)

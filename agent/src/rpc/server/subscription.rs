@@ -239,7 +239,7 @@ impl<T> Feed<T> {
     fn tell(&mut self) {
         let (lost, what) = (std::mem::take(&mut self.lost), self.what);
         if lost > 0 {
-            tracing::warn!(target: "agent.ipc", "Dropped {lost} {what} records of a slow client");
+            tracing::warn!(target: "agent.ipc", "Dropped {lost} {what} records for a slow client");
         }
     }
 }
@@ -353,7 +353,7 @@ mod tests {
         let patience = Duration::from_secs(60);
         tokio::time::timeout(patience, reading).await.unwrap();
         assert_eq!(ends[0], "100");
-        let told = "Dropped 100 log records of a slow client";
+        let told = "Dropped 100 log records for a slow client";
         assert_eq!(ends[KEPT], told);
     }
 }
