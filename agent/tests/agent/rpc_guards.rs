@@ -59,7 +59,7 @@ fn idle_half_sent_and_unread_connections_do_not_hold_up_others() {
     // Half a message does not stay for ever.
     assert!(stalled[1].is_closed());
     let resident = agent.process.resident();
-    assert!(resident < 32 * 1024, "{resident} KiB");
+    assert!(resident < 10 * 1024, "{resident} KiB");
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn a_search_for_members_is_bounded_and_says_what_is_wrong_with_it() {
     assert_eq!(raw.header(), (8, text("")));
     assert_eq!(raw.body::<msg::MembersResponse>().members.len(), 1);
     let resident = agent.process.resident();
-    assert!(resident < 64 * 1024, "{resident} KiB");
+    assert!(resident < 42 * 1024, "{resident} KiB");
 
     let output = agent.run(Which::Ours, "members", &["-name=web("]);
     assert_eq!(output.status.code(), Some(1));

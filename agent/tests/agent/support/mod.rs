@@ -211,12 +211,12 @@ impl Process {
         let _ = self.child.wait();
     }
 
-    /// Resident memory in KiB.
+    /// Resident memory in KiB, without the executable, whose size depends on the build.
     pub fn resident(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
         let line = status
             .lines()
-            .find(|line| line.starts_with("VmRSS:"))
+            .find(|line| line.starts_with("RssAnon:"))
             .unwrap();
         line.split_whitespace().nth(1).unwrap().parse().unwrap()
     }
