@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::clock::LamportTime;
 use crate::intent::Intent;
 use crate::member::versions::{VersionRange, Versions};
+use crate::name::Name;
 pub use crate::name::RawName;
 pub(crate) use broadcast::{
     ChainedEvent, Fragment, HopItem, Payload, RepairMessage, RepairStep, Sender, SyncExtension,
