@@ -65,9 +65,14 @@ impl Hosts {
             None => Node::new,
         };
         let mut node = twin.unwrap_or_else(|| {
-            create(host.identity.clone(), host.params.clone(), seed, now)
+            let node = create(host.identity.clone(), host.params.clone(), seed, now)
                 .expect("a world's identities are valid")
-                .with_pool(self.profiles.clone())
+                .with_pool(self.profiles.clone());
+            // Like an agent, a deployed node tells its runs apart.
+            match host.seeds {
+                Some(_) => node.with_run_id(host.starts as u32),
+                None => node,
+            }
         });
         if let Some(keys) = &host.keyring {
             node = node.with_keyring(keys.clone());
