@@ -40,7 +40,7 @@ impl Deployment {
     /// Gives every node its seeds, through which the running ones join. A cluster that is set apart
     /// and has none of them uses its first node.
     pub(super) fn set_seeds(&self, world: &mut World, seeds: &Nodes) {
-        let all = seeds.pick(world.len(), &mut super::run::draws(world.seed(), seeds));
+        let all = seeds.pick(world.len(), &mut super::run::draws(world.seed(), self));
         for node in 0..world.len() {
             let mut own = all.clone();
             own.retain(|&seed| world.is_together(node, seed));
