@@ -2,7 +2,7 @@
 //!
 //! Datagrams are received and sent one by one. `recvmmsg` and `sendmmsg` would save some 15 % of what
 //! a datagram costs, but only while dozens wait, and at its normal load a node finds less than one each
-//! time that it wakes (`docs/figures.md`, "Why datagrams go one by one").
+//! time that it wakes (`docs/figures.md`, "Nodes in a program").
 
 use std::fmt;
 use std::io;

@@ -239,7 +239,7 @@ fn scenario(args: &Args, count: usize, beside: &[(String, String)]) -> Result<Tr
 
 fn print(args: &Args, rows: &[Row]) {
     if args.json {
-        return sayln!("{}", json(&rows));
+        return outln!("{}", json(&rows));
     }
     let heads = [
         "", "nodes", "samples", "50 %", "90 %", "99 %", "99.9 %", "most",
@@ -259,7 +259,7 @@ fn print(args: &Args, rows: &[Row]) {
         );
         cells.push(line);
     }
-    say!("{}", columns(&cells));
+    out!("{}", columns(&cells));
 }
 
 /// Strips the table prefix from a `KEY=VALUE` setting, to fit a chart label.

@@ -88,7 +88,7 @@ pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
         format!("{} of {}", a.failed, a.runs),
         format!("{} of {}", b.failed, b.runs),
     ]);
-    say!("{}", columns(&rows));
+    out!("{}", columns(&rows));
     Ok(Verdict::of(a.failed + b.failed == 0))
 }
 

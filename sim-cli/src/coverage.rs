@@ -67,24 +67,24 @@ impl Coverage {
     }
 
     pub(crate) fn print(&self) {
-        sayln!("\ncoverage:");
+        outln!("\ncoverage:");
         for (name, Judged { judged, total }) in &self.operations {
             // Rounded down, so that 100 % means all.
             let percent = (judged * 1_000 / total) as f64 / 10.0;
-            sayln!("  {name} judged: {percent:.1} % ({judged} of {total})");
+            outln!("  {name} judged: {percent:.1} % ({judged} of {total})");
         }
         for (kind, names) in [
             ("features", &self.features_never_exercised),
             ("faults", &self.faults_never_exercised),
         ] {
             if names.is_empty() {
-                sayln!("  all {kind} were exercised");
+                outln!("  all {kind} were exercised");
             } else {
-                sayln!("  {kind} never exercised: {}", names.join(", "));
+                outln!("  {kind} never exercised: {}", names.join(", "));
             }
         }
         if !self.marks_never_reached.is_empty() {
-            sayln!(
+            outln!(
                 "  marks never reached: {}",
                 self.marks_never_reached.join(", ")
             );

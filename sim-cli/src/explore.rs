@@ -61,7 +61,7 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
     let mut results = Results::of(args.source.arguments().trim(), part);
     // Drawing many worlds takes long, too, and ends with what there is as well.
     interrupt::watch();
-    let seeds = args.seeds.clone().take_while(|_| !interrupt::came());
+    let seeds = args.seeds.clone().take_while(|_| !interrupt::requested());
     let work = seeds
         .filter(|seed| part.holds(*seed))
         .map(|seed| Ok((scenarios.of(seed)?, seed)))
@@ -85,7 +85,7 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
     if ran < wanted {
         errln!("stopped early: {ran} of {wanted} seeds run");
         // A budget that is used up is as it should be, if there is anything to show for it.
-        if interrupt::came() || ran == 0 {
+        if interrupt::requested() || ran == 0 {
             results.unfinished.insert(part);
         }
     }
@@ -100,11 +100,13 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
     if !regressions.is_empty() {
         return Ok(Verdict::Failed);
     }
-    if let (Verdict::Held, false) = (verdict, args.json) {
+    if let (Verdict::Passed, false) = (verdict, args.json) {
         say_required(&scenarios);
     }
     match verdict {
-        Verdict::Held if results.unfinished.is_empty() || interrupt::came() => Ok(Verdict::Held),
+        Verdict::Passed if results.unfinished.is_empty() || interrupt::requested() => {
+            Ok(Verdict::Passed)
+        }
         _ => Ok(Verdict::Failed),
     }
 }
@@ -112,11 +114,11 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
 /// Says what a sweep that held has shown.
 fn say_required(scenarios: &Scenarios) {
     let Scenarios::One(trial) = scenarios else {
-        return sayln!("\nrequirements differ by seed; `serf-sim run --seed N` lists them");
+        return outln!("\nrequirements differ by seed; `serf-sim run --seed N` lists them");
     };
-    sayln!("\nrequirements of each seed:");
+    outln!("\nrequirements of each seed:");
     for what in trial.requirements() {
-        sayln!("  {what}");
+        outln!("  {what}");
     }
 }
 
@@ -129,7 +131,7 @@ pub(crate) fn report(
     // If it cannot be written, the result is at least shown.
     let written = junit.map_or(Ok(()), |path| write(path, &junit::xml(results)));
     if as_json {
-        sayln!("{}", json(results));
+        outln!("{}", json(results));
     } else {
         results.print(checks);
     }

@@ -19,6 +19,6 @@ pub(crate) fn watch() {
 }
 
 /// Returns `true` once Ctrl-C has been pressed.
-pub(crate) fn came() -> bool {
+pub(crate) fn requested() -> bool {
     STOP.load(Ordering::Relaxed)
 }

@@ -104,7 +104,7 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         row.full.sort_by(f64::total_cmp);
     }
     if args.json {
-        sayln!("{}", json(&rows));
+        outln!("{}", json(&rows));
     } else {
         print(&rows);
     }
@@ -214,7 +214,7 @@ impl Row {
 
 fn print(rows: &[Row; 5]) {
     let percent = |value: f64| format!("{value:.2} %");
-    sayln!("Repeated anomalies: false positives (FP), those at healthy members (FP-), and load");
+    outln!("Repeated anomalies: false positives (FP), those at healthy members (FP-), and load");
     let heads = [
         "", "FP", "FP-", "messages", "MB", "FP", "paper", "FP-", "paper", "messages", "paper",
         "bytes", "paper",
@@ -235,9 +235,9 @@ fn print(rows: &[Row; 5]) {
         }
         cells.push(line);
     }
-    say!("{}", columns(&cells));
+    out!("{}", columns(&cells));
 
-    sayln!("\nFP and FP- by the number of anomalous members");
+    outln!("\nFP and FP- by the number of anomalous members");
     let counts: Vec<usize> = rows[0]
         .false_failures_by_concurrent
         .keys()
@@ -255,9 +255,9 @@ fn print(rows: &[Row; 5]) {
         }));
         cells.push(line);
     }
-    say!("{}", columns(&cells));
+    out!("{}", columns(&cells));
 
-    sayln!("\nSingle anomaly: time until the first and the last healthy member detected it");
+    outln!("\nSingle anomaly: time until the first and the last healthy member detected it");
     let heads = [
         "", "noticed", "50 %", "99 %", "99.9 %", "by all", "50 %", "99 %", "99.9 %",
     ];
@@ -275,5 +275,5 @@ fn print(rows: &[Row; 5]) {
         }
         cells.push(line);
     }
-    say!("{}", columns(&cells));
+    out!("{}", columns(&cells));
 }

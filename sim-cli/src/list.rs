@@ -20,12 +20,12 @@ pub(crate) fn list(args: &Args) -> Result<Verdict, BadInput> {
                 names.join(", ")
             )));
         };
-        say!("{}", builtin.toml);
-        return Ok(Verdict::Held);
+        out!("{}", builtin.toml);
+        return Ok(Verdict::Passed);
     }
     let width = builtins().iter().map(|it| it.name.len()).max().unwrap_or(0);
     for builtin in builtins() {
-        sayln!("{:<width$}  {}", builtin.name, builtin.scenario().about);
+        outln!("{:<width$}  {}", builtin.name, builtin.scenario().about);
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Passed)
 }

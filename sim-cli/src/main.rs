@@ -72,13 +72,13 @@ enum Command {
 /// The outcome of a command with valid input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Verdict {
-    Held,
+    Passed,
     Failed,
 }
 
 impl Verdict {
-    fn of(held: bool) -> Self {
-        if held { Self::Held } else { Self::Failed }
+    fn of(passed: bool) -> Self {
+        if passed { Self::Passed } else { Self::Failed }
     }
 }
 
@@ -107,8 +107,8 @@ fn main() -> ExitCode {
     };
     match verdict {
         // An interrupted run has not passed.
-        Ok(Verdict::Held) if interrupt::came() => ExitCode::from(interrupt::EXIT),
-        Ok(Verdict::Held) => ExitCode::SUCCESS,
+        Ok(Verdict::Passed) if interrupt::requested() => ExitCode::from(interrupt::EXIT),
+        Ok(Verdict::Passed) => ExitCode::SUCCESS,
         Ok(Verdict::Failed) => ExitCode::from(1),
         Err(BadInput(what)) => {
             errln!("error: {what}");

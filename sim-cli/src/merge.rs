@@ -54,7 +54,7 @@ pub(crate) fn merge(args: &Args) -> Result<Verdict, BadInput> {
     }
     let complete = missing.is_empty() && merged.unfinished.is_empty();
     match report(&merged, (args.json, args.checks), args.junit.as_deref())? {
-        Verdict::Held if complete => Ok(Verdict::Held),
+        Verdict::Passed if complete => Ok(Verdict::Passed),
         _ => Ok(Verdict::Failed),
     }
 }

@@ -21,14 +21,14 @@ pub(crate) fn write_error(text: Arguments<'_>) {
 }
 
 /// Like `print!`, but ignores a closed pipe.
-macro_rules! say {
+macro_rules! out {
     ($($text:tt)*) => {
         $crate::output::write(format_args!($($text)*))
     };
 }
 
 /// Like `println!`, but ignores a closed pipe.
-macro_rules! sayln {
+macro_rules! outln {
     ($($text:tt)*) => {
         $crate::output::write(format_args!("{}\n", format_args!($($text)*)))
     };

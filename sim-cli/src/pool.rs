@@ -68,7 +68,7 @@ pub(crate) fn spread<W: Sync, R: Send>(
     let (next, over, start) = (AtomicUsize::new(0), AtomicBool::new(false), Instant::now());
     let stop = || {
         let late = limits.budget.is_some_and(|budget| start.elapsed() > budget);
-        over.fetch_or(late, Ordering::Relaxed) || late || interrupt::came()
+        over.fetch_or(late, Ordering::Relaxed) || late || interrupt::requested()
     };
     let bar = ProgressBar::new(work.len() as u64);
     bar.set_style(

@@ -53,7 +53,7 @@ pub(crate) fn postmortem(args: &Args) -> Result<Verdict, BadInput> {
     if let Some(path) = &args.report {
         write(path, &page::postmortem(&found, reconstruction.as_ref()))?;
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Passed)
 }
 
 /// How the scenario compares with the incident, as the terminal, the scenario file and the report
@@ -90,7 +90,7 @@ fn reconstruct(found: &Postmortem, path: &str) -> Result<Reconstruction, BadInpu
         path,
         &commented(&format!("{text}\n{times}"), &run.scenario.to_toml()),
     )?;
-    sayln!("\n{text}\nrun the scenario: serf-sim run {}", quoted(path));
+    outln!("\n{text}\nrun the scenario: serf-sim run {}", quoted(path));
     Ok(result)
 }
 
@@ -206,16 +206,16 @@ fn print(found: &Postmortem) {
             number(to),
         ]);
     }
-    say!("{}", columns(&rows));
-    sayln!("{}", network(found));
+    out!("{}", columns(&rows));
+    outln!("{}", network(found));
     if found.cases().is_empty() {
-        sayln!("\nno member was marked as failed");
+        outln!("\nno member was marked as failed");
     }
     for case in found.cases() {
-        sayln!("\n{}", title(case));
-        sayln!("          {}", condition(case));
+        outln!("\n{}", title(case));
+        outln!("          {}", condition(case));
         for (at, text) in &case.steps {
-            sayln!("{at:>8.2}  {text}");
+            outln!("{at:>8.2}  {text}");
         }
     }
 }

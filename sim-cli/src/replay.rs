@@ -68,7 +68,7 @@ pub(crate) fn replay(args: &Args) -> Result<Verdict, BadInput> {
     let stop = if torn { None } else { stop };
     summarize(&replay, args, stop.as_ref(), torn);
     match stop {
-        None => Ok(Verdict::Held),
+        None => Ok(Verdict::Passed),
         Some(Stop::Differs(difference)) => {
             errln!("FAILED: {difference}");
             Ok(Verdict::Failed)
@@ -109,7 +109,7 @@ fn run<'a>(replay: &mut Replay<'a>, args: &Args, journal: &'a [u8]) -> Option<St
         let _ = reader.next();
     }
     let mut now = started;
-    while !interrupt::came() {
+    while !interrupt::requested() {
         if let Some((reader, until)) = &mut ahead
             && let Ok(Some(serf_core::journal::Entry::Input(after, _))) = reader.next()
         {
@@ -129,11 +129,11 @@ fn run<'a>(replay: &mut Replay<'a>, args: &Args, journal: &'a [u8]) -> Option<St
                 Step::Input(input) => {
                     line.clear();
                     describe(&input, &mut line);
-                    sayln!("{at:?} {} <- {line}", replay.inputs());
+                    outln!("{at:?} {} <- {line}", replay.inputs());
                 }
                 Step::Actions(actions) => {
                     for (action, bytes) in actions {
-                        sayln!("{at:?} {} -> {action:?} {bytes}", replay.inputs());
+                        outln!("{at:?} {} -> {action:?} {bytes}", replay.inputs());
                     }
                 }
             }
@@ -159,18 +159,18 @@ fn summarize(replay: &Replay<'_>, args: &Args, stop: Option<&Stop>, torn: bool) 
             events: &summary.events,
             members: replay.node().member_count(),
         };
-        sayln!("{}", json(&outcome));
+        outln!("{}", json(&outcome));
         return;
     }
     let actions: u64 = summary.actions.values().sum();
-    sayln!(
+    outln!(
         "{} at {}: {seconds:.3} s, {} inputs, {actions} actions as in the journal",
         member.name(),
         member.addr(),
         replay.inputs()
     );
     if torn {
-        sayln!(
+        outln!(
             "the journal is truncated after byte {}; replayed up to that point",
             summary.bytes
         );
@@ -185,7 +185,7 @@ fn summarize(replay: &Replay<'_>, args: &Args, stop: Option<&Stop>, torn: bool) 
     for (what, kind, count) in inputs.chain(actions).chain(events) {
         rows.push(vec![format!("{what}: {kind}"), count.to_string()]);
     }
-    say!("{}", columns(&rows));
+    out!("{}", columns(&rows));
 }
 
 pub(crate) fn load_keys(path: &Path) -> Result<Vec<Key>, BadInput> {

@@ -8,7 +8,7 @@ use serf_sim::scenario::{Report, TAIL, Wrong};
 
 use crate::coverage::Coverage;
 use crate::distribution::{Numbers, share};
-use crate::run::say_checks;
+use crate::run::print_checks;
 use crate::stored::FORMAT;
 use crate::table::{columns, heading, number};
 
@@ -171,7 +171,7 @@ impl Results {
     /// Prints the results, and with `checks` also the counters of the checks.
     pub(crate) fn print(&self, checks: bool) {
         let Self { seeds, wanted, .. } = self;
-        sayln!(
+        outln!(
             "{} of {wanted} seeds run, {} failed, {} node-seconds",
             seeds.len(),
             self.failures.len(),
@@ -182,7 +182,7 @@ impl Results {
             *kinds.entry(&failed.wrong.expected).or_default() += 1;
         }
         for (expected, count) in kinds {
-            sayln!("  {count} times: {expected}");
+            outln!("  {count} times: {expected}");
         }
         for failed in &self.failures {
             let Wrong {
@@ -190,15 +190,15 @@ impl Results {
                 found,
                 at,
             } = &failed.wrong;
-            sayln!("\nseed {} at {at:.3} s: {expected}: {found}", failed.seed);
-            sayln!("  repeat it: {}", failed.repeat);
+            outln!("\nseed {} at {at:.3} s: {expected}: {found}", failed.seed);
+            outln!("  repeat it: {}", failed.repeat);
         }
         self.print_numbers();
         if let Some(coverage) = &self.coverage {
             coverage.print();
         }
         if checks {
-            say_checks(&self.checks);
+            print_checks(&self.checks);
         }
     }
 
@@ -207,12 +207,12 @@ impl Results {
         let numbers = &self.numbers;
         let without = self.seeds.len() as u64 - numbers.seeds.min(self.seeds.len() as u64);
         if without > 0 {
-            sayln!(
+            outln!(
                 "\n{without} seeds were run by an earlier version, which only recorded these \
                  totals:"
             );
             for (fault, count) in &self.faults {
-                sayln!("  {count:>12} {fault}, in all seeds");
+                outln!("  {count:>12} {fault}, in all seeds");
             }
         }
         if numbers.seeds == 0 {
@@ -225,8 +225,8 @@ impl Results {
             let start = [heading(name).to_owned(), share(of.seeds, numbers.seeds)];
             rows.push(start.into_iter().chain(tail).collect());
         }
-        sayln!("\nfrequency and distribution over {} seeds:", numbers.seeds);
-        say!("{}", columns(&rows));
+        outln!("\nfrequency and distribution over {} seeds:", numbers.seeds);
+        out!("{}", columns(&rows));
     }
 }
 

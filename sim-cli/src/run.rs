@@ -75,11 +75,11 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     drop(world);
     let written = written.and(trace.map_or(Ok(()), TraceFile::finish));
     if args.json {
-        sayln!("{}", json(&stored::Run::of(&scenario, &report)));
+        outln!("{}", json(&stored::Run::of(&scenario, &report)));
     } else {
         summarize(&scenario, &report, took);
         if args.checks {
-            say_checks(&report.checks);
+            print_checks(&report.checks);
         }
     }
     if let Some(wrong) = &report.failure {
@@ -111,7 +111,7 @@ fn watched(scenario: &Trial, seed: u64, checks: Vec<Box<dyn Check>>) -> (Report,
     let ended = scenario.run_observed(seed, checks, &mut |progress| {
         bar.set_length(progress.total.as_millis() as u64);
         bar.set_position(progress.passed.as_millis() as u64);
-        !interrupt::came()
+        !interrupt::requested()
     });
     bar.finish_and_clear();
     ended
@@ -119,29 +119,29 @@ fn watched(scenario: &Trial, seed: u64, checks: Vec<Box<dyn Check>>) -> (Report,
 
 fn summarize(scenario: &Trial, report: &Report, took: f64) {
     if !report.about.is_empty() {
-        sayln!("{}", report.about);
+        outln!("{}", report.about);
     }
-    sayln!("{report}\n");
+    outln!("{report}\n");
     // The speed is not deterministic, so it is only shown on a terminal.
     if std::io::stderr().is_terminal() {
         let speed = report.simulated * report.nodes as f64 / took.max(1e-9);
         errln!("{speed:.0} node-seconds per second of real time\n");
     }
     if report.held() {
-        sayln!("requirements and results:");
+        outln!("requirements and results:");
         let required = scenario.required(report).into_iter();
         let required = required.map(|it| format!("  {}: {}\n", it.what, it.found));
-        sayln!("{}", required.collect::<String>());
+        outln!("{}", required.collect::<String>());
         let missed = scenario.missed(report);
         if !missed.is_empty() {
-            sayln!("these faults did not happen: {}\n", missed.join("; "));
+            outln!("these faults did not happen: {}\n", missed.join("; "));
         }
     }
     let totals = report.totals().into_iter();
     let totals = totals.map(|(name, value)| vec![heading(name).to_owned(), number(value)]);
     let faults = report.faults.iter();
     let faults = faults.map(|(name, count)| vec![name.clone(), count.to_string()]);
-    say!("{}", columns(&totals.chain(faults).collect::<Vec<_>>()));
+    out!("{}", columns(&totals.chain(faults).collect::<Vec<_>>()));
     let times = report.times().into_iter().filter(|it| !it.1.is_empty());
     let times: Vec<Vec<String>> = times
         .map(|(name, times)| {
@@ -153,16 +153,16 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
     if !times.is_empty() {
         let head = ["", "times"].into_iter().chain(TAIL.map(|(name, _)| name));
         let head = vec![head.map(str::to_owned).collect()];
-        say!("\n{}", columns(&[head, times].concat()));
+        out!("\n{}", columns(&[head, times].concat()));
     }
 }
 
 /// Prints the counters of the checks.
-pub(crate) fn say_checks(checks: &BTreeMap<String, BTreeMap<String, u64>>) {
-    sayln!("\ncheck counters:");
+pub(crate) fn print_checks(checks: &BTreeMap<String, BTreeMap<String, u64>>) {
+    outln!("\ncheck counters:");
     for (check, tally) in checks {
         let tally = tally.iter().map(|(what, n)| format!("{n} {what}"));
-        sayln!("  {check}: {}", tally.collect::<Vec<_>>().join(", "));
+        outln!("  {check}: {}", tally.collect::<Vec<_>>().join(", "));
     }
 }
 

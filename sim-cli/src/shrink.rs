@@ -30,9 +30,9 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
     let path = path.unwrap_or_else(|| format!("shrunk-{}.toml", args.seed));
     check_writable(&path)?;
     interrupt::watch();
-    let first = trial.run_watched(args.seed, &mut |_| !interrupt::came());
+    let first = trial.run_watched(args.seed, &mut |_| !interrupt::requested());
     if first.stopped {
-        return Ok(Verdict::Held);
+        return Ok(Verdict::Passed);
     }
     let Some(wrong) = first.failure else {
         return Err(BadInput(format!(
@@ -46,10 +46,10 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
     let mut fails = |candidate: &scenario::Trial| {
         bar.tick();
         // A workload may name nodes that a smaller cluster lacks.
-        if interrupt::came() || scenario::Trial::parse(&candidate.to_toml()).is_err() {
+        if interrupt::requested() || scenario::Trial::parse(&candidate.to_toml()).is_err() {
             return false;
         }
-        let report = candidate.run_watched(args.seed, &mut |_| !interrupt::came());
+        let report = candidate.run_watched(args.seed, &mut |_| !interrupt::requested());
         let same = |it: &scenario::Wrong| kind(&it.expected) == kind(&wrong.expected);
         match report.failure.filter(same) {
             Some(wrong) => {
@@ -83,7 +83,7 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
     small.scenario = shrunk.scenario;
     small.scenario.about = format!("Fails: {}: {found}", wrong.expected);
     write(&path, &small.to_toml())?;
-    sayln!(
+    outln!(
         "{path}: faults {}, nodes {}, lasts {}; tried {}\nrepeat it: serf-sim run {}",
         small.faults.len() + small.host_faults.len(),
         small.cluster.nodes,

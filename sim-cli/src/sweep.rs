@@ -77,7 +77,7 @@ pub(crate) fn sweep(args: &Args) -> Result<Verdict, BadInput> {
     name(&mut points);
     let names = names(args, &points)?;
     match args.json {
-        true => sayln!("{}", json(&stored(args, &points, &names))),
+        true => outln!("{}", json(&stored(args, &points, &names))),
         false => print(args, &points, &names),
     }
     if let Some(path) = &args.plot {
@@ -188,7 +188,7 @@ fn print(args: &Args, points: &[Point], names: &[String]) {
         );
         point.values.iter().cloned().chain([passed]).collect()
     }));
-    say!("{}", columns(&rows));
+    out!("{}", columns(&rows));
     let (differ, alike) = differing(points, names);
     for name in differ {
         let tail = TAIL.iter().map(|(label, _)| (*label).to_owned());
@@ -204,7 +204,7 @@ fn print(args: &Args, points: &[Point], names: &[String]) {
                     .collect(),
             );
         }
-        say!("\n{}\n{}", heading(name), columns(&rows));
+        out!("\n{}\n{}", heading(name), columns(&rows));
     }
     if let (false, Some(point)) = (alike.is_empty(), points.first()) {
         let most = |name: &String| point.tail(name).pop().flatten();
@@ -214,7 +214,7 @@ fn print(args: &Args, points: &[Point], names: &[String]) {
             .map(|name| vec![heading(name).to_owned(), most(name)]);
         let head = vec!["the same with all values".to_owned(), "most".to_owned()];
         let rows: Vec<_> = std::iter::once(head).chain(rows).collect();
-        say!("\n{}", columns(&rows));
+        out!("\n{}", columns(&rows));
     }
 }
 

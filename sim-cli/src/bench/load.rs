@@ -170,9 +170,9 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         .filter(|(_, runs)| !runs.is_empty());
     let rows: Vec<Row> = finished.map(|(case, runs)| Row::new(case, runs)).collect();
     if args.json {
-        sayln!("{}", json(&rows));
+        outln!("{}", json(&rows));
     } else {
-        say!("{}", table(&rows));
+        out!("{}", table(&rows));
     }
     if let Some(path) = &args.plot {
         let caption = format!(
@@ -184,7 +184,7 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         );
         write(path, &plot::svg(&rows, &caption))?;
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Passed)
 }
 
 /// Runs every case with every seed in parallel, and returns the results by case.

@@ -61,8 +61,8 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
             bytes: runs.iter().flatten().map(|run| run.1 as f64).collect(),
         });
     if args.json {
-        sayln!("{}", json(&rows.collect::<Vec<_>>()));
-        return Ok(Verdict::Held);
+        outln!("{}", json(&rows.collect::<Vec<_>>()));
+        return Ok(Verdict::Passed);
     }
     let heads = [
         "missed",
@@ -87,6 +87,6 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         }
         cells.push(line);
     }
-    say!("{}", columns(&cells));
-    Ok(Verdict::Held)
+    out!("{}", columns(&cells));
+    Ok(Verdict::Passed)
 }

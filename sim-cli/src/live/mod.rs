@@ -42,7 +42,7 @@ pub(crate) fn live(args: &Args) -> Result<Verdict, BadInput> {
     source.scenario.get_or_insert_with(|| "calm".to_owned());
     let session = Session::new(source, args.seed)?;
     serve::serve(args.port, session)?;
-    Ok(Verdict::Held)
+    Ok(Verdict::Passed)
 }
 
 /// The simulation behind the page.

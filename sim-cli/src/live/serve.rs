@@ -45,7 +45,7 @@ async fn listen(port: u16, session: Session) -> Result<(), BadInput> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
     let listener = listener.map_err(wrong)?;
     let addr = listener.local_addr().map_err(wrong)?;
-    sayln!("http://{addr}/ is ready; press Ctrl-C to stop");
+    outln!("http://{addr}/ is ready; press Ctrl-C to stop");
     loop {
         let (stream, _) = listener.accept().await.map_err(wrong)?;
         let session = Rc::clone(&session);

@@ -1,12 +1,12 @@
-//! Which nodes have to do with each other: what joins have connected.
+//! Tracks which nodes joins have connected.
 
-/// Disjoint sets of lives of nodes. A node that starts is alone; a join that reaches somebody
-/// makes two sets one.
+/// A union-find over the runs of nodes. Each start creates a singleton, and a successful join
+/// merges two sets.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Clusters {
-    /// The present life of each node.
+    /// The current run of each node.
     life: Vec<u32>,
-    /// The parent of each life; a root is its own.
+    /// The parent of each run. A root is its own parent.
     parent: Vec<u32>,
     size: Vec<u32>,
 }
@@ -34,13 +34,13 @@ impl Clusters {
         self.size[large as usize] += self.size[small as usize];
     }
 
-    /// How many lives the set of a node has ever had, and how many there were in all.
+    /// Returns the number of runs in the node's set, and in total.
     pub(crate) fn size(&self, node: usize) -> (u32, u32) {
         let size = self.size.get(self.of(node) as usize).copied();
         (size.unwrap_or_default(), self.parent.len() as u32)
     }
 
-    /// A number for the set of a node, until the next join.
+    /// Returns an id of the node's set, which is valid until the next join.
     pub(crate) fn of(&self, node: usize) -> u32 {
         let Some(&life) = self.life.get(node) else {
             return u32::MAX;

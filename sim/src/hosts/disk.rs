@@ -1,5 +1,5 @@
-//! The files of a node, written as the runtime writes them: its snapshot, its own keys, the
-//! cluster's keys and its event cursors.
+//! A node's files, written as the runtime writes them: its snapshot, its own keys, the cluster's
+//! keys and its event cursors.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,23 +7,23 @@ use std::time::Duration;
 use serf_core::snapshot::{EventCursors, Record, Recorder, Replay, State};
 use serf_core::{ClusterState, Event, Instant, Node, NodeState, StateBatch, Status};
 
-/// How often the clocks of the node are looked at.
+/// The interval at which the node's clocks are sampled.
 const CLOCKS: Duration = Duration::from_millis(500);
 
-/// How long a record may wait to be written: those that do are lost in a crash.
+/// The longest that a record stays buffered. A crash loses buffered records.
 const FLUSH: Duration = Duration::from_millis(500);
 
-/// The snapshot of one node: what is in the file, and what is on its way there.
+/// A node's snapshot: the file's contents and the write buffer.
 #[derive(Debug, Clone)]
 pub(crate) struct Disk {
     file: String,
-    /// A file that is longer is written anew.
+    /// The size above which the file is compacted.
     limit: usize,
     buffer: String,
     flushed: Instant,
     recorder: Recorder,
     clocks_at: Instant,
-    /// The node has left. What follows is the echo of that.
+    /// Whether the node has left. Later events are a consequence of that, and are ignored.
     left: bool,
     own_state: Option<Arc<NodeState>>,
     cluster_state: Option<Arc<ClusterState>>,
@@ -35,7 +35,7 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// An empty file, of a node that knows nothing.
+    /// Returns the disk of a node that has never run.
     pub(crate) fn empty() -> Self {
         let state = State::new(false);
         Self {
@@ -54,7 +54,7 @@ impl Disk {
         }
     }
 
-    /// The file of a node that has run for some time.
+    /// Returns the disk of a node that has already been running.
     pub(crate) fn of(node: &Node) -> Self {
         let mut disk = Self::empty();
         let mut records = Vec::new();
@@ -73,7 +73,7 @@ impl Disk {
         disk
     }
 
-    /// Something happened to the node.
+    /// Records an event of the node.
     pub(crate) fn event(&mut self, event: &Event, now: Instant) {
         let mut records = Vec::new();
         self.recorder.event(event, &mut records);
@@ -81,7 +81,7 @@ impl Disk {
         self.append(&records, now);
     }
 
-    /// The node has nothing more to do for now.
+    /// Called after the node has been drained.
     pub(crate) fn settled(&mut self, node: &Node, now: Instant) {
         if self.full {
             return;
@@ -100,7 +100,7 @@ impl Disk {
         }
     }
 
-    /// The node begins to leave, of its own will.
+    /// Records the start of a graceful leave.
     pub(crate) fn leaves(&mut self, node: &Node, now: Instant) {
         let mut records = Vec::new();
         self.recorder.clocks(node, &mut records);
@@ -119,7 +119,7 @@ impl Disk {
         }
     }
 
-    /// The process ends: without a word, or after everything has been written.
+    /// Ends the process. A clean stop flushes the buffer, and a crash loses it.
     pub(crate) fn end(&mut self, in_order: bool, now: Instant) {
         if in_order || self.is_due(now) {
             self.flush(now);
@@ -127,7 +127,7 @@ impl Disk {
         self.buffer.clear();
     }
 
-    /// The node starts again and reads what there is.
+    /// Reads the snapshot at a restart.
     pub(crate) fn open(&mut self) -> State {
         let mut state = self.read();
         if let Some(cursors) = &self.cursors {
@@ -172,7 +172,7 @@ impl Disk {
     }
 
     fn append(&mut self, records: &[Record], now: Instant) {
-        // The writer has not slept in the meantime.
+        // The real writer would have flushed in the meantime.
         if self.is_due(now) && !self.buffer.is_empty() {
             let due = self.flushed + FLUSH;
             self.flush(due);
@@ -219,7 +219,7 @@ impl Disk {
 fn write<'a>(out: &mut String, records: impl IntoIterator<Item = &'a Record>) {
     for record in records {
         let written = record.write_line(out);
-        written.expect("memory takes everything");
+        written.expect("writing to a `String` cannot fail");
     }
 }
 
@@ -236,10 +236,10 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_loses_what_waits_and_an_orderly_end_nothing() {
+    fn only_a_crash_loses_buffered_records() {
         for (in_order, ends_at, clock) in [(false, 1_300, 1), (false, 1_600, 3), (true, 1_300, 3)] {
             let mut disk = Disk::empty();
-            // Nothing was written for long, so that the first goes out at once.
+            // The last flush is long ago, so the first record is written immediately.
             record(&mut disk, 1, at(1_000));
             record(&mut disk, 2, at(1_100));
             record(&mut disk, 3, at(1_200));
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waited_too_long_is_written_before_more_comes() {
+    fn overdue_records_are_flushed_before_new_ones() {
         let mut disk = Disk::empty();
         record(&mut disk, 1, at(1_000));
         record(&mut disk, 2, at(1_100));
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_file_is_written_anew() {
+    fn a_long_file_is_compacted() {
         let mut disk = Disk::empty();
         for time in 1..20_000 {
             record(&mut disk, time, at(time * 1_000));

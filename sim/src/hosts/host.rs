@@ -26,9 +26,9 @@ pub enum State {
     Down,
     /// Running.
     Running,
-    /// Stopped by a debugger, a garbage collector or its hypervisor; inputs pile up.
+    /// Suspended, as by a debugger, garbage collector or hypervisor. Inputs queue up.
     Paused,
-    /// Left the cluster and ended.
+    /// Stopped after leaving the cluster.
     Left,
 }
 
@@ -74,7 +74,7 @@ pub(crate) struct Host {
     pub(crate) wall_offset: i64,
     /// Whether the node has yet to notice a change of `wall_offset`.
     pub(crate) wall_jumped: bool,
-    /// When the message queue last had room again, or the far future while it is full.
+    /// When the message queue last stopped being full, or the far future while it is.
     pub(crate) queue_full_until: Option<Instant>,
     /// The number of starts. Each has a seed of its own.
     pub(crate) starts: u64,
@@ -185,7 +185,7 @@ impl Host {
     /// Prefetches the memory that an event touches; see [`Node::warm_cache`].
     #[inline]
     pub(crate) fn prefetch(&self) {
-        // A word of each cache line.
+        // Touch one word of each cache line.
         let lines =
             u64::from(self.journal.is_some()) ^ self.alarm.deadline().as_nanos() ^ self.usage.ticks;
         std::hint::black_box(lines);

@@ -149,7 +149,7 @@ impl Host {
         self.leaving = false;
     }
 
-    /// Writes everything that a process saves when it ends in good order.
+    /// Writes everything that a process saves on a clean stop.
     pub(crate) fn close_files(&mut self, now: Instant) {
         if let (Some(disk), Some(node)) = (&mut self.disk, &self.node) {
             disk.close(node, now);

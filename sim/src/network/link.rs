@@ -95,7 +95,7 @@ impl Latency {
     }
 
     /// Returns the maximum latency in nanoseconds, or the 98th percentile if it is unbounded.
-    pub(super) fn usual_most(self) -> u64 {
+    pub(super) fn typical_max(self) -> u64 {
         match self {
             Self::Constant(time) | Self::Uniform(_, time) => nanos(time),
             Self::LogNormal { median, sigma } => {
@@ -219,7 +219,7 @@ impl Link {
     pub(crate) fn is_within(&self, far: u64, params: &Params, round_trip: Duration) -> bool {
         const TENTH: Ratio = Ratio((1 << 32) / 10);
         let slow = far
-            .saturating_add(self.latency.usual_most())
+            .saturating_add(self.latency.typical_max())
             .saturating_add(match self.reorder > TENTH {
                 true => nanos(self.reorder_by),
                 false => 0,

@@ -165,7 +165,7 @@ impl Network {
 
     /// Returns the longest usual one-way latency.
     pub(crate) fn longest_latency(&self) -> Duration {
-        let longest = self.links.iter().map(|it| it.latency.usual_most()).max();
+        let longest = self.links.iter().map(|it| it.latency.typical_max()).max();
         let far = self.regions.as_ref().map_or(0, Regions::farthest);
         Duration::from_nanos(longest.unwrap_or(0) + far)
     }
@@ -196,7 +196,7 @@ impl Network {
     }
 
     /// Returns the share of packets that the default link loses or damages.
-    pub(crate) fn default_harm(&self) -> Ratio {
+    pub(crate) fn default_loss_rate(&self) -> Ratio {
         self.links.default.harm()
     }
 

@@ -181,7 +181,7 @@ impl Draw {
         if !self.heals {
             Self::apart(seed, 1).last_query(&mut scenario, calm + settling);
         }
-        effect::leave_out_idle(&mut scenario);
+        effect::remove_ineffective(&mut scenario);
         scenario
     }
 

@@ -29,7 +29,7 @@ pub(super) fn validate(scenario: &Scenario) -> Result<(), Invalid> {
 }
 
 /// Removes the entries without effect from a random scenario.
-pub(super) fn leave_out_idle(scenario: &mut Scenario) {
+pub(super) fn remove_ineffective(scenario: &mut Scenario) {
     loop {
         let before = scenario.clone();
         let liveness = Liveness { scenario: &before };

@@ -186,7 +186,7 @@ impl fmt::Display for Report {
                 wrong.at, wrong.expected, wrong.found
             )?,
             None if self.stopped => f.write_str("stopped")?,
-            None => f.write_str("held")?,
+            None => f.write_str("passed")?,
         }
         write!(f, " (trace {})", self.trace)
     }

@@ -73,11 +73,11 @@ impl Trial {
             );
         }
         if expect.no_false_failure {
-            let what = "no healthy node that can be reached is taken for failed";
+            let what = "no healthy, reachable node is marked as failed";
             add(what, &count("false failures"));
         }
         if let Some(bound) = self.taken_for_failed {
-            let what = format!("at most {bound} running nodes are taken for failed");
+            let what = format!("at most {bound} running nodes are marked as failed");
             add(&what, &count("running nodes taken for failed"));
         }
         if let Some(bound) = self.state_visible_within {

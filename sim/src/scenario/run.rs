@@ -125,8 +125,8 @@ impl Trial {
         }
         for fault in &self.faults {
             // These are the nodes that will crash, because the fault draws them first.
-            if let Some(keepers) = fault.keepers() {
-                for node in keepers.pick(world.len(), &mut draws(seed, fault)) {
+            if let Some(snapshot_nodes) = fault.snapshot_nodes() {
+                for node in snapshot_nodes.pick(world.len(), &mut draws(seed, fault)) {
                     world.keep_snapshot(node);
                 }
             }
@@ -219,7 +219,7 @@ impl Trial {
         // Faults. They are over once uplinks have drained and leaves have ended.
         run.world.run_for(Duration::ZERO)?;
         run.until(self.calm_from())?;
-        let lingers = |it: &World| it.network.busy_until() > it.now() || it.is_anybody_leaving();
+        let lingers = |it: &World| it.network.busy_until() > it.now() || it.is_any_leaving();
         while run.passed() < total && !run.report.stopped && lingers(run.world) {
             run.until(total.min(run.passed() + STEP))?;
         }

@@ -279,7 +279,7 @@ impl World {
         let query = self.call(node, |it, now| it.query(name, payload, params, now))?;
         self.note_message(node, name.len() + payload.len());
         self.record_operation(node, Operation::Query);
-        // The node's own answer comes at once.
+        // The node's own response is immediate.
         self.observe(node, What::Asked { query, name });
         self.observe(node, What::Addressed { query, params });
         self.drain(node, false);
@@ -318,7 +318,7 @@ impl World {
         Ok(id)
     }
 
-    /// Calls a running node, and shows a rejection to the checks. The caller drains the node.
+    /// Calls a running node, and reports a rejection to the checks. The caller drains the node.
     fn call<T>(
         &mut self,
         node: usize,

@@ -89,7 +89,7 @@ impl World {
     fn finish_slow_input(&mut self, node: usize) {
         let host = &mut self.hosts[node];
         host.working = false;
-        // Whatever has changed the host in the meantime takes care of the backlog.
+        // The operation that changed the host in the meantime handles the backlog.
         if !host.is_reading() || host.cpu.is_none() {
             return;
         }

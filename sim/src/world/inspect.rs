@@ -27,7 +27,7 @@ impl World {
     #[must_use]
     #[expect(
         clippy::len_without_is_empty,
-        reason = "nobody asks whether a world is empty"
+        reason = "an empty world is of no interest"
     )]
     pub fn len(&self) -> usize {
         self.hosts.len()
@@ -172,7 +172,7 @@ impl World {
     }
 
     /// Returns the node whose datagram or stream caused the current action.
-    pub(crate) fn told_by(&self) -> Option<usize> {
+    pub(crate) fn sender(&self) -> Option<usize> {
         self.engine.sender()
     }
 
@@ -184,7 +184,7 @@ impl World {
         self.hosts[node].leaving
     }
 
-    pub(crate) fn is_anybody_leaving(&self) -> bool {
+    pub(crate) fn is_any_leaving(&self) -> bool {
         self.hosts.iter().any(|host| host.leaving)
     }
 

@@ -89,13 +89,13 @@ impl World {
 
     /// Ends the process of a node that has crashed or left.
     pub(super) fn stop(&mut self, node: usize, state: State) {
-        // Held messages are with the operating system already.
+        // Held messages have already been handed to the operating system.
         self.sockets().release(node);
         self.hosts[node].stop(state, self.engine.now());
         for input in self.sockets().close_all(node) {
             match input {
                 Occurrence::Datagram { payload, .. } => self.network.buffers.give(payload),
-                // It now finds the socket closed.
+                // The segment arrives at a closed socket.
                 segment => self.dispatch_rare(segment),
             }
         }

@@ -282,13 +282,13 @@ impl World {
     /// # fn main() -> Result<(), serf_sim::Failure> {
     /// let mut world = World::builder(7).nodes(3).joined().build();
     /// world.crash(2);
-    /// let mut told = [false; 3];
+    /// let mut notified = [false; 3];
     /// let end = world.now() + Duration::from_secs(60);
-    /// while let Some(heard) = world.next_event(end)? {
-    ///     // Here the code of a real service would be called.
-    ///     told[heard.node] |= matches!(heard.event, Event::Member(_));
+    /// while let Some(logged) = world.next_event(end)? {
+    ///     // A real service would handle the event here.
+    ///     notified[logged.node] |= matches!(logged.event, Event::Member(_));
     /// }
-    /// assert_eq!(told, [true, true, false]);
+    /// assert_eq!(notified, [true, true, false]);
     /// # Ok(())
     /// # }
     /// ```

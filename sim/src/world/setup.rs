@@ -18,7 +18,7 @@ impl World {
 
     /// Starts the first `count` nodes as converged clusters.
     pub(crate) fn start_joined(&mut self, count: usize) {
-        // Nodes that are alike share the member table of one template.
+        // Nodes with the same configuration share the member table of one template.
         let mut templates: Vec<(usize, Node)> = Vec::new();
         for node in 0..count {
             let alike = |(first, _): &(usize, Node)| self.hosts.are_alike(*first, node);

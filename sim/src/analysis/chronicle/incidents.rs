@@ -373,7 +373,7 @@ fn is_up(host: &Host) -> bool {
 }
 
 fn lossy(world: &World) -> String {
-    let harm = world.network().default_harm();
+    let harm = world.network().default_loss_rate();
     match harm == Ratio::NEVER {
         true => String::new(),
         false => format!(

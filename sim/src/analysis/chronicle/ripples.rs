@@ -82,7 +82,7 @@ impl Ripples {
         self.all += 1;
         self.hops.push_back(Hop {
             at: super::seconds(seen.at),
-            from: seen.world.told_by().filter(|from| *from != seen.node),
+            from: seen.world.sender().filter(|from| *from != seen.node),
             node: seen.node,
             news,
             about,

@@ -114,7 +114,7 @@ impl Check for FalseFailures {
             self.total += 1;
             if self.strict {
                 let why = excuse.unwrap_or(Excuse::None).as_str();
-                bail!("node {node} takes {name} for failed, {why}: {}", cause());
+                bail!("node {node} marks {name} as failed, {why}: {}", cause());
             }
         }
         Ok(())
@@ -135,7 +135,7 @@ impl Check for FalseFailures {
             let mut peers = failed.filter_map(|it| world.host_of(&it));
             if let Some(peer) = peers.find(|&it| world.is_established(it, index, world.now())) {
                 bail!(
-                    "node {index} has taken {} for failed since the fault",
+                    "node {index} has listed {} as failed since the fault",
                     world.name(peer)
                 );
             }

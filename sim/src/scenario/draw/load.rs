@@ -33,7 +33,7 @@ impl Trial {
             Draw::thin_out(&mut scenario);
         }
         draw.events(&mut scenario);
-        effect::leave_out_idle(&mut scenario);
+        effect::remove_ineffective(&mut scenario);
         let mut workloads = draw.workloads(&scenario);
         // It adds nodes, which a fixed size rules out.
         let admission = nodes.is_none().then(|| operations.admission(&mut scenario));

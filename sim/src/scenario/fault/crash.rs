@@ -67,7 +67,7 @@ impl Kind for Crash {
         }
     }
 
-    fn keepers(&self) -> Option<&Nodes> {
+    fn snapshot_nodes(&self) -> Option<&Nodes> {
         (self.back == Back::Snapshot).then_some(&self.nodes)
     }
 }

@@ -40,7 +40,7 @@ pub(in crate::scenario) trait Kind<Of = Self> {
     fn plan(&self, plan: &mut Plan<'_>);
 
     /// Returns the nodes that need a snapshot for this fault.
-    fn keepers(&self) -> Option<&Nodes> {
+    fn snapshot_nodes(&self) -> Option<&Nodes> {
         None
     }
 

@@ -119,9 +119,9 @@ macro_rules! faults {
             }
 
             /// Returns the nodes that need a snapshot for this fault.
-            pub(super) fn keepers(&self) -> Option<&Nodes> {
+            pub(super) fn snapshot_nodes(&self) -> Option<&Nodes> {
                 let found = None;
-                $(let found = found.or(self.$field.as_ref().and_then(<$keys as Kind<$kind>>::keepers));)*
+                $(let found = found.or(self.$field.as_ref().and_then(<$keys as Kind<$kind>>::snapshot_nodes));)*
                 found
             }
 

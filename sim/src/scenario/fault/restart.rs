@@ -144,7 +144,7 @@ impl Kind for Restart {
         }
     }
 
-    fn keepers(&self) -> Option<&Nodes> {
+    fn snapshot_nodes(&self) -> Option<&Nodes> {
         (self.back == Back::Snapshot).then_some(&self.nodes)
     }
 
