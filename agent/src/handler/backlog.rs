@@ -50,7 +50,11 @@ impl Job {
     }
 
     pub(super) fn save_started(&self, batch: &mut Batch) {
-        self.save(|| Saved::Started(self.event.to_string()), batch);
+        let describe = || match &*self.event {
+            AgentEvent::User(user, _) => format!("'{}' of time {}", self.event, user.ltime),
+            other => format!("'{other}'"),
+        };
+        self.save(|| Saved::Started(describe()), batch);
     }
 
     pub(super) fn delete(&self, batch: &mut Batch) {

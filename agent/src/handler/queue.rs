@@ -60,7 +60,7 @@ impl Queue {
                     self.lose(command.into()).interrupted += 1;
                     tracing::warn!(
                         target: "agent",
-                        "Script '{command}' was interrupted on '{event}' when the agent last \
+                        "Script '{command}' was interrupted on {event} when the agent last \
                          stopped: it may not have finished, and is not run again"
                     );
                 }

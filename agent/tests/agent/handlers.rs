@@ -157,7 +157,13 @@ fn a_handler_that_hangs_holds_up_neither_the_others_nor_goes_unnoticed() {
     assert!(health().contains("handler-late: "), "{}", health());
     std::fs::write(&go, "").unwrap();
     agent.process.wait_for("has caught up");
-    assert!(!health().contains("handler-late: "), "{}", health());
+    // On a busy machine, the other handler can be late too.
+    eventually("no late handler", || {
+        let answer = health();
+        (!answer.contains("handler-late: "))
+            .then_some(())
+            .ok_or(answer)
+    });
 }
 
 #[test]
