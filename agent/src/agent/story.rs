@@ -189,6 +189,7 @@ fn because(cause: &Cause, subject: &Name) -> String {
         Cause::Declared { by } if by == subject => "graceful leave".to_owned(),
         Cause::Declared { by } => format!("suspicion timed out at {by}"),
         Cause::ForceLeft { by } => format!("forced to leave by an operator at {by}"),
+        Cause::Restarted => "restarted".to_owned(),
         Cause::Expired => "retention period expired".to_owned(),
         Cause::Banned => "banned by an operator".to_owned(),
         Cause::Evicted => {

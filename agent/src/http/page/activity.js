@@ -30,6 +30,7 @@ const MEMBER_EVENTS = new Map([["member-join", ["alive", "joined"]], ["member-le
 
 // An entry of /v1/why. Updates are left to /v1/activity, which has their content.
 function memberEvent({ time, node, event, cause }) {
+  if (cause === "restarted") return addActivity({ time, kind: cause, state: "alive", subject: node, text: cause });
   if (event === "member-update") return;
   const [state, text] = MEMBER_EVENTS.get(event) ?? ["event", event];
   addActivity({ time, kind: event, state, subject: node, text, detail: event === "member-join" ? "" : cause });
