@@ -143,7 +143,7 @@ fn hashicorps_agents_show_services_and_can_offer_them() {
     let usable = theirs.run(Which::Reference, "members", &["-tag", "svc:web=80"]);
     assert!(stdout(&usable).starts_with("a "), "{}", stdout(&usable));
     let refused = theirs.run(Which::Ours, "service", &["-out", "web"]);
-    assert!(stdout(&refused).contains("HashiCorp's does not"));
+    assert!(stdout(&refused).contains("does not support this command"));
 }
 
 #[test]
