@@ -1,4 +1,4 @@
-//! Pauses of callers, by the clock of the node: a handle is used from any runtime, and has no timer.
+//! Timers for callers, on the node's clock. A handle works on any runtime, so it has none of its own.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use serf_core::Instant;
 
 use crate::command::Reply;
 
-/// Who is to be woken, and when.
+/// The sleeping callers, with their deadlines.
 #[derive(Debug, Default)]
 pub(crate) struct Alarms(Vec<(Instant, Reply<()>)>);
 
@@ -16,8 +16,8 @@ impl Alarms {
         self.0.push((now + pause, caller));
     }
 
-    /// Wakes those whose time has come.
-    pub(crate) fn ring(&mut self, now: Instant) {
+    /// Wakes the callers whose deadline has passed.
+    pub(crate) fn fire(&mut self, now: Instant) {
         for (_, caller) in self.0.extract_if(.., |(at, _)| *at <= now) {
             caller.send(());
         }

@@ -1,4 +1,4 @@
-//! What a handle asks of the driver, and how the answer comes back.
+//! Commands from handles to the driver, and their replies.
 
 use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
@@ -23,7 +23,7 @@ use crate::state::States;
 use crate::stats::Stats;
 use crate::view::View;
 
-/// Commands that may wait for the driver; callers beyond that wait for room.
+/// The queue's capacity. Further callers wait.
 const CAPACITY: usize = 64;
 
 /// A request from a [`Handle`](crate::Handle) to the driver.
@@ -32,7 +32,7 @@ pub struct Command(pub(crate) Kind);
 
 #[derive(Debug)]
 pub(crate) enum Kind {
-    /// Takes a while and ends with an outcome.
+    /// An asynchronous command of the node, which ends with an outcome.
     Call(Call, Reply<Result<Outcome, CallError>>),
     UserEvent(UserEvent, Reply<Result<LamportTime, CallError>>),
     Query(Question, Reply<Result<Answers, CallError>>),
@@ -59,13 +59,13 @@ pub(crate) enum Kind {
     RemoveState(String, Reply<Result<bool, CallError>>),
     State(String, Reply<Option<Arc<NodeState>>>),
     States(Reply<States>),
-    /// What this peer said when it last refused a stream, if nobody has asked since.
+    /// Takes this peer's latest reason for refusing a stream.
     Refusal(SocketAddr, Reply<Option<String>>),
     /// Why this node's admission rule refused the seed at this address, if it did.
     Rejection(SocketAddr, Reply<Option<String>>),
-    /// To be answered after a while.
+    /// Replies after this delay.
     Pause(Duration, Reply<()>),
-    /// The keys are saved as they were after so many changes, or why not.
+    /// The keyring was saved as of this change count, or failed with this error.
     KeyringSaved(u64, Option<String>),
     StoredKeys(Reply<Option<Arc<Mutex<StoredKeys>>>>),
     /// The keyring file was replaced and has these keys.
@@ -93,7 +93,7 @@ pub(crate) enum Call {
     Send(Message),
 }
 
-/// A query to be asked.
+/// A query to be sent.
 #[derive(Debug)]
 pub(crate) struct Question {
     pub(crate) name: String,
@@ -109,24 +109,23 @@ pub(crate) struct UserEvent {
     pub(crate) coalesce: bool,
 }
 
-/// Takes the answer to one command. Dropped without one, it tells the caller that the node has
-/// stopped.
+/// The reply channel of one command. Dropping it reports that the node has stopped.
 #[derive(Debug)]
 pub(crate) struct Reply<T>(Sender<T>);
 
 impl<T> Reply<T> {
     pub(crate) fn send(self, answer: T) {
-        // Nobody listens any more if the caller's future was dropped.
+        // Fails only if the caller's future was dropped.
         let _ = self.0.try_send(answer);
     }
 
-    /// True if nobody waits for the answer any more.
+    /// Returns true if the caller's future was dropped.
     pub(crate) fn is_abandoned(&self) -> bool {
         self.0.is_closed()
     }
 }
 
-/// The handle's end.
+/// The handle's half of the queue.
 #[derive(Debug, Clone)]
 pub(crate) struct Asker(Sender<Command>);
 
@@ -151,7 +150,7 @@ impl Asker {
     }
 }
 
-/// For the node's own threads: it does not keep the node running.
+/// A sender for the node's own threads, which does not keep it running.
 #[derive(Debug, Clone)]
 pub(crate) struct WeakAsker(WeakSender<Command>);
 
@@ -164,10 +163,10 @@ impl WeakAsker {
         answer.recv().await.map_err(|_| Stopped)
     }
 
-    /// Waits for room. Does nothing if there are no handles any more.
+    /// Blocks while the queue is full. Does nothing once the last handle is dropped.
     pub(crate) fn tell_blocking(&self, kind: Kind) {
         if let Some(commands) = self.0.upgrade() {
-            // Nobody waits for the answer of a node that has stopped.
+            // Fails only if the node has stopped.
             let _ = commands.send_blocking(Command(kind));
         }
     }
@@ -205,7 +204,7 @@ pub(crate) fn channel() -> (Asker, Commands) {
     (Asker(sender), Commands(Box::pin(receiver)))
 }
 
-/// The first of two futures to end.
+/// Returns the output of whichever future completes first.
 pub(crate) async fn first<T>(a: impl Future<Output = T>, b: impl Future<Output = T>) -> T {
     future::or(pin!(a), pin!(b)).await
 }

@@ -1,6 +1,6 @@
-//! The half of a driver that needs neither timer nor sockets.
+//! The part of the event loop that needs no timer or sockets.
 //!
-//! - `log`: what it writes to the log
+//! - `log`: its log lines
 
 pub(crate) mod log;
 
@@ -34,10 +34,10 @@ use crate::state::StateViews;
 use crate::stats::{SocketCounters, Stats};
 use crate::view::Views;
 
-/// How long the end waits for the files.
+/// How long a stopping node waits for pending writes.
 const FILES: Duration = Duration::from_secs(2);
 
-/// The most peers whose refusals are remembered, as many as a join tries.
+/// The bound on remembered refusals, which equals that on a join's seeds.
 const REFUSALS: usize = 1024;
 
 /// An I/O operation for the adapter to perform, returned by [`Driver::poll`].
@@ -100,9 +100,9 @@ pub struct Driver {
     now: Instant,
     /// When the next tick is due, as of the last drain.
     deadline: Instant,
-    /// Those that wait for an outcome. The node bounds them.
+    /// The callers of commands in flight. The node bounds their number.
     calls: BTreeMap<CommandId, Reply<Result<Outcome, CallError>>>,
-    /// What peers said when they refused a stream, for the joins that failed by it.
+    /// Each peer's reason for refusing a stream, for the errors of joins.
     refusals: BTreeMap<SocketAddr, String>,
     sends: Sends,
     /// True while the node refuses direct messages.
@@ -126,12 +126,12 @@ pub struct Driver {
     logged: Counters,
     #[cfg(feature = "metrics")]
     metrics: crate::metrics::Reporter,
-    /// The last field, so that it is the last to go.
+    /// Dropped last, because that signals the end.
     ending: Ending,
 }
 
 impl Driver {
-    /// The second value is for those who wait until the driver is dropped.
+    /// Also returns the [`End`] that resolves when the driver is dropped.
     pub(crate) fn new(
         node: Node,
         clock: Clock,
@@ -221,7 +221,7 @@ impl Driver {
 
     /// Fires any expired timers.
     pub fn tick(&mut self) {
-        self.alarms.ring(self.now);
+        self.alarms.fire(self.now);
         if self.due() {
             self.seeds.expire(&mut self.node);
             self.node.handle_tick(self.now);
@@ -389,7 +389,7 @@ impl Driver {
                 }
                 // Only a drained node stops: its cursors count queued events as delivered.
                 Action::Wait(_) if self.stopping => {
-                    self.ending.say(Ok(()));
+                    self.ending.set(Ok(()));
                     Io::Stop
                 }
                 Action::Wait(Some(_)) if self.backpressure.release(&mut self.node, self.now) => {
@@ -404,20 +404,20 @@ impl Driver {
                     Io::Wait(others.fold(deadline, Instant::min))
                 }
                 Action::Wait(None) => {
-                    self.ending.say(Ok(()));
+                    self.ending.set(Ok(()));
                     Io::Stop
                 }
             };
         }
     }
 
-    /// Something happened to the node.
+    /// Applies an event to the views, the files and the driver's own state.
     fn note(&mut self, event: &Event) {
         match event {
             Event::Member(change) => self.views.note(change),
             Event::NameVote {
                 rival, lost: true, ..
-            } => self.ending.say(Err(EndError::NameTaken {
+            } => self.ending.set(Err(EndError::NameTaken {
                 name: self.node.local().name().clone(),
                 rival: *rival,
             })),
@@ -445,12 +445,12 @@ impl Driver {
             self.persistence.close(&self.node).await;
             self.recorder.close(&mut self.node, self.now).await;
         };
-        // By the system's clock, as disks go: that of a runtime may fly in a test.
-        let patience = async {
+        // Uses the system's clock, because a runtime's may be virtual.
+        let timeout = async {
             let _ = blocking::unblock(move || done.recv_timeout(FILES)).await;
         };
         // Inline writes are done at the first poll, so they start no thread here.
-        or(files, patience).await;
+        or(files, timeout).await;
         drop(working);
     }
 

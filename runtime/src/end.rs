@@ -1,4 +1,4 @@
-//! How a node ended, for those who wait for it.
+//! Signals a node's end, and its reason.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -26,7 +26,7 @@ pub enum EndError {
     Interrupted,
 }
 
-/// The driver's side. When it is dropped, the node has ended.
+/// The driver's half. Dropping it signals the end.
 #[derive(Debug)]
 pub(crate) struct Ending {
     how: Arc<OnceLock<Result<(), EndError>>>,
@@ -34,13 +34,13 @@ pub(crate) struct Ending {
 }
 
 impl Ending {
-    /// Says how the node ends. Only the first word counts.
-    pub(crate) fn say(&self, how: Result<(), EndError>) {
+    /// Records the reason. Only the first call has an effect.
+    pub(crate) fn set(&self, how: Result<(), EndError>) {
         let _ = self.how.set(how);
     }
 }
 
-/// The side of whoever waits for it.
+/// The handle's half.
 #[derive(Debug)]
 pub(crate) struct End {
     how: Arc<OnceLock<Result<(), EndError>>>,
@@ -48,8 +48,7 @@ pub(crate) struct End {
 }
 
 impl End {
-    /// Waits for it.
-    pub(crate) async fn come(&self) -> Result<(), EndError> {
+    pub(crate) async fn wait(&self) -> Result<(), EndError> {
         // Nothing is ever sent: this ends when the other side is dropped.
         let _ = self.gone.recv().await;
         let how = self.how.get().cloned();
@@ -57,7 +56,7 @@ impl End {
     }
 
     #[cfg(test)]
-    pub(crate) fn has_come(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         self.gone.is_closed()
     }
 }

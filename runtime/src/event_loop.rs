@@ -28,7 +28,7 @@ const BATCH_WHEN_DUE: usize = 4096;
 /// Stream inputs and commands taken per wake, of each.
 const TURNS: usize = 64;
 
-/// Inputs taken before other tasks of the thread get their turn, slept meanwhile or not.
+/// Inputs handled before the loop yields to other tasks.
 const SHARE: usize = 64;
 
 /// The largest datagram there is.
@@ -46,7 +46,7 @@ pub struct EventLoop<R: Runtime> {
     received: Box<[u8]>,
     output: Vec<u8>,
     _counted: Counted,
-    /// The last field: others are told that the node has stopped when all else is gone.
+    /// Dropped last, because that signals the end.
     driver: Driver,
 }
 
@@ -109,8 +109,8 @@ impl<R: Runtime> EventLoop<R> {
             }
             armed = Some(deadline);
             if taken >= SHARE {
-                // Where there is always something to take, waiting for it never lets others run. Now
-                // they keep nothing waiting: all that was decided has been sent.
+                // Under constant input, `wait` never yields. The node is drained here, so yielding
+                // delays no output.
                 taken = 0;
                 self.runtime.yield_now().await;
             }
@@ -149,7 +149,7 @@ impl<R: Runtime> EventLoop<R> {
         self.driver.finish_files().await;
     }
 
-    /// Waits for whatever comes first; of things that are there already, in this order.
+    /// Waits for the next input. Ready sources are preferred in this order.
     async fn wait(&mut self) -> Woken<R::Stream> {
         let socket = async { Woken::Socket(self.datagrams.readable().await) };
         let stream = async { Woken::Stream(self.streams.next().await) };
@@ -161,7 +161,7 @@ impl<R: Runtime> EventLoop<R> {
         or(or(socket, stream), or(command, timer)).await
     }
 
-    /// Does all that the node asks for. Returns when to wake up, or `None` if it has stopped.
+    /// Performs the node's actions. Returns its next deadline, or `None` if it has stopped.
     fn drain(&mut self) -> Option<serf_core::Instant> {
         loop {
             match self.driver.poll(&mut self.output) {
@@ -175,7 +175,7 @@ impl<R: Runtime> EventLoop<R> {
         }
     }
 
-    /// Sends the output. What the system does not take is lost, as datagrams may be.
+    /// Sends the output. A datagram that the system refuses is dropped and counted.
     fn send(&mut self, to: SocketAddr) {
         let to = sendable(to, self.bound);
         match self.datagrams.try_send(&self.output, to) {
@@ -190,7 +190,7 @@ impl<R: Runtime> EventLoop<R> {
         }
     }
 
-    /// Takes what the socket holds, up to a bound. Returns how many datagrams that were.
+    /// Reads a bounded number of datagrams, and returns that number.
     fn receive(&mut self) -> usize {
         let Self {
             driver,

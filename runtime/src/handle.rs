@@ -432,7 +432,7 @@ impl Handle {
     /// Fails if the node stopped unexpectedly, usually after losing a name conflict. The program
     /// should exit with this error rather than restart the node with the same options.
     pub async fn ended(&self) -> Result<(), EndError> {
-        self.shared.end.come().await
+        self.shared.end.wait().await
     }
 
     pub(crate) async fn call(&self, call: Call) -> Result<Outcome, CallError> {

@@ -8,6 +8,7 @@ use tracing::warn;
 
 use crate::address::{Address, Host};
 use crate::command::{Call, Kind, first};
+use crate::driver::log::span;
 use crate::error::{CallError, JoinError, SeedFailure, SeedFailureReason, Stopped};
 use crate::handle::Handle;
 use crate::seeds::{Reach, SeedList};
@@ -71,6 +72,7 @@ impl Handle {
     ) -> Result<Joined, JoinError> {
         let again = |error: &JoinError| {
             error.is_transient().then(|| {
+                let _span = span(self.name()).entered();
                 warn!(%error, "no cluster joined, trying again in {pause:?}");
                 pause
             })
@@ -100,7 +102,7 @@ impl Handle {
             let error = match self.join_through(seeds, replay, true).await {
                 Ok(joined) => {
                     for failure in joined.failed.iter().filter(|it| it.is_malformed()) {
-                        warn!(%failure, "ignoring a malformed seed");
+                        span(self.name()).in_scope(|| warn!(%failure, "ignoring a malformed seed"));
                     }
                     // Fails only if the node has stopped since.
                     let _ = asker.tell(Kind::SetSeeds(list, None)).await;

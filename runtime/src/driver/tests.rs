@@ -121,10 +121,10 @@ fn shutdown_stops_at_once_and_whoever_waits_is_told() {
     let mut shutdown = Box::pin(asker.tell(Kind::Shutdown));
     assert_eq!(block_on(poll_once(&mut shutdown)), Some(Ok(())));
     assert_eq!(bench.turn(), Io::Stop);
-    assert!(!bench.end.has_come());
+    assert!(!bench.end.is_over());
     drop(bench.driver);
     assert_eq!(block_on(joining), Err(Stopped));
-    assert_eq!(block_on(bench.end.come()), Ok(()));
+    assert_eq!(block_on(bench.end.wait()), Ok(()));
     while let Some(event) = block_on(bench.events.next()) {
         event.unwrap();
     }

@@ -40,8 +40,11 @@ fn a_small_message_takes_one_round_trip_and_no_stream() {
     let mut cluster = Cluster::joined(3, Config::lan());
     let streams = cluster.nodes[1].counters().stream_bytes_received;
     cluster.send_to(0, 1, b"a");
-    cluster.send_to(0, 1, &[b'b'; 10_000]);
     cluster.run(Duration::from_millis(3));
+    assert_eq!(cluster.sent_by(0), [Ok(())]);
+    // The last fragment may wait for an ack, to be batched with other traffic.
+    cluster.send_to(0, 1, &[b'b'; 10_000]);
+    cluster.run(Duration::from_millis(10));
     assert_eq!(cluster.sent_by(0), [Ok(()); 2]);
     assert_eq!(cluster.messages_at(1), [(name(0), b'a'), (name(0), b'b')]);
     assert_eq!(cluster.messages_at(2), []);

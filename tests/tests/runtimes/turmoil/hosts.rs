@@ -9,8 +9,8 @@ use futures_lite::future::zip;
 use serf_turmoil::files::save_keyring;
 use serf_turmoil::turmoil::{self, IpVersion, Result, Sim};
 use serf_turmoil::{
-    Event, Handle, JoinError, Key, Keyring, Options, QueryParams, SeedFailureReason, StreamFailure,
-    bind, bind_with_events, builder, run_for,
+    Event, Handle, JoinError, Key, Keyring, Options, QueryParams, SeedFailureReason, SendError,
+    StreamFailure, bind, bind_with_events, builder, run_for,
 };
 use tokio::time::sleep;
 
@@ -199,17 +199,15 @@ fn a_replaced_keyring_file_is_reloaded() -> Result {
 }
 
 #[test]
-fn a_send_to_a_host_that_is_off_ends_when_its_member_fails() -> serf_turmoil::turmoil::Result {
-    use serf_turmoil::{SendError, StreamFailure};
-
-    let mut sim = serf_turmoil::builder(1).build();
+fn a_send_to_a_host_that_is_off_ends_when_its_member_fails() -> Result {
+    let mut sim = builder(1).build();
     sim.host("off", || async {
         Ok(bind(Options::new("off")).await?.ended().await?)
     });
     sim.client("sender", async {
         let node = bind(Options::new("sender")).await?;
         node.join_retrying(&["off"], Duration::ZERO).await?;
-        serf_turmoil::turmoil::partition("sender", "off");
+        turmoil::partition("sender", "off");
         let gone = SendError::Unacknowledged(StreamFailure::MemberGone);
         assert_eq!(node.send("off", b"request").await, Err(gone));
         Ok(())
