@@ -56,7 +56,7 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
-      - run: cargo test --locked -p serf-sim --test sim -- --ignored at_full_size
+      - run: cargo test --locked -p serf-test-sim --test sim -- --ignored at_full_size
 
   explore:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -177,8 +177,7 @@ impl fmt::Display for Exclusion {
         match self {
             Self::Versions(it) => write!(
                 f,
-                "it speaks version {} of the gossip protocol and {} of Serf's, on_decrypted are {} to {} \
-                 and {} to {}",
+                "it uses gossip protocol {} and Serf protocol {}, but this node supports {} to {} and {} to {}",
                 it.protocol_cur,
                 it.delegate_cur,
                 Versions::CURRENT.protocol_min,
@@ -186,7 +185,7 @@ impl fmt::Display for Exclusion {
                 Versions::CURRENT.delegate_min,
                 Versions::CURRENT.delegate_max
             ),
-            Self::Name(invalid) => write!(f, "its name cannot be one: {invalid}"),
+            Self::Name(invalid) => write!(f, "its name is invalid: {invalid}"),
             Self::Refused(reason) => write!(f, "it was not admitted: {reason}"),
         }
     }
@@ -248,7 +247,7 @@ impl fmt::Display for MemberEventKind {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Cause {
-    /// It announced itself, directly or through others.
+    /// Its announcement was received, directly or by gossip.
     Announced,
     /// The member announced its leave, or an operator forced it on another node.
     Departed,

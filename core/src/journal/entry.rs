@@ -1,4 +1,4 @@
-//! What a journal consists of.
+//! The entries of a journal.
 
 use alloc::borrow::{Cow, ToOwned};
 use alloc::boxed::Box;

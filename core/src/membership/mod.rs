@@ -1,20 +1,21 @@
-//! What this node believes of the members, itself included. Nobody else changes that.
+//! The local view of the cluster's members, including this node.
 //!
-//! News about a member is ordered by (incarnation, state), later states overriding earlier ones:
-//! alive, suspect, dead, left. A dead message about a live member takes effect only once this node
-//! has verified it. Only an announcement with a higher incarnation revives a member.
+//! Updates about a member are ordered by (incarnation, state), with alive < suspect < dead < left.
+//! A dead message about a live member takes effect only once this node has verified it. Only an
+//! announcement with a higher incarnation revives a member.
 //!
-//! [`classify`] judges what others say, and [`Members::transition`] writes it down; what changed is told,
-//! reported and evened out by [`Node::changed`](super::Node::changed).
+//! Every change passes through [`Members::transition`] and is returned as a [`Change`].
 //!
-//! - `classify`: announcements, suspicion, death, refutation (wire-protocol reference, sections 6.2 to 6.6)
-//! - `verify`: pinging a suspect before it is marked as failed
-//! - `stay`: whether a member stays or leaves (section 8.2)
+//! - `table`: storage
+//! - `apply`: alive, suspect and dead messages, and refutation
+//! - `suspicion`: timers and verification of suspects
+//! - `intents`, `pending_intents`: joins and leaves
+//! - `admission`, `bans`, `excluded`: nodes that may not be members
+//! - `reap`: removing departed members
+//! - `restored`: members that are known only from a snapshot
 //! - `delta`: the table as a data set for repair
-//! - `excluded`: who cannot be a member here
-//! - `forget`: who is forgotten, and when
-//! - `restored`: members that are known from a snapshot alone
-//! - `prefetch`: fetching memory early for a batch of news
+//! - `lookup`, `order`, `scaling`, `prefetch`: destinations, random orders, size-dependent limits
+//!   and cache warming
 
 pub(crate) mod admission;
 pub(crate) mod apply;
@@ -62,84 +63,82 @@ use crate::member::{Name, Profile, Slot, Status};
 use crate::message::{Alive, RawName};
 use crate::time::Instant;
 
-/// Unknown members of whom an intent is kept.
+/// The maximum number of buffered intents about unknown members.
 const MAX_INTENTS: usize = 4096;
 
-/// The members, and what is believed of them.
+/// The member table and the state that guards its transitions.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(crate) struct Members {
     table: Table,
     suspicions: Suspicions,
     pings: Pings,
-    /// Accusers that are no members here.
+    /// Accusers that are not members.
     unknown_names: UnknownAccusers,
     /// Intents about members that are not known yet.
     intents: Intents,
     #[serde(skip)]
     pool: Option<ProfilePool>,
     excluded: Excluded,
-    /// Members of the snapshot that nobody has told of in this run.
+    /// Members from the snapshot that no peer has confirmed in this run.
     unconfirmed: BTreeSet<Slot>,
     /// The members that the snapshot listed as alive have lower slots.
     restored_alive: Slot,
-    /// Members to be forgotten when they have left, and when that should be.
+    /// Members to be pruned once they have left, with their expected time of departure.
     prunes: Vec<(Instant, Name)>,
 }
 
-/// What is believed of a member from now on.
+/// A change to a member's record.
 #[derive(Debug)]
 enum Transition {
-    /// It is there.
+    /// It is alive.
     Alive { incarnation: u32 },
-    /// It may have failed, on the word of `by`.
+    /// It is suspected by `by`.
     Suspect { incarnation: u32, by: Accuser },
     /// It is dead, or has left.
     Gone { state: State, incarnation: u32 },
-    /// It stays, or will leave.
+    /// It has a new intent.
     Intent(Intent),
 }
 
-/// What has changed in what is believed of a member. Whoever gets one passes it to
-/// [`Node::changed`](super::Node::changed), which has the others told.
+/// A change of the local view. The caller must pass it to [`Node::changed`](crate::Node::changed).
 #[derive(Debug)]
 #[must_use = "others have to be told"]
 pub(crate) enum Change {
     /// Nothing.
     None,
-    /// It announced itself. `before` is its state until then, if it was known; `updated` is true if
-    /// it says something else of itself now.
+    /// An announcement was accepted. `before` is the previous state of a known member, and
+    /// `updated` is true if its profile has changed.
     Alive {
         slot: Slot,
         before: Option<State>,
         updated: bool,
         cause: Cause,
     },
-    /// It is suspected, on the word of `by`.
+    /// The member is suspected by `by`.
     Suspected { slot: Slot, by: Accuser },
-    /// Another member suspects it, too.
+    /// A suspicion was confirmed by `by`.
     Confirmed { slot: Slot, by: Accuser },
-    /// It was declared dead, or has left, on the word of `by`.
+    /// The member is dead or has left, according to `by`.
     Gone {
         slot: Slot,
         by: Accuser,
         before: Status,
         cause: Cause,
     },
-    /// Somebody at another address claims its name.
+    /// Another address claims the member's name.
     Claimed { slot: Slot, claimant: SocketAddr },
-    /// It is said to stay, or to leave, and was not before.
+    /// The member has a new intent.
     Intent {
         slot: Slot,
         before: Status,
         cause: Cause,
     },
-    /// This node was spoken of wrongly, and is alive under a higher incarnation.
+    /// This node has refuted an accusation with a higher incarnation.
     RefutedHere { accuser: Option<Name> },
 }
 
 impl Members {
-    /// Just this node, as it announces itself.
     pub(crate) fn new(table: Table) -> Self {
         Self {
             table,
@@ -155,7 +154,7 @@ impl Members {
         }
     }
 
-    /// What another node knows, as that of a twin of it.
+    /// Returns a copy for another node.
     pub(crate) fn twin(&self) -> Self {
         Self {
             pool: self.pool.clone(),
@@ -167,7 +166,6 @@ impl Members {
         }
     }
 
-    /// To look members up in.
     #[inline(always)]
     pub(crate) fn table(&self) -> &Table {
         &self.table
@@ -187,7 +185,7 @@ impl Members {
         self.table.get(self.table.find(name)?)
     }
 
-    /// A member picked by a random key among those that `eligible` accepts, never this node.
+    /// Returns a random peer among those that `eligible` accepts.
     pub(crate) fn random(
         &self,
         key: u64,
@@ -200,17 +198,17 @@ impl Members {
         self.table.get(slot)
     }
 
-    /// The name of an accuser.
+    /// Returns the name of an accuser.
     pub(crate) fn name_of(&self, by: Accuser) -> Option<&Name> {
         self.unknown_names.name(by, &self.table)
     }
 
-    /// Draws profiles from `pool` from now on.
+    /// Interns future profiles in `pool`.
     pub(crate) fn share(&mut self, pool: ProfilePool) {
         self.pool = Some(pool);
     }
 
-    /// One copy for all nodes that share a pool.
+    /// Interns an intent in the pool, if there is one.
     pub(crate) fn shared(&self, queued: QueuedIntent) -> Arc<QueuedIntent> {
         match &self.pool {
             Some(pool) => pool.share(queued),
@@ -225,23 +223,22 @@ impl Members {
         }
     }
 
-    /// Makes the indexes anew, which are not saved.
+    /// Rebuilds the indexes, which are not saved.
     pub(crate) fn reindex(&mut self) {
         self.table.reindex();
     }
 
-    /// Makes room for so many members that come at once.
+    /// Reserves capacity for `more` members.
     pub(crate) fn reserve(&mut self, more: usize) {
         self.table.reserve(more);
     }
 
-    /// Takes in a member without a word about it: this node at its start, or one of a simulation.
+    /// Adds a member without gossip or an event.
     pub(crate) fn insert(&mut self, record: Record) -> Slot {
         self.table.insert(record)
     }
 
-    /// Writes down what is believed of a member from now on. Nothing else changes its state, its
-    /// incarnation or its intent.
+    /// Applies a transition. Nothing else changes a member's state, incarnation or intent.
     fn transition(&mut self, slot: Slot, belief: Transition, cx: &mut Cx) {
         match belief {
             Transition::Alive { incarnation } => {
@@ -250,7 +247,7 @@ impl Members {
                 self.table
                     .set_state(slot, State::Alive, incarnation, cx.now);
                 if gone && let Some(record) = self.table.get(slot) {
-                    // Back again: whatever was said of its leaving is over.
+                    // A revival withdraws the leave intent.
                     let intent = record.intent.withdrawn();
                     self.table.set_intent(slot, intent, cx.now);
                 }
@@ -272,7 +269,7 @@ impl Members {
         self.watch_suspicions(cx);
     }
 
-    /// A suspicion that begins now. How long it lasts says [`suspicion`](crate::membership::suspicion).
+    /// Creates a [suspicion](crate::membership::suspicion) that starts now.
     fn suspicion(&self, by: Accuser, cx: &Cx) -> Suspicion {
         let members = self.table.live();
         // Confirmations do not shorten a fixed timeout. Two show that the suspicion has spread.
@@ -282,7 +279,7 @@ impl Members {
             u32::MAX
         };
         let wanted = cx.params.suspicion_mult.saturating_sub(2).min(limit);
-        // Without enough others to confirm there is no point in waiting for them.
+        // In a small cluster, confirmations cannot be expected.
         let others = members.saturating_sub(2);
         let enough = cx.params.lifeguard.suspicion && others >= wanted as usize;
         let wanted = if enough { wanted } else { 0 };
@@ -293,13 +290,13 @@ impl Members {
         suspicion
     }
 
-    /// Enters when the first suspicion ends.
+    /// Arms the timer for the earliest suspicion.
     pub(crate) fn watch_suspicions(&self, cx: &mut Cx) {
         let first = self.suspicions.first_deadline();
         cx.timers.set_first(Timer::Suspicion, first);
     }
 
-    /// Gives all suspects so much longer: for a time in which this node could not have heard them.
+    /// Extends all suspicions after a stall.
     pub(crate) fn postpone_suspicions(&mut self, by: Duration, cx: &mut Cx) {
         self.suspicions.postpone(by, &cx.params, cx.now);
         self.watch_suspicions(cx);
@@ -317,14 +314,14 @@ impl Members {
         self.transition(cx.me, Transition::Alive { incarnation }, cx);
     }
 
-    /// This node has left.
+    /// Marks this node as left.
     pub(crate) fn depart(&mut self, cx: &mut Cx) {
         let incarnation = self.table.get(cx.me).map_or(0, |own| own.incarnation);
         let state = State::Left;
         self.transition(cx.me, Transition::Gone { state, incarnation }, cx);
     }
 
-    /// There is nothing left to tell of anybody.
+    /// Releases unknown accusers once no update refers to them.
     pub(crate) fn rest(&mut self) {
         if self.suspicions.is_empty() {
             self.unknown_names.clear();

@@ -1,8 +1,7 @@
-//! Connects [`broadcast`](super::broadcast) and [`repair`](super::repair) to the parts whose data
+//! Connects [`broadcast`](crate::broadcast) and [`repair`](crate::repair) to the parts whose data
 //! they carry.
 //!
-//! For repair, each topic provides a checksum, its entries, a delta and a way to apply one. The four
-//! functions that select them are the only code that knows the topics apart.
+//! For repair, each topic provides a checksum, its entries, a delta and a way to apply one.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;

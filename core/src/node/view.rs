@@ -1,4 +1,4 @@
-//! What applications may ask a node.
+//! The read-only accessors of a node.
 
 use alloc::sync::Arc;
 use core::time::Duration;
@@ -172,7 +172,7 @@ impl Node {
         self.members.own(&self.cx)
     }
 
-    /// How many bytes the messages of a packet may take.
+    /// Returns the bytes available for messages in a packet.
     pub(super) fn packet_capacity(&self) -> usize {
         self.transport.envelope.room(self.cx.params.packet_budget)
     }

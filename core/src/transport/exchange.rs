@@ -1,7 +1,8 @@
-//! The life of a stream: its request, framing, refusal and end (wire-protocol reference, section 4).
+//! The life cycle of a stream: request, framing, refusal and close (wire-protocol reference,
+//! section 4).
 //!
-//! An exchange is one message each way. The side that was dialled merges what it got *before* it
-//! answers, so its answer already holds what it learnt, such as its own refutation.
+//! An exchange is one message each way. The accepting side merges the request before it replies, so
+//! the reply contains any refutation.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -18,7 +19,7 @@ use crate::wire::memberlist::{self, Unpacker};
 use crate::wire::native::{self, Frame};
 use crate::wire::{Wire, Wires};
 
-/// Why a stream did not end well.
+/// The reason why a stream failed.
 type Fault = StreamFailure;
 
 /// A stream that has ended. The part that opened it waits for the result.
@@ -82,14 +83,14 @@ impl Transport {
         }
     }
 
-    /// Says what this node has dialled for.
+    /// Queues the request of an outbound stream.
     fn request(&mut self, id: StreamId, role: Role, cx: &mut Cx) -> Option<Closed> {
         let stream = self.streams.get(id);
         let key = stream.map_or(0, |it| self.envelope.key_for(it.peer));
         match role {
             Role::Inbound => {}
             Role::State => cx.push(Output::WriteStateVersions { id, key }),
-            // Somebody listens: that was all.
+            // The connection itself was the test.
             Role::IndirectDial { .. } => return self.close_stream(id, Ok(()), cx),
             Role::Sync { purpose, wire } => cx.push(Output::WriteSync {
                 id,
@@ -129,7 +130,7 @@ impl Transport {
             return Progress::Pending;
         };
         let dialled = stream.role != Role::Inbound;
-        // A message that came in one piece and in clear is read where it lies.
+        // A complete plaintext message is read without copying.
         if stream.received.is_empty()
             && !self.envelope.is_used()
             && let Ok(Frame::Complete { len }) = native::frame(bytes, cap)
@@ -166,7 +167,7 @@ impl Transport {
         }
     }
 
-    /// Refuses what may be of either wire, in a way that everybody understands.
+    /// Refuses a stream of unknown wire format, in the format that all peers support.
     #[must_use]
     pub(crate) fn refuse_stream(
         &mut self,
@@ -178,8 +179,8 @@ impl Transport {
         self.refuse_stream_in(cx.params.wires.best(false), id, fault, sealed, cx)
     }
 
-    /// Ends a stream that brought what it should not. A peer that dialled is told why, if there is
-    /// something that its operator can do about it.
+    /// Closes a stream after an invalid message. An inbound peer gets the reason if its operator
+    /// can act on it.
     #[must_use]
     pub(crate) fn refuse_stream_in(
         &mut self,
@@ -272,8 +273,8 @@ impl Transport {
     }
 }
 
-/// What a peer means that refuses in these words. Those about keys are in the refusals of every release of
-/// ours and of the reference system.
+/// Maps a peer's reason for a refusal to a failure. All releases and HashiCorp Serf mention
+/// encryption in the same words.
 fn classify_refusal(reason: &str) -> Fault {
     let speaks_of = |word| reason.contains(word);
     if reason.starts_with(NOT_ADMITTED) {
@@ -289,7 +290,7 @@ fn classify_refusal(reason: &str) -> Fault {
     }
 }
 
-/// A peer's words, of which people need no more than this.
+/// Truncates a peer's text for display.
 fn shortened(text: &str) -> &str {
     const MAX: usize = 200;
     let end = text.char_indices().map(|(at, c)| at + c.len_utf8());
@@ -342,14 +343,14 @@ fn count_stream_error(error: memberlist::StreamError, cx: &mut Cx) {
     }
 }
 
-/// True if a peer was dialled in the native wire and may not understand that. An agent of the
-/// reference system closes such a stream without a word, at its first byte.
+/// Returns `true` if a native stream should be retried in memberlist's format. HashiCorp's agent
+/// closes it at the first byte, without a reply.
 fn may_redial(result: Result<(), Fault>, cx: &Cx) -> bool {
     let misunderstood = matches!(result, Err(Fault::Reset | Fault::Protocol));
     misunderstood && cx.params.wires == Wires::Auto && cx.phase != Phase::Stopped
 }
 
-/// How a refusal begins, in front of the application's reason.
+/// The prefix of a refusal by the admission rule.
 pub(crate) const NOT_ADMITTED: &str = "not admitted: ";
 
 /// The refusal sent to a banned node that connects.
