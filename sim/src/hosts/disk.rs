@@ -145,7 +145,7 @@ impl Disk {
 
     /// Restores a node from all files. Returns its own keys as a batch, for the checks.
     pub(crate) fn restore(
-        &mut self,
+        &self,
         node: &mut Node,
         snapshot: &State,
         now: Instant,

@@ -84,7 +84,7 @@ impl Hosts {
         node.set_wall_time(wall_time, now);
         let mut recovered = Recovered::default();
         if let Some(snapshot) = memory.snapshot() {
-            let disk = host.disk.as_mut();
+            let disk = host.disk.as_ref();
             recovered.keys = disk.and_then(|disk| disk.restore(&mut node, snapshot, now));
             recovered.has_no_peers = node.rejoin(now).is_err();
         } else if let Some(disk) = &mut host.disk {

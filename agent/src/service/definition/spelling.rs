@@ -152,8 +152,7 @@ impl Translator {
             let entries = blocks
                 .iter()
                 .filter_map(Value::as_object)
-                .cloned()
-                .flatten();
+                .flat_map(Clone::clone);
             value = Value::Object(entries.collect());
         }
         match (&*folded, &mut value) {
