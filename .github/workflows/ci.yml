@@ -58,6 +58,29 @@ jobs:
       - uses: actions/checkout@v4
       - run: cargo test --locked -p serf-test-sim --test sim -- --ignored at_full_size
 
+  faults:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container:
+      image: rust:1.95-bookworm
+      # Each agent runs in a network namespace.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+      - run: apt-get update -q && apt-get install -qy --no-install-recommends iproute2 python3
+      - run: cargo build --locked -p serf --bin serf
+      - name: Run real agents through 600 faults
+        run: |
+          for run in 0 1 2 3 4 5; do
+            tests/faults/run.py target/debug/serf --seed "$((GITHUB_RUN_NUMBER * 10 + run))" --faults 100 --out target
+          done
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: fault-run
+          path: target/serf-faults-*
+
   explore:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest

@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
 
-from cluster import SEEDS, Agent, Failure, create_network, wait_for
+from agents import SEEDS, Agent, Failure, create_network, wait_for
 
 # Seconds between two operations. A fault comes after every few of them.
 PACE = 0.15
