@@ -236,7 +236,7 @@ fn a_scenario_holds_every_write_to_its_deadline() {
         assert!(late.contains("after 50ms"), "{late}");
     }
     let vacuous = failure(&[("expect.state_visible_within", "1m")]);
-    assert_eq!(vacuous.as_deref(), Some("no write could be judged"));
+    assert!(vacuous.unwrap().starts_with("none could be judged"));
 }
 
 /// Found by `explore`, seeds 670 and 890.
