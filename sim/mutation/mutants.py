@@ -177,7 +177,7 @@ def viable(mutants: list[Mutant]) -> list[Mutant]:
 
 def build(mutants: list[Mutant]) -> Path:
     write_tree(mutants)
-    command = ["cargo", "build", "-q", "-p", "serf-sim-cli"]
+    command = ["cargo", "build", "-q", "--profile=test", "-p", "serf-sim-cli"]
     subprocess.run(command, cwd=TREE, check=True)
     return Path(os.environ.get("CARGO_TARGET_DIR", TREE / "target")) / "debug/serf-sim"
 
