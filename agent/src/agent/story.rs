@@ -179,7 +179,6 @@ pub(crate) fn tell(local: &Name, event: &Event) -> Option<(Name, &'static str, S
 fn because(cause: &Cause, subject: &Name) -> String {
     match cause {
         Cause::Announced => "alive message received".to_owned(),
-        Cause::Restarted => "restarted with a new run id".to_owned(),
         Cause::Departed => "graceful or forced leave".to_owned(),
         Cause::LeaveWithdrawn => "rejoined after a leave".to_owned(),
         Cause::SuspicionExpired { accusers } => {
