@@ -77,7 +77,7 @@ impl Trial {
         }
         let taken = count("running nodes taken for failed");
         if let Some(most) = self.taken_for_failed.filter(|&it| taken > it) {
-            let expected = format!("at most {most} running nodes are marked as failed");
+            let expected = format!("at most {most} running nodes are taken for failed");
             return fail(&expected, format!("{taken} were"));
         }
         let slowest = Duration::from_secs_f64(quantile(&report.noticed_last, 1.0).unwrap_or(0.0));

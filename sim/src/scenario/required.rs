@@ -73,11 +73,11 @@ impl Trial {
             );
         }
         if expect.no_false_failure {
-            let what = "no healthy, reachable node is marked as failed";
+            let what = "no healthy node that can be reached is taken for failed";
             add(what, &count("false failures"));
         }
         if let Some(bound) = self.taken_for_failed {
-            let what = format!("at most {bound} running nodes are marked as failed");
+            let what = format!("at most {bound} running nodes are taken for failed");
             add(&what, &count("running nodes taken for failed"));
         }
         if let Some(bound) = self.state_visible_within {
@@ -89,7 +89,7 @@ impl Trial {
             add(&what, &judged("events held to the deadline"));
         }
         if let Some(bound) = expect.caught_up_within {
-            let what = format!("nodes that come back catch up within {bound}");
+            let what = format!("who comes back is told within {bound} what it missed");
             add(&what, &judged("returns judged"));
         }
         if let Some(bound) = expect.answered_by_all_within {

@@ -35,7 +35,7 @@ fn false_positives_are_counted_and_can_be_bounded() {
     let (held, trial) = bound(taken);
     assert!(held.held(), "{held}");
     let required = trial.required(&held);
-    let said = format!("at most {taken} running nodes are marked as failed");
+    let said = format!("at most {taken} running nodes are taken for failed");
     assert!(required.iter().any(|it| it.what == said), "{required:?}");
 }
 
