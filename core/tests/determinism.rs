@@ -171,4 +171,4 @@ fn a_recorded_run_repeats_action_by_action() {
     assert_eq!(first, EXPECTED, "in hexadecimal: {first:#x}");
 }
 
-const EXPECTED: u64 = 0x6407_443b_fba7_6559;
+const EXPECTED: u64 = 0xde0e_43df_27b3_430e;

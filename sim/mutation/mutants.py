@@ -43,7 +43,7 @@ COSTS = [
     "datagrams per node and second",
     "event delivered after [s]",
     "events that did not reach everybody",
-    "events reported as missed",
+    "events that they said they missed",
     "operator interventions",
     "converged after [s]",
     "crash noticed last after [s]",

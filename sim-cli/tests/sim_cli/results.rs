@@ -130,10 +130,12 @@ fn sweeps_and_comparisons_show_the_tail_and_how_often_something_happened() {
 }
 
 #[test]
-fn a_result_of_faf300c_opens() {
-    let run = released("run-faf300c");
-    let same = said(directory().path(), &["compare", &run, &run]);
-    assert!(same.lines().any(|line| line.ends_with(" =")), "{same}");
+fn results_of_later_releases_open() {
+    for name in ["run-faf300c", "run-da044f1"] {
+        let run = released(name);
+        let same = said(directory().path(), &["compare", &run, &run]);
+        assert!(same.lines().any(|line| line.ends_with(" =")), "{same}");
+    }
 }
 
 #[test]

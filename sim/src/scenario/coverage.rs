@@ -75,6 +75,22 @@ pub(super) struct Coverage {
 
 const _: () = assert!(FEATURES.len() <= 64);
 
+/// Features of the protocol, each with the counter that shows its use.
+const MECHANISMS: [(&str, &str); 12] = [
+    ("indirect probes", "probes_saved_by_helpers"),
+    ("probes over streams", "probes_saved_by_stream"),
+    ("refutations", "refutations"),
+    ("stall detection", "stalls"),
+    ("membership batches", "batches"),
+    ("tree retransmissions", "link_retransmits"),
+    ("bypassed relays", "relays_bypassed"),
+    ("delta repair", "repair_bytes_sent"),
+    ("query reminders", "reminders"),
+    ("relayed responses", "relayed"),
+    ("resent messages", "messages_resent"),
+    ("message backpressure", "refused_messages"),
+];
+
 impl Report {
     /// The entry of [`Report::checks`] that has a 1 for each feature that the run has exercised,
     /// and a 0 for the others.
@@ -83,6 +99,17 @@ impl Report {
     /// The entry of [`Report::checks`] that has a 1 for each of the core's [`Counters`] that some
     /// node has raised, and a 0 for the others. The counters mark the core's rare branches.
     pub const MARKS: &str = "marks reached";
+
+    /// Adds the features that only a mark reveals.
+    pub(super) fn add_mechanisms(&mut self) {
+        let Some(marks) = self.checks.get(Self::MARKS) else {
+            return;
+        };
+        let mechanisms = MECHANISMS.map(|(feature, mark)| (feature.to_owned(), marks[mark]));
+        if let Some(features) = self.checks.get_mut(Self::FEATURES) {
+            features.extend(mechanisms);
+        }
+    }
 }
 
 impl Coverage {

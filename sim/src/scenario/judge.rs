@@ -99,7 +99,7 @@ impl Trial {
             (expect.keys_done_by_all, key_operations, "key operations"),
             (
                 expect.caught_up_within.is_some(),
-                count("events caught up on"),
+                count("events told to those who returned"),
                 "nodes that come back and are told of events that they missed",
             ),
             (

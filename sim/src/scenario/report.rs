@@ -160,7 +160,7 @@ const COUNTED: [&str; 9] = [
     "false failures",
     "taken for failed for no known reason",
     "events that did not reach everybody",
-    "events reported as missed",
+    "events that they said they missed",
     "events refused",
     "operator interventions",
     "wrong views at the end",

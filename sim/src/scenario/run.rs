@@ -420,6 +420,7 @@ fn fill(report: &mut Report, world: &World, joining: Usage) {
         let tally = tally.into_iter().map(|(what, n)| (what.to_owned(), n));
         report.checks.insert(check.to_owned(), tally.collect());
     }
+    report.add_mechanisms();
     if let Some(recorder) = world.find_check::<Recorder>() {
         report.noticed_first = seconds(recorder.detections().map(|it| it.0).collect());
         report.noticed_last = seconds(recorder.detections().map(|it| it.1).collect());

@@ -243,8 +243,11 @@ impl Check for Delivery {
             ("events not judged", events - self.judged),
             ("events held to the deadline", self.latencies.len() as u64),
             ("returns judged", catch_up.returns),
-            ("events caught up on", catch_up.delivered),
-            ("events reported as missed", self.missed + catch_up.missed),
+            ("events told to those who returned", catch_up.delivered),
+            (
+                "events that they said they missed",
+                self.missed + catch_up.missed,
+            ),
         ]
     }
 }

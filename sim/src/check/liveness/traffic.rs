@@ -154,7 +154,7 @@ impl Check for Traffic {
 
     fn tally(&self) -> Tally {
         vec![
-            ("windows", self.windows),
+            ("looks", self.windows),
             ("most bytes per second", self.peak_rate),
         ]
     }

@@ -57,7 +57,7 @@ impl Check for Agreement {
     }
 
     fn tally(&self) -> Tally {
-        vec![("views compared", self.comparisons)]
+        vec![("looks", self.comparisons)]
     }
 }
 

@@ -54,7 +54,7 @@ impl Check for Bounds {
 
     fn tally(&self) -> Tally {
         vec![
-            ("inspections", self.inspections),
+            ("looks", self.inspections),
             ("most members", self.most_members),
         ]
     }
@@ -127,7 +127,7 @@ impl Check for Deadlines {
     }
 
     fn tally(&self) -> Tally {
-        vec![("ticks", self.ticks), ("stalls", self.stalls)]
+        vec![("looks", self.ticks), ("stalls", self.stalls)]
     }
 }
 

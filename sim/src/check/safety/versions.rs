@@ -39,7 +39,7 @@ impl Check for Clocks {
     }
 
     fn tally(&self) -> Tally {
-        vec![("clock advances", self.advances)]
+        vec![("times a clock went on", self.advances)]
     }
 }
 
@@ -88,7 +88,7 @@ impl Check for Incarnations {
     }
 
     fn tally(&self) -> Tally {
-        vec![("incarnations compared", self.compared)]
+        vec![("news at nodes that know of refutations", self.compared)]
     }
 }
 

@@ -112,7 +112,11 @@ fn a_healthy_member_must_not_stay_marked_as_failed() {
     let wrong = Scenario::parse(text).expect("it is valid").run(1).failure;
     let wrong = wrong.expect("the node stays unreachable");
     assert_eq!(wrong.expected, "no healthy, reachable member stays failed");
-    assert!(wrong.found.contains("has taken node-"), "{}", wrong.found);
+    assert!(
+        wrong.found.contains("listed node-7 as failed"),
+        "{}",
+        wrong.found
+    );
 }
 
 #[test]
