@@ -43,7 +43,7 @@ pub enum Entry<'a> {
     Actions(#[serde(borrow)] &'a [u8]),
 }
 
-/// The arguments of [`Node::new`].
+/// The arguments of [`Node::new`](crate::Node::new).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Start {
     /// Its name.
@@ -115,51 +115,51 @@ impl core::error::Error for StartError {}
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Input<'a> {
-    /// [`Node::handle_datagram`].
+    /// [`Node::handle_datagram`](crate::Node::handle_datagram).
     Datagram {
         /// The source address.
         from: SocketAddr,
         /// The datagram as received, before decryption.
         bytes: &'a [u8],
     },
-    /// [`Node::handle_tick`].
+    /// [`Node::handle_tick`](crate::Node::handle_tick).
     Tick,
-    /// [`Node::accept_stream`].
+    /// [`Node::accept_stream`](crate::Node::accept_stream).
     Accept {
         /// The peer's address.
         from: SocketAddr,
     },
-    /// [`Node::handle_stream`] with [`StreamInput::Opened`].
+    /// [`Node::handle_stream`](crate::Node::handle_stream) with [`StreamInput::Opened`].
     Opened(u64),
-    /// [`Node::handle_stream`] with [`StreamInput::Data`], as it came.
+    /// [`Node::handle_stream`](crate::Node::handle_stream) with [`StreamInput::Data`], as it came.
     Data(u64, &'a [u8]),
-    /// [`Node::handle_stream`] with [`StreamInput::Finished`].
+    /// [`Node::handle_stream`](crate::Node::handle_stream) with [`StreamInput::Finished`].
     Finished(u64),
-    /// [`Node::handle_stream`] with [`StreamInput::Failed`].
+    /// [`Node::handle_stream`](crate::Node::handle_stream) with [`StreamInput::Failed`].
     Failed(u64, StreamFailure),
-    /// [`Node::join`], or [`Node::join_replaying`].
+    /// [`Node::join`](crate::Node::join), or [`Node::join_replaying`](crate::Node::join_replaying).
     Join {
         /// The seed addresses.
         seeds: Cow<'a, [SocketAddr]>,
         /// Whether past events are delivered.
         replay: bool,
     },
-    /// [`Node::rejoin`].
+    /// [`Node::rejoin`](crate::Node::rejoin).
     Rejoin,
-    /// [`Node::restore`].
+    /// [`Node::restore`](crate::Node::restore).
     Restore(Cow<'a, State>),
-    /// [`Node::leave`].
+    /// [`Node::leave`](crate::Node::leave).
     Leave,
-    /// [`Node::force_leave`].
+    /// [`Node::force_leave`](crate::Node::force_leave).
     ForceLeave {
         /// The member that is gone.
         name: &'a str,
         /// Whether to forget it, too.
         prune: bool,
     },
-    /// [`Node::set_tags`].
+    /// [`Node::set_tags`](crate::Node::set_tags).
     SetTags(Cow<'a, Tags>),
-    /// [`Node::user_event`].
+    /// [`Node::user_event`](crate::Node::user_event).
     UserEvent {
         /// Its name.
         name: &'a str,
@@ -168,7 +168,7 @@ pub enum Input<'a> {
         /// Whether it may be coalesced.
         coalesce: bool,
     },
-    /// [`Node::query`].
+    /// [`Node::query`](crate::Node::query).
     Query {
         /// Its name.
         name: &'a str,
@@ -177,37 +177,37 @@ pub enum Input<'a> {
         /// The query's options.
         params: Cow<'a, QueryParams>,
     },
-    /// [`Node::end_query`].
+    /// [`Node::end_query`](crate::Node::end_query).
     EndQuery(QueryKey),
-    /// [`Node::decline`].
+    /// [`Node::decline`](crate::Node::decline).
     Decline {
         /// The query that is not answered.
         query: QueryKey,
         /// The reason.
         why: NoAnswer,
     },
-    /// [`Node::respond`].
+    /// [`Node::respond`](crate::Node::respond).
     Respond {
         /// Which query.
         query: QueryKey,
         /// The answer.
         payload: &'a [u8],
     },
-    /// [`Node::with_keyring`], with marks in the place of the keys.
+    /// [`Node::with_keyring`](crate::Node::with_keyring), with marks in the place of the keys.
     WithKeyring(Vec<KeyMark>),
-    /// [`Node::set_keyring`], with marks in the place of the keys.
+    /// [`Node::set_keyring`](crate::Node::set_keyring), with marks in the place of the keys.
     SetKeyring(Vec<KeyMark>),
-    /// [`Node::key_operation`] with [`KeyOperation::Install`].
+    /// [`Node::key_operation`](crate::Node::key_operation) with [`KeyOperation::Install`].
     InstallKey(KeyMark),
-    /// [`Node::key_operation`] with [`KeyOperation::Use`].
+    /// [`Node::key_operation`](crate::Node::key_operation) with [`KeyOperation::Use`].
     UseKey(KeyMark),
-    /// [`Node::key_operation`] with [`KeyOperation::Remove`].
+    /// [`Node::key_operation`](crate::Node::key_operation) with [`KeyOperation::Remove`].
     RemoveKey(KeyMark),
-    /// [`Node::key_operation`] with [`KeyOperation::List`].
+    /// [`Node::key_operation`](crate::Node::key_operation) with [`KeyOperation::List`].
     ListKeys,
-    /// [`Node::with_saved_keyring`].
+    /// [`Node::with_saved_keyring`](crate::Node::with_saved_keyring).
     WithSavedKeyring,
-    /// [`Node::keyring_saved`].
+    /// [`Node::keyring_saved`](crate::Node::keyring_saved).
     KeyringSaved {
         /// The number of changes that the save covers.
         changes: u64,
@@ -215,9 +215,9 @@ pub enum Input<'a> {
         #[serde(borrow)]
         failure: Option<&'a str>,
     },
-    /// [`Node::enable_admission`].
+    /// [`Node::enable_admission`](crate::Node::enable_admission).
     AskOfNewcomers,
-    /// [`Node::admit`].
+    /// [`Node::admit`](crate::Node::admit).
     Admit {
         /// The member's name.
         member: &'a str,
@@ -225,14 +225,14 @@ pub enum Input<'a> {
         #[serde(borrow)]
         refusal: Option<&'a str>,
     },
-    /// [`Node::send`].
+    /// [`Node::send`](crate::Node::send).
     Send {
         /// The receiver's name.
         member: &'a str,
         /// The payload.
         payload: &'a [u8],
     },
-    /// [`Node::set_state`].
+    /// [`Node::set_state`](crate::Node::set_state).
     SetState {
         /// The key.
         key: &'a str,
@@ -241,28 +241,28 @@ pub enum Input<'a> {
         /// The time to live.
         ttl: Option<Duration>,
     },
-    /// [`Node::remove_state`].
+    /// [`Node::remove_state`](crate::Node::remove_state).
     RemoveState {
         /// The key.
         key: &'a str,
     },
-    /// [`Node::restore_state`].
+    /// [`Node::restore_state`](crate::Node::restore_state).
     RestoreState(Cow<'a, NodeState>),
-    /// [`Node::restore_event_cursors`].
+    /// [`Node::restore_event_cursors`](crate::Node::restore_event_cursors).
     RestoreEventCursors(Cow<'a, EventCursors>),
-    /// [`Node::set_bans`].
+    /// [`Node::set_bans`](crate::Node::set_bans).
     SetBans(Cow<'a, [Name]>),
-    /// [`Node::cancel_send`].
+    /// [`Node::cancel_send`](crate::Node::cancel_send).
     CancelSend(CommandId),
-    /// [`Node::pause_messages`].
+    /// [`Node::pause_messages`](crate::Node::pause_messages).
     PauseMessages(bool),
-    /// [`Node::set_wall_time`].
+    /// [`Node::set_wall_time`](crate::Node::set_wall_time).
     WallTime(Duration),
-    /// [`Node::write_state`].
+    /// [`Node::write_state`](crate::Node::write_state).
     WriteState(StateScope, Cow<'a, StateBatch>),
-    /// [`Node::set_state_defaults`].
+    /// [`Node::set_state_defaults`](crate::Node::set_state_defaults).
     StateDefaults(Cow<'a, BTreeMap<String, String>>),
-    /// [`Node::restore_cluster_state`].
+    /// [`Node::restore_cluster_state`](crate::Node::restore_cluster_state).
     RestoreClusterState(Cow<'a, ClusterState>),
     /// [`Node::join_any`](crate::Node::join_any).
     JoinAny {
@@ -277,9 +277,9 @@ pub enum Input<'a> {
     SetBansSince(Cow<'a, BTreeMap<Name, Duration>>),
     /// [`Node::dial_seeds`](crate::Node::dial_seeds).
     DialSeeds(Cow<'a, [SocketAddr]>),
-    /// [`Node::request`] or [`Node::reply`]: the receiver's name, the payload and the kind.
+    /// [`Node::request`](crate::Node::request) or [`Node::reply`](crate::Node::reply): the receiver's name, the payload and the kind.
     Call(&'a str, &'a [u8], DirectKind),
-    /// [`Node::with_run_id`].
+    /// [`Node::with_run_id`](crate::Node::with_run_id).
     WithRunId(u32),
 }
 
