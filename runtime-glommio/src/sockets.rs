@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// As far ahead as a timer that is not set.
 const NEVER: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// An operation of the ring: it goes on when whoever waited for it does something else.
+/// An io_uring operation, which continues even if its caller stops waiting.
 type Operation<T> = Pin<Box<dyn Future<Output = io::Result<T>>>>;
 
 /// The current glommio executor.

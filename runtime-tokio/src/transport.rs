@@ -169,8 +169,7 @@ impl<T: Transport> adapter::Listener for Listener<T> {
 
 pub(crate) struct Stream<T: Transport> {
     transport: T,
-    /// A connection that was accepted, until it is first read or written. Whoever takes long to begin a
-    /// stream must not keep others from connecting.
+    /// An accepted connection before its first read or write. A slow handshake must not block others.
     accepted: Mutex<Option<TcpStream>>,
     halves: OnceCell<Halves<T::Stream>>,
 }

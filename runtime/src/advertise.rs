@@ -29,7 +29,7 @@ pub(crate) fn choose(
         .min_by_key(|&&ip| {
             let rank = rank(ip);
             let other = ip.is_ipv6() != bound.is_ipv6();
-            // Whoever asked for `0.0.0.0` thinks of IPv4.
+            // Binding to `0.0.0.0` implies IPv4.
             (rank > PUBLIC, bound.is_ipv4() && other, rank, other)
         });
     reachable
@@ -37,8 +37,7 @@ pub(crate) fn choose(
         .ok_or(BindError::NoAddress { bound })
 }
 
-/// The rank of an address that everybody reaches. Those above are of use on this machine, or on its
-/// link, alone.
+/// The worst rank of a routable address. Higher ranks are local to the machine or its link.
 const PUBLIC: u8 = 1;
 
 /// The lower, the better an address is to be reached at. Of equals the first one is taken.

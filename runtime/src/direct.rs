@@ -18,7 +18,7 @@ impl Handle {
     /// arrive in any order.
     ///
     /// `Ok` means that the message is queued for the member's application and will not be evicted; see
-    /// [`Events`]. If you drop the future, the message is given up as soon as another needs its slot.
+    /// [`Events`](crate::Events). If you drop the future, the message is given up as soon as another needs its slot.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {

@@ -1,6 +1,6 @@
 //! Deterministic simulation of Serf clusters in virtual time.
 //!
-//! A [`World`] drives real [`Node`](serf_core::Node)s through the same calls as a runtime adapter,
+//! A [`World`] drives real [`Node`]s through the same calls as a runtime adapter,
 //! and simulates their hosts and network. Minutes in a cluster of a thousand nodes take seconds,
 //! and every failure can be reproduced from its seed.
 //!

@@ -6,7 +6,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::peers::Peers;
-use super::{Coordinate, MAX_ERROR, ZERO_THRESHOLD};
+use crate::coordinate::{Coordinate, MAX_ERROR, ZERO_THRESHOLD};
 
 /// Longer round trips are ignored.
 const MAX_RTT: Duration = Duration::from_secs(10);

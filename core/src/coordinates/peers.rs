@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{CompactCoordinate, Coordinate};
+use crate::coordinate::{CompactCoordinate, Coordinate};
 use crate::membership::table::index::Index;
 
 /// The number of round trips whose median is used.

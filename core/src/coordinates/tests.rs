@@ -2,12 +2,13 @@
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use proptest::prelude::*;
 
 use super::client::{CoordinateClient, Rejected};
 use super::peers::Peers;
-use super::*;
+use crate::coordinate::*;
 use crate::rng::{Purpose, Rng};
 
 fn c(vec: [f64; 8], error: f64, adjustment: f64, height: f64) -> Coordinate {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
-    /// The member is alive, but may be [suspected](Member::suspected).
+    /// The member is alive, but may be [suspected](crate::Member::suspected).
     Alive,
     /// The member has announced its intent to leave.
     Leaving,

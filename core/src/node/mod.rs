@@ -50,7 +50,7 @@ use crate::clock::LamportClock;
 use crate::config::{Identity, Params};
 use crate::context::Cx;
 use crate::context::timers::Timer;
-use crate::coordinates::tracker::Coordinates;
+use crate::coordinates::Coordinates;
 use crate::direct::Direct;
 use crate::error::CommandError;
 use crate::event::{Cause, MemberEventKind};

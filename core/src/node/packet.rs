@@ -6,7 +6,7 @@ use core::net::SocketAddr;
 use crate::broadcast::{Content, Transmission};
 use crate::context::Cx;
 use crate::context::dest::Dest;
-use crate::coordinates::tracker::Coordinates;
+use crate::coordinates::Coordinates;
 use crate::gossip::{Gossip, accusation};
 use crate::kv::States;
 use crate::limits::RESPONSE_PACKET;

@@ -7,7 +7,7 @@ use super::Node;
 use crate::clock::LamportTime;
 use crate::config::Params;
 use crate::context::Phase;
-use crate::coordinates::Coordinate;
+use crate::coordinate::Coordinate;
 use crate::keyring::Keyring;
 use crate::kv::data::{ClusterState, NodeState};
 use crate::member::{Member, Name};

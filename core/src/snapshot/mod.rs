@@ -98,8 +98,7 @@ impl Record {
         Ok(true)
     }
 
-    /// Reads a line, which has no newline (and no carriage return) any more. `None` for comments
-    /// and for what old releases wrote and nobody reads.
+    /// Parses a line without its line ending. Returns `None` for comments and obsolete records.
     fn parse(line: &[u8]) -> Result<Option<Self>, SkipReason> {
         if line.contains(&0) {
             return Err(SkipReason::Nul);

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::coordinates::Coordinate;
+use crate::coordinate::Coordinate;
 use crate::wire::msgpack::{
     Fault, Reader, append_array_len, append_f64, append_map_len, append_text, record,
 };

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::sized::{append, take};
-use crate::coordinates::{CompactCoordinate, Coordinate};
+use crate::coordinate::{CompactCoordinate, Coordinate};
 
 /// The version of the payload.
 const VERSION: u8 = 1;

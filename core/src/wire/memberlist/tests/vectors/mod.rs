@@ -21,7 +21,7 @@ use serde_json::Value;
 
 use self::{captured::*, fields::*, packets::*, serf::*, streams::*, unusual::*};
 use super::*;
-use crate::coordinates::Coordinate;
+use crate::coordinate::Coordinate;
 use crate::keyring::{Key, Keyring};
 use crate::message::{Filter, StreamMessage, SyncState};
 use crate::tags;
