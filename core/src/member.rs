@@ -26,6 +26,8 @@ pub use versions::{VersionRange, Versions};
 /// The immutable, shared data that a member advertises.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "ProfileParts", into = "ProfileParts")]
+// The alignment is part of the released layout.
+#[repr(align(64))]
 pub struct Profile {
     /// Its name.
     pub name: Name,
