@@ -57,7 +57,7 @@ fn dead<'a>(name: &'a str, from: &'a str) -> Message<'a> {
 }
 
 impl Cluster {
-    fn classify(&mut self, at: usize, message: Message<'_>) {
+    fn inject(&mut self, at: usize, message: Message<'_>) {
         let now = self.now;
         self.nodes[at].handle_datagram(addr(77), &packet(&[message]), now);
     }
@@ -123,7 +123,7 @@ fn a_member_that_leaves_is_leaving_before_it_has_left() {
 #[test]
 fn a_member_that_dies_while_it_leaves_has_left() {
     let mut cluster = Cluster::joined(2, Config::lan());
-    cluster.classify(0, leave("node-1", 100, false));
+    cluster.inject(0, leave("node-1", 100, false));
     cluster.down.insert(1);
     cluster.run(DETECTION);
     assert_eq!(cluster.status(0, 1), Some(Status::Left));
@@ -172,7 +172,7 @@ fn s_12_a_pruned_member_is_forgotten_by_all_and_stays_so() {
     cluster.run(DETECTION);
     cluster.force_leave(0, 3, true);
     // Older updates about it are still circulating.
-    cluster.classify(1, dead("node-3", "node-2"));
+    cluster.inject(1, dead("node-3", "node-2"));
     cluster.run(3 * 60 * SECOND);
     for n in 0..3 {
         assert_eq!(cluster.status(n, 3), None, "at node-{n}");
@@ -202,7 +202,7 @@ fn s_11_leaves_of_every_kind_end_in_silence() {
         cluster.nodes[3].leave(now).expect("leave is accepted");
         cluster.force_leave(0, 3, false);
         cluster.force_leave(1, 3, false);
-        cluster.classify(2, leave("node-3", 50 + run, false));
+        cluster.inject(2, leave("node-3", 50 + run, false));
         cluster.run(30 * SECOND);
         assert!(cluster.is_quiet(), "in run {run}");
         let now = cluster.now;
@@ -225,8 +225,8 @@ fn s_29_a_poisoned_member_clock_is_refused_and_counted() {
     let mut cluster = Cluster::joined(2, Config::lan());
     let before = cluster.nodes[0].member_time();
     for ltime in [u64::MAX, 1 << 63, 1 << 40] {
-        cluster.classify(0, leave("node-1", ltime, true));
-        cluster.classify(0, join("nobody", ltime));
+        cluster.inject(0, leave("node-1", ltime, true));
+        cluster.inject(0, join("nobody", ltime));
     }
     assert_eq!(cluster.nodes[0].member_time(), before);
     assert_eq!(cluster.status(0, 1), Some(Status::Alive));
@@ -341,12 +341,12 @@ fn who_missed_its_forced_leave_hears_of_it_from_those_it_speaks_to() {
 #[test]
 fn a_member_repeats_its_word_to_whoever_holds_an_older_one() {
     let mut cluster = Cluster::joined(2, Config::lan());
-    cluster.classify(1, leave("node-1", 60, false));
+    cluster.inject(1, leave("node-1", 60, false));
     cluster.run(30 * SECOND);
     assert!(cluster.is_quiet());
     let intent = cluster.nodes[0].member("node-1").expect("known").intent();
     assert_eq!(intent, Intent::join(LamportTime::new(61)));
-    cluster.classify(1, leave("node-1", 60, false));
+    cluster.inject(1, leave("node-1", 60, false));
     assert_eq!(cluster.nodes[1].queues().intents.depth, 1);
     assert_eq!(cluster.nodes[1].local().intent(), intent);
 }
