@@ -336,6 +336,18 @@ impl From<Params> for Config {
     }
 }
 
+/// Returns a [`ConfigError`] unless a field is within inclusive bounds.
+macro_rules! within {
+    ($config:ident.$field:ident, $min:expr, $max:expr) => {
+        if !($min..=$max).contains(&$config.$field) {
+            return Err(ConfigError::new(
+                stringify!($field),
+                [$config.$field, $min, $max],
+            ));
+        }
+    };
+}
+
 impl Params {
     /// Validates the settings.
     ///
@@ -346,77 +358,42 @@ impl Params {
         const MONTH: Duration = Duration::from_secs(30 * 24 * 3600);
         const MS: Duration = Duration::from_millis(1);
         let c = &config;
-        within("probe_interval", c.probe_interval, MS, MONTH)?;
-        within("probe_timeout", c.probe_timeout, MS, c.probe_interval)?;
-        within("refusal_timeout", c.refusal_timeout, Duration::ZERO, MONTH)?;
-        within("gossip_interval", c.gossip_interval, MS, MONTH)?;
-        within("gossip_burst", c.gossip_burst, 0, 64)?;
-        within("gossip_to_dead", c.gossip_to_dead, Duration::ZERO, MONTH)?;
-        within(
-            "push_pull_interval",
-            c.push_pull_interval,
-            Duration::ZERO,
-            MONTH,
-        )?;
-        within("stream_timeout", c.stream_timeout, MS, MONTH)?;
-        within("dead_reclaim", c.dead_reclaim, Duration::ZERO, MONTH)?;
-        within("broadcast_timeout", c.broadcast_timeout, MS, MONTH)?;
-        within(
-            "leave_propagate_delay",
-            c.leave_propagate_delay,
-            Duration::ZERO,
-            MONTH,
-        )?;
-        within(
-            "reconnect_interval",
-            c.reconnect_interval,
-            Duration::ZERO,
-            MONTH,
-        )?;
-        within(
-            "reconnect_timeout",
-            c.reconnect_timeout,
-            Duration::ZERO,
-            MONTH,
-        )?;
-        within(
-            "tombstone_timeout",
-            c.tombstone_timeout,
-            Duration::ZERO,
-            MONTH,
-        )?;
-        within("reap_interval", c.reap_interval, MS, DAY)?;
-        within("indirect_checks", c.indirect_checks, 0, 32)?;
-        within("suspicion_mult", c.suspicion_mult, 1, 1000)?;
-        within("suspicion_max_mult", c.suspicion_max_mult, 0, 1000)?;
-        within("awareness_max", c.awareness_max, 1, 64)?;
-        within("gossip_nodes", c.gossip_nodes, 1, 64)?;
-        within("retransmit_mult", c.retransmit_mult, 1, 36)?;
-        within(
-            "user_event_size_limit",
-            c.user_event_size_limit,
-            1,
-            limits::MAX_USER_EVENT,
-        )?;
-        within("event_buffer", c.event_buffer, 1, 1 << 20)?;
-        within("query_size_limit", c.query_size_limit, 1, 9216)?;
-        within(
-            "query_response_size_limit",
-            c.query_response_size_limit,
-            1,
-            limits::MAX_QUERY_RESPONSE,
-        )?;
-        within("query_buffer", c.query_buffer, 1, 1 << 20)?;
-        within("flap_timeout", c.flap_timeout, Duration::ZERO, MONTH)?;
-        within("max_coordinates", c.max_coordinates, 1, 1 << 24)?;
-        within("state_size_limit", c.state_size_limit, 0, 1 << 20)?;
-        within("state_total_limit", c.state_total_limit, 0, 1 << 40)?;
-        within("packet_budget", c.packet_budget, 508, 65_507)?;
-        within("max_stream_message", c.max_stream_message, 65_536, 1 << 30)?;
-        within("max_inbound_streams", c.max_inbound_streams, 1, 65_536)?;
-        within("max_members", c.max_members, 2, 1 << 24)?;
-        within("max_helper_probes", c.max_helper_probes, 1, 1 << 20)?;
-        within("max_pending_actions", c.max_pending_actions, 64, 1 << 24)?;
+        within!(c.probe_interval, MS, MONTH);
+        within!(c.probe_timeout, MS, c.probe_interval);
+        within!(c.refusal_timeout, Duration::ZERO, MONTH);
+        within!(c.gossip_interval, MS, MONTH);
+        within!(c.gossip_burst, 0, 64);
+        within!(c.gossip_to_dead, Duration::ZERO, MONTH);
+        within!(c.push_pull_interval, Duration::ZERO, MONTH);
+        within!(c.stream_timeout, MS, MONTH);
+        within!(c.dead_reclaim, Duration::ZERO, MONTH);
+        within!(c.broadcast_timeout, MS, MONTH);
+        within!(c.leave_propagate_delay, Duration::ZERO, MONTH);
+        within!(c.reconnect_interval, Duration::ZERO, MONTH);
+        within!(c.reconnect_timeout, Duration::ZERO, MONTH);
+        within!(c.tombstone_timeout, Duration::ZERO, MONTH);
+        within!(c.reap_interval, MS, DAY);
+        within!(c.indirect_checks, 0, 32);
+        within!(c.suspicion_mult, 1, 1000);
+        within!(c.suspicion_max_mult, 0, 1000);
+        within!(c.awareness_max, 1, 64);
+        within!(c.gossip_nodes, 1, 64);
+        within!(c.retransmit_mult, 1, 36);
+        within!(c.user_event_size_limit, 1, limits::MAX_USER_EVENT);
+        within!(c.event_buffer, 1, 1 << 20);
+        within!(c.query_size_limit, 1, 9216);
+        within!(c.query_response_size_limit, 1, limits::MAX_QUERY_RESPONSE);
+        within!(c.query_buffer, 1, 1 << 20);
+        within!(c.flap_timeout, Duration::ZERO, MONTH);
+        within!(c.max_coordinates, 1, 1 << 24);
+        within!(c.state_size_limit, 0, 1 << 20);
+        within!(c.state_total_limit, 0, 1 << 40);
+        within!(c.packet_budget, 508, 65_507);
+        within!(c.max_stream_message, 65_536, 1 << 30);
+        within!(c.max_inbound_streams, 1, 65_536);
+        within!(c.max_members, 2, 1 << 24);
+        within!(c.max_helper_probes, 1, 1 << 20);
+        within!(c.max_pending_actions, 64, 1 << 24);
         Ok(Self(Arc::new(config)))
     }
 }
@@ -429,40 +406,23 @@ impl Deref for Params {
     }
 }
 
-fn within<T: PartialOrd + fmt::Debug>(
-    field: &'static str,
-    value: T,
-    min: T,
-    max: T,
-) -> Result<(), ConfigError> {
-    if min <= value && value <= max {
-        return Ok(());
-    }
-    Err(ConfigError {
-        field,
-        message: alloc::format!("is {value:?}, expected {min:?} to {max:?}"),
-    })
-}
-
 /// A setting out of bounds.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{field} {message}")]
 pub struct ConfigError {
     field: &'static str,
     message: alloc::string::String,
 }
 
 impl ConfigError {
+    fn new<T: fmt::Debug>(field: &'static str, [value, min, max]: [T; 3]) -> Self {
+        let message = alloc::format!("is {value:?}, expected {min:?} to {max:?}");
+        Self { field, message }
+    }
+
     /// Returns the name of the invalid [`Config`] field.
     #[must_use]
     pub fn field(&self) -> &'static str {
         self.field
     }
 }
-
-impl fmt::Display for ConfigError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.field, self.message)
-    }
-}
-
-impl core::error::Error for ConfigError {}

@@ -1,23 +1,26 @@
 //! Command errors. Invalid network input is counted instead of being returned as an error.
 
 use alloc::string::String;
-use core::fmt;
 use core::net::SocketAddr;
 
 use crate::limits::SizeError;
 use crate::member::{InvalidName, Name, Status, Versions};
 
 /// The reason why a command was rejected. A rejected command has no effect.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CommandError {
     /// The node is leaving or has left.
+    #[error("the node is leaving or has left the cluster")]
     NotRunning,
     /// A leave is already in progress.
+    #[error("a leave is already in progress")]
     AlreadyLeaving,
     /// `join` was given no address.
+    #[error("no address to join was given")]
     NoSeeds,
     /// `join` was given too many addresses.
+    #[error("cannot join {count} addresses at once; the limit is {limit}")]
     TooManySeeds {
         /// The number of addresses.
         count: usize,
@@ -25,6 +28,8 @@ pub enum CommandError {
         limit: usize,
     },
     /// The encoded tags do not fit in a member's metadata.
+    // The prefix matches HashiCorp Serf's message.
+    #[error("Encoded length of tags exceeds limit of {limit} bytes: it is {size}")]
     TagsTooLarge {
         /// The encoded size in bytes.
         size: usize,
@@ -32,8 +37,10 @@ pub enum CommandError {
         limit: usize,
     },
     /// A user event or a query is too large.
+    #[error(transparent)]
     TooLarge(SizeError),
     /// A query has too many filters.
+    #[error("the query has {count} filters; the limit is {limit}")]
     TooManyFilters {
         /// The number of filters.
         count: usize,
@@ -41,6 +48,9 @@ pub enum CommandError {
         limit: usize,
     },
     /// A tag filter is an invalid regular expression, or exceeds the memory limit.
+    #[error(
+        "the filter '{pattern}' on the tag '{key}' is not a regular expression (RE2 syntax), or too large"
+    )]
     BadFilter {
         /// The key of the tag.
         key: String,
@@ -48,16 +58,23 @@ pub enum CommandError {
         pattern: String,
     },
     /// The node's Serf protocol version does not support queries.
+    // The prefix matches HashiCorp Serf's message.
+    #[error(
+        "Feature not supported: queries need Serf protocol {} or later, this node speaks {spoken}",
+        Versions::QUERIES_SINCE
+    )]
     NoQueries {
         /// The version in use.
         spoken: u8,
     },
     /// The receiver of a direct message is not a known member.
+    #[error("no member '{name}' is known")]
     UnknownMember {
         /// The name.
         name: String,
     },
     /// The receiver of a direct message has failed or left.
+    #[error("the member '{name}' has {status}")]
     MemberGone {
         /// The member.
         name: Name,
@@ -65,18 +82,25 @@ pub enum CommandError {
         status: Status,
     },
     /// The receiver does not support direct messages.
+    #[error(
+        "the member '{name}' does not take this kind of message: it runs HashiCorp's agent or an older \
+                 release, or its tags are too large for it to advertise support"
+    )]
     NoMessages {
         /// The member.
         name: Name,
     },
     /// The member name is invalid.
+    #[error(transparent)]
     InvalidName(InvalidName),
     /// The advertised address has an unspecified IP address or port.
+    #[error("{addr} cannot be advertised: peers need a specific IP address and a port")]
     UnspecifiedAddress {
         /// The address.
         addr: SocketAddr,
     },
     /// A state key is empty or too long.
+    #[error("a state key must have 1 to {limit} bytes, but this one has {size}")]
     BadStateKey {
         /// The key's length in bytes.
         size: usize,
@@ -84,6 +108,9 @@ pub enum CommandError {
         limit: usize,
     },
     /// The node's state would exceed its size limit.
+    #[error(
+        "this node's keys would take {size} bytes, including 32 per key, but the limit is {limit}"
+    )]
     StateTooLarge {
         /// The size in bytes after the write.
         size: usize,
@@ -91,14 +118,19 @@ pub enum CommandError {
         limit: usize,
     },
     /// Too many commands of this kind are in progress.
+    #[error("{limit} commands of this kind are already in progress")]
     Busy {
         /// The maximum number.
         limit: usize,
     },
     /// The node cannot broadcast as fast as it is asked to. Retry once
     /// [`Node::is_congested`](crate::Node::is_congested) returns false.
+    #[error("the broadcast queue is full; retry later, or send more slowly")]
     Overloaded,
     /// The cluster's keys would exceed [`ClusterState::SIZE_LIMIT`](crate::ClusterState::SIZE_LIMIT).
+    #[error(
+        "the cluster's keys would take {size} bytes, but the limit is {limit}; delete some, or use local keys"
+    )]
     ClusterStateTooLarge {
         /// Their size in bytes after the write.
         size: usize,
@@ -106,6 +138,7 @@ pub enum CommandError {
         limit: usize,
     },
     /// One write to the cluster's keys exceeds [`state_size_limit`](crate::Config::state_size_limit).
+    #[error("the write has {size} bytes, including 32 per key, but state_size_limit is {limit}")]
     WriteTooLarge {
         /// Its size in bytes.
         size: usize,
@@ -113,83 +146,6 @@ pub enum CommandError {
         limit: usize,
     },
     /// A cluster key was given a TTL.
+    #[error("cluster keys cannot expire; use a local key")]
     ClusterKeyWithTtl,
 }
-
-impl fmt::Display for CommandError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotRunning => f.write_str("the node is leaving or has left the cluster"),
-            Self::AlreadyLeaving => f.write_str("a leave is already in progress"),
-            Self::NoSeeds => f.write_str("no address to join was given"),
-            Self::TooManySeeds { count, limit } => {
-                write!(
-                    f,
-                    "cannot join {count} addresses at once; the limit is {limit}"
-                )
-            }
-            Self::TagsTooLarge { size, limit } => {
-                // The prefix matches HashiCorp Serf's message.
-                write!(
-                    f,
-                    "Encoded length of tags exceeds limit of {limit} bytes: it is {size}"
-                )
-            }
-            Self::TooLarge(error) => error.fmt(f),
-            Self::InvalidName(error) => error.fmt(f),
-            Self::UnknownMember { name } => write!(f, "no member '{name}' is known"),
-            Self::MemberGone { name, status } => write!(f, "the member '{name}' has {status}"),
-            Self::NoMessages { name } => write!(
-                f,
-                "the member '{name}' does not take this kind of message: it runs HashiCorp's agent or an older \
-                 release, or its tags are too large for it to advertise support"
-            ),
-            Self::TooManyFilters { count, limit } => {
-                write!(f, "the query has {count} filters; the limit is {limit}")
-            }
-            Self::BadFilter { key, pattern } => write!(
-                f,
-                "the filter '{pattern}' on the tag '{key}' is not a regular expression (RE2 syntax), or too large"
-            ),
-            // The prefix matches HashiCorp Serf's message.
-            Self::NoQueries { spoken } => write!(
-                f,
-                "Feature not supported: queries need Serf protocol {} or later, this node speaks {spoken}",
-                Versions::QUERIES_SINCE
-            ),
-            Self::UnspecifiedAddress { addr } => {
-                write!(
-                    f,
-                    "{addr} cannot be advertised: peers need a specific IP address and a port"
-                )
-            }
-            Self::BadStateKey { size, limit } => {
-                write!(
-                    f,
-                    "a state key must have 1 to {limit} bytes, but this one has {size}"
-                )
-            }
-            Self::StateTooLarge { size, limit } => write!(
-                f,
-                "this node's keys would take {size} bytes, including 32 per key, but the limit is {limit}"
-            ),
-            Self::ClusterStateTooLarge { size, limit } => write!(
-                f,
-                "the cluster's keys would take {size} bytes, but the limit is {limit}; delete some, or use local keys"
-            ),
-            Self::WriteTooLarge { size, limit } => write!(
-                f,
-                "the write has {size} bytes, including 32 per key, but state_size_limit is {limit}"
-            ),
-            Self::ClusterKeyWithTtl => f.write_str("cluster keys cannot expire; use a local key"),
-            Self::Overloaded => {
-                f.write_str("the broadcast queue is full; retry later, or send more slowly")
-            }
-            Self::Busy { limit } => {
-                write!(f, "{limit} commands of this kind are already in progress")
-            }
-        }
-    }
-}
-
-impl core::error::Error for CommandError {}

@@ -1,15 +1,10 @@
 //! Size limits of events, queries and responses (wire-protocol reference, section 7.12).
 //!
 //! The limits apply to HashiCorp Serf's encoding in both wire formats, so that every member can
-//! forward every message. Sizes are computed without encoding. Senders enforce these limits;
-//! receivers have their own bounds.
+//! forward every message. Senders enforce these limits; receivers have their own bounds.
 
-use core::fmt;
-use core::net::{IpAddr, SocketAddr};
-
-use crate::message::{
-    Filter, Filters, Message, Query, QueryResponse, Relay, SerfMessage, UserEvent,
-};
+use crate::message::{Filters, Message, Query, QueryResponse, Relay, SerfMessage, UserEvent};
+use crate::wire::memberlist::serf_message_len;
 
 /// The default size limit of a user event, in bytes.
 pub(crate) const DEFAULT_USER_EVENT: usize = 512;
@@ -33,10 +28,12 @@ pub(crate) const RESPONSE_PACKET: usize = MAX_QUERY_RESPONSE + 512;
 pub(crate) const MAX_MESSAGE: usize = 8 * 1024 * 1024;
 
 /// An outgoing message exceeds a size limit. All sizes are in bytes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// The messages match HashiCorp Serf's, because scripts may depend on them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SizeError {
     /// A user event's name and payload exceed the configured limit.
+    #[error("user event exceeds configured limit of {limit} bytes before encoding")]
     UserEvent {
         /// Their size.
         size: usize,
@@ -44,6 +41,7 @@ pub enum SizeError {
         limit: usize,
     },
     /// A user event's name and payload exceed the largest configurable limit.
+    #[error("user event exceeds sane limit of {limit} bytes before encoding")]
     InsaneUserEvent {
         /// Their size.
         size: usize,
@@ -51,6 +49,7 @@ pub enum SizeError {
         limit: usize,
     },
     /// The encoded user event exceeds the configured limit.
+    #[error("encoded user event exceeds configured limit of {limit} bytes after encoding")]
     EncodedUserEvent {
         /// Its size.
         size: usize,
@@ -58,6 +57,7 @@ pub enum SizeError {
         limit: usize,
     },
     /// The encoded query exceeds the limit.
+    #[error("query exceeds limit of {limit} bytes")]
     Query {
         /// Its size.
         size: usize,
@@ -65,6 +65,7 @@ pub enum SizeError {
         limit: usize,
     },
     /// The encoded response exceeds the limit.
+    #[error("response exceeds limit of {limit} bytes")]
     Response {
         /// Its size.
         size: usize,
@@ -72,6 +73,7 @@ pub enum SizeError {
         limit: usize,
     },
     /// The payload of a direct message exceeds the limit.
+    #[error("message exceeds limit of {limit} bytes")]
     Message {
         /// Its size.
         size: usize,
@@ -79,31 +81,6 @@ pub enum SizeError {
         limit: usize,
     },
 }
-
-/// The messages match HashiCorp Serf's, because scripts may depend on them.
-impl fmt::Display for SizeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::UserEvent { limit, .. } => write!(
-                f,
-                "user event exceeds configured limit of {limit} bytes before encoding"
-            ),
-            Self::InsaneUserEvent { limit, .. } => write!(
-                f,
-                "user event exceeds sane limit of {limit} bytes before encoding"
-            ),
-            Self::EncodedUserEvent { limit, .. } => write!(
-                f,
-                "encoded user event exceeds configured limit of {limit} bytes after encoding"
-            ),
-            Self::Query { limit, .. } => write!(f, "query exceeds limit of {limit} bytes"),
-            Self::Response { limit, .. } => write!(f, "response exceeds limit of {limit} bytes"),
-            Self::Message { limit, .. } => write!(f, "message exceeds limit of {limit} bytes"),
-        }
-    }
-}
-
-impl core::error::Error for SizeError {}
 
 /// Checks the size of an outgoing user event.
 pub(crate) fn check_user_event(event: &UserEvent<'_>, limit: usize) -> Result<(), SizeError> {
@@ -140,9 +117,9 @@ pub(crate) fn check_response(response: &QueryResponse<'_>, limit: usize) -> Resu
     Ok(())
 }
 
-/// Returns the size of a response with the header of `relay`, whose own payload is ignored.
+/// Returns the size of a response with the header of `relay`, whose own payload is empty.
 pub(crate) fn relayed_response_len(response: &QueryResponse<'_>, relay: &Relay<'_>) -> usize {
-    relay_header_len(relay) + response_len(response)
+    serf_message_len(&SerfMessage::Relay(*relay)) + response_len(response)
 }
 
 /// The checksum and type byte of a memberlist packet. Any message is smaller in the native format.
@@ -166,114 +143,23 @@ pub(crate) fn gossip_len(message: &Message<'_>, native_len: usize) -> usize {
     const FIELD_NAMES: usize = 80;
     PACKET
         + match message {
-            Message::Serf(SerfMessage::UserEvent(event)) => user_event_len(event),
-            Message::Serf(SerfMessage::Query(query)) => query_len(query),
+            Message::Serf(it @ (SerfMessage::UserEvent(_) | SerfMessage::Query(_))) => {
+                serf_message_len(it)
+            }
             _ => native_len + FIELD_NAMES,
         }
 }
 
-/// Every message begins with its type and its number of fields.
-const HEADER: usize = 2;
-
 fn user_event_len(event: &UserEvent<'_>) -> usize {
-    HEADER
-        + (key("LTime") + uint(event.ltime.get()))
-        + (key("Name") + text(event.name.len()))
-        + (key("Payload") + bytes(event.payload.len()))
-        + (key("CC") + 1)
+    serf_message_len(&SerfMessage::UserEvent(*event))
 }
 
 fn query_len(query: &Query<'_>) -> usize {
-    HEADER
-        + (key("LTime") + uint(query.ltime.get()))
-        + (key("ID") + uint(query.id.into()))
-        + (key("Addr") + ip(query.source))
-        + (key("Port") + uint(query.source.port().into()))
-        + (key("SourceNode") + text(query.source_name.as_bytes().len()))
-        + (key("Filters") + filters_len(query))
-        + (key("Flags") + uint(query.flags.bits().into()))
-        + (key("RelayFactor") + uint(query.relay_factor.into()))
-        + (key("Timeout") + uint(crate::time::nanos(query.timeout)))
-        + (key("Name") + text(query.name.len()))
-        + (key("Payload") + bytes(query.payload.len()))
-}
-
-fn filters_len(query: &Query<'_>) -> usize {
-    let filters = query.filters.iter();
-    // A malformed filter is encoded as one byte.
-    let len = |filter: Option<Filter<'_>>| bytes(filter.as_ref().map_or(1, filter_len));
-    array(filters.clone().count()) + filters.map(len).sum::<usize>()
-}
-
-fn filter_len(filter: &Filter<'_>) -> usize {
-    match filter {
-        Filter::Nodes(names) => {
-            let content: usize = names.clone().map(|name| text(name.as_bytes().len())).sum();
-            1 + array(names.clone().count()) + content
-        }
-        Filter::Tag { key: tag, pattern } => {
-            HEADER + (key("Tag") + text(tag.len())) + (key("Expr") + text(pattern.len()))
-        }
-    }
+    serf_message_len(&SerfMessage::Query(*query))
 }
 
 fn response_len(response: &QueryResponse<'_>) -> usize {
-    HEADER
-        + (key("LTime") + uint(response.ltime.get()))
-        + (key("ID") + uint(response.id.into()))
-        + (key("From") + text(response.from.as_bytes().len()))
-        + (key("Flags") + uint(response.flags.bits().into()))
-        + (key("Payload") + bytes(response.payload.len()))
-}
-
-fn relay_header_len(relay: &Relay<'_>) -> usize {
-    let addr = 1
-        + (key("IP") + ip(relay.dest))
-        + (key("Port") + uint(relay.dest.port().into()))
-        + (key("Zone") + text(0));
-    HEADER + (key("DestAddr") + addr) + (key("DestName") + text(relay.dest_name.as_bytes().len()))
-}
-
-const fn key(name: &str) -> usize {
-    1 + name.len()
-}
-
-const fn uint(value: u64) -> usize {
-    match value {
-        0..0x80 => 1,
-        0x80..0x100 => 2,
-        0x100..0x1_0000 => 3,
-        0x1_0000..0x1_0000_0000 => 5,
-        _ => 9,
-    }
-}
-
-const fn text(len: usize) -> usize {
-    match len {
-        0..32 => 1 + len,
-        32..0x1_0000 => 3 + len,
-        _ => 5 + len,
-    }
-}
-
-/// Byte strings are encoded like text. An empty one is nil, which has the same length.
-const fn bytes(len: usize) -> usize {
-    text(len)
-}
-
-const fn array(len: usize) -> usize {
-    match len {
-        0..16 => 1,
-        16..0x1_0000 => 3,
-        _ => 5,
-    }
-}
-
-const fn ip(addr: SocketAddr) -> usize {
-    match addr.ip() {
-        IpAddr::V4(_) => bytes(4),
-        IpAddr::V6(_) => bytes(16),
-    }
+    serf_message_len(&SerfMessage::QueryResponse(*response))
 }
 
 /// The maximum number of commands of one kind in flight.

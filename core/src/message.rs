@@ -312,3 +312,12 @@ pub enum SyncState {
     /// The member has left.
     Left,
 }
+
+impl SyncState {
+    /// Decodes the number that stands for a state in both wire formats.
+    #[inline(always)]
+    pub(crate) fn from_number(number: u64) -> Option<Self> {
+        let states = [Self::Alive, Self::Suspect, Self::Dead, Self::Left];
+        states.get(usize::try_from(number).ok()?).copied()
+    }
+}

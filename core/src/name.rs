@@ -144,37 +144,22 @@ impl fmt::Debug for Name {
 }
 
 /// A name that cannot be used.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum InvalidName {
     /// No characters.
+    #[error("a node name must not be empty")]
     Empty,
     /// Not UTF-8.
+    #[error("a node name must be UTF-8")]
     NotUtf8,
     /// More than [`Name::MAX_LEN`] bytes.
+    #[error("a node name has at most {} bytes, this one has {len}", Name::MAX_LEN)]
     TooLong {
         /// The length in bytes.
         len: usize,
     },
 }
-
-impl fmt::Display for InvalidName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Empty => f.write_str("a node name must not be empty"),
-            Self::NotUtf8 => f.write_str("a node name must be UTF-8"),
-            Self::TooLong { len } => {
-                write!(
-                    f,
-                    "a node name has at most {} bytes, this one has {len}",
-                    Name::MAX_LEN
-                )
-            }
-        }
-    }
-}
-
-impl core::error::Error for InvalidName {}
 
 /// An unvalidated member name from the network. Use [`Name::try_from`] to validate it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -63,6 +63,13 @@ impl Rng {
         self.0.next_u32()
     }
 
+    /// Draws the random input of a nonce.
+    pub(crate) fn nonce(&mut self) -> [u8; 12] {
+        let mut drawn = [0; 12];
+        self.0.fill_bytes(&mut drawn);
+        drawn
+    }
+
     /// Returns a number in `0..bound`, or zero if `bound` is zero. The bias is at most 2^-32 for
     /// bounds below 2^32.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {

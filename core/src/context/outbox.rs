@@ -72,42 +72,8 @@ pub(crate) enum Output {
     HopAck { to: SocketAddr, ack: HopAck },
     /// Open a stream.
     OpenStream { id: StreamId, to: SocketAddr },
-    /// Write a probe.
-    WritePing {
-        id: StreamId,
-        seq: u32,
-        target: Name,
-        wire: Wire,
-        key: u8,
-    },
-    /// Write the answer to a probe.
-    WriteAck {
-        id: StreamId,
-        seq: u32,
-        wire: Wire,
-        key: u8,
-    },
-    /// Write a message to one member.
-    WriteDirect { id: StreamId, message: u64, key: u8 },
-    /// Write the full state for a push/pull.
-    WriteSync {
-        id: StreamId,
-        join: bool,
-        dialled: bool,
-        wire: Wire,
-        /// The index of the peer's key in the keyring.
-        key: u8,
-        /// The reply is a refusal if all of these are refused; see `Admission::unknown_names`.
-        unknown_names: Box<[Name]>,
-    },
-    /// Write the versions of the key-value state, to request newer entries.
-    WriteStateVersions { id: StreamId, key: u8 },
-    /// Write the encoded state changes that the peer lacks.
-    WriteStates {
-        id: StreamId,
-        list: Box<[u8]>,
-        key: u8,
-    },
+    /// Write a request or a reply.
+    Write(StreamWrite, StreamContent),
     /// Write the reason for refusing a stream.
     WriteRefusal {
         id: StreamId,
@@ -156,6 +122,35 @@ pub(crate) enum Output {
     },
 }
 
+/// The stream to which a message is written, and in which form.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StreamWrite {
+    pub(crate) id: StreamId,
+    pub(crate) wire: Wire,
+    /// The index in the keyring of the key that encrypts the message.
+    pub(crate) key: u8,
+    /// Whether this node opened the stream.
+    pub(crate) dialled: bool,
+}
+
+/// A message on a stream.
+#[derive(Debug, Clone)]
+pub(crate) enum StreamContent {
+    /// A probe of the named member.
+    Ping(u32, Name),
+    /// The answer to a probe or a direct message.
+    Ack(u32),
+    /// The direct message with this id.
+    Direct(u64),
+    /// The full state for a push/pull. It is a refusal if all of the names are refused; see
+    /// `Admission::unknown_names`.
+    Sync { join: bool, unknown: Box<[Name]> },
+    /// The versions of the key-value state, to request newer entries.
+    StateVersions,
+    /// The encoded state changes that the peer lacks.
+    States(Box<[u8]>),
+}
+
 const _: () = assert!(
     size_of::<Output>() <= 80,
     "an action is moved without a call"
@@ -168,14 +163,9 @@ impl Output {
         !matches!(
             self,
             Self::OpenStream { .. }
-                | Self::WritePing { .. }
-                | Self::WriteAck { .. }
-                | Self::WriteDirect { .. }
-                | Self::WriteSync { .. }
+                | Self::Write(..)
                 | Self::Transmit(_)
                 | Self::WriteRefusal { .. }
-                | Self::WriteStateVersions { .. }
-                | Self::WriteStates { .. }
                 | Self::CloseStream { .. }
                 | Self::QueryEnded { .. }
                 | Self::Done { .. }

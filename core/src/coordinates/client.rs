@@ -1,6 +1,5 @@
 //! Updates the local coordinate from measured round trips.
 
-use core::fmt;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -147,20 +146,3 @@ pub(crate) enum Rejected {
         rtt: Duration,
     },
 }
-
-impl fmt::Display for Rejected {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Invalid => write!(
-                f,
-                "a coordinate with a number that is not finite or beyond {} seconds",
-                Coordinate::LIMIT
-            ),
-            Self::RttTooLong { rtt } => {
-                write!(f, "a round trip of {rtt:?}, at most {MAX_RTT:?} counts")
-            }
-        }
-    }
-}
-
-impl core::error::Error for Rejected {}

@@ -29,7 +29,7 @@ use crate::member::Name;
 use crate::membership::Members;
 use crate::message::{self, DirectKind, Payload, StreamMessage};
 use crate::time::Instant;
-use crate::transport::streams::Streams;
+use crate::transport::streams::{Role, Streams};
 
 /// The largest message on a link, and the bytes in flight to a peer above which none uses it.
 const LINK_MESSAGE: usize = 16 << 10;
@@ -222,7 +222,7 @@ impl Direct {
             let open = open.entry(id >> 32).or_default();
             if *open < STREAMS_PER_PEER {
                 (*open, outgoing.attempts) = (*open + 1, outgoing.attempts + 1);
-                outgoing.stream = Some(streams.direct(id, outgoing.addr, cx));
+                outgoing.stream = Some(streams.dial(Role::Direct(id), outgoing.addr, cx));
                 outgoing.due = Instant::FAR_FUTURE;
                 cx.counters.messages_resent += u64::from(outgoing.was_sent);
                 outgoing.was_sent = true;

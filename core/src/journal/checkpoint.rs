@@ -2,7 +2,6 @@
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
-use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +10,7 @@ use crate::keyring::Keyring;
 use crate::rng::Rng;
 use crate::time::Instant;
 use crate::wire::label::Label;
-use crate::wire::seal::{NONCE_LEN, Sealer};
+use crate::wire::seal::Sealer;
 
 /// A whole node at one instant.
 ///
@@ -38,11 +37,8 @@ impl Checkpoint<'_> {
         nonces: &mut Rng,
     ) -> Self {
         if let Some(keys) = keys {
-            let mut nonce = [0; NONCE_LEN];
-            nonce[..8].copy_from_slice(&nonces.next_u64().to_le_bytes());
-            nonce[8..].copy_from_slice(&nonces.next_u32().to_le_bytes());
             let (sealer, label) = (Sealer::new(keys), Label::none());
-            let nonce = sealer.nonce(nonce, &label, false, &node);
+            let nonce = sealer.nonce(nonces.nonce(), &label, false, &node);
             sealer.seal_packet(&mut node, 0, nonce, &label);
         }
         Self {
@@ -60,21 +56,12 @@ impl Checkpoint<'_> {
 }
 
 /// Why a node cannot go on from a checkpoint.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CheckpointError {
     /// A required key was not supplied.
+    #[error(transparent)]
     MissingKey(MissingKey),
     /// It was written by another version of this crate.
+    #[error("the checkpoint was written by another version of Serf")]
     Unknown,
 }
-
-impl fmt::Display for CheckpointError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::MissingKey(missing) => missing.fmt(f),
-            Self::Unknown => f.write_str("the checkpoint was written by another version of Serf"),
-        }
-    }
-}
-
-impl core::error::Error for CheckpointError {}

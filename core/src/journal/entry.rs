@@ -86,30 +86,21 @@ impl Start {
 }
 
 /// The reason why a node cannot be recreated from a journal.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StartError {
     /// The name is invalid.
+    #[error(transparent)]
     Name(InvalidName),
     /// The label is too long.
+    #[error(transparent)]
     Label(LabelTooLong),
     /// A setting is out of bounds.
+    #[error(transparent)]
     Config(ConfigError),
     /// The tags are too large, or the address is unspecified.
+    #[error(transparent)]
     Refused(CommandError),
 }
-
-impl fmt::Display for StartError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Name(error) => error.fmt(f),
-            Self::Label(error) => error.fmt(f),
-            Self::Config(error) => error.fmt(f),
-            Self::Refused(error) => error.fmt(f),
-        }
-    }
-}
-
-impl core::error::Error for StartError {}
 
 /// A recorded call to one of the node's input methods.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -371,13 +362,6 @@ impl fmt::Debug for KeyMark {
 }
 
 /// A key that replay requires was not supplied.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the key with the mark {0:?} is needed")]
 pub struct MissingKey(pub KeyMark);
-
-impl fmt::Display for MissingKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the key with the mark {:?} is needed", self.0)
-    }
-}
-
-impl core::error::Error for MissingKey {}

@@ -52,10 +52,6 @@ impl Tape {
         Self(Some(Box::new(recording)))
     }
 
-    pub(crate) const fn records(&self) -> bool {
-        self.0.is_some()
-    }
-
     /// Begins another journal with a node that was saved at `now`.
     pub(crate) fn restart(&mut self, now: Instant, node: Vec<u8>, keys: Option<&Keyring>) {
         if let Some(recording) = &mut self.0 {

@@ -172,43 +172,30 @@ impl Keyring {
 }
 
 /// A keyring error. Its messages are stable, because scripts match them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyringError {
     /// The key is not 16, 24 or 32 bytes long.
+    #[error("key size must be 16, 24 or 32 bytes")]
     KeySize {
         /// The length in bytes; approximate for overlong base64 input.
         len: usize,
     },
     /// Text that is not base64.
+    #[error("the key is not standard base64 with padding")]
     Base64,
     /// The key to use is not installed.
+    #[error("Requested key is not in the keyring")]
     Absent,
     /// The primary key cannot be removed.
+    #[error("Removing the primary key is not allowed")]
     RemovePrimary,
     /// The ring has [`Keyring::MAX_KEYS`] keys already.
+    #[error("the keyring has {} keys already; remove one first", Keyring::MAX_KEYS)]
     Full,
     /// A ring needs at least one key.
+    #[error("Keyring file contains no keys")]
     NoKeys,
 }
-
-impl fmt::Display for KeyringError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::KeySize { .. } => f.write_str("key size must be 16, 24 or 32 bytes"),
-            Self::Base64 => f.write_str("the key is not standard base64 with padding"),
-            Self::Absent => f.write_str("Requested key is not in the keyring"),
-            Self::RemovePrimary => f.write_str("Removing the primary key is not allowed"),
-            Self::Full => write!(
-                f,
-                "the keyring has {} keys already; remove one first",
-                Keyring::MAX_KEYS
-            ),
-            Self::NoKeys => f.write_str("Keyring file contains no keys"),
-        }
-    }
-}
-
-impl core::error::Error for KeyringError {}
 
 #[cfg(test)]
 mod tests {

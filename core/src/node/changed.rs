@@ -150,9 +150,7 @@ impl Node {
         let holder = record.to_member(self.cx.params.wires);
         self.cx.event(Event::NameConflict { holder, claimant });
         if slot == self.cx.me {
-            let Self { cx, members, .. } = self;
-            let envelope = &mut self.transport.envelope;
-            let to_gossip = self.queries.begin_vote(claimant, members, envelope, cx);
+            let to_gossip = self.query_handler().begin_vote(claimant);
             self.spread_query(to_gossip);
         } else if live {
             self.detector.contest(slot);

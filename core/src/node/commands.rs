@@ -43,9 +43,7 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub fn set_tags(&mut self, tags: &Tags, now: Instant) -> Result<CommandId, CommandError> {
-        self.tape
-            .input(Some(now), || Input::SetTags(Cow::Borrowed(tags)));
-        self.cx.advance(now);
+        self.begin_input(now, || Input::SetTags(Cow::Borrowed(tags)));
         self.cx.check_running()?;
         self.gossip.check_awaited()?;
         self.broadcast.check_awaited()?;
@@ -117,12 +115,11 @@ impl Node {
         coalesce: bool,
         now: Instant,
     ) -> Result<LamportTime, CommandError> {
-        self.tape.input(Some(now), || Input::UserEvent {
+        self.begin_input(now, || Input::UserEvent {
             name,
             payload,
             coalesce,
         });
-        self.cx.advance(now);
         self.cx.check_running()?;
         self.broadcast.check_capacity(&self.cx)?;
         let event = self.events.new_event(name, payload, coalesce, &self.cx)?;
@@ -176,18 +173,13 @@ impl Node {
         params: &QueryParams,
         now: Instant,
     ) -> Result<QueryKey, CommandError> {
-        self.tape.input(Some(now), || Input::Query {
+        self.begin_input(now, || Input::Query {
             name,
             payload,
             params: Cow::Borrowed(params),
         });
-        self.cx.advance(now);
-        let Self { cx, members, .. } = self;
-        let envelope = &mut self.transport.envelope;
-        self.broadcast.check_capacity(cx)?;
-        let (key, to_gossip) = self
-            .queries
-            .query(name, payload, params, members, envelope, cx)?;
+        self.broadcast.check_capacity(&self.cx)?;
+        let (key, to_gossip) = self.query_handler().query(name, payload, params)?;
         match to_gossip
             .as_ref()
             .filter(|it| !it.is_about_keys())
@@ -207,9 +199,8 @@ impl Node {
     /// Stops collecting answers to a query; [`Action::QueryEnded`](crate::Action::QueryEnded)
     /// follows. Does nothing if the query has already ended.
     pub fn end_query(&mut self, query: QueryKey, now: Instant) {
-        self.tape.input(Some(now), || Input::EndQuery(query));
-        self.cx.advance(now);
-        self.queries.end_query(query, &mut self.cx);
+        self.begin_input(now, || Input::EndQuery(query));
+        self.query_handler().end_query(query);
     }
 
     /// Responds to a query received as [`Event::Query`](crate::Event::Query).
@@ -224,12 +215,8 @@ impl Node {
         payload: &[u8],
         now: Instant,
     ) -> Result<(), RespondError> {
-        self.tape
-            .input(Some(now), || Input::Respond { query, payload });
-        self.cx.advance(now);
-        let Self { cx, members, .. } = self;
-        let envelope = &self.transport.envelope;
-        self.queries.respond(query, payload, members, envelope, cx)
+        self.begin_input(now, || Input::Respond { query, payload });
+        self.query_handler().respond(query, payload)
     }
 
     /// Declines a query, so that its sender need not wait for the timeout. HashiCorp's agents and
@@ -243,15 +230,8 @@ impl Node {
         why: NoAnswer,
         now: Instant,
     ) -> Result<(), RespondError> {
-        self.tape.input(Some(now), || Input::Decline { query, why });
-        self.cx.advance(now);
-        self.queries.decline(
-            query,
-            why,
-            &self.members,
-            &self.transport.envelope,
-            &mut self.cx,
-        )
+        self.begin_input(now, || Input::Decline { query, why });
+        self.query_handler().decline(query, why)
     }
 
     /// Sets a key in this node's state, and returns the version of the change.
@@ -272,9 +252,7 @@ impl Node {
         ttl: Option<Duration>,
         now: Instant,
     ) -> Result<LamportTime, CommandError> {
-        let input = || Input::SetState { key, value, ttl };
-        self.tape.input(Some(now), input);
-        self.cx.advance(now);
+        self.begin_input(now, || Input::SetState { key, value, ttl });
         self.commit_state(
             StateScope::Local,
             &StateBatch::new().set(key, value).ttl(ttl),
@@ -286,8 +264,7 @@ impl Node {
     /// # Errors
     /// Fails if the node is leaving.
     pub fn remove_state(&mut self, key: &str, now: Instant) -> Result<bool, CommandError> {
-        self.tape.input(Some(now), || Input::RemoveState { key });
-        self.cx.advance(now);
+        self.begin_input(now, || Input::RemoveState { key });
         self.cx.check_running()?;
         let own = self.states.state_of(self.cx.me);
         if own.is_none_or(|own| own.value(key).is_none()) {
@@ -311,9 +288,7 @@ impl Node {
         batch: &StateBatch,
         now: Instant,
     ) -> Result<LamportTime, CommandError> {
-        self.tape
-            .input(Some(now), || Input::WriteState(scope, Cow::Borrowed(batch)));
-        self.cx.advance(now);
+        self.begin_input(now, || Input::WriteState(scope, Cow::Borrowed(batch)));
         if scope != StateScope::Local {
             self.broadcast.check_capacity(&self.cx)?;
         }
@@ -349,9 +324,7 @@ impl Node {
         defaults: &BTreeMap<String, String>,
         now: Instant,
     ) -> Result<(), CommandError> {
-        self.tape
-            .input(Some(now), || Input::StateDefaults(Cow::Borrowed(defaults)));
-        self.cx.advance(now);
+        self.begin_input(now, || Input::StateDefaults(Cow::Borrowed(defaults)));
         self.states
             .set_defaults(defaults, &self.members, &mut self.cx)?;
         self.flush_state();
@@ -363,8 +336,7 @@ impl Node {
     /// It orders concurrent writes to cluster keys and coalesced events, and tells runs with the same seed apart. Without
     /// it, a write to a cluster key is only known to follow the writes that this node has seen.
     pub fn set_wall_time(&mut self, since_epoch: Duration, now: Instant) {
-        self.tape.input(Some(now), || Input::WallTime(since_epoch));
-        self.cx.advance(now);
+        self.begin_input(now, || Input::WallTime(since_epoch));
         if self.cx.wall.replace((since_epoch, now)).is_none() {
             self.direct.salt_ids(since_epoch.as_nanos() as u64);
         }
@@ -372,10 +344,7 @@ impl Node {
 
     /// Merges the cluster's keys as they were saved before a restart. Later writes and deletions win.
     pub fn restore_cluster_state(&mut self, saved: &ClusterState, now: Instant) {
-        self.tape.input(Some(now), || {
-            Input::RestoreClusterState(Cow::Borrowed(saved))
-        });
-        self.cx.advance(now);
+        self.begin_input(now, || Input::RestoreClusterState(Cow::Borrowed(saved)));
         self.states.restore_cluster(saved, &mut self.cx);
     }
 
@@ -385,9 +354,7 @@ impl Node {
     /// # Errors
     /// Fails if a key is invalid, a size limit would be exceeded, or the node is leaving.
     pub fn restore_state(&mut self, saved: &NodeState, now: Instant) -> Result<(), CommandError> {
-        self.tape
-            .input(Some(now), || Input::RestoreState(Cow::Borrowed(saved)));
-        self.cx.advance(now);
+        self.begin_input(now, || Input::RestoreState(Cow::Borrowed(saved)));
         self.states
             .restore_state(saved, &self.members, &mut self.cx)?;
         self.flush_state();
@@ -411,9 +378,7 @@ impl Node {
     /// is declined, provided that this is called before the next action is polled.
     pub fn admit(&mut self, member: &str, verdict: Result<(), &str>, now: Instant) {
         let refusal = verdict.err();
-        self.tape
-            .input(Some(now), || Input::Admit { member, refusal });
-        self.cx.advance(now);
+        self.begin_input(now, || Input::Admit { member, refusal });
         let Some(admission) = &mut self.admission else {
             return;
         };
@@ -444,23 +409,20 @@ impl Node {
     /// announcements, datagrams and joins are refused, and so are its events and queries if another
     /// node relays them. Bans are neither broadcast nor stored: set them on every node.
     pub fn set_bans(&mut self, names: &[Name], now: Instant) {
-        self.tape
-            .input(Some(now), || Input::SetBans(Cow::Borrowed(names)));
-        self.ban(names, BTreeMap::new(), now);
+        self.begin_input(now, || Input::SetBans(Cow::Borrowed(names)));
+        self.ban(names, BTreeMap::new());
     }
 
     /// Replaces the bans like [`set_bans`](Self::set_bans), each with its time since 1970. A member's
     /// writes to cluster keys from that time on are void: this node drops those that it has, and refuses
     /// them from any peer. Give every node the same times.
     pub fn set_bans_since(&mut self, bans: &BTreeMap<Name, Duration>, now: Instant) {
-        self.tape
-            .input(Some(now), || Input::SetBansSince(Cow::Borrowed(bans)));
+        self.begin_input(now, || Input::SetBansSince(Cow::Borrowed(bans)));
         let names: Vec<Name> = bans.keys().cloned().collect();
-        self.ban(&names, bans.clone(), now);
+        self.ban(&names, bans.clone());
     }
 
-    fn ban(&mut self, names: &[Name], mut since: BTreeMap<Name, Duration>, now: Instant) {
-        self.cx.advance(now);
+    fn ban(&mut self, names: &[Name], mut since: BTreeMap<Name, Duration>) {
         let banned = self.bans.replace(names, &self.members, &self.cx);
         for record in banned.iter().filter_map(|&slot| self.members.get(slot)) {
             let mut left = record.clone();
@@ -491,11 +453,9 @@ impl Node {
 
     /// Replaces the local keyring without contacting the cluster.
     pub fn set_keyring(&mut self, keys: Keyring, now: Instant) {
-        self.tape
-            .input(Some(now), || Input::SetKeyring(KeyMark::all(&keys)));
-        self.cx.advance(now);
+        self.begin_input(now, || Input::SetKeyring(KeyMark::all(&keys)));
         self.transport.envelope.set_keys(keys);
-        self.queries.keys_to_save(&mut self.cx);
+        self.query_handler().keys_to_save();
     }
 
     /// Runs a key operation on every member, including this node. Completes with
@@ -512,14 +472,8 @@ impl Node {
         operation: &KeyOperation,
         now: Instant,
     ) -> Result<CommandId, CommandError> {
-        self.tape
-            .input(Some(now), || Input::key_operation(operation));
-        self.cx.advance(now);
-        let Self { cx, members, .. } = self;
-        let envelope = &mut self.transport.envelope;
-        let (id, to_gossip) = self
-            .queries
-            .key_operation(operation, members, envelope, cx)?;
+        self.begin_input(now, || Input::key_operation(operation));
+        let (id, to_gossip) = self.query_handler().key_operation(operation)?;
         self.spread_query(to_gossip);
         Ok(id)
     }
@@ -543,12 +497,7 @@ impl Node {
     /// Reports the result of saving the keyring as of `changes` changes. A `failure` is sent to the
     /// members that requested those changes.
     pub fn keyring_saved(&mut self, changes: u64, failure: Option<&str>, now: Instant) {
-        self.tape
-            .input(Some(now), || Input::KeyringSaved { changes, failure });
-        self.cx.advance(now);
-        let Self { cx, members, .. } = self;
-        let envelope = &self.transport.envelope;
-        self.queries
-            .keyring_saved(changes, failure, now, members, envelope, cx);
+        self.begin_input(now, || Input::KeyringSaved { changes, failure });
+        self.query_handler().keyring_saved(changes, failure);
     }
 }

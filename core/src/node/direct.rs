@@ -3,16 +3,15 @@
 use core::time::Duration;
 
 use super::Node;
-use crate::action::{CommandId, StreamFailure, StreamId};
+use crate::action::{CommandId, StreamFailure};
 use crate::context::Phase;
-use crate::context::outbox::Output;
+
 use crate::context::peer::Peer;
 use crate::error::CommandError;
 use crate::event::Request;
 use crate::journal::Input;
 use crate::message::{Direct, DirectKind, Payload};
 use crate::time::Instant;
-use crate::wire::Wire;
 
 impl Node {
     /// Sends a direct message to one member, which delivers it once as
@@ -77,12 +76,12 @@ impl Node {
         message @ (member, payload, kind): (&str, &[u8], DirectKind),
         now: Instant,
     ) -> Result<CommandId, CommandError> {
-        self.tape.input(Some(now), || match kind {
+        self.begin_input(now, || match kind {
             DirectKind::Message => Input::Send { member, payload },
             _ => Input::Call(member, payload, kind),
         });
         let Self { cx, members, .. } = self;
-        cx.advance(now);
+
         if !(kind.is_reply() && cx.phase == Phase::Leaving) {
             cx.check_running()?;
         }
@@ -92,9 +91,9 @@ impl Node {
     /// Gives up a message or request and frees its slot. It ends with [`StreamFailure::Cancelled`], but may
     /// already have been delivered. Does nothing if it has ended.
     pub fn cancel_send(&mut self, command: CommandId, now: Instant) {
-        self.tape.input(Some(now), || Input::CancelSend(command));
+        self.begin_input(now, || Input::CancelSend(command));
         let (why, cx) = (StreamFailure::Cancelled, &mut self.cx);
-        cx.advance(now);
+
         self.direct
             .fail_if(None, |it| it.command == command, why, cx);
     }
@@ -106,24 +105,6 @@ impl Node {
             self.tape.input(None, || Input::PauseMessages(paused));
             self.direct.paused = paused;
         }
-    }
-
-    /// Handles a message from a stream. The ack carries the lower half of its id.
-    pub(super) fn on_stream_direct(
-        &mut self,
-        id: StreamId,
-        message: &Direct<'_>,
-        kind: DirectKind,
-    ) -> Result<(), StreamFailure> {
-        self.direct
-            .receive(message, kind, &self.members, &mut self.cx)?;
-        let (seq, wire, key) = (
-            message.id as u32,
-            Wire::Native,
-            self.transport.envelope.key_in_hand,
-        );
-        self.cx.push(Output::WriteAck { id, seq, wire, key });
-        Ok(())
     }
 
     /// Handles a message from a link. A refusal is silent; the sender learns the reason from its stream.

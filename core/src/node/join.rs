@@ -80,11 +80,11 @@ impl Node {
         now: Instant,
     ) -> Result<CommandId, CommandError> {
         let seeds = Cow::Borrowed(addrs);
-        self.tape.input(Some(now), || match any {
+        self.begin_input(now, || match any {
             true => Input::JoinAny { seeds, replay },
             false => Input::Join { seeds, replay },
         });
-        let id = self.take_join_id(addrs.len(), now)?;
+        let id = self.take_join_id(addrs.len())?;
         let (purpose, wire) = (Purpose::Join(id), self.cx.unknown_peer_wire());
         let role = Role::Sync { purpose, wire };
         let seeds = addrs.iter().map(|addr| (*addr, role.clone())).collect();
@@ -105,9 +105,7 @@ impl Node {
     /// Answers [`Event::ResolveSeeds`](crate::Event::ResolveSeeds) with the current addresses of a
     /// seed name. The node dials up to 64 of them at which it knows no live member.
     pub fn dial_seeds(&mut self, addrs: &[SocketAddr], now: Instant) {
-        self.tape
-            .input(Some(now), || Input::DialSeeds(Cow::Borrowed(addrs)));
-        self.cx.advance(now);
+        self.begin_input(now, || Input::DialSeeds(Cow::Borrowed(addrs)));
         if self.cx.is_running() {
             let streams = &mut self.transport.streams;
             self.redial
@@ -151,7 +149,7 @@ impl Node {
     /// # Errors
     /// Fails if there are no failed members, or for the same reasons as [`join`](Self::join).
     pub fn rejoin(&mut self, now: Instant) -> Result<CommandId, CommandError> {
-        self.tape.input(Some(now), || Input::Rejoin);
+        self.begin_input(now, || Input::Rejoin);
         let order = Order::new(self.push_pull.draw(), self.members.table().slots());
         let is_failed = |slot: &_| {
             let record = self.members.get(*slot);
@@ -160,15 +158,14 @@ impl Node {
         let mut failed: Vec<_> = order.filter(is_failed).collect();
         failed.sort_by_key(|slot| !self.members.was_alive_in_snapshot(*slot));
         failed.truncate(MAX_SEEDS);
-        let id = self.take_join_id(failed.len(), now)?;
+        let id = self.take_join_id(failed.len())?;
         let records = failed.iter().filter_map(|slot| self.members.get(*slot));
         let seeds = records.map(|it| (it.profile.addr, identify(Purpose::Join(id), it, &self.cx)));
         self.begin_join(id, true, true, seeds.collect());
         Ok(id)
     }
 
-    fn take_join_id(&mut self, seeds: usize, now: Instant) -> Result<CommandId, CommandError> {
-        self.cx.advance(now);
+    fn take_join_id(&mut self, seeds: usize) -> Result<CommandId, CommandError> {
         self.cx.check_running()?;
         self.joins.check(seeds)?;
         Ok(self.cx.take_command())

@@ -49,9 +49,7 @@ impl Node {
         prune: bool,
         now: Instant,
     ) -> Result<CommandId, CommandError> {
-        self.tape
-            .input(Some(now), || Input::ForceLeave { name, prune });
-        self.cx.advance(now);
+        self.begin_input(now, || Input::ForceLeave { name, prune });
         self.cx.check_running()?;
         self.gossip.check_awaited()?;
         let name = self.announce_removal(name, prune)?;
@@ -76,8 +74,7 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub fn leave(&mut self, now: Instant) -> Result<CommandId, CommandError> {
-        self.tape.input(Some(now), || Input::Leave);
-        self.cx.advance(now);
+        self.begin_input(now, || Input::Leave);
         match self.cx.phase {
             Phase::Running => {}
             Phase::Leaving => return Err(CommandError::AlreadyLeaving),
@@ -162,7 +159,7 @@ impl Node {
         }
         self.broadcast
             .finish_commands(Instant::FAR_FUTURE, &mut self.cx);
-        self.queries.end_queries(&self.members, &mut self.cx);
+        self.query_handler().end_queries_due(Instant::FAR_FUTURE);
         self.direct
             .fail_if(None, |_| true, StreamFailure::Reset, &mut self.cx);
         if let Some(leave) = mem::take(&mut self.leave) {

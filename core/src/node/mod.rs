@@ -72,7 +72,7 @@ use crate::probe::Detector;
 use crate::push_pull::PushPull;
 use crate::push_pull::join::Joins;
 use crate::push_pull::redial::Redial;
-use crate::queries::Queries;
+use crate::queries::{Queries, QueryHandler};
 use crate::repair::Repair;
 use crate::rng::{Purpose, Rng};
 use crate::tags;
@@ -149,6 +149,23 @@ impl Node {
         node.gossip.broadcast(me, Accuser::member(me), &mut node.cx);
         node.report(me, MemberEventKind::Join, Cause::Announced);
         Ok(node)
+    }
+
+    /// Records an input in the journal, and advances the clock to its time.
+    #[inline]
+    fn begin_input<'a>(&mut self, now: Instant, input: impl FnOnce() -> Input<'a>) {
+        self.tape.input(Some(now), input);
+        self.cx.advance(now);
+    }
+
+    /// Lends the queries the parts that they use.
+    fn query_handler(&mut self) -> QueryHandler<'_> {
+        QueryHandler {
+            state: &mut self.queries,
+            members: &self.members,
+            envelope: &mut self.transport.envelope,
+            cx: &mut self.cx,
+        }
     }
 
     /// Like [`new`](Self::new), without the initial announcement and event.
@@ -340,7 +357,7 @@ impl Node {
     /// yields the start of the new journal. Returns `false` if the node is not recording or has
     /// pending actions.
     pub fn restart_journal(&mut self) -> bool {
-        if !self.cx.outbox.is_empty() || !self.tape.records() {
+        if !self.cx.outbox.is_empty() || !self.tape.is_recording() {
             return false;
         }
         let mut node = Vec::with_capacity(self.saved_len() + PACKET_OVERHEAD);

@@ -11,7 +11,7 @@ use super::packet::{Fill, Packer};
 use crate::action::Action;
 use crate::context::Phase;
 use crate::context::dest::Dest;
-use crate::context::outbox::Output;
+use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::gossip::accusation;
 use crate::legacy::push_pull::{write_memberlist_state, write_memberlist_sync};
 use crate::legacy::write_versions;
@@ -22,7 +22,7 @@ use crate::message::{
 use crate::push_pull::write::{write_state, write_sync};
 use crate::queries::respond::relayed;
 use crate::time::Instant;
-use crate::transport::frame::StreamWrite;
+
 use crate::wire::{Wire, memberlist, native};
 
 impl Node {
@@ -75,11 +75,7 @@ impl Node {
                     to,
                     suspected,
                 }) => {
-                    let sums = if to.tree {
-                        self.advertised_checksums()
-                    } else {
-                        None
-                    };
+                    let sums = to.tree.then(|| self.advertised_checksums()).flatten();
                     self.pack(|it| it.write_ping(seq, &target, to, suspected, sums, buf))
                 }
                 Some(Output::Ack {
@@ -88,11 +84,7 @@ impl Node {
                     notify,
                     forwarded,
                 }) => {
-                    let sums = if to.tree {
-                        self.advertised_checksums()
-                    } else {
-                        None
-                    };
+                    let sums = to.tree.then(|| self.advertised_checksums()).flatten();
                     self.pack(|it| it.write_ack(seq, to, notify.as_ref(), sums, forwarded, buf))
                 }
                 Some(other) => match self.render(other, buf) {
@@ -241,42 +233,9 @@ impl Node {
                 sent(self.pack(|it| it.lone_packet(to, buf, Message::HopAck(ack), false)))
             }
             Output::OpenStream { id, to } => Some(Action::OpenStream { id, to }),
-            Output::WritePing {
-                id,
-                seq,
-                target,
-                wire,
-                key,
-            } => {
-                let ping = Ping {
-                    seq,
-                    target: (&target).into(),
-                    source,
-                    source_name,
-                };
-                let to = StreamWrite::request(id, wire, key);
-                Some(self.transport.write_message(
-                    to,
-                    buf,
-                    &StreamMessage::Ping(ping),
-                    &mut self.cx,
-                ))
-            }
-            Output::WriteAck { id, seq, wire, key } => {
-                let ack = StreamMessage::Ack(Ack { seq, payload: &[] });
-                let to = StreamWrite::reply(id, wire, key);
-                Some(self.transport.write_message(to, buf, &ack, &mut self.cx))
-            }
+            Output::Write(to, content) => self.write_content(to, &content, buf),
             Output::DirectAck { to, id } => {
                 sent(self.pack(|it| it.lone_packet(to, buf, Message::DirectAck(id), false)))
-            }
-            Output::WriteDirect { id, message, key } => {
-                let message = self.direct.get(message, &name)?;
-                let to = StreamWrite::request(id, Wire::Native, key);
-                Some(
-                    self.transport
-                        .write_message(to, buf, &message, &mut self.cx),
-                )
             }
             Output::WriteRefusal {
                 id,
@@ -288,76 +247,6 @@ impl Node {
                     .write_refusal(reason, wire, sealed, buf, &mut self.cx);
                 Some(Action::WriteStream { id })
             }
-            Output::WriteSync {
-                id,
-                join,
-                dialled,
-                wire,
-                key,
-                unknown_names,
-            } => {
-                let to = StreamWrite {
-                    id,
-                    wire,
-                    key,
-                    dialled,
-                };
-                if let Some(admission) = &self.admission
-                    && let Some(refusal) = admission.refusal(&unknown_names)
-                {
-                    let refusal = StreamMessage::Refusal(&refusal);
-                    return Some(
-                        self.transport
-                            .write_message(to, buf, &refusal, &mut self.cx),
-                    );
-                }
-                let start = buf.len();
-                match wire {
-                    Wire::Native => {
-                        let legacy_peer = dialled && join || self.members.table().legacy() > 0;
-                        let checksums = self.checksums();
-                        let key_values =
-                            self.states
-                                .write_sync(join && !dialled, &self.members, &self.cx);
-                        let state = write_state(
-                            &self.events,
-                            self.clock_times(),
-                            checksums,
-                            &key_values,
-                            legacy_peer,
-                            &self.cx,
-                        );
-                        write_sync(buf, join, &state, &self.members, &mut self.cx);
-                    }
-                    Wire::Memberlist => {
-                        let state = write_memberlist_state(
-                            &self.events,
-                            self.clock_times(),
-                            &self.members,
-                            &self.cx,
-                        );
-                        write_memberlist_sync(buf, join, &state, &self.members, &mut self.cx);
-                    }
-                }
-                Some(self.transport.write_stream(to, buf, start, &mut self.cx))
-            }
-            Output::WriteStateVersions { id, key } => {
-                let versions = write_versions(&self.states, &self.members, &self.cx);
-                let message = StreamMessage::StateVersions(&versions);
-                let to = StreamWrite::request(id, Wire::Native, key);
-                Some(
-                    self.transport
-                        .write_message(to, buf, &message, &mut self.cx),
-                )
-            }
-            Output::WriteStates { id, list, key } => {
-                let message = StreamMessage::State(&list);
-                let to = StreamWrite::reply(id, Wire::Native, key);
-                Some(
-                    self.transport
-                        .write_message(to, buf, &message, &mut self.cx),
-                )
-            }
             Output::CloseStream { id, abort } => Some(Action::CloseStream { id, abort }),
             // Handled by the caller.
             Output::Ping { .. } | Output::Ack { .. } => None,
@@ -367,6 +256,65 @@ impl Node {
                 outcome: *outcome,
             }),
         }
+    }
+
+    /// Writes a message to a stream. Returns `None` if it is no longer needed.
+    fn write_content(
+        &mut self,
+        to: StreamWrite,
+        content: &StreamContent,
+        buf: &mut Vec<u8>,
+    ) -> Option<Action> {
+        let name = self.cx.name.clone();
+        let (versions, refusal);
+        let message = match content {
+            StreamContent::Ping(seq, target) => StreamMessage::Ping(Ping {
+                seq: *seq,
+                target: target.into(),
+                source: self.cx.addr,
+                source_name: (&name).into(),
+            }),
+            &StreamContent::Ack(seq) => StreamMessage::Ack(Ack { seq, payload: &[] }),
+            StreamContent::Direct(id) => self.direct.get(*id, &name)?,
+            StreamContent::StateVersions => {
+                versions = write_versions(&self.states, &self.members, &self.cx);
+                StreamMessage::StateVersions(&versions)
+            }
+            StreamContent::States(list) => StreamMessage::State(list),
+            StreamContent::Sync { join, unknown } => {
+                refusal = self.admission.as_ref().and_then(|it| it.refusal(unknown));
+                match &refusal {
+                    Some(reason) => StreamMessage::Refusal(reason),
+                    None => return Some(self.write_full_state(to, *join, buf)),
+                }
+            }
+        };
+        let Self { transport, cx, .. } = self;
+        Some(transport.write_message(to, buf, &message, cx))
+    }
+
+    /// Writes one direction of a push/pull.
+    fn write_full_state(&mut self, to: StreamWrite, join: bool, buf: &mut Vec<u8>) -> Action {
+        let (start, clocks, checksums) = (buf.len(), self.clock_times(), self.checksums());
+        let Self {
+            cx,
+            members,
+            events,
+            ..
+        } = self;
+        match to.wire {
+            Wire::Native => {
+                let legacy_peer = to.dialled && join || members.table().legacy() > 0;
+                let key_values = self.states.write_sync(join && !to.dialled, members, cx);
+                let state = write_state(events, clocks, checksums, &key_values, legacy_peer, cx);
+                write_sync(buf, join, &state, members, cx);
+            }
+            Wire::Memberlist => {
+                let state = write_memberlist_state(events, clocks, members, cx);
+                write_memberlist_sync(buf, join, &state, members, cx);
+            }
+        }
+        self.transport.write_stream(to, buf, start, cx)
     }
 
     /// Writes one datagram, then ends the commands that waited for the gossip in it.

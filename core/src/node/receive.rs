@@ -6,16 +6,17 @@ use core::net::SocketAddr;
 
 use super::Node;
 use crate::action::{StreamFailure, StreamId, StreamInput};
-use crate::context::Phase;
 use crate::context::dest::{Dest, given_or};
-use crate::context::outbox::Output;
+use crate::context::outbox::{Output, StreamContent, StreamWrite};
+use crate::context::query::QueuedQuery;
+use crate::context::{Cx, Phase};
 use crate::intent::Intent;
 use crate::journal::Input;
 use crate::legacy::{Legacy, answer_versions};
 use crate::member::Name;
 use crate::message::{
-    Ack, DirectKind, HopAck, IndirectPing, Message, Ping, RawName, SerfMessage, StateDelta,
-    StreamMessage,
+    Ack, Direct, DirectKind, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage,
+    StateDelta, StreamMessage,
 };
 use crate::probe::Acked;
 use crate::secret;
@@ -43,9 +44,7 @@ impl Node {
     /// ```
     #[inline]
     pub fn handle_datagram(&mut self, from: SocketAddr, bytes: &[u8], now: Instant) {
-        self.tape
-            .input(Some(now), || Input::Datagram { from, bytes });
-        self.cx.advance(now);
+        self.begin_input(now, || Input::Datagram { from, bytes });
         if self.cx.phase == Phase::Stopped {
             return;
         }
@@ -207,7 +206,7 @@ impl Node {
 
     pub(super) fn on_serf_message(&mut self, wire: Wire, message: &SerfMessage<'_>) {
         let Self { cx, members, .. } = self;
-        let (envelope, streams) = (&mut self.transport.envelope, &mut self.transport.streams);
+        let streams = &mut self.transport.streams;
         match message {
             SerfMessage::LeaveIntent(leave) => {
                 self.on_intent(leave.node, Intent::leave(leave.ltime), leave.prune);
@@ -216,20 +215,12 @@ impl Node {
                 self.on_intent(join.node, Intent::join(join.ltime), false);
             }
             SerfMessage::UserEvent(event) => self.on_user_event(event),
-            SerfMessage::Query(query) if self.bans.contains(query.source_name) => {
-                cx.counters.refused_members += 1;
-            }
             SerfMessage::Query(query) => {
-                let has_joined = self.events.buffer.has_joined();
-                let to_gossip = self
-                    .queries
-                    .on_query(query, has_joined, members, envelope, cx);
+                let to_gossip = self.on_query(query);
                 self.spread_query(to_gossip);
             }
-            SerfMessage::QueryResponse(response) => {
-                self.queries.on_response(response, envelope, cx)
-            }
-            SerfMessage::Relay(relay) => self.queries.on_relay(wire, relay, members, envelope, cx),
+            SerfMessage::QueryResponse(response) => self.query_handler().on_response(response),
+            SerfMessage::Relay(relay) => self.query_handler().on_relay(wire, relay),
             SerfMessage::EventOffer(offer) => {
                 self.legacy
                     .on_event_offer(offer, &self.events.buffer, members, streams, cx)
@@ -237,6 +228,16 @@ impl Node {
             // This node offers no events.
             SerfMessage::EventRequest(_) => self.cx.counters.dropped_malformed += 1,
         }
+    }
+
+    /// Handles a query, unless its sender is banned. Returns it if it is to be passed on.
+    pub(super) fn on_query(&mut self, query: &Query<'_>) -> Option<QueuedQuery> {
+        if self.bans.contains(query.source_name) {
+            self.cx.counters.refused_members += 1;
+            return None;
+        }
+        let has_joined = self.events.buffer.has_joined();
+        self.query_handler().on_query(query, has_joined)
     }
 
     #[inline]
@@ -357,8 +358,7 @@ impl Node {
     /// At the connection limit, a stream that has sent no request for one second is evicted.
     /// Returns `None` if the connection is rejected; the caller must then close it.
     pub fn accept_stream(&mut self, from: SocketAddr, now: Instant) -> Option<StreamId> {
-        self.tape.input(Some(now), || Input::Accept { from });
-        self.cx.advance(now);
+        self.begin_input(now, || Input::Accept { from });
         if self.cx.phase == Phase::Stopped {
             return None;
         }
@@ -376,8 +376,7 @@ impl Node {
 
     /// Processes a stream input. Inputs for closed streams are ignored. Never fires a timer.
     pub fn handle_stream(&mut self, id: StreamId, input: StreamInput<'_>, now: Instant) {
-        self.tape.input(Some(now), || Input::stream(id, input));
-        self.cx.advance(now);
+        self.begin_input(now, || Input::stream(id, input));
         let closed = match self.transport.on_stream_input(id, input, &mut self.cx) {
             Progress::Pending => return,
             Progress::Closed(closed) => Some(closed),
@@ -422,7 +421,20 @@ impl Node {
             let (fault, cx) = (StreamFailure::Undecryptable, &mut self.cx);
             return self.transport.refuse_stream(id, fault, sealed, cx);
         }
-        let key = self.transport.envelope.key_in_hand;
+        let to = StreamWrite {
+            id,
+            wire,
+            key: self.transport.envelope.key_in_hand,
+            dialled: false,
+        };
+        let reply = |content, cx: &mut Cx| cx.push(Output::Write(to, content));
+        // The ack of a direct message carries the lower half of its id.
+        let on_direct = |node: &mut Self, message: Direct<'_>, kind| {
+            let result = node
+                .direct
+                .receive(&message, kind, &node.members, &mut node.cx);
+            result.map(|()| reply(StreamContent::Ack(message.id as u32), &mut node.cx))
+        };
         let ended = match (&role, message) {
             (_, Err(fault)) => Err(fault),
             (_, Ok(message))
@@ -433,8 +445,7 @@ impl Node {
                 Err(StreamFailure::NotAdmitted)
             }
             (Role::Inbound, Ok(StreamMessage::Ping(ping))) if ping.target == self.cx.name => {
-                let seq = ping.seq;
-                self.cx.push(Output::WriteAck { id, seq, wire, key });
+                reply(StreamContent::Ack(ping.seq), &mut self.cx);
                 Ok(())
             }
             (Role::Inbound, Ok(StreamMessage::Serf(message))) => {
@@ -442,29 +453,23 @@ impl Node {
                 Ok(())
             }
             (Role::Inbound, Ok(StreamMessage::Direct(message))) => {
-                self.on_stream_direct(id, &message, DirectKind::Message)
+                on_direct(self, message, DirectKind::Message)
             }
             (Role::Inbound, Ok(StreamMessage::Call(message, kind))) => {
-                self.on_stream_direct(id, &message, kind)
+                on_direct(self, message, kind)
             }
             (Role::Direct(id), Ok(StreamMessage::Ack(ack))) if ack.seq == *id as u32 => Ok(()),
             (Role::Inbound, Ok(StreamMessage::Sync(sync))) => {
                 self.merge(&sync, peer, wire, false).map(|()| {
                     self.cx.counters.syncs_answered += 1;
-                    let unknown_names = match &self.admission {
+                    let unknown = match &self.admission {
                         Some(admission) => {
                             admission.unknown_names(&sync, peer, wire, &self.members, &self.cx)
                         }
                         None => Box::default(),
                     };
-                    self.cx.push(Output::WriteSync {
-                        id,
-                        join: sync.join,
-                        dialled: false,
-                        wire,
-                        key,
-                        unknown_names,
-                    });
+                    let join = sync.join;
+                    reply(StreamContent::Sync { join, unknown }, &mut self.cx);
                 })
             }
             (Role::Sync { .. }, Ok(StreamMessage::Sync(sync))) => {
@@ -474,7 +479,7 @@ impl Node {
             (Role::Ping { seq, .. }, Ok(StreamMessage::Ack(ack))) if ack.seq == *seq => Ok(()),
             (Role::Inbound, Ok(StreamMessage::StateVersions(versions))) => {
                 let list = answer_versions(versions, &self.states, &self.members, &self.cx).into();
-                self.cx.push(Output::WriteStates { id, list, key });
+                reply(StreamContent::States(list), &mut self.cx);
                 Ok(())
             }
             (Role::State, Ok(StreamMessage::State(states))) => {

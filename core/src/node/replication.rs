@@ -43,8 +43,6 @@ impl Node {
             cx,
             members,
             events,
-            queries,
-            transport,
             ..
         } = self;
         match payload {
@@ -60,26 +58,12 @@ impl Node {
             Some(Payload::Query(query)) if KeyOperation::is_asked_by(query.name) => {
                 cx.counters.dropped_key_operations += 1;
             }
-            Some(Payload::Query(query)) if self.bans.contains(query.source_name) => {
-                cx.counters.refused_members += 1;
-            }
             Some(Payload::Query(query)) => {
-                if queries
-                    .on_query(
-                        &query,
-                        events.buffer.has_joined(),
-                        members,
-                        &mut transport.envelope,
-                        cx,
-                    )
-                    .is_some()
-                {
+                if self.on_query(&query).is_some() {
                     self.forward_to_legacy(&Message::Serf(SerfMessage::Query(query)));
                 }
             }
-            Some(Payload::Response(response)) => {
-                queries.on_response(&response, &transport.envelope, cx)
-            }
+            Some(Payload::Response(response)) => self.query_handler().on_response(&response),
             Some(Payload::State(delta)) => self.on_state(&delta, false),
             Some(Payload::ClusterKeys { from, changes }) => {
                 if self.admission.is_none() || members.named(from).is_some() {

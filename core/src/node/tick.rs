@@ -21,9 +21,8 @@ impl Node {
     /// timeouts.
     #[inline]
     pub fn handle_tick(&mut self, now: Instant) {
-        self.tape.input(Some(now), || Input::Tick);
+        self.begin_input(now, || Input::Tick);
         let expected = self.cx.timers.first();
-        self.cx.advance(now);
         if self.cx.phase == Phase::Stopped {
             return;
         }
@@ -69,7 +68,7 @@ impl Node {
             Timer::Broadcast => self.expire_awaited(),
             Timer::Prune => self.expire_prunes(),
             Timer::Query => self.expire_queries(),
-            Timer::Reminder => self.queries.remind(members, cx),
+            Timer::Reminder => self.query_handler().remind(),
             Timer::Direct => self.direct.on_timer(streams, cx),
             Timer::State => self.states.expire_states(members, cx),
             Timer::LargeEvent => self.legacy.gateway.sync(members, streams, cx),
@@ -174,9 +173,8 @@ impl Node {
     }
 
     fn expire_queries(&mut self) {
-        let name_lost = self
-            .queries
-            .end_queries_due(self.cx.now, &self.members, &mut self.cx);
+        let now = self.cx.now;
+        let name_lost = self.query_handler().end_queries_due(now);
         if name_lost {
             self.stop();
         }

@@ -15,6 +15,7 @@ use crate::membership::Members;
 use crate::message::IndirectPing;
 use crate::time::Instant;
 use crate::transport::Transport;
+use crate::transport::streams::Role;
 use crate::wire::Wire;
 
 /// An indirect probe in flight for a peer.
@@ -159,7 +160,8 @@ impl Transport {
         }
         let requester = given_or(dial.source, from);
         let requester = cx.answer_to(members, dial.source_name, requester, wire);
-        self.streams
-            .dial_for_peer(dial.seq, requester, target.profile.addr, cx);
+        let seq = dial.seq;
+        let role = Role::IndirectDial { seq, requester };
+        self.streams.dial(role, target.profile.addr, cx);
     }
 }

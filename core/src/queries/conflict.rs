@@ -10,8 +10,7 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::Queries;
-use crate::context::Cx;
+use super::{Queries, QueryHandler};
 use crate::context::dest::Dest;
 use crate::context::outbox::Output;
 use crate::context::query::QueuedQuery;
@@ -20,7 +19,6 @@ use crate::member::Status;
 use crate::membership::{Members, same_endpoint};
 use crate::message::{self, RawName};
 use crate::query::{Answer, QueryKey, QueryParams};
-use crate::transport::envelope::Envelope;
 use crate::wire::Wire;
 use crate::wire::memberlist::{MemberRecord, read_conflict_response, write_conflict_response};
 
@@ -46,23 +44,28 @@ impl Queries {
         self.vote.is_some()
     }
 
+    /// Returns `true`, and records it, if an ack is from the other claimant.
+    pub(crate) fn take_claimant_ack(&mut self, seq: u32) -> bool {
+        let vote = self.vote.as_mut().filter(|vote| vote.ping == seq);
+        vote.is_some_and(|vote| {
+            vote.rival_answers = true;
+            true
+        })
+    }
+}
+
+impl QueryHandler<'_> {
     /// Starts a vote against another claimant. Returns the query to broadcast.
     #[must_use]
-    pub(crate) fn begin_vote(
-        &mut self,
-        rival: SocketAddr,
-        members: &Members,
-        envelope: &mut Envelope,
-        cx: &mut Cx,
-    ) -> Option<QueuedQuery> {
-        if !cx.params.resolve_conflicts || self.vote.is_some() || !cx.is_running() {
+    pub(crate) fn begin_vote(&mut self, rival: SocketAddr) -> Option<QueuedQuery> {
+        if !self.cx.params.resolve_conflicts || self.state.vote.is_some() || !self.cx.is_running() {
             return None;
         }
-        let payload = cx.name.clone();
-        let electorate = others(members);
-        let ping = cx.take_seq();
-        let begin = |serf: &mut Self, query| {
-            serf.vote = Some(Vote {
+        let payload = self.cx.name.clone();
+        let electorate = others(self.members);
+        let ping = self.cx.take_seq();
+        let begin = |this: &mut Self, query| {
+            this.state.vote = Some(Vote {
                 query,
                 rival,
                 ping,
@@ -76,15 +79,13 @@ impl Queries {
         // If too many queries are in flight, the next conflict retries.
         let question = ("_serf_conflict", payload.as_bytes());
         let params = QueryParams::default();
-        let (_, to_gossip) = self
-            .begin_query(question, &params, begin, members, envelope, cx)
-            .ok()?;
+        let (_, to_gossip) = self.begin_query(question, &params, begin).ok()?;
         // The claimant's wire formats are unknown.
         for wire in [Wire::Memberlist, Wire::Native] {
-            if !cx.params.wires.include(wire) {
+            if !self.cx.params.wires.include(wire) {
                 continue;
             }
-            cx.push(Output::Ping {
+            self.cx.push(Output::Ping {
                 seq: ping,
                 target: payload.clone(),
                 to: Dest::unknown(rival, wire),
@@ -94,19 +95,10 @@ impl Queries {
         to_gossip
     }
 
-    /// Returns `true`, and records it, if an ack is from the other claimant.
-    pub(crate) fn take_claimant_ack(&mut self, seq: u32) -> bool {
-        let vote = self.vote.as_mut().filter(|vote| vote.ping == seq);
-        vote.is_some_and(|vote| {
-            vote.rival_answers = true;
-            true
-        })
-    }
-
     /// Counts a vote. Returns the answer if it belongs to another query.
-    pub(super) fn take_vote(&mut self, query: QueryKey, answer: Answer, cx: &Cx) -> Option<Answer> {
-        let own = cx.addr;
-        let Some(vote) = self.vote.as_mut().filter(|vote| vote.query == query) else {
+    pub(super) fn take_vote(&mut self, query: QueryKey, answer: Answer) -> Option<Answer> {
+        let own = self.cx.addr;
+        let Some(vote) = self.state.vote.as_mut().filter(|vote| vote.query == query) else {
             return Some(answer);
         };
         let Answer::Response { payload, .. } = answer else {
@@ -121,13 +113,8 @@ impl Queries {
     }
 
     /// The vote is over. Returns whether this node lost it, or `None` if the query was no vote.
-    pub(super) fn end_vote(
-        &mut self,
-        query: QueryKey,
-        members: &Members,
-        cx: &mut Cx,
-    ) -> Option<bool> {
-        let vote = self.vote.take_if(|vote| vote.query == query)?;
+    pub(super) fn end_vote(&mut self, query: QueryKey) -> Option<bool> {
+        let vote = self.state.vote.take_if(|vote| vote.query == query)?;
         let Vote {
             rival,
             rival_answers,
@@ -138,10 +125,10 @@ impl Queries {
             ..
         } = vote;
         // Peers that have appeared since, for example after a partition, may have voted too.
-        let electorate = electorate.max(others(members)).max(votes);
+        let electorate = electorate.max(others(self.members)).max(votes);
         let outvoted = rival_answers && for_rival > quorum(electorate);
-        let lost = outvoted && cx.is_running();
-        cx.event(Event::NameVote {
+        let lost = outvoted && self.cx.is_running();
+        self.cx.event(Event::NameVote {
             rival,
             for_me,
             for_rival,
@@ -151,27 +138,17 @@ impl Queries {
     }
 
     /// Responds with the local record of a name. The claimants do not vote.
-    pub(super) fn answer_conflict_query(
-        &self,
-        query: &message::Query<'_>,
-        members: &Members,
-        envelope: &Envelope,
-        cx: &Cx,
-    ) -> Option<Vec<u8>> {
+    pub(super) fn answer_conflict_query(&self, query: &message::Query<'_>) -> Option<Vec<u8>> {
         let name = RawName::new(query.payload);
-        if name == cx.name {
+        if name == self.cx.name {
             return None;
         }
         let mut answer = Vec::new();
-        let record = members
-            .table()
-            .find(name)
-            .and_then(|slot| members.table().get(slot));
-        let Some(record) = record else {
+        let Some(record) = self.members.named(name) else {
             write_conflict_response(&mut answer, None);
             return Some(answer);
         };
-        let member = record.to_member(cx.params.wires);
+        let member = record.to_member(self.cx.params.wires);
         let record = MemberRecord {
             name,
             addr: member.addr(),
@@ -185,7 +162,7 @@ impl Queries {
             versions: member.versions(),
         };
         write_conflict_response(&mut answer, Some(&record));
-        if !self.response_fits(&answer, envelope, cx) {
+        if !self.response_fits(&answer) {
             // The vote does not need the tags.
             answer.clear();
             let tags = crate::Tags::new();

@@ -12,20 +12,17 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize as _, Zeroizing};
 
-use super::Queries;
+use super::{Queries, QueryHandler};
 use crate::action::{CommandId, Outcome};
-use crate::context::Cx;
 use crate::context::query::{QueuedQuery, ReplyTo, Response};
 use crate::error::CommandError;
 use crate::event::Event;
 use crate::keyring::report::{KeyOperation, KeyReport};
 use crate::keyring::{Key, Keyring, KeyringError};
 use crate::member::Name;
-use crate::membership::Members;
 use crate::message;
 use crate::query::{Answer, QueryKey, QueryParams};
 use crate::time::Instant;
-use crate::transport::envelope::Envelope;
 use crate::wire::memberlist::{
     KeyRequest, read_key_request, read_key_response, write_key_request, write_key_response,
 };
@@ -110,15 +107,24 @@ impl KeyTasks {
 }
 
 impl Queries {
+    /// Delays the answers to key operations until the keyring is saved.
+    pub(crate) fn await_saving(&mut self) {
+        self.key_tasks.saving = Some(Box::default());
+    }
+
+    pub(crate) fn keyring_changes(&self) -> u64 {
+        let saving = self.key_tasks.saving.as_ref();
+        saving.map_or(0, |saving| saving.changes)
+    }
+}
+
+impl QueryHandler<'_> {
     /// Starts a key operation. Returns its id and the query to broadcast.
     pub(crate) fn key_operation(
         &mut self,
         operation: &KeyOperation,
-        members: &Members,
-        envelope: &mut Envelope,
-        cx: &mut Cx,
     ) -> Result<(CommandId, Option<QueuedQuery>), CommandError> {
-        let records = members.table().iter().map(|(_, record)| record);
+        let records = self.members.table().iter().map(|(_, record)| record);
         let live = records.filter(|record| record.state().is_live());
         let silent: BTreeSet<Name> = live.map(|record| record.profile.name.clone()).collect();
         let expected = silent.len();
@@ -126,7 +132,7 @@ impl Queries {
         let key = operation.key();
         write_key_request(&mut payload, &KeyRequest { key });
         let name = operation.query_name();
-        let id = cx.take_command();
+        let id = self.cx.take_command();
         let mut report = KeyReport::default();
         report.expected = expected;
         let task = KeyTask { id, silent, report };
@@ -135,28 +141,21 @@ impl Queries {
             relay_factor: RELAYS,
             ..QueryParams::default()
         };
-        let begun = |serf: &mut Self, key| {
-            serf.key_tasks.asked.insert(key, task);
+        let begun = |this: &mut Self, key| {
+            this.state.key_tasks.asked.insert(key, task);
         };
-        let (_, to_gossip) =
-            self.begin_query((name, &payload), &params, begun, members, envelope, cx)?;
+        let (_, to_gossip) = self.begin_query((name, &payload), &params, begun)?;
         Ok((id, to_gossip))
     }
 
     /// Records a response to a key operation. Returns the answer if it belongs to another query.
-    pub(super) fn take_key_answer(
-        &mut self,
-        query: QueryKey,
-        answer: Answer,
-        envelope: &Envelope,
-        cx: &mut Cx,
-    ) -> Option<Answer> {
-        let Some(task) = self.key_tasks.asked.get_mut(&query) else {
+    pub(super) fn take_key_answer(&mut self, query: QueryKey, answer: Answer) -> Option<Answer> {
+        let Some(task) = self.state.key_tasks.asked.get_mut(&query) else {
             return Some(answer);
         };
         if let Answer::Response { from, mut payload } = answer {
             task.silent.remove(&from);
-            let primary = envelope.keys().map(|ring| ring.primary().to_base64());
+            let primary = self.envelope.keys().map(|ring| ring.primary().to_base64());
             let primary = primary.as_ref().map(|key| key.as_str());
             task.report.take(from, &payload, primary);
             // The payload may list keys, and has no other owner.
@@ -164,33 +163,33 @@ impl Queries {
                 payload.zeroize();
             }
             if task.report.responses >= task.report.expected {
-                self.collectors.close(query);
-                self.watch_queries(cx);
-                self.end_key_task(query, cx);
+                self.state.collectors.close(query);
+                self.watch_queries();
+                self.end_key_task(query);
             }
         }
         None
     }
 
     /// Completes a key operation. Returns `false` if the query is not one.
-    pub(super) fn end_key_task(&mut self, query: QueryKey, cx: &mut Cx) -> bool {
+    pub(super) fn end_key_task(&mut self, query: QueryKey) -> bool {
         let Some(KeyTask {
             id,
             silent,
             mut report,
-        }) = self.key_tasks.asked.remove(&query)
+        }) = self.state.key_tasks.asked.remove(&query)
         else {
             return false;
         };
         report.silent = silent.into_iter().collect();
-        cx.done(id, Outcome::Keys(report));
+        self.cx.done(id, Outcome::Keys(report));
         true
     }
 
     /// Returns `true` if the current input may change the keyring. Plaintext is unauthenticated,
     /// and before the first join a replayed operation cannot be recognised.
-    pub(super) fn may_operate_on_keys(&self, envelope: &Envelope, has_joined: bool) -> bool {
-        envelope.keys().is_none() || (!envelope.is_exposed() && has_joined)
+    pub(super) fn may_operate_on_keys(&self, has_joined: bool) -> bool {
+        self.envelope.keys().is_none() || (!self.envelope.is_exposed() && has_joined)
     }
 
     /// Performs a key operation and returns the response, or `None` if that waits for the save.
@@ -198,24 +197,22 @@ impl Queries {
         &mut self,
         name: &str,
         query: &message::Query<'_>,
-        envelope: &mut Envelope,
-        cx: &mut Cx,
     ) -> Option<Zeroizing<Vec<u8>>> {
         if name == "list-keys" {
             let mut answer = Zeroizing::new(Vec::with_capacity(MAX_ANSWER));
-            self.list_keys(&mut answer, envelope, cx);
+            self.list_keys(&mut answer);
             return Some(answer);
         }
-        let done = self.change_keys(name, query.payload, envelope, cx);
+        let done = self.change_keys(name, query.payload);
         if done.is_ok()
-            && let Some(saving) = &mut self.key_tasks.saving
+            && let Some(saving) = &mut self.state.key_tasks.saving
         {
             if saving.waiting.len() < MAX_WAITING {
                 saving.waiting.push(Unsaved {
                     change: saving.changes,
                     query: query.key(),
                     reply_to: ReplyTo::from(query),
-                    deadline: cx.now + query.timeout,
+                    deadline: self.cx.now + query.timeout,
                 });
             }
             return None;
@@ -223,17 +220,11 @@ impl Queries {
         Some(key_answer(done.err().as_deref()))
     }
 
-    fn change_keys(
-        &mut self,
-        name: &str,
-        payload: &[u8],
-        envelope: &mut Envelope,
-        cx: &mut Cx,
-    ) -> Result<(), String> {
+    fn change_keys(&mut self, name: &str, payload: &[u8]) -> Result<(), String> {
         let Ok(KeyRequest { key }) = read_key_request(payload) else {
             return Err("the key request cannot be read".to_owned());
         };
-        let Some(ring) = envelope.keys() else {
+        let Some(ring) = self.envelope.keys() else {
             return Err("No keyring to modify (encryption not enabled)".to_owned());
         };
         let mut ring = ring.clone();
@@ -243,28 +234,28 @@ impl Queries {
             _ => ring.remove(key),
         };
         if changed.map_err(|error: KeyringError| error.to_string())? {
-            envelope.set_keys(ring);
+            self.envelope.set_keys(ring);
         }
         // An unchanged keyring is saved too, because the last save may have failed.
-        self.keys_to_save(cx);
+        self.keys_to_save();
         Ok(())
     }
 
-    pub(crate) fn keys_to_save(&mut self, cx: &mut Cx) {
-        if let Some(saving) = &mut self.key_tasks.saving {
+    pub(crate) fn keys_to_save(&mut self) {
+        if let Some(saving) = &mut self.state.key_tasks.saving {
             saving.changes += 1;
         }
-        cx.event(Event::KeyringChanged);
+        self.cx.event(Event::KeyringChanged);
     }
 
     /// Lists as many keys as fit in a response.
-    fn list_keys(&self, answer: &mut Vec<u8>, envelope: &Envelope, cx: &Cx) {
-        let Some(ring) = envelope.keys() else {
+    fn list_keys(&self, answer: &mut Vec<u8>) {
+        let Some(ring) = self.envelope.keys() else {
             let none = None::<core::iter::Empty<&str>>;
             let reason = "Keyring is empty (encryption not enabled)";
             return write_key_response(answer, false, reason, none, "");
         };
-        let limit = cx.params.query_response_size_limit;
+        let limit = self.cx.params.query_response_size_limit;
         let keys: Vec<_> = ring.keys().iter().map(|key| key.to_base64()).collect();
         let all = keys.len();
         for shown in (0..=all.min(limit / BYTES_PER_KEY)).rev() {
@@ -277,46 +268,23 @@ impl Queries {
             answer.clear();
             let list = keys[..shown].iter().map(|key| key.as_str());
             write_key_response(answer, true, &message, Some(list), &keys[0]);
-            if self.response_fits(answer, envelope, cx) {
+            if self.response_fits(answer) {
                 return;
             }
         }
     }
 
-    /// Delays the answers to key operations until the keyring is saved.
-    pub(crate) fn await_saving(&mut self) {
-        self.key_tasks.saving = Some(Box::default());
-    }
-
-    pub(crate) fn keyring_changes(&self) -> u64 {
-        let saving = self.key_tasks.saving.as_ref();
-        saving.map_or(0, |saving| saving.changes)
-    }
-
     /// Answers the key operations that waited for the first `changes` changes to be saved.
-    pub(crate) fn keyring_saved(
-        &mut self,
-        changes: u64,
-        failure: Option<&str>,
-        now: Instant,
-        members: &Members,
-        envelope: &Envelope,
-        cx: &mut Cx,
-    ) {
-        let Some(saving) = &mut self.key_tasks.saving else {
+    pub(crate) fn keyring_saved(&mut self, changes: u64, failure: Option<&str>) {
+        let Some(saving) = &mut self.state.key_tasks.saving else {
             return;
         };
         let saved = saving.waiting.partition_point(|it| it.change <= changes);
         let saved: Vec<Unsaved> = saving.waiting.drain(..saved).collect();
+        let now = self.cx.now;
         for it in saved.iter().filter(|it| now <= it.deadline) {
             let answer = key_answer(failure);
-            self.send_response(
-                Response::about_keys(it.query, &answer),
-                &it.reply_to,
-                members,
-                envelope,
-                cx,
-            );
+            self.send_response(Response::about_keys(it.query, &answer), &it.reply_to);
         }
     }
 }

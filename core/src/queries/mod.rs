@@ -78,11 +78,22 @@ impl Queries {
             rng: Rng::new(seed, Purpose::Query),
         }
     }
+}
 
+/// The queries, with the parts that they use while they handle one input.
+pub(crate) struct QueryHandler<'a> {
+    pub(crate) state: &'a mut Queries,
+    pub(crate) members: &'a Members,
+    pub(crate) envelope: &'a mut Envelope,
+    pub(crate) cx: &'a mut Cx,
+}
+
+impl QueryHandler<'_> {
     /// Arms the timer for the earliest deadline of an open query.
-    fn watch_queries(&self, cx: &mut Cx) {
-        cx.timers
-            .set_first(Timer::Query, self.collectors.deadline());
+    fn watch_queries(&mut self) {
+        self.cx
+            .timers
+            .set_first(Timer::Query, self.state.collectors.deadline());
     }
 
     /// Starts a query of the application. Returns its key and the message to broadcast.
@@ -91,23 +102,20 @@ impl Queries {
         name: &str,
         payload: &[u8],
         params: &QueryParams,
-        members: &Members,
-        envelope: &mut Envelope,
-        cx: &mut Cx,
     ) -> Result<(QueryKey, Option<QueuedQuery>), CommandError> {
-        let begun = |serf: &mut Self, key| {
+        let begun = |this: &mut Self, key| {
             // An internal query must also reach members that this node does not know.
             if name.starts_with(INTERNAL_PREFIX) {
                 return;
             }
             let asked = filter::Asked::new(params);
-            let members = members.table().iter().map(|(_, record)| record);
-            let live = members.filter(|record| record.state().is_live());
+            let records = this.members.table().iter().map(|(_, record)| record);
+            let live = records.filter(|record| record.state().is_live());
             let asked = live.filter(|record| asked.includes(&record.profile));
             let asked = asked.map(|record| record.profile.name.clone()).collect();
-            serf.collectors.expect(key, asked);
+            this.state.collectors.expect(key, asked);
         };
-        self.begin_query((name, payload), params, begun, members, envelope, cx)
+        self.begin_query((name, payload), params, begun)
     }
 
     /// `begun` is called before this node handles its own query.
@@ -116,28 +124,25 @@ impl Queries {
         (name, payload): (&str, &[u8]),
         params: &QueryParams,
         begun: impl FnOnce(&mut Self, QueryKey),
-        members: &Members,
-        envelope: &mut Envelope,
-        cx: &mut Cx,
     ) -> Result<(QueryKey, Option<QueuedQuery>), CommandError> {
-        cx.check_running()?;
-        let spoken = members.own(cx).profile.versions.delegate_cur;
+        self.cx.check_running()?;
+        let spoken = self.members.own(self.cx).profile.versions.delegate_cur;
         if spoken < Versions::QUERIES_SINCE {
             return Err(CommandError::NoQueries { spoken });
         }
         let mut filters = Vec::new();
         check_filters(params)?;
         params.append_filters(&mut filters);
-        let live = members.table().live();
-        let own_name = cx.name.clone();
-        let interval = cx.params.gossip_interval;
+        let live = self.members.table().live();
+        let own_name = self.cx.name.clone();
+        let interval = self.cx.params.gossip_interval;
         let query = message::Query {
-            ltime: self.clock.time(),
-            id: self.rng.next_u32() >> 1,
-            source: cx.addr,
+            ltime: self.state.clock.time(),
+            id: self.state.rng.next_u32() >> 1,
+            source: self.cx.addr,
             source_name: (&own_name).into(),
             filters: Filters::Native(&filters),
-            flags: match cx.params.wires.include(Wire::Native) {
+            flags: match self.cx.params.wires.include(Wire::Native) {
                 true => params.flags() | QueryFlags::NO_ANSWER | QueryFlags::NATIVE,
                 false => params.flags() | QueryFlags::NO_ANSWER,
             },
@@ -148,35 +153,34 @@ impl Queries {
             name,
             payload,
         };
-        let fits = envelope
-            .room(cx.params.packet_budget)
-            .saturating_sub(PACKET_OVERHEAD);
-        check_query(&query, cx.params.query_size_limit.min(fits))
+        let fits = self.packet_capacity().saturating_sub(PACKET_OVERHEAD);
+        check_query(&query, self.cx.params.query_size_limit.min(fits))
             .map_err(CommandError::TooLarge)?;
         let key = query.key();
-        let deadline = cx.now + query.timeout;
+        let deadline = self.cx.now + query.timeout;
         let bounds = Bounds {
             members: live,
-            response_size: cx.params.query_response_size_limit,
+            response_size: self.cx.params.query_response_size_limit,
         };
-        self.collectors
+        self.state
+            .collectors
             .open(key, deadline, params.request_ack, bounds)?;
-        self.watch_queries(cx);
+        self.watch_queries();
         // The local time is always plausible.
-        let _ = self.clock.witness(query.ltime);
+        let _ = self.state.clock.witness(query.ltime);
         begun(self, key);
         if params.request_ack || KeyOperation::is_asked_by(name) {
             let query = QueuedQuery::new(&query);
-            self.reminders.plan(query, cx);
+            self.state.reminders.plan(query, self.cx);
         }
-        Ok((key, self.take_query(&query, members, envelope, cx)))
+        Ok((key, self.take_query(&query)))
     }
 
     /// Ends a query of this node early.
-    pub(crate) fn end_query(&mut self, query: QueryKey, cx: &mut Cx) {
-        if let Some(summary) = self.collectors.close(query) {
-            self.watch_queries(cx);
-            cx.push(Output::QueryEnded { query, summary });
+    pub(crate) fn end_query(&mut self, query: QueryKey) {
+        if let Some(summary) = self.state.collectors.close(query) {
+            self.watch_queries();
+            self.cx.push(Output::QueryEnded { query, summary });
         }
     }
 
@@ -186,157 +190,141 @@ impl Queries {
         &mut self,
         query: &message::Query<'_>,
         has_joined: bool,
-        members: &Members,
-        envelope: &mut Envelope,
-        cx: &mut Cx,
     ) -> Option<QueuedQuery> {
         if KeyOperation::is_asked_by(query.name)
-            && !(self.may_operate_on_keys(envelope, has_joined) && members.is_live_at(query.source))
+            && !(self.may_operate_on_keys(has_joined) && self.members.is_live_at(query.source))
         {
-            cx.counters.dropped_key_operations += 1;
+            self.cx.counters.dropped_key_operations += 1;
             return None;
         }
-        if self.clock.witness(query.ltime) {
-            self.take_query(query, members, envelope, cx)
+        if self.state.clock.witness(query.ltime) {
+            self.take_query(query)
         } else {
-            cx.counters.dropped_implausible += 1;
+            self.cx.counters.dropped_implausible += 1;
             None
         }
     }
 
     /// Handles a query unless it is a duplicate. Returns the message to broadcast.
-    fn take_query(
-        &mut self,
-        query: &message::Query<'_>,
-        members: &Members,
-        envelope: &mut Envelope,
-        cx: &mut Cx,
-    ) -> Option<QueuedQuery> {
+    fn take_query(&mut self, query: &message::Query<'_>) -> Option<QueuedQuery> {
         // The window follows the queries themselves: a probe can move the clock ahead of a backlog.
-        if let Err(refused) = self.buffer.insert(query.key(), query.ltime.after(1)) {
+        if let Err(refused) = self.state.buffer.insert(query.key(), query.ltime.after(1)) {
             let counter = match refused {
-                Refused::Duplicate => &mut cx.counters.duplicate_queries,
-                Refused::TooOld => &mut cx.counters.dropped_old_queries,
-                Refused::Full => &mut cx.counters.dropped_flooding_queries,
+                Refused::Duplicate => &mut self.cx.counters.duplicate_queries,
+                Refused::TooOld => &mut self.cx.counters.dropped_old_queries,
+                Refused::Full => &mut self.cx.counters.dropped_flooding_queries,
             };
             *counter += 1;
             return None;
         }
-        let to_gossip = queued_query(query, envelope.room(cx.params.packet_budget), cx);
-        let tags = members.own(cx).to_member(cx.params.wires).tags();
-        if !filter::passes(query.filters, &cx.name, &tags) {
+        let to_gossip = self.queued_query(query);
+        let tags = crate::tags::decode(self.members.own(self.cx).profile.meta());
+        if !filter::passes(query.filters, &self.cx.name, &tags) {
             return to_gossip;
         }
-        cx.counters.queries += 1;
+        self.cx.counters.queries += 1;
         let reply_to = ReplyTo::from(query);
         if query.flags.contains(QueryFlags::ACK) {
-            self.send_response(Response::ack(query.key()), &reply_to, members, envelope, cx);
+            self.send_response(Response::ack(query.key()), &reply_to);
         }
         if query.name.starts_with(INTERNAL_PREFIX) {
-            if let Some(payload) = self.answer_internal(query, members, envelope, cx) {
+            if let Some(payload) = self.answer_internal(query) {
                 let response = match KeyOperation::is_asked_by(query.name) {
                     true => Response::about_keys(query.key(), &payload),
                     false => Response::new(query.key(), &payload),
                 };
-                self.send_response(response, &reply_to, members, envelope, cx);
+                self.send_response(response, &reply_to);
             }
         } else {
-            let query = self.responder.open(query, cx.now);
-            cx.event(Event::Query(query));
+            let query = self.state.responder.open(query, self.cx.now);
+            self.cx.event(Event::Query(query));
         }
         to_gossip
     }
 
+    /// Returns the message that broadcasts a query, unless its flags or its size rule that out.
+    fn queued_query(&mut self, query: &message::Query<'_>) -> Option<QueuedQuery> {
+        if query.flags.contains(QueryFlags::NO_BROADCAST) {
+            return None;
+        }
+        if !query_fits(query, self.packet_capacity()) {
+            self.cx.counters.skipped_too_large += 1;
+            return None;
+        }
+        Some(QueuedQuery::new(query))
+    }
+
+    /// Returns the bytes available for messages in a packet.
+    fn packet_capacity(&self) -> usize {
+        self.envelope.room(self.cx.params.packet_budget)
+    }
+
     /// Handles an ack or a response.
-    pub(crate) fn on_response(
-        &mut self,
-        response: &QueryResponse<'_>,
-        envelope: &Envelope,
-        cx: &mut Cx,
-    ) {
+    pub(crate) fn on_response(&mut self, response: &QueryResponse<'_>) {
         let query = response.key();
-        if envelope.is_exposed() && self.key_tasks.has_asked(query) {
-            cx.counters.dropped_key_operations += 1;
+        if self.envelope.is_exposed() && self.state.key_tasks.has_asked(query) {
+            self.cx.counters.dropped_key_operations += 1;
             return;
         }
-        if self.collectors.lacks_ack(response) {
+        if self.state.collectors.lacks_ack(response) {
             // A response implies the ack, which may be late or lost.
             let (flags, payload) = (QueryFlags::ACK, &[][..]);
-            self.on_response(
-                &QueryResponse {
-                    flags,
-                    payload,
-                    ..*response
-                },
-                envelope,
-                cx,
-            );
+            self.on_response(&QueryResponse {
+                flags,
+                payload,
+                ..*response
+            });
         }
-        match self.collectors.receive(response, cx.now) {
+        match self.state.collectors.receive(response, self.cx.now) {
             Collected::New(answer) => {
                 match answer {
-                    Answer::Ack { .. } => cx.counters.query_acks += 1,
-                    _ => cx.counters.query_responses += 1,
+                    Answer::Ack { .. } => self.cx.counters.query_acks += 1,
+                    _ => self.cx.counters.query_responses += 1,
                 }
-                let answer = self.take_key_answer(query, answer, envelope, cx);
-                if let Some(answer) = answer.and_then(|it| self.take_vote(query, it, cx)) {
+                let answer = self.take_key_answer(query, answer);
+                if let Some(answer) = answer.and_then(|it| self.take_vote(query, it)) {
                     let answer = Box::new(answer);
-                    cx.push(Output::Answer { query, answer });
-                    if let Some(summary) = self.collectors.take_complete(query) {
-                        self.watch_queries(cx);
-                        cx.push(Output::QueryEnded { query, summary });
+                    self.cx.push(Output::Answer { query, answer });
+                    if let Some(summary) = self.state.collectors.take_complete(query) {
+                        self.watch_queries();
+                        self.cx.push(Output::QueryEnded { query, summary });
                     }
                 }
             }
-            Collected::Duplicate => cx.counters.duplicate_responses += 1,
-            Collected::Dropped => cx.counters.dropped_responses += 1,
-            Collected::Unknown => cx.counters.dropped_late_responses += 1,
+            Collected::Duplicate => self.cx.counters.duplicate_responses += 1,
+            Collected::Dropped => self.cx.counters.dropped_responses += 1,
+            Collected::Unknown => self.cx.counters.dropped_late_responses += 1,
         }
     }
 
     /// Ends the queries that are due. Returns true if this node lost its name and must stop.
-    pub(crate) fn end_queries_due(&mut self, now: Instant, members: &Members, cx: &mut Cx) -> bool {
-        while let Some((query, summary, silent)) = self.collectors.expire(now) {
+    pub(crate) fn end_queries_due(&mut self, now: Instant) -> bool {
+        while let Some((query, summary, silent)) = self.state.collectors.expire(now) {
             if !silent.is_empty() {
                 let answer = Box::new(Answer::Silent { members: silent });
-                cx.push(Output::Answer { query, answer });
+                self.cx.push(Output::Answer { query, answer });
             }
-            if self.end_key_task(query, cx) {
+            if self.end_key_task(query) {
                 continue;
             }
-            match self.end_vote(query, members, cx) {
+            match self.end_vote(query) {
                 Some(true) => return true,
                 Some(false) => {}
-                None => cx.push(Output::QueryEnded { query, summary }),
+                None => self.cx.push(Output::QueryEnded { query, summary }),
             }
         }
-        self.watch_queries(cx);
+        self.watch_queries();
         false
     }
 
-    /// Ends all queries in flight.
-    pub(crate) fn end_queries(&mut self, members: &Members, cx: &mut Cx) {
-        self.end_queries_due(Instant::FAR_FUTURE, members, cx);
-    }
-
     /// Answers an internal query. Returns `None` if the ack is the only answer.
-    fn answer_internal(
-        &mut self,
-        query: &message::Query<'_>,
-        members: &Members,
-        envelope: &mut Envelope,
-        cx: &mut Cx,
-    ) -> Option<Zeroizing<Vec<u8>>> {
+    fn answer_internal(&mut self, query: &message::Query<'_>) -> Option<Zeroizing<Vec<u8>>> {
         match query.name.strip_prefix(INTERNAL_PREFIX)? {
             "ping" => None,
-            "conflict" => self
-                .answer_conflict_query(query, members, envelope, cx)
-                .map(Zeroizing::new),
-            name if KeyOperation::is_asked_by(query.name) => {
-                self.answer_key_query(name, query, envelope, cx)
-            }
+            "conflict" => self.answer_conflict_query(query).map(Zeroizing::new),
+            name if KeyOperation::is_asked_by(query.name) => self.answer_key_query(name, query),
             _ => {
-                cx.counters.skipped_unknown += 1;
+                self.cx.counters.skipped_unknown += 1;
                 None
             }
         }
@@ -360,20 +348,4 @@ fn check_filters(params: &QueryParams) -> Result<(), CommandError> {
         }
     }
     Ok(())
-}
-
-/// Returns the message that broadcasts a query, unless its flags or its size rule that out.
-fn queued_query(
-    query: &message::Query<'_>,
-    packet_capacity: usize,
-    cx: &mut Cx,
-) -> Option<QueuedQuery> {
-    if query.flags.contains(QueryFlags::NO_BROADCAST) {
-        return None;
-    }
-    if !query_fits(query, packet_capacity) {
-        cx.counters.skipped_too_large += 1;
-        return None;
-    }
-    Some(QueuedQuery::new(query))
 }

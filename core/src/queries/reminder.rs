@@ -9,14 +9,14 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::Queries;
+use super::QueryHandler;
 use super::collector::MAX_OPEN;
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::context::query::QueuedQuery;
 use crate::context::timers::Timer;
 use crate::member::Name;
-use crate::membership::Members;
+
 use crate::time::Instant;
 
 /// The gossip intervals after which a query should have reached all members.
@@ -52,38 +52,30 @@ impl Reminders {
     }
 }
 
-impl Queries {
+impl QueryHandler<'_> {
     /// Returns the targets that have not acknowledged a local query.
     fn unacknowledged(&self, query: &QueuedQuery) -> Vec<Name> {
         let key = query.key();
-        match query.is_about_keys() {
-            true => self
-                .key_tasks
-                .silent(key)
-                .take(MAX_REMINDED)
-                .cloned()
-                .collect(),
-            false => self
-                .collectors
-                .unacknowledged(key)
-                .take(MAX_REMINDED)
-                .cloned()
-                .collect(),
-        }
+        // A query is either a key operation or has targets, so one of the two is empty.
+        let silent = self
+            .state
+            .key_tasks
+            .silent(key)
+            .chain(self.state.collectors.unacknowledged(key));
+        silent.take(MAX_REMINDED).cloned().collect()
     }
 
     /// Resends the queries that are due.
-    pub(crate) fn remind(&mut self, members: &Members, cx: &mut Cx) {
-        while let Some(query) = self.reminders.take_due(cx) {
+    pub(crate) fn remind(&mut self) {
+        while let Some(query) = self.state.reminders.take_due(self.cx) {
             let query = Arc::new(query);
             for name in self.unacknowledged(&query) {
-                let slot = members.table().find((&name).into());
-                let record = slot.and_then(|slot| members.get(slot));
+                let record = self.members.named((&name).into());
                 if let Some(record) = record.filter(|record| record.state().is_live()) {
-                    let to = cx.dest(&record.profile);
+                    let to = self.cx.dest(&record.profile);
                     let query = Arc::clone(&query);
-                    cx.counters.reminders += 1;
-                    cx.push(Output::Question { to, query });
+                    self.cx.counters.reminders += 1;
+                    self.cx.push(Output::Question { to, query });
                 }
             }
         }

@@ -1,7 +1,6 @@
 //! Tracks the queries that the application may still answer (wire-protocol reference, section 8.5).
 
 use alloc::collections::BTreeMap;
-use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -16,34 +15,19 @@ use crate::time::Instant;
 pub(crate) const MAX_OPEN: usize = 1024;
 
 /// Why a query could not be answered.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// The messages match HashiCorp Serf's, because scripts may depend on them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RespondError {
     /// The query was already answered.
+    #[error("response already sent")]
     AlreadySent,
     /// The query has expired or is unknown.
+    #[error("response is past the deadline")]
     PastDeadline,
     /// The answer is too large.
-    TooLarge(SizeError),
-}
-
-/// The messages match HashiCorp Serf's, because scripts may depend on them.
-impl fmt::Display for RespondError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::AlreadySent => f.write_str("response already sent"),
-            Self::PastDeadline => f.write_str("response is past the deadline"),
-            Self::TooLarge(error) => error.fmt(f),
-        }
-    }
-}
-
-impl core::error::Error for RespondError {}
-
-impl From<SizeError> for RespondError {
-    fn from(error: SizeError) -> Self {
-        Self::TooLarge(error)
-    }
+    #[error(transparent)]
+    TooLarge(#[from] SizeError),
 }
 
 impl From<&message::Query<'_>> for ReplyTo {

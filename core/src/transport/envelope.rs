@@ -20,7 +20,7 @@ use crate::wire::Wire;
 use crate::wire::label::{Label, LabelError};
 use crate::wire::memberlist::{self, Framing, Unpacker};
 use crate::wire::native::{self, Frame};
-use crate::wire::seal::{self, FRAME_FIRST_BYTE, NONCE_LEN, PACKET_OVERHEAD, SealError, Sealer};
+use crate::wire::seal::{self, FRAME_FIRST_BYTE, PACKET_OVERHEAD, Seal, SealError, Sealer};
 
 /// The minimum interval between reports of decryption failures.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
@@ -111,14 +111,6 @@ impl Envelope {
         self.exposed = in_clear && self.ring.is_some();
     }
 
-    /// Draws the random input of the next nonce.
-    fn draw(&mut self) -> [u8; NONCE_LEN] {
-        let mut drawn = [0; NONCE_LEN];
-        drawn[..8].copy_from_slice(&self.nonces.next_u64().to_le_bytes());
-        drawn[8..].copy_from_slice(&self.nonces.next_u32().to_le_bytes());
-        drawn
-    }
-
     /// Begins a packet of at most `budget` bytes; [`seal_packet`](Self::seal_packet) ends it.
     #[inline]
     pub(crate) fn open_packet(&self, buf: &mut Vec<u8>, budget: usize) {
@@ -164,23 +156,21 @@ impl Envelope {
 
     /// Encrypts the packet that begins at `start`, if there are keys.
     pub(crate) fn seal_packet(&mut self, buf: &mut Vec<u8>, start: usize, to: SocketAddr) {
-        if self.ring.is_some() {
-            let (drawn, key) = (self.draw(), self.key_for(to));
-            if let Some(Ring { sealer, .. }) = self.ring.as_deref() {
-                let nonce = sealer.nonce(drawn, &self.label, false, &buf[start..]);
-                sealer.seal_packet_with(key.into(), buf, start, nonce, &self.label);
-            }
+        if let Some(Ring { sealer, .. }) = self.ring.as_deref() {
+            let mut seal =
+                Seal::new(sealer.nonce(self.nonces.nonce(), &self.label, false, &buf[start..]));
+            seal.key = self.key_for(to).into();
+            sealer.seal(buf, start, seal, self.label.as_bytes());
         }
     }
 
     /// Encrypts the frame that begins at `start` with the key at this index, if there are keys.
     pub(crate) fn seal_frame(&mut self, buf: &mut Vec<u8>, start: usize, key: u8) {
-        if self.ring.is_some() {
-            let drawn = self.draw();
-            if let Some(Ring { sealer, .. }) = self.ring.as_deref() {
-                let nonce = sealer.nonce(drawn, &self.label, true, &buf[start..]);
-                sealer.seal_frame_with(key.into(), buf, start, nonce, &self.label);
-            }
+        if let Some(Ring { sealer, .. }) = self.ring.as_deref() {
+            let mut seal =
+                Seal::new(sealer.nonce(self.nonces.nonce(), &self.label, true, &buf[start..]));
+            seal.key = key.into();
+            sealer.seal_with_header(buf, start, seal, &self.label);
         }
     }
 
@@ -231,7 +221,7 @@ impl Envelope {
         copy.clear();
         copy.extend_from_slice(bytes);
         let ring = self.ring.as_ref();
-        let opened = ring.map(|ring| ring.sealer.open_packet_by(copy, &self.label));
+        let opened = ring.map(|ring| ring.sealer.open(copy, self.label.as_bytes()));
         let packet = match opened {
             Some(Ok((key, packet))) => {
                 self.opened_by(from, key, cx.now);

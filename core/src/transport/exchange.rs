@@ -11,7 +11,7 @@ use core::net::SocketAddr;
 use super::Transport;
 use super::streams::Role;
 use crate::action::{StreamFailure, StreamId, StreamInput};
-use crate::context::outbox::Output;
+use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::context::{Cx, Phase};
 use crate::event::Event;
 use crate::message::StreamMessage;
@@ -87,35 +87,26 @@ impl Transport {
     fn request(&mut self, id: StreamId, role: Role, cx: &mut Cx) -> Option<Closed> {
         let stream = self.streams.get(id);
         let key = stream.map_or(0, |it| self.envelope.key_for(it.peer));
-        match role {
-            Role::Inbound => {}
-            Role::State => cx.push(Output::WriteStateVersions { id, key }),
+        let (wire, content) = match role {
+            Role::Inbound => return None,
             // The connection itself was the test.
             Role::IndirectDial { .. } => return self.close_stream(id, Ok(()), cx),
-            Role::Sync { purpose, wire } => cx.push(Output::WriteSync {
-                id,
-                join: purpose.is_join(),
-                dialled: true,
-                wire,
-                key,
-                unknown_names: Box::default(),
-            }),
-            Role::Ping { seq, target, wire } => cx.push(Output::WritePing {
-                id,
-                seq,
-                target,
-                wire,
-                key,
-            }),
-            Role::Identify { target, wire, .. } => cx.push(Output::WritePing {
-                id,
-                seq: 0,
-                target,
-                wire,
-                key,
-            }),
-            Role::Direct(message) => cx.push(Output::WriteDirect { id, message, key }),
-        }
+            Role::Sync { purpose, wire } => {
+                let (join, unknown) = (purpose.is_join(), Box::default());
+                (wire, StreamContent::Sync { join, unknown })
+            }
+            Role::Ping { seq, target, wire } => (wire, StreamContent::Ping(seq, target)),
+            Role::Identify { target, wire, .. } => (wire, StreamContent::Ping(0, target)),
+            Role::Direct(message) => (Wire::Native, StreamContent::Direct(message)),
+            Role::State => (Wire::Native, StreamContent::StateVersions),
+        };
+        let to = StreamWrite {
+            id,
+            wire,
+            key,
+            dialled: true,
+        };
+        cx.push(Output::Write(to, content));
         None
     }
 

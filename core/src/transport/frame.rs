@@ -3,44 +3,12 @@
 use alloc::vec::Vec;
 
 use super::Transport;
-use crate::action::{Action, StreamId};
+use crate::action::Action;
 use crate::context::Cx;
+use crate::context::outbox::StreamWrite;
 use crate::message::StreamMessage;
 use crate::wire::memberlist::{self, Compressor};
 use crate::wire::{Wire, native};
-
-/// The stream to which a message is written, and in which form.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct StreamWrite {
-    pub(crate) id: StreamId,
-    pub(crate) wire: Wire,
-    /// The index in the keyring of the key that encrypts the message.
-    pub(crate) key: u8,
-    /// Whether this node opened the stream.
-    pub(crate) dialled: bool,
-}
-
-impl StreamWrite {
-    /// For a stream that this node opened.
-    pub(crate) const fn request(id: StreamId, wire: Wire, key: u8) -> Self {
-        Self {
-            id,
-            wire,
-            key,
-            dialled: true,
-        }
-    }
-
-    /// For a stream that the peer opened.
-    pub(crate) const fn reply(id: StreamId, wire: Wire, key: u8) -> Self {
-        Self {
-            id,
-            wire,
-            key,
-            dialled: false,
-        }
-    }
-}
 
 impl Transport {
     pub(crate) fn write_message(

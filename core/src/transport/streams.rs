@@ -161,11 +161,6 @@ impl Streams {
         self.dial(Role::Ping { seq, target, wire }, member.addr, cx)
     }
 
-    /// Opens a stream for a direct message.
-    pub(crate) fn direct(&mut self, message: u64, to: SocketAddr, cx: &mut Cx) -> StreamId {
-        self.dial(Role::Direct(message), to, cx)
-    }
-
     /// Requests missing key-value state.
     pub(crate) fn fetch_state(&mut self, to: SocketAddr, cx: &mut Cx) {
         cx.counters.state_fetches += 1;
@@ -174,11 +169,6 @@ impl Streams {
 
     pub(crate) fn fetches_state(&self) -> bool {
         self.open.values().any(|stream| stream.role == Role::State)
-    }
-
-    /// Checks for `requester` whether a member accepts connections.
-    pub(crate) fn dial_for_peer(&mut self, seq: u32, requester: Dest, to: SocketAddr, cx: &mut Cx) {
-        self.dial(Role::IndirectDial { seq, requester }, to, cx);
     }
 
     pub(super) fn remove(&mut self, id: StreamId, cx: &mut Cx) -> Option<Stream> {

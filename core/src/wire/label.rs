@@ -5,7 +5,6 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -86,50 +85,29 @@ impl Label {
 }
 
 /// The error for a label that exceeds [`Label::MAX_LEN`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("a label has at most {} bytes, this one has {len}", Label::MAX_LEN)]
 pub struct LabelTooLong {
     /// The label's length in bytes.
     pub len: usize,
 }
 
-impl fmt::Display for LabelTooLong {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let max = Label::MAX_LEN;
-        write!(
-            f,
-            "a label has at most {max} bytes, this one has {}",
-            self.len
-        )
-    }
-}
-
-impl core::error::Error for LabelTooLong {}
-
 /// The reason why a packet or stream has the wrong label.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum LabelError {
     /// The header is incomplete. On a stream, wait for more data.
+    #[error("a truncated label")]
     Partial,
     /// The header contains an empty label.
+    #[error("an empty label")]
     Empty,
     /// The expected label is missing.
+    #[error("a missing label")]
     Absent,
     /// The label is another cluster's, or none was expected.
+    #[error("the label of another cluster")]
     Other,
 }
-
-impl fmt::Display for LabelError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Partial => "a truncated label",
-            Self::Empty => "an empty label",
-            Self::Absent => "a missing label",
-            Self::Other => "the label of another cluster",
-        })
-    }
-}
-
-impl core::error::Error for LabelError {}
 
 #[cfg(test)]
 mod tests {

@@ -119,16 +119,9 @@ impl core::str::FromStr for Wires {
 }
 
 /// The error returned when parsing [`Wires`] fails.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("unknown wire format: expected auto, native or memberlist")]
 pub struct UnknownWires;
-
-impl fmt::Display for UnknownWires {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("unknown wire format: expected auto, native or memberlist")
-    }
-}
-
-impl core::error::Error for UnknownWires {}
 
 /// Marks the capability list that follows the tags in a member's metadata: the first byte of each
 /// supported format, then [`EXTENSIONS`], [`TREE`] and [`CALLS`]. A run id may follow.

@@ -59,6 +59,26 @@ pub struct Sealer {
     nonce_key: Zeroizing<[u8; 16]>,
 }
 
+/// How one message is encrypted.
+#[derive(Clone, Copy)]
+pub(crate) struct Seal {
+    /// The index of the key in the keyring.
+    pub(crate) key: usize,
+    pub(crate) version: u8,
+    pub(crate) nonce: [u8; NONCE_LEN],
+}
+
+impl Seal {
+    /// Selects the primary key and the current version.
+    pub(crate) const fn new(nonce: [u8; NONCE_LEN]) -> Self {
+        Self {
+            key: 0,
+            version: VERSION,
+            nonce,
+        }
+    }
+}
+
 /// An expanded key. The variants are not boxed, because their sizes are similar and keyrings are
 /// small.
 #[derive(Clone)]
@@ -165,30 +185,7 @@ impl Sealer {
         nonce: [u8; NONCE_LEN],
         label: &Label,
     ) {
-        self.seal_packet_as(VERSION, buf, start, nonce, label);
-    }
-
-    /// Like [`seal_packet`](Self::seal_packet), with the key at the given keyring index.
-    pub(crate) fn seal_packet_with(
-        &self,
-        key: usize,
-        buf: &mut Vec<u8>,
-        start: usize,
-        nonce: [u8; NONCE_LEN],
-        label: &Label,
-    ) {
-        self.seal(key, buf, start, VERSION, nonce, label.as_bytes());
-    }
-
-    pub(super) fn seal_packet_as(
-        &self,
-        version: u8,
-        buf: &mut Vec<u8>,
-        start: usize,
-        nonce: [u8; NONCE_LEN],
-        label: &Label,
-    ) {
-        self.seal(0, buf, start, version, nonce, label.as_bytes());
+        self.seal(buf, start, Seal::new(nonce), label.as_bytes());
     }
 
     /// Encrypts the stream frame in `buf[start..]` in place. `nonce` must never be reused.
@@ -199,76 +196,39 @@ impl Sealer {
         nonce: [u8; NONCE_LEN],
         label: &Label,
     ) {
-        self.seal_frame_as(VERSION, buf, start, nonce, label);
+        self.seal_with_header(buf, start, Seal::new(nonce), label);
     }
 
-    /// Like [`seal_frame`](Self::seal_frame), with the key at the given keyring index.
-    pub(crate) fn seal_frame_with(
+    /// Encrypts a frame, and prepends its header.
+    pub(crate) fn seal_with_header(
         &self,
-        key: usize,
         buf: &mut Vec<u8>,
         start: usize,
-        nonce: [u8; NONCE_LEN],
+        seal: Seal,
         label: &Label,
     ) {
-        self.seal_frame_by(key, VERSION, buf, start, nonce, label);
-    }
-
-    pub(super) fn seal_frame_as(
-        &self,
-        version: u8,
-        buf: &mut Vec<u8>,
-        start: usize,
-        nonce: [u8; NONCE_LEN],
-        label: &Label,
-    ) {
-        self.seal_frame_by(0, version, buf, start, nonce, label);
-    }
-
-    fn seal_frame_by(
-        &self,
-        key: usize,
-        version: u8,
-        buf: &mut Vec<u8>,
-        start: usize,
-        nonce: [u8; NONCE_LEN],
-        label: &Label,
-    ) {
-        let len = PACKET_OVERHEAD + padded_len(version, buf.len() - start);
+        let len = PACKET_OVERHEAD + padded_len(seal.version, buf.len() - start);
         let len = u32::try_from(len).expect("frames are shorter than 4 GiB");
         let mut header = [FRAME_FIRST_BYTE; FRAME_HEADER];
         header[1..].copy_from_slice(&len.to_be_bytes());
         let aad = FrameAad::new(header, label);
-        self.seal(key, buf, start, version, nonce, aad.as_bytes());
+        self.seal(buf, start, seal, aad.as_bytes());
         insert(buf, start, &header);
     }
 
-    fn seal(
-        &self,
-        key: usize,
-        buf: &mut Vec<u8>,
-        start: usize,
-        version: u8,
-        nonce: [u8; NONCE_LEN],
-        aad: &[u8],
-    ) {
+    /// Encrypts `buf[start..]` in place, and authenticates `aad` with it.
+    pub(crate) fn seal(&self, buf: &mut Vec<u8>, start: usize, seal: Seal, aad: &[u8]) {
         let plain = buf.len() - start;
-        let padded = padded_len(version, plain);
+        let padded = padded_len(seal.version, plain);
         let padding = u8::try_from(padded - plain).expect("at most a block");
         buf.reserve(PACKET_OVERHEAD + usize::from(padding));
         buf.resize(start + padded, padding);
         // The keyring may have changed since the caller chose the key.
-        let [primary, ..] = &self.ciphers[..] else {
-            unreachable!("a ring is never empty");
-        };
-        let tag = self
-            .ciphers
-            .get(key)
-            .unwrap_or(primary)
-            .encrypt(nonce, aad, &mut buf[start..]);
+        let cipher = self.ciphers.get(seal.key).unwrap_or(&self.ciphers[0]);
+        let tag = cipher.encrypt(seal.nonce, aad, &mut buf[start..]);
         buf.extend_from_slice(&tag);
-        let mut header = [version; 1 + NONCE_LEN];
-        header[1..].copy_from_slice(&nonce);
+        let mut header = [seal.version; 1 + NONCE_LEN];
+        header[1..].copy_from_slice(&seal.nonce);
         insert(buf, start, &header);
     }
 
@@ -283,15 +243,6 @@ impl Sealer {
         label: &Label,
     ) -> Result<&'p [u8], SealError> {
         self.open(packet, label.as_bytes()).map(|(_, plain)| plain)
-    }
-
-    /// Like [`open_packet`](Self::open_packet), but also returns the index of the key used.
-    pub(crate) fn open_packet_by<'p>(
-        &self,
-        packet: &'p mut [u8],
-        label: &Label,
-    ) -> Result<(usize, &'p [u8]), SealError> {
-        self.open(packet, label.as_bytes())
     }
 
     /// Decrypts a complete stream frame in place. Use [`frame`] to find its end. Trailing bytes are
@@ -325,7 +276,12 @@ impl Sealer {
         self.open(sealed, aad.as_bytes())
     }
 
-    fn open<'p>(&self, sealed: &'p mut [u8], aad: &[u8]) -> Result<(usize, &'p [u8]), SealError> {
+    /// Decrypts in place. Returns the index of the key used, and the plaintext.
+    pub(crate) fn open<'p>(
+        &self,
+        sealed: &'p mut [u8],
+        aad: &[u8],
+    ) -> Result<(usize, &'p [u8]), SealError> {
         let too_short = SealError::TooShort { len: sealed.len() };
         let (&mut version, rest) = sealed.split_first_mut().ok_or(too_short)?;
         if version > VERSION {
@@ -439,16 +395,19 @@ fn wipe_stack() {
 }
 
 /// The reason why a packet or frame cannot be decrypted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SealError {
     /// The frame is not encrypted.
+    #[error("not encrypted")]
     Plain,
     /// The data is shorter than an empty envelope.
+    #[error("{len} bytes, too few for an encrypted message")]
     TooShort {
         /// The length in bytes.
         len: usize,
     },
     /// The frame's declared length exceeds the limit.
+    #[error("a message of {len} bytes exceeds the limit of {cap}")]
     TooLarge {
         /// The length in bytes, including the header.
         len: u64,
@@ -456,32 +415,16 @@ pub enum SealError {
         cap: usize,
     },
     /// The encryption version is unknown, or the data is not encrypted.
+    #[error("unknown encryption version {0}")]
     Version(u8),
     /// Authentication failed: the key or label differs, or the data was modified.
+    #[error("no installed key could decrypt the message")]
     NoKey,
     /// The padding is invalid. The version byte is not authenticated, so this may be a modified
     /// version 1 packet.
+    #[error("an encrypted message with broken padding")]
     Padding,
 }
-
-impl fmt::Display for SealError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Plain => f.write_str("not encrypted"),
-            Self::TooShort { len } => {
-                write!(f, "{len} bytes, too few for an encrypted message")
-            }
-            Self::TooLarge { len, cap } => {
-                write!(f, "a message of {len} bytes exceeds the limit of {cap}")
-            }
-            Self::Version(version) => write!(f, "unknown encryption version {version}"),
-            Self::NoKey => f.write_str("no installed key could decrypt the message"),
-            Self::Padding => f.write_str("an encrypted message with broken padding"),
-        }
-    }
-}
-
-impl core::error::Error for SealError {}
 
 #[cfg(test)]
 mod tests;

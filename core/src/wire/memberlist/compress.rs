@@ -9,7 +9,7 @@ use weezl::{BitOrder, LzwStatus, decode, encode};
 use super::error::MessageError;
 use super::kind;
 use crate::secret;
-use crate::wire::msgpack::{Reader, append_map_len, append_text, append_uint, record};
+use crate::wire::msgpack::{Reader, Sink, append_record, append_text, append_uint, record};
 
 const LITERAL_BITS: u8 = 8;
 
@@ -160,17 +160,12 @@ impl Compressor {
     /// left unchanged if compression would not shrink it.
     pub(super) fn compress(&mut self, buf: &mut Vec<u8>, start: usize, always: bool) {
         self.deflate(&buf[start..]);
-        let header = 1 + 1 + 5 + 1 + 4 + text_header_len(self.compressed.len());
-        if !always && header + self.compressed.len() >= buf.len() - start {
-            return secret::truncate(&mut self.compressed, 0);
+        let mut len = 0;
+        append_compressed(&mut len, &self.compressed);
+        if always || len < buf.len() - start {
+            secret::truncate(buf, start);
+            append_compressed(buf, &self.compressed);
         }
-        secret::truncate(buf, start);
-        buf.push(kind::COMPRESS);
-        append_map_len(buf, 2);
-        append_text(buf, b"Algo");
-        append_uint(buf, LZW);
-        append_text(buf, b"Buf");
-        append_text(buf, &self.compressed);
         secret::truncate(&mut self.compressed, 0);
     }
 
@@ -199,12 +194,12 @@ impl Compressor {
     }
 }
 
-const fn text_header_len(len: usize) -> usize {
-    match len {
-        0..32 => 1,
-        32..0x1_0000 => 3,
-        _ => 5,
-    }
+fn append_compressed(out: &mut impl Sink, compressed: &[u8]) {
+    out.put(&[kind::COMPRESS]);
+    append_record!(out, {
+        b"Algo" => append_uint(LZW),
+        b"Buf" => append_text(compressed),
+    });
 }
 
 impl Clone for Compressor {
@@ -221,32 +216,21 @@ impl fmt::Debug for Compressor {
 }
 
 /// The reason why a message cannot be decompressed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InflateError {
     /// The compression algorithm is unknown.
+    #[error("compressed by an unknown algorithm {0}")]
     Algorithm(u64),
     /// The decompressed size exceeds the limit.
+    #[error("a message that decompresses to more than {cap} bytes")]
     TooLarge {
         /// The limit in bytes.
         cap: usize,
     },
     /// The message is empty.
+    #[error("an empty compressed message")]
     Empty,
     /// The data is truncated or not compressed.
+    #[error("a compressed message that cannot be decompressed")]
     Malformed,
 }
-
-impl fmt::Display for InflateError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Algorithm(number) => write!(f, "compressed by an unknown algorithm {number}"),
-            Self::TooLarge { cap } => {
-                write!(f, "a message that decompresses to more than {cap} bytes")
-            }
-            Self::Empty => f.write_str("an empty compressed message"),
-            Self::Malformed => f.write_str("a compressed message that cannot be decompressed"),
-        }
-    }
-}
-
-impl core::error::Error for InflateError {}

@@ -3,9 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::coordinate::Coordinate;
-use crate::wire::msgpack::{
-    Fault, Reader, append_array_len, append_f64, append_map_len, append_text, record,
-};
+use crate::wire::msgpack::{Fault, Reader, append_array_len, append_f64, append_record, record};
 use crate::wire::native::CoordinateError;
 
 /// The version of the payload.
@@ -14,18 +12,17 @@ const VERSION: u8 = 1;
 /// Appends a coordinate as the 130-byte payload of an ack.
 pub fn write_coordinate(out: &mut Vec<u8>, coordinate: &Coordinate) {
     out.push(VERSION);
-    append_map_len(out, 4);
-    append_text(out, b"Adjustment");
-    append_f64(out, coordinate.adjustment);
-    append_text(out, b"Error");
-    append_f64(out, coordinate.error);
-    append_text(out, b"Height");
-    append_f64(out, coordinate.height);
-    append_text(out, b"Vec");
-    append_array_len(out, coordinate.vec.len());
-    for x in coordinate.vec {
-        append_f64(out, x);
-    }
+    append_record!(out, {
+        b"Adjustment" => append_f64(coordinate.adjustment),
+        b"Error" => append_f64(coordinate.error),
+        b"Height" => append_f64(coordinate.height),
+        b"Vec" => append_vec(&coordinate.vec),
+    });
+}
+
+fn append_vec(out: &mut Vec<u8>, vec: &[f64]) {
+    append_array_len(out, vec.len());
+    vec.iter().for_each(|x| append_f64(out, *x));
 }
 
 /// Decodes a [valid](Coordinate::is_valid) coordinate from an ack's payload.

@@ -6,7 +6,10 @@ use core::net::{IpAddr, SocketAddr};
 use super::error::MessageError;
 use crate::member::Versions;
 use crate::message::RawName;
-use crate::wire::msgpack::{Reader, append_text};
+use crate::wire::msgpack::{Reader, Sink, append_text};
+
+/// The value of an absent name.
+pub(super) const NO_NAME: RawName<'static> = RawName::new(b"");
 
 /// Defaults for fields that older releases omit: the reply address defaults to the source address,
 /// and a member's port to the local port.
@@ -48,7 +51,7 @@ pub(super) fn read_ip(bytes: &[u8]) -> Result<IpAddr, MessageError> {
 }
 
 #[inline]
-pub(super) fn append_ip(out: &mut Vec<u8>, ip: IpAddr) {
+pub(super) fn append_ip(out: &mut impl Sink, ip: IpAddr) {
     match ip {
         IpAddr::V4(ip) => append_text(out, &ip.octets()),
         IpAddr::V6(ip) => append_text(out, &ip.octets()),

@@ -1,12 +1,11 @@
 //! The filters of a query (wire-protocol reference, section 7.6).
 
-use alloc::vec::Vec;
-
 use super::error::MessageError;
 use super::field::read_str;
 use crate::message::{self, Filter, Filters, RawName};
 use crate::wire::msgpack::{
-    Fault, Reader, append_array_len, append_bytes, append_map_len, append_nil, append_text, record,
+    Fault, List, Reader, Sink, append_array_len, append_nil, append_record, append_text,
+    append_text_len, record,
 };
 
 /// The kinds of filters.
@@ -26,7 +25,7 @@ pub(super) fn read_filters<'a>(reader: &mut Reader<'a>) -> Result<Filters<'a>, F
 }
 
 /// Appends a list of filters, transcoding it if necessary.
-pub(super) fn append_filters(out: &mut Vec<u8>, filters: Filters<'_>) {
+pub(super) fn append_filters(out: &mut impl Sink, filters: Filters<'_>) {
     let filters = filters.iter();
     let count = filters.clone().count();
     if count == 0 {
@@ -34,33 +33,32 @@ pub(super) fn append_filters(out: &mut Vec<u8>, filters: Filters<'_>) {
         return;
     }
     append_array_len(out, count);
-    let mut encoded = Vec::new();
     for filter in filters {
-        encoded.clear();
-        append_filter(&mut encoded, filter);
-        append_bytes(out, &encoded);
+        let mut len = 0;
+        append_filter(&mut len, filter.clone());
+        append_text_len(out, len);
+        append_filter(out, filter);
     }
 }
 
 /// Never writes an empty filter, which older peers cannot handle.
-pub(super) fn append_filter(out: &mut Vec<u8>, filter: Option<Filter<'_>>) {
+pub(super) fn append_filter(out: &mut impl Sink, filter: Option<Filter<'_>>) {
     match filter {
         Some(Filter::Nodes(names)) => {
-            out.push(kind::NODES);
+            out.put(&[kind::NODES]);
             append_array_len(out, names.clone().count());
             for name in names {
                 append_text(out, name.as_bytes());
             }
         }
         Some(Filter::Tag { key, pattern }) => {
-            out.push(kind::TAG);
-            append_map_len(out, 2);
-            append_text(out, b"Expr");
-            append_text(out, pattern.as_bytes());
-            append_text(out, b"Tag");
-            append_text(out, key.as_bytes());
+            out.put(&[kind::TAG]);
+            append_record!(out, {
+                b"Expr" => append_text(pattern.as_bytes()),
+                b"Tag" => append_text(key.as_bytes()),
+            });
         }
-        None => out.push(kind::MATCH_NONE),
+        None => out.put(&[kind::MATCH_NONE]),
     }
 }
 
@@ -70,25 +68,17 @@ pub(super) fn append_filter(out: &mut Vec<u8>, filter: Option<Filter<'_>>) {
 /// at most one item per input byte.
 #[derive(Debug, Clone)]
 pub struct FilterEntries<'a> {
-    list: Reader<'a>,
-    left: u64,
+    list: List<'a>,
 }
 
 impl<'a> FilterEntries<'a> {
     /// Creates an iterator over the memberlist encoding of [`Filters`]. Empty input has no filters.
     #[must_use]
     pub fn new(filters: &'a [u8]) -> Self {
-        let mut list = Reader::new(filters);
-        let left = match list.array_len() {
-            Ok(len) => len,
-            Err(_) if filters.is_empty() => 0,
-            // Yield the error as the only item.
-            Err(_) => {
-                list = Reader::new(&[]);
-                1
-            }
-        };
-        Self { list, left }
+        // A broken list yields its error as the only item.
+        let broken = List::new(Reader::new(&[]), u64::from(!filters.is_empty()));
+        let list = List::array(filters).unwrap_or(broken);
+        Self { list }
     }
 }
 
@@ -96,14 +86,8 @@ impl<'a> Iterator for FilterEntries<'a> {
     type Item = Result<Filter<'a>, MessageError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.left = self.left.checked_sub(1)?;
-        match self.list.bytes() {
-            Ok(filter) => Some(read_filter(filter)),
-            Err(fault) => {
-                self.left = 0;
-                Some(Err(fault.into()))
-            }
-        }
+        let filter = self.list.next(Reader::bytes)?;
+        Some(filter.map_err(MessageError::from).and_then(read_filter))
     }
 }
 
@@ -111,16 +95,14 @@ impl core::iter::FusedIterator for FilterEntries<'_> {}
 
 fn read_filter(filter: &[u8]) -> Result<Filter<'_>, MessageError> {
     let (&kind, body) = filter.split_first().ok_or(MessageError::Empty)?;
-    let mut reader = Reader::new(body);
     match kind {
         kind::NODES => {
-            let left = reader.array_len()?;
-            let names = Names { reader, left };
+            let names = Names(List::array(body)?);
             Ok(Filter::Nodes(message::Names::Memberlist(names)))
         }
         kind::TAG => {
             let (mut key, mut pattern) = ("", "");
-            let reader = &mut reader;
+            let reader = &mut Reader::new(body);
             record!(reader: MessageError, {
                 b"Tag" => key = read_str(reader)?,
                 b"Expr" => pattern = read_str(reader)?,
@@ -133,10 +115,7 @@ fn read_filter(filter: &[u8]) -> Result<Filter<'_>, MessageError> {
 
 /// An iterator over the names in a node filter. It stops at the first invalid one.
 #[derive(Debug, Clone)]
-pub struct Names<'a> {
-    reader: Reader<'a>,
-    left: u64,
-}
+pub struct Names<'a>(List<'a>);
 
 /// Compares the remaining names, regardless of their encoding.
 impl PartialEq for Names<'_> {
@@ -151,14 +130,7 @@ impl<'a> Iterator for Names<'a> {
     type Item = RawName<'a>;
 
     fn next(&mut self) -> Option<RawName<'a>> {
-        self.left = self.left.checked_sub(1)?;
-        match self.reader.text() {
-            Ok(name) => Some(RawName::new(name)),
-            Err(_) => {
-                self.left = 0;
-                None
-            }
-        }
+        self.0.next(Reader::text)?.ok().map(RawName::new)
     }
 }
 

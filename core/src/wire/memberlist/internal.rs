@@ -13,8 +13,8 @@ use crate::member::Versions;
 use crate::message::RawName;
 use crate::tags::{Tags, append_tags, read_tags};
 use crate::wire::msgpack::{
-    Reader, append_array_len, append_bool, append_map_len, append_nil, append_text, append_uint,
-    record,
+    List, Reader, append_array_len, append_bool, append_nil, append_record, append_text,
+    append_uint, record,
 };
 
 /// The request of a key operation. `Debug` omits the key.
@@ -54,14 +54,11 @@ impl fmt::Debug for KeyResponse<'_> {
 
 /// An iterator over base64 keys. It stops at the first one that cannot be decoded.
 #[derive(Clone, Copy)]
-pub struct Keys<'a> {
-    reader: Reader<'a>,
-    left: u64,
-}
+pub struct Keys<'a>(List<'a>);
 
 impl fmt::Debug for Keys<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Keys({})", self.left)
+        write!(f, "Keys({})", self.0.left)
     }
 }
 
@@ -77,12 +74,7 @@ impl<'a> Iterator for Keys<'a> {
     type Item = &'a str;
 
     fn next(&mut self) -> Option<&'a str> {
-        self.left = self.left.checked_sub(1)?;
-        let key = read_str(&mut self.reader).ok();
-        if key.is_none() {
-            self.left = 0;
-        }
-        key
+        self.0.next(read_str)?.ok()
     }
 }
 
@@ -91,9 +83,7 @@ impl core::iter::FusedIterator for Keys<'_> {}
 /// Appends the payload of a key query.
 pub fn write_key_request(out: &mut Vec<u8>, request: &KeyRequest<'_>) {
     out.push(kind::KEY_REQUEST);
-    append_map_len(out, 1);
-    append_text(out, b"Key");
-    append_text(out, request.key);
+    append_record!(out, { b"Key" => append_text(request.key), });
 }
 
 /// Decodes the payload of a key query.
@@ -119,23 +109,20 @@ pub fn write_key_response<'k>(
     primary: &str,
 ) {
     out.push(kind::KEY_RESPONSE);
-    append_map_len(out, 4);
-    append_text(out, b"Keys");
-    match keys {
-        None => append_nil(out),
-        Some(keys) => {
-            append_array_len(out, keys.len());
-            for key in keys {
-                append_text(out, key.as_bytes());
-            }
-        }
-    }
-    append_text(out, b"Message");
-    append_text(out, message.as_bytes());
-    append_text(out, b"PrimaryKey");
-    append_text(out, primary.as_bytes());
-    append_text(out, b"Result");
-    append_bool(out, done);
+    append_record!(out, {
+        b"Keys" => append_keys(keys),
+        b"Message" => append_text(message.as_bytes()),
+        b"PrimaryKey" => append_text(primary.as_bytes()),
+        b"Result" => append_bool(done),
+    });
+}
+
+fn append_keys<'k>(out: &mut Vec<u8>, keys: Option<impl ExactSizeIterator<Item = &'k str>>) {
+    let Some(keys) = keys else {
+        return append_nil(out);
+    };
+    append_array_len(out, keys.len());
+    keys.for_each(|key| append_text(out, key.as_bytes()));
 }
 
 /// Decodes the payload of a response to a [`KeyRequest`].
@@ -145,18 +132,11 @@ pub fn write_key_response<'k>(
 pub fn read_key_response(payload: &[u8]) -> Result<KeyResponse<'_>, MessageError> {
     let reader = &mut begin(payload, kind::KEY_RESPONSE)?;
     let (mut done, mut message, mut primary) = (false, "", "");
-    let mut keys = Keys {
-        reader: Reader::new(&[]),
-        left: 0,
-    };
+    let mut keys = Keys(List::EMPTY);
     record!(reader: MessageError, {
         b"Result" => done = reader.bool()?,
         b"Message" => message = read_str(reader)?,
-        b"Keys" => {
-            let mut list = Reader::new(reader.raw()?);
-            keys.left = list.array_len()?;
-            keys.reader = list;
-        },
+        b"Keys" => keys = Keys(List::array(reader.raw()?)?),
         b"PrimaryKey" => primary = read_str(reader)?,
     })
     .map(|()| KeyResponse {
@@ -189,34 +169,19 @@ pub fn write_conflict_response(out: &mut Vec<u8>, member: Option<&MemberRecord<'
         append_nil(out);
         return;
     };
-    append_map_len(out, 11);
-    append_text(out, b"Addr");
-    append_ip(out, member.addr.ip());
-    let versions = member.versions;
-    for (key, version) in [
-        (&b"DelegateCur"[..], versions.delegate_cur),
-        (b"DelegateMax", versions.delegate_max),
-        (b"DelegateMin", versions.delegate_min),
-    ] {
-        append_text(out, key);
-        append_uint(out, version);
-    }
-    append_text(out, b"Name");
-    append_text(out, member.name.as_bytes());
-    append_text(out, b"Port");
-    append_uint(out, member.addr.port());
-    for (key, version) in [
-        (&b"ProtocolCur"[..], versions.protocol_cur),
-        (b"ProtocolMax", versions.protocol_max),
-        (b"ProtocolMin", versions.protocol_min),
-    ] {
-        append_text(out, key);
-        append_uint(out, version);
-    }
-    append_text(out, b"Status");
-    append_uint(out, member.status);
-    append_text(out, b"Tags");
-    append_tags(out, &member.tags);
+    append_record!(out, {
+        b"Addr" => append_ip(member.addr.ip()),
+        b"DelegateCur" => append_uint(member.versions.delegate_cur),
+        b"DelegateMax" => append_uint(member.versions.delegate_max),
+        b"DelegateMin" => append_uint(member.versions.delegate_min),
+        b"Name" => append_text(member.name.as_bytes()),
+        b"Port" => append_uint(member.addr.port()),
+        b"ProtocolCur" => append_uint(member.versions.protocol_cur),
+        b"ProtocolMax" => append_uint(member.versions.protocol_max),
+        b"ProtocolMin" => append_uint(member.versions.protocol_min),
+        b"Status" => append_uint(member.status),
+        b"Tags" => append_tags(&member.tags),
+    });
 }
 
 /// Decodes the response to a name conflict query. `None` means that the member is unknown. The tags

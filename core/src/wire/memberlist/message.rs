@@ -1,16 +1,15 @@
 //! The messages of memberlist (wire-protocol reference, section 3).
 
 use alloc::vec::Vec;
-use core::net::{IpAddr, SocketAddr};
 
 use super::error::MessageError;
-use super::field::{Origin, append_ip, append_versions, read_name, read_versions};
+use super::field::{NO_NAME, Origin, append_ip, append_versions, read_name, read_versions};
 use super::kind;
 use super::serf::{append_serf_message, read_serf_message_from};
 use crate::member::Profile;
-use crate::message::{Accusation, Ack, Alive, IndirectPing, Message, Nack, Ping, RawName};
+use crate::message::{Accusation, Ack, Alive, IndirectPing, Message, Nack, Ping};
 use crate::wire::msgpack::{
-    Reader, append_bool, append_bytes, append_map_len, append_text, append_uint, record,
+    Reader, append_bool, append_bytes, append_record, append_text, append_uint, record,
 };
 
 /// Decodes a message's type and body. Trailing bytes are ignored, as in memberlist.
@@ -51,9 +50,7 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
         Message::Ack(m) => append_ack(out, m),
         Message::Nack(m) => {
             out.push(kind::NACK);
-            append_map_len(out, 1);
-            append_text(out, b"SeqNo");
-            append_uint(out, m.seq);
+            append_record!(out, { b"SeqNo" => append_uint(m.seq), });
         }
         Message::Suspect(m) => append_accusation(out, kind::SUSPECT, m),
         Message::Alive(m) => append_alive(out, m),
@@ -78,8 +75,6 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
     }
 }
 
-const NO_NAME: RawName<'static> = RawName::new(b"");
-
 pub(super) fn read_ping<'a>(
     reader: &mut Reader<'a>,
     origin: Origin,
@@ -102,53 +97,17 @@ pub(super) fn read_ping<'a>(
     })
 }
 
+/// Unknown parts of the reply address are omitted.
 pub(super) fn append_ping(out: &mut Vec<u8>, ping: &Ping<'_>) {
-    let source = Source::new(ping.source, ping.source_name);
+    let (ip, port, name) = (ping.source.ip(), ping.source.port(), ping.source_name);
     out.push(kind::PING);
-    append_map_len(out, 2 + source.fields());
-    append_text(out, b"Node");
-    append_text(out, ping.target.as_bytes());
-    append_text(out, b"SeqNo");
-    append_uint(out, ping.seq);
-    source.append(out);
-}
-
-/// The reply address and name. Unknown parts are omitted.
-struct Source<'a> {
-    ip: Option<IpAddr>,
-    name: Option<RawName<'a>>,
-    port: Option<u16>,
-}
-
-impl<'a> Source<'a> {
-    fn new(addr: SocketAddr, name: RawName<'a>) -> Self {
-        Self {
-            ip: (!addr.ip().is_unspecified()).then_some(addr.ip()),
-            name: (name != NO_NAME).then_some(name),
-            port: (addr.port() != 0).then_some(addr.port()),
-        }
-    }
-
-    fn fields(&self) -> usize {
-        let fields = [self.ip.is_some(), self.name.is_some(), self.port.is_some()];
-        fields.map(usize::from).iter().sum()
-    }
-
-    /// The field names start with `S`, so they sort after all others.
-    fn append(&self, out: &mut Vec<u8>) {
-        if let Some(ip) = self.ip {
-            append_text(out, b"SourceAddr");
-            append_ip(out, ip);
-        }
-        if let Some(name) = self.name {
-            append_text(out, b"SourceNode");
-            append_text(out, name.as_bytes());
-        }
-        if let Some(port) = self.port {
-            append_text(out, b"SourcePort");
-            append_uint(out, port);
-        }
-    }
+    append_record!(out, {
+        b"Node" => append_text(ping.target.as_bytes()),
+        b"SeqNo" => append_uint(ping.seq),
+        b"SourceAddr" if !ip.is_unspecified() => append_ip(ip),
+        b"SourceNode" if name != NO_NAME => append_text(name.as_bytes()),
+        b"SourcePort" if port != 0 => append_uint(port),
+    });
 }
 
 fn read_indirect_ping<'a>(
@@ -179,20 +138,18 @@ fn read_indirect_ping<'a>(
 }
 
 fn append_indirect_ping(out: &mut Vec<u8>, ping: &IndirectPing<'_>) {
-    let source = Source::new(ping.source, ping.source_name);
+    let (ip, port, name) = (ping.source.ip(), ping.source.port(), ping.source_name);
     out.push(kind::INDIRECT_PING);
-    append_map_len(out, 5 + source.fields());
-    append_text(out, b"Nack");
-    append_bool(out, ping.nack);
-    append_text(out, b"Node");
-    append_text(out, ping.target.as_bytes());
-    append_text(out, b"Port");
-    append_uint(out, ping.target_addr.port());
-    append_text(out, b"SeqNo");
-    append_uint(out, ping.seq);
-    source.append(out);
-    append_text(out, b"Target");
-    append_ip(out, ping.target_addr.ip());
+    append_record!(out, {
+        b"Nack" => append_bool(ping.nack),
+        b"Node" => append_text(ping.target.as_bytes()),
+        b"Port" => append_uint(ping.target_addr.port()),
+        b"SeqNo" => append_uint(ping.seq),
+        b"SourceAddr" if !ip.is_unspecified() => append_ip(ip),
+        b"SourceNode" if name != NO_NAME => append_text(name.as_bytes()),
+        b"SourcePort" if port != 0 => append_uint(port),
+        b"Target" => append_ip(ping.target_addr.ip()),
+    });
 }
 
 pub(super) fn read_ack<'a>(reader: &mut Reader<'a>) -> Result<Ack<'a>, MessageError> {
@@ -206,11 +163,10 @@ pub(super) fn read_ack<'a>(reader: &mut Reader<'a>) -> Result<Ack<'a>, MessageEr
 
 pub(super) fn append_ack(out: &mut Vec<u8>, ack: &Ack<'_>) {
     out.push(kind::ACK);
-    append_map_len(out, 2);
-    append_text(out, b"Payload");
-    append_bytes(out, ack.payload);
-    append_text(out, b"SeqNo");
-    append_uint(out, ack.seq);
+    append_record!(out, {
+        b"Payload" => append_bytes(ack.payload),
+        b"SeqNo" => append_uint(ack.seq),
+    });
 }
 
 fn read_nack(reader: &mut Reader<'_>) -> Result<Nack, MessageError> {
@@ -237,37 +193,45 @@ fn read_accusation<'a>(reader: &mut Reader<'a>) -> Result<Accusation<'a>, Messag
 
 fn append_accusation(out: &mut Vec<u8>, kind: u8, accusation: &Accusation<'_>) {
     out.push(kind);
-    append_map_len(out, 3);
-    append_text(out, b"From");
-    append_text(out, accusation.from.as_bytes());
-    append_text(out, b"Incarnation");
-    append_uint(out, accusation.incarnation);
-    append_text(out, b"Node");
-    append_text(out, accusation.name.as_bytes());
+    append_record!(out, {
+        b"From" => append_text(accusation.from.as_bytes()),
+        b"Incarnation" => append_uint(accusation.incarnation),
+        b"Node" => append_text(accusation.name.as_bytes()),
+    });
 }
 
 fn read_alive<'a>(reader: &mut Reader<'a>, origin: Origin) -> Result<Alive<'a>, MessageError> {
-    match read_canonical_alive(reader, origin) {
-        Some(alive) => Ok(alive),
+    match read_canonical_member(reader, origin, false) {
+        Some((alive, _)) => Ok(alive),
         None => read_any_alive(reader, origin),
     }
 }
 
-/// The fast path for an alive message in the canonical encoding, which every release writes.
-/// Returns `None` without advancing the reader for any other encoding, or an invalid message.
-#[inline]
-fn read_canonical_alive<'a>(reader: &mut Reader<'a>, origin: Origin) -> Option<Alive<'a>> {
-    let mut ahead = *reader;
-    ahead.literal(b"\x86\xa4Addr")?;
+/// The fast path for an alive message or a push/pull `entry` in the canonical encoding, which every
+/// release writes. Only an entry has a state. Returns `None` without advancing the reader for any other
+/// encoding, or an invalid member.
+#[inline(always)]
+pub(super) fn read_canonical_member<'a>(
+    reader: &mut Reader<'a>,
+    origin: Origin,
+    entry: bool,
+) -> Option<(Alive<'a>, u64)> {
+    let (mut ahead, mut state) = (*reader, 0);
+    ahead.literal(if entry { b"\x87" } else { b"\x86" })?;
+    ahead.literal(b"\xa4Addr")?;
     let ip = ahead.bytes().ok()?;
     ahead.literal(b"\xabIncarnation")?;
     let incarnation = ahead.u32().ok()?;
     ahead.literal(b"\xa4Meta")?;
     let meta = ahead.bytes().ok()?;
-    ahead.literal(b"\xa4Node")?;
+    ahead.literal(if entry { b"\xa4Name" } else { b"\xa4Node" })?;
     let name = read_name(&mut ahead).ok()?;
     ahead.literal(b"\xa4Port")?;
     let port = ahead.u16().ok()?;
+    if entry {
+        ahead.literal(b"\xa5State")?;
+        state = ahead.u64().ok()?;
+    }
     ahead.literal(b"\xa3Vsn")?;
     let alive = Alive {
         incarnation,
@@ -277,7 +241,7 @@ fn read_canonical_alive<'a>(reader: &mut Reader<'a>, origin: Origin) -> Option<A
         meta,
     };
     *reader = ahead;
-    Some(alive)
+    Some((alive, state))
 }
 
 #[inline(never)]
@@ -304,19 +268,14 @@ fn read_any_alive<'a>(reader: &mut Reader<'a>, origin: Origin) -> Result<Alive<'
 #[inline]
 fn append_alive(out: &mut Vec<u8>, alive: &Alive<'_>) {
     out.push(kind::ALIVE);
-    append_map_len(out, 6);
-    append_text(out, b"Addr");
-    append_ip(out, alive.addr.ip());
-    append_text(out, b"Incarnation");
-    append_uint(out, alive.incarnation);
-    append_text(out, b"Meta");
-    append_bytes(out, alive.meta);
-    append_text(out, b"Node");
-    append_text(out, alive.name.as_bytes());
-    append_text(out, b"Port");
-    append_uint(out, alive.addr.port());
-    append_text(out, b"Vsn");
-    append_versions(out, alive.versions);
+    append_record!(out, {
+        b"Addr" => append_ip(alive.addr.ip()),
+        b"Incarnation" => append_uint(alive.incarnation),
+        b"Meta" => append_bytes(alive.meta),
+        b"Node" => append_text(alive.name.as_bytes()),
+        b"Port" => append_uint(alive.addr.port()),
+        b"Vsn" => append_versions(alive.versions),
+    });
 }
 
 /// Builds a member's alive message from its profile.

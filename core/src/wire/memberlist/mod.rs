@@ -79,6 +79,7 @@ pub use internal::{
 };
 pub use message::{append_message, read_message};
 pub use packet::{MAX_DEPTH, MAX_INFLATED, MAX_PARTS, Messages, read_packet};
+pub(crate) use serf::serf_message_len;
 pub use serf::{append_serf_message, read_serf_message};
 pub use state::{StateEntries, StateWriter};
 pub use stream::{read_stream_message, write_stream_message};

@@ -4,16 +4,16 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::error::MessageError;
-use super::field::{append_ip, read_ip, read_name, read_str};
+use super::field::{NO_NAME, append_ip, read_ip, read_name, read_str};
 use super::filter::{append_filters, read_filters};
 use super::serf_kind as kind;
 use crate::clock::LamportTime;
 use crate::message::{
-    Filters, JoinIntent, LeaveIntent, Query, QueryResponse, RawName, Relay, SerfMessage, UserEvent,
+    Filters, JoinIntent, LeaveIntent, Query, QueryResponse, Relay, SerfMessage, UserEvent,
 };
 use crate::query::QueryFlags;
 use crate::wire::msgpack::{
-    Reader, append_bool, append_bytes, append_map_len, append_text, append_uint, record,
+    Reader, Sink, append_bool, append_bytes, append_record, append_text, append_uint, record,
 };
 use core::net::SocketAddr;
 
@@ -44,6 +44,17 @@ pub(super) fn read_serf_message_from<'a>(
 
 /// Appends a Serf message's type and body, for a user message or a relay.
 pub fn append_serf_message(out: &mut Vec<u8>, message: &SerfMessage<'_>) {
+    append_serf(out, message);
+}
+
+/// Returns the number of bytes that [`append_serf_message`] appends.
+pub(crate) fn serf_message_len(message: &SerfMessage<'_>) -> usize {
+    let mut len = 0;
+    append_serf(&mut len, message);
+    len
+}
+
+fn append_serf(out: &mut impl Sink, message: &SerfMessage<'_>) {
     match message {
         SerfMessage::LeaveIntent(m) => append_leave_intent(out, m),
         SerfMessage::JoinIntent(m) => append_join_intent(out, m),
@@ -55,8 +66,6 @@ pub fn append_serf_message(out: &mut Vec<u8>, message: &SerfMessage<'_>) {
         SerfMessage::EventOffer(_) | SerfMessage::EventRequest(_) => {}
     }
 }
-
-const NO_NAME: RawName<'static> = RawName::new(b"");
 
 pub(super) fn read_ltime(reader: &mut Reader<'_>) -> Result<LamportTime, MessageError> {
     Ok(LamportTime::new(reader.u64()?))
@@ -72,15 +81,13 @@ fn read_leave_intent<'a>(reader: &mut Reader<'a>) -> Result<LeaveIntent<'a>, Mes
     .map(|()| LeaveIntent { ltime, node, prune })
 }
 
-fn append_leave_intent(out: &mut Vec<u8>, intent: &LeaveIntent<'_>) {
-    out.push(kind::LEAVE_INTENT);
-    append_map_len(out, 3);
-    append_text(out, b"LTime");
-    append_uint(out, intent.ltime.get());
-    append_text(out, b"Node");
-    append_text(out, intent.node.as_bytes());
-    append_text(out, b"Prune");
-    append_bool(out, intent.prune);
+fn append_leave_intent(out: &mut impl Sink, intent: &LeaveIntent<'_>) {
+    out.put(&[kind::LEAVE_INTENT]);
+    append_record!(out, {
+        b"LTime" => append_uint(intent.ltime.get()),
+        b"Node" => append_text(intent.node.as_bytes()),
+        b"Prune" => append_bool(intent.prune),
+    });
 }
 
 fn read_join_intent<'a>(reader: &mut Reader<'a>) -> Result<JoinIntent<'a>, MessageError> {
@@ -92,13 +99,12 @@ fn read_join_intent<'a>(reader: &mut Reader<'a>) -> Result<JoinIntent<'a>, Messa
     .map(|()| JoinIntent { ltime, node })
 }
 
-fn append_join_intent(out: &mut Vec<u8>, intent: &JoinIntent<'_>) {
-    out.push(kind::JOIN_INTENT);
-    append_map_len(out, 2);
-    append_text(out, b"LTime");
-    append_uint(out, intent.ltime.get());
-    append_text(out, b"Node");
-    append_text(out, intent.node.as_bytes());
+fn append_join_intent(out: &mut impl Sink, intent: &JoinIntent<'_>) {
+    out.put(&[kind::JOIN_INTENT]);
+    append_record!(out, {
+        b"LTime" => append_uint(intent.ltime.get()),
+        b"Node" => append_text(intent.node.as_bytes()),
+    });
 }
 
 fn read_user_event<'a>(reader: &mut Reader<'a>) -> Result<UserEvent<'a>, MessageError> {
@@ -118,17 +124,14 @@ fn read_user_event<'a>(reader: &mut Reader<'a>) -> Result<UserEvent<'a>, Message
     })
 }
 
-fn append_user_event(out: &mut Vec<u8>, event: &UserEvent<'_>) {
-    out.push(kind::USER_EVENT);
-    append_map_len(out, 4);
-    append_text(out, b"CC");
-    append_bool(out, event.coalesce);
-    append_text(out, b"LTime");
-    append_uint(out, event.ltime.get());
-    append_text(out, b"Name");
-    append_text(out, event.name.as_bytes());
-    append_text(out, b"Payload");
-    append_bytes(out, event.payload);
+fn append_user_event(out: &mut impl Sink, event: &UserEvent<'_>) {
+    out.put(&[kind::USER_EVENT]);
+    append_record!(out, {
+        b"CC" => append_bool(event.coalesce),
+        b"LTime" => append_uint(event.ltime.get()),
+        b"Name" => append_text(event.name.as_bytes()),
+        b"Payload" => append_bytes(event.payload),
+    });
 }
 
 fn read_query<'a>(reader: &mut Reader<'a>) -> Result<Query<'a>, MessageError> {
@@ -163,35 +166,23 @@ fn read_query<'a>(reader: &mut Reader<'a>) -> Result<Query<'a>, MessageError> {
     })
 }
 
-fn append_query(out: &mut Vec<u8>, query: &Query<'_>) {
-    out.push(kind::QUERY);
-    append_map_len(out, 11);
-    append_text(out, b"Addr");
-    append_ip(out, query.source.ip());
-    append_text(out, b"Filters");
-    append_filters(out, query.filters);
-    append_text(out, b"Flags");
-    append_uint(out, query.flags.bits());
-    append_text(out, b"ID");
-    append_uint(out, query.id);
-    append_text(out, b"LTime");
-    append_uint(out, query.ltime.get());
-    append_text(out, b"Name");
-    append_text(out, query.name.as_bytes());
-    append_text(out, b"Payload");
-    append_bytes(out, query.payload);
-    append_text(out, b"Port");
-    append_uint(out, query.source.port());
-    append_text(out, b"RelayFactor");
-    append_uint(out, query.relay_factor);
-    append_text(out, b"SourceNode");
-    append_text(out, query.source_name.as_bytes());
-    append_text(out, b"Timeout");
+fn append_query(out: &mut impl Sink, query: &Query<'_>) {
     // Peers decode this field as a signed integer.
-    append_uint(
-        out,
-        crate::time::nanos(query.timeout).min(i64::MAX.unsigned_abs()),
-    );
+    let timeout = crate::time::nanos(query.timeout).min(i64::MAX.unsigned_abs());
+    out.put(&[kind::QUERY]);
+    append_record!(out, {
+        b"Addr" => append_ip(query.source.ip()),
+        b"Filters" => append_filters(query.filters),
+        b"Flags" => append_uint(query.flags.bits()),
+        b"ID" => append_uint(query.id),
+        b"LTime" => append_uint(query.ltime.get()),
+        b"Name" => append_text(query.name.as_bytes()),
+        b"Payload" => append_bytes(query.payload),
+        b"Port" => append_uint(query.source.port()),
+        b"RelayFactor" => append_uint(query.relay_factor),
+        b"SourceNode" => append_text(query.source_name.as_bytes()),
+        b"Timeout" => append_uint(timeout),
+    });
 }
 
 fn read_query_response<'a>(reader: &mut Reader<'a>) -> Result<QueryResponse<'a>, MessageError> {
@@ -213,19 +204,15 @@ fn read_query_response<'a>(reader: &mut Reader<'a>) -> Result<QueryResponse<'a>,
     })
 }
 
-fn append_query_response(out: &mut Vec<u8>, response: &QueryResponse<'_>) {
-    out.push(kind::QUERY_RESPONSE);
-    append_map_len(out, 5);
-    append_text(out, b"Flags");
-    append_uint(out, response.flags.bits());
-    append_text(out, b"From");
-    append_text(out, response.from.as_bytes());
-    append_text(out, b"ID");
-    append_uint(out, response.id);
-    append_text(out, b"LTime");
-    append_uint(out, response.ltime.get());
-    append_text(out, b"Payload");
-    append_bytes(out, response.payload);
+fn append_query_response(out: &mut impl Sink, response: &QueryResponse<'_>) {
+    out.put(&[kind::QUERY_RESPONSE]);
+    append_record!(out, {
+        b"Flags" => append_uint(response.flags.bits()),
+        b"From" => append_text(response.from.as_bytes()),
+        b"ID" => append_uint(response.id),
+        b"LTime" => append_uint(response.ltime.get()),
+        b"Payload" => append_bytes(response.payload),
+    });
 }
 
 fn read_relay<'a>(reader: &mut Reader<'a>) -> Result<Relay<'a>, MessageError> {
@@ -246,18 +233,19 @@ fn read_relay<'a>(reader: &mut Reader<'a>) -> Result<Relay<'a>, MessageError> {
     })
 }
 
-fn append_relay(out: &mut Vec<u8>, relay: &Relay<'_>) {
-    out.push(kind::RELAY);
-    append_map_len(out, 2);
-    append_text(out, b"DestAddr");
-    append_map_len(out, 3);
-    append_text(out, b"IP");
-    append_ip(out, relay.dest.ip());
-    append_text(out, b"Port");
-    append_uint(out, relay.dest.port());
-    append_text(out, b"Zone");
-    append_text(out, b"");
-    append_text(out, b"DestName");
-    append_text(out, relay.dest_name.as_bytes());
-    out.extend_from_slice(relay.message);
+fn append_relay(out: &mut impl Sink, relay: &Relay<'_>) {
+    out.put(&[kind::RELAY]);
+    append_record!(out, {
+        b"DestAddr" => append_udp_addr(relay.dest),
+        b"DestName" => append_text(relay.dest_name.as_bytes()),
+    });
+    out.put(relay.message);
+}
+
+fn append_udp_addr(out: &mut impl Sink, addr: SocketAddr) {
+    append_record!(out, {
+        b"IP" => append_ip(addr.ip()),
+        b"Port" => append_uint(addr.port()),
+        b"Zone" => append_text(b""),
+    });
 }

@@ -9,7 +9,8 @@ use super::serf_kind as kind;
 use crate::clock::LamportTime;
 use crate::message::{Clocks, MemberTime, StateEntry, UserEvent};
 use crate::wire::msgpack::{
-    Fault, Reader, append_array_len, append_bytes, append_map_len, append_text, append_uint, record,
+    List, Reader, append_array_len, append_bytes, append_map_len, append_record, append_text,
+    append_uint, record,
 };
 
 /// The maximum size without entries: the type, keys, lengths and clocks.
@@ -75,16 +76,10 @@ impl StateWriter {
     pub fn push_event(&mut self, event: &UserEvent<'_>) -> bool {
         let before = self.events.bytes.len();
         let out = &mut self.events.bytes;
-        append_map_len(out, 2);
-        append_text(out, b"Events");
-        append_array_len(out, 1);
-        append_map_len(out, 2);
-        append_text(out, b"Name");
-        append_text(out, event.name.as_bytes());
-        append_text(out, b"Payload");
-        append_bytes(out, event.payload);
-        append_text(out, b"LTime");
-        append_uint(out, event.ltime.get());
+        append_record!(out, {
+            b"Events" => append_slot_events(event),
+            b"LTime" => append_uint(event.ltime.get()),
+        });
         let taken = out.len() - before;
         if taken > self.remaining {
             out.truncate(before);
@@ -98,23 +93,30 @@ impl StateWriter {
     /// Appends the state, for [`SyncWriter::finish`](super::SyncWriter::finish).
     pub fn finish(self, out: &mut Vec<u8>) {
         out.push(kind::STATE);
-        append_map_len(out, 6);
-        append_text(out, b"EventLTime");
-        append_uint(out, self.clocks.event.get());
-        append_text(out, b"Events");
-        append_array_len(out, self.events.count);
-        out.extend_from_slice(&self.events.bytes);
-        append_text(out, b"LTime");
-        append_uint(out, self.clocks.member.get());
-        append_text(out, b"LeftMembers");
-        append_array_len(out, self.left.count);
-        out.extend_from_slice(&self.left.bytes);
-        append_text(out, b"QueryLTime");
-        append_uint(out, self.clocks.query.get());
-        append_text(out, b"StatusLTimes");
-        append_map_len(out, self.times.count);
+        append_record!(out, {
+            b"EventLTime" => append_uint(self.clocks.event.get()),
+            b"Events" => append_array(&self.events),
+            b"LTime" => append_uint(self.clocks.member.get()),
+            b"LeftMembers" => append_array(&self.left),
+            b"QueryLTime" => append_uint(self.clocks.query.get()),
+            b"StatusLTimes" => append_map_len(self.times.count),
+        });
         out.extend_from_slice(&self.times.bytes);
     }
+}
+
+fn append_array(out: &mut Vec<u8>, entries: &Entries) {
+    append_array_len(out, entries.count);
+    out.extend_from_slice(&entries.bytes);
+}
+
+/// Each event gets a slot of its own.
+fn append_slot_events(out: &mut Vec<u8>, event: &UserEvent<'_>) {
+    append_array_len(out, 1);
+    append_record!(out, {
+        b"Name" => append_text(event.name.as_bytes()),
+        b"Payload" => append_bytes(event.payload),
+    });
 }
 
 /// An iterator over the Serf layer's push/pull state: the clocks, then the members, then the
@@ -139,33 +141,6 @@ pub struct StateEntries<'a> {
     ltime: LamportTime,
 }
 
-/// The unread values of a list.
-#[derive(Debug, Clone, Copy)]
-struct List<'a> {
-    reader: Reader<'a>,
-    left: u64,
-}
-
-impl<'a> List<'a> {
-    const EMPTY: Self = Self {
-        reader: Reader::new(&[]),
-        left: 0,
-    };
-
-    /// Reads the next value, if any. An error ends the list.
-    fn next<T>(
-        &mut self,
-        read: impl FnOnce(&mut Reader<'a>) -> Result<T, MessageError>,
-    ) -> Option<Result<T, MessageError>> {
-        self.left = self.left.checked_sub(1)?;
-        let result = read(&mut self.reader);
-        if result.is_err() {
-            self.left = 0;
-        }
-        Some(result)
-    }
-}
-
 impl<'a> StateEntries<'a> {
     /// Creates an iterator over the user state of a [`Sync`](crate::message::Sync).
     ///
@@ -182,13 +157,16 @@ impl<'a> StateEntries<'a> {
         let reader = &mut Reader::new(body);
         let read = record!(reader: MessageError, {
             b"LTime" => clocks.member = read_ltime(reader)?,
-            b"StatusLTimes" => times = read_list(reader, Reader::map_len)?,
+            b"StatusLTimes" => {
+                let mut map = Reader::new(reader.raw()?);
+                times = map.map_len().map(|len| List::new(map, len))?;
+            },
             b"LeftMembers" => {
-                left = read_list(reader, Reader::array_len)?;
+                left = List::array(reader.raw()?)?;
                 left_end = state.len() - reader.rest().len();
             },
             b"EventLTime" => clocks.event = read_ltime(reader)?,
-            b"Events" => slots = read_list(reader, Reader::array_len)?,
+            b"Events" => slots = List::array(reader.raw()?)?,
             b"QueryLTime" => clocks.query = read_ltime(reader)?,
         });
         read?;
@@ -214,22 +192,12 @@ impl<'a> StateEntries<'a> {
             let (mut ltime, mut events) = (LamportTime::ZERO, List::EMPTY);
             record!(reader: MessageError, {
                 b"LTime" => ltime = read_ltime(reader)?,
-                b"Events" => events = read_list(reader, Reader::array_len)?,
+                b"Events" => events = List::array(reader.raw()?)?,
             })
             .map(|()| (ltime, events))
         })?;
         Some(slot.map(|(ltime, events)| (self.ltime, self.events) = (ltime, events)))
     }
-}
-
-/// Skips a list and returns it for decoding later.
-fn read_list<'a>(
-    reader: &mut Reader<'a>,
-    len: impl FnOnce(&mut Reader<'a>) -> Result<u64, Fault>,
-) -> Result<List<'a>, MessageError> {
-    let mut reader = Reader::new(reader.raw()?);
-    let left = len(&mut reader)?;
-    Ok(List { reader, left })
 }
 
 /// Returns the offsets in `state` of the non-empty names in a list that ends at `end`, sorted by

@@ -11,7 +11,7 @@ use super::message::{append_ack, append_ping, read_ack, read_ping};
 use super::serf::{append_serf_message, read_serf_message};
 use super::sync::{append_sync, read_sync};
 use crate::message::StreamMessage;
-use crate::wire::msgpack::{Reader, append_map_len, append_text, append_uint, record};
+use crate::wire::msgpack::{Reader, append_record, append_text, append_uint, record};
 
 /// Decodes a complete unlabelled, decrypted message. Use [`Framing`](super::Framing) to find its
 /// end. Trailing bytes are ignored. `cap` is the maximum decompressed size in bytes.
@@ -70,17 +70,13 @@ pub fn write_stream_message(
         StreamMessage::Serf(m) => {
             append_serf_message(buf, m);
             let len = buf.len() - start;
-            let mut header = alloc::vec![kind::USER];
-            append_map_len(&mut header, 1);
-            append_text(&mut header, b"UserMsgLen");
-            append_uint(&mut header, len as u64);
-            buf.splice(start..start, header);
+            let header = &mut alloc::vec![kind::USER];
+            append_record!(header, { b"UserMsgLen" => append_uint(len as u64), });
+            buf.splice(start..start, header.drain(..));
         }
         StreamMessage::Refusal(text) => {
             buf.push(kind::ERROR);
-            append_map_len(buf, 1);
-            append_text(buf, b"Error");
-            append_text(buf, text.as_bytes());
+            append_record!(buf, { b"Error" => append_text(text.as_bytes()), });
         }
         // Native-only messages have no encoding in this format.
         StreamMessage::Direct(_)

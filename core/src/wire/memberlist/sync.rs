@@ -4,14 +4,14 @@ use alloc::vec::Vec;
 
 use super::compress::Compressor;
 use super::error::{MessageError, StreamError};
-use super::field::{Origin, append_ip, append_versions, read_name, read_versions};
+use super::field::{NO_NAME, Origin, append_ip, append_versions, read_name, read_versions};
 use super::kind;
-use super::message::announcement;
+use super::message::{announcement, read_canonical_member};
 use crate::intent::Intent;
 use crate::member::{Profile, VersionRange};
-use crate::message::{Alive, RawName, Sync, SyncEntry, SyncState};
+use crate::message::{Alive, Sync, SyncEntry, SyncState};
 use crate::wire::msgpack::{
-    Fault, Reader, append_bool, append_bytes, append_map_len, append_text, append_uint, record,
+    Fault, List, Reader, append_bool, append_bytes, append_record, append_text, append_uint, record,
 };
 
 /// The header that precedes the entries.
@@ -38,13 +38,11 @@ impl Header {
 
     pub(super) fn append(&self, out: &mut Vec<u8>) {
         out.push(kind::PUSH_PULL);
-        append_map_len(out, 3);
-        append_text(out, b"Join");
-        append_bool(out, self.join);
-        append_text(out, b"Nodes");
-        append_uint(out, self.nodes);
-        append_text(out, b"UserStateLen");
-        append_uint(out, self.user_state);
+        append_record!(out, {
+            b"Join" => append_bool(self.join),
+            b"Nodes" => append_uint(self.nodes),
+            b"UserStateLen" => append_uint(self.user_state),
+        });
     }
 }
 
@@ -58,10 +56,8 @@ pub(super) fn read_sync<'a>(
     let start = reader.rest();
     let mut versions = VersionRange::EMPTY;
     for _ in 0..header.nodes {
-        match read_entry(reader, origin) {
-            Ok(entry) => versions.add(entry.alive.versions, entry.state == SyncState::Alive),
-            Err(Failed::Entry(_)) => {}
-            Err(Failed::Rest(fault)) => return Err(fault.into()),
+        if let Ok(entry) = read_entry(reader, origin)? {
+            versions.add(entry.alive.versions, entry.state == SyncState::Alive);
         }
     }
     let entries = &start[..start.len() - reader.rest().len()];
@@ -76,76 +72,40 @@ pub(super) fn read_sync<'a>(
     })
 }
 
-/// A failure to decode an entry.
-enum Failed {
-    /// The entry was skipped.
-    Entry(MessageError),
-    /// The remaining entries are unreadable too.
-    Rest(Fault),
-}
-
+/// Reads an entry, or skips an invalid one. After a [`Fault`], the remaining entries are unreadable too.
 #[inline]
-fn read_entry<'a>(reader: &mut Reader<'a>, origin: Origin) -> Result<SyncEntry<'a>, Failed> {
-    if let Some(entry) = read_canonical_fields(reader, origin) {
-        return Ok(entry);
-    }
+fn read_entry<'a>(
+    reader: &mut Reader<'a>,
+    origin: Origin,
+) -> Result<Result<SyncEntry<'a>, MessageError>, Fault> {
     let start = *reader;
-    read_fields(reader, origin).map_err(|error| {
+    let member = read_canonical_member(reader, origin, true);
+    let entry = member
+        .map_or_else(|| read_fields(reader, origin), Ok)
+        .and_then(sync_entry);
+    if entry.is_err() {
         *reader = start;
-        match reader.skip() {
-            Ok(()) => Failed::Entry(error),
-            Err(fault) => Failed::Rest(fault),
-        }
-    })
+        reader.skip()?;
+    }
+    Ok(entry)
 }
 
-/// The fast path for an entry in the canonical encoding, which every release writes. Returns `None`
-/// without advancing the reader for any other encoding, or an invalid entry.
 #[inline]
-fn read_canonical_fields<'a>(reader: &mut Reader<'a>, origin: Origin) -> Option<SyncEntry<'a>> {
-    let mut ahead = *reader;
-    ahead.literal(b"\x87\xa4Addr")?;
-    let ip = ahead.bytes().ok()?;
-    ahead.literal(b"\xabIncarnation")?;
-    let incarnation = ahead.u32().ok()?;
-    ahead.literal(b"\xa4Meta")?;
-    let meta = ahead.bytes().ok()?;
-    ahead.literal(b"\xa4Name")?;
-    let name = read_name(&mut ahead).ok()?;
-    ahead.literal(b"\xa4Port")?;
-    let port = ahead.u16().ok()?;
-    ahead.literal(b"\xa5State")?;
-    let state = sync_state(ahead.u64().ok()?)?;
-    ahead.literal(b"\xa3Vsn")?;
-    let alive = Alive {
-        incarnation,
-        name,
-        addr: origin.member(ip, port).ok()?,
-        versions: read_versions(ahead.bytes().ok()?).ok()?,
-        meta,
-    };
-    *reader = ahead;
-    Some(SyncEntry {
-        state,
+fn sync_entry((alive, state): (Alive<'_>, u64)) -> Result<SyncEntry<'_>, MessageError> {
+    Ok(SyncEntry {
+        state: SyncState::from_number(state).ok_or(MessageError::Malformed)?,
         // The intent is in the user state.
         intent: Intent::NONE,
         alive,
     })
 }
 
-const fn sync_state(number: u64) -> Option<SyncState> {
-    Some(match number {
-        0 => SyncState::Alive,
-        1 => SyncState::Suspect,
-        2 => SyncState::Dead,
-        3 => SyncState::Left,
-        _ => return None,
-    })
-}
-
 #[inline(never)]
-fn read_fields<'a>(reader: &mut Reader<'a>, origin: Origin) -> Result<SyncEntry<'a>, MessageError> {
-    let (mut incarnation, mut name, mut state) = (0, RawName::new(b""), 0);
+fn read_fields<'a>(
+    reader: &mut Reader<'a>,
+    origin: Origin,
+) -> Result<(Alive<'a>, u64), MessageError> {
+    let (mut incarnation, mut name, mut state) = (0, NO_NAME, 0);
     let (mut ip, mut port, mut meta, mut versions) = (&[][..], 0, &[][..], &[][..]);
     record!(reader: MessageError, {
         b"Name" => name = read_name(reader)?,
@@ -156,7 +116,7 @@ fn read_fields<'a>(reader: &mut Reader<'a>, origin: Origin) -> Result<SyncEntry<
         b"State" => state = reader.u64()?,
         b"Vsn" => versions = reader.bytes()?,
     })?;
-    let state = sync_state(state).ok_or(MessageError::Malformed)?;
+
     let alive = Alive {
         incarnation,
         name,
@@ -164,30 +124,19 @@ fn read_fields<'a>(reader: &mut Reader<'a>, origin: Origin) -> Result<SyncEntry<
         versions: read_versions(versions)?,
         meta,
     };
-    Ok(SyncEntry {
-        state,
-        // The intent is in the user state.
-        intent: Intent::NONE,
-        alive,
-    })
+    Ok((alive, state))
 }
 
 fn append_entry(out: &mut Vec<u8>, state: SyncState, alive: &Alive<'_>) {
-    append_map_len(out, 7);
-    append_text(out, b"Addr");
-    append_ip(out, alive.addr.ip());
-    append_text(out, b"Incarnation");
-    append_uint(out, alive.incarnation);
-    append_text(out, b"Meta");
-    append_bytes(out, alive.meta);
-    append_text(out, b"Name");
-    append_text(out, alive.name.as_bytes());
-    append_text(out, b"Port");
-    append_uint(out, alive.addr.port());
-    append_text(out, b"State");
-    append_uint(out, state as u8);
-    append_text(out, b"Vsn");
-    append_versions(out, alive.versions);
+    append_record!(out, {
+        b"Addr" => append_ip(alive.addr.ip()),
+        b"Incarnation" => append_uint(alive.incarnation),
+        b"Meta" => append_bytes(alive.meta),
+        b"Name" => append_text(alive.name.as_bytes()),
+        b"Port" => append_uint(alive.addr.port()),
+        b"State" => append_uint(state as u8),
+        b"Vsn" => append_versions(alive.versions),
+    });
 }
 
 /// Appends a push/pull whose entries are already encoded.
@@ -208,8 +157,7 @@ pub(super) fn append_sync(out: &mut Vec<u8>, sync: &Sync<'_>) {
 /// at most one item per input byte.
 #[derive(Debug, Clone)]
 pub struct SyncEntries<'a> {
-    reader: Reader<'a>,
-    left: u32,
+    list: List<'a>,
     origin: Origin,
 }
 
@@ -217,11 +165,8 @@ impl<'a> SyncEntries<'a> {
     /// Creates an iterator over the entries of `sync`.
     #[must_use]
     pub fn new(sync: &Sync<'a>, origin: Origin) -> Self {
-        Self {
-            reader: Reader::new(sync.entries),
-            left: sync.count,
-            origin,
-        }
+        let list = List::new(Reader::new(sync.entries), sync.count.into());
+        Self { list, origin }
     }
 }
 
@@ -230,15 +175,8 @@ impl<'a> Iterator for SyncEntries<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
-        self.left = self.left.checked_sub(1)?;
-        match read_entry(&mut self.reader, self.origin) {
-            Ok(entry) => Some(Ok(entry)),
-            Err(Failed::Entry(error)) => Some(Err(error)),
-            Err(Failed::Rest(fault)) => {
-                self.left = 0;
-                Some(Err(fault.into()))
-            }
-        }
+        let entry = self.list.next(|reader| read_entry(reader, self.origin))?;
+        Some(entry.unwrap_or_else(|fault| Err(fault.into())))
     }
 }
 
@@ -310,12 +248,8 @@ impl<'b> SyncWriter<'b> {
         };
         let mut encoded = Vec::with_capacity(Header::MAX_LEN);
         header.append(&mut encoded);
-        let entries = self.start + Header::MAX_LEN;
-        self.buf[self.start..self.start + encoded.len()].copy_from_slice(&encoded);
-        let end = self.buf.len();
-        self.buf
-            .copy_within(entries..end, self.start + encoded.len());
-        self.buf.truncate(end - (Header::MAX_LEN - encoded.len()));
+        let reserved = self.start..self.start + Header::MAX_LEN;
+        self.buf.splice(reserved, encoded);
         if let Some(compressor) = compressor {
             compressor.compress(self.buf, self.start, true);
         }

@@ -12,9 +12,9 @@
 mod read;
 mod write;
 
-pub(crate) use read::{Fault, Reader, Skip};
-pub(crate) use write::{append_array_len, append_bool, append_bytes, append_f64};
-pub(crate) use write::{append_map_len, append_nil, append_text, append_uint};
+pub(crate) use read::{Fault, List, Reader, Skip};
+pub(crate) use write::{Sink, append_array_len, append_bool, append_bytes, append_f64};
+pub(crate) use write::{append_map_len, append_nil, append_text, append_text_len, append_uint};
 
 /// Reads a record that is encoded as a map, or as an array of the fields in the order given.
 ///
@@ -33,3 +33,17 @@ macro_rules! record {
     };
 }
 pub(crate) use record;
+
+/// Writes a record as a map. Each field has a name, an optional condition, and the function that
+/// appends its value. List the fields in alphabetical order, as HashiCorp's encoder writes them.
+macro_rules! append_record {
+    ($out:ident, { $($name:literal $(if $present:expr)? => $append:ident($value:expr),)* }) => {{
+        $crate::wire::msgpack::append_map_len($out, 0 $(+ usize::from(true $(&& $present)?))*);
+        $(if true $(&& $present)? {
+            $crate::wire::msgpack::append_text($out, $name);
+            $append($out, $value);
+        })*
+    }};
+}
+
+pub(crate) use append_record;

@@ -287,6 +287,37 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// The unread values of a list.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct List<'a> {
+    pub(crate) reader: Reader<'a>,
+    pub(crate) left: u64,
+}
+
+impl<'a> List<'a> {
+    pub(crate) const EMPTY: Self = Self::new(Reader::new(&[]), 0);
+
+    pub(crate) const fn new(reader: Reader<'a>, left: u64) -> Self {
+        Self { reader, left }
+    }
+
+    /// Starts reading an encoded array.
+    pub(crate) fn array(encoded: &'a [u8]) -> Result<Self, Fault> {
+        let mut reader = Reader::new(encoded);
+        reader.array_len().map(|left| Self::new(reader, left))
+    }
+
+    /// Reads the next value, if any. An error ends the list.
+    #[inline]
+    pub(crate) fn next<T, E>(
+        &mut self,
+        read: impl FnOnce(&mut Reader<'a>) -> Result<T, E>,
+    ) -> Option<Result<T, E>> {
+        self.left = self.left.checked_sub(1)?;
+        Some(read(&mut self.reader).inspect_err(|_| self.left = 0))
+    }
+}
+
 /// A resumable skip over values of any type and depth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Skip {

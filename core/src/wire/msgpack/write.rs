@@ -7,26 +7,45 @@ use alloc::vec::Vec;
 
 use rmp::Marker;
 
+/// Where an encoder writes: a buffer, or a count of the bytes.
+pub(crate) trait Sink {
+    fn put(&mut self, bytes: &[u8]);
+}
+
+impl Sink for Vec<u8> {
+    #[inline]
+    fn put(&mut self, bytes: &[u8]) {
+        self.extend_from_slice(bytes);
+    }
+}
+
+impl Sink for usize {
+    #[inline]
+    fn put(&mut self, bytes: &[u8]) {
+        *self += bytes.len();
+    }
+}
+
 #[inline]
-fn append<const N: usize>(out: &mut Vec<u8>, marker: Marker, be: [u8; N]) {
-    out.push(marker.to_u8());
-    out.extend_from_slice(&be);
+fn append<const N: usize>(out: &mut impl Sink, marker: Marker, be: [u8; N]) {
+    out.put(&[marker.to_u8()]);
+    out.put(&be);
 }
 
-pub(crate) fn append_nil(out: &mut Vec<u8>) {
-    out.push(Marker::Null.to_u8());
+pub(crate) fn append_nil(out: &mut impl Sink) {
+    out.put(&[Marker::Null.to_u8()]);
 }
 
-pub(crate) fn append_bool(out: &mut Vec<u8>, value: bool) {
-    out.push(if value { Marker::True } else { Marker::False }.to_u8());
+pub(crate) fn append_bool(out: &mut impl Sink, value: bool) {
+    out.put(&[if value { Marker::True } else { Marker::False }.to_u8()]);
 }
 
 #[inline]
-pub(crate) fn append_uint(out: &mut Vec<u8>, value: impl Into<u64>) {
+pub(crate) fn append_uint(out: &mut impl Sink, value: impl Into<u64>) {
     let value = value.into();
     if let Ok(byte) = u8::try_from(value) {
         match byte {
-            0..0x80 => out.push(byte),
+            0..0x80 => out.put(&[byte]),
             _ => append(out, Marker::U8, [byte]),
         }
     } else if let Ok(value) = u16::try_from(value) {
@@ -38,49 +57,55 @@ pub(crate) fn append_uint(out: &mut Vec<u8>, value: impl Into<u64>) {
     }
 }
 
-pub(crate) fn append_f64(out: &mut Vec<u8>, value: f64) {
+pub(crate) fn append_f64(out: &mut impl Sink, value: f64) {
     append(out, Marker::F64, value.to_be_bytes());
 }
 
-/// Appends a string, which need not be UTF-8. Never uses `str8`.
+/// Appends a string, which need not be UTF-8.
 #[inline]
-pub(crate) fn append_text(out: &mut Vec<u8>, text: &[u8]) {
-    match u8::try_from(text.len()) {
-        Ok(len @ 0..32) => out.push(Marker::FixStr(len).to_u8()),
-        _ => match u16::try_from(text.len()) {
-            Ok(len) => append(out, Marker::Str16, len.to_be_bytes()),
-            Err(_) => append(out, Marker::Str32, len_u32(text.len()).to_be_bytes()),
-        },
+pub(crate) fn append_text(out: &mut impl Sink, text: &[u8]) {
+    append_text_len(out, text.len());
+    out.put(text);
+}
+
+/// Appends the header of a string. Never uses `str8`.
+#[inline]
+pub(crate) fn append_text_len(out: &mut impl Sink, len: usize) {
+    match len {
+        0..32 => out.put(&[Marker::FixStr(len as u8).to_u8()]),
+        _ => append_long_len(out, Marker::Str16, Marker::Str32, len),
     }
-    out.extend_from_slice(text);
 }
 
 /// Appends a byte string as a string, or as nil if it is empty.
 #[inline]
-pub(crate) fn append_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(crate) fn append_bytes(out: &mut impl Sink, bytes: &[u8]) {
     match bytes {
         [] => append_nil(out),
         _ => append_text(out, bytes),
     }
 }
 
-pub(crate) fn append_array_len(out: &mut Vec<u8>, len: usize) {
-    match (u8::try_from(len), u16::try_from(len)) {
-        (Ok(len @ 0..16), _) => out.push(Marker::FixArray(len).to_u8()),
-        (_, Ok(len)) => append(out, Marker::Array16, len.to_be_bytes()),
-        _ => append(out, Marker::Array32, len_u32(len).to_be_bytes()),
+#[inline]
+pub(crate) fn append_array_len(out: &mut impl Sink, len: usize) {
+    match len {
+        0..16 => out.put(&[Marker::FixArray(len as u8).to_u8()]),
+        _ => append_long_len(out, Marker::Array16, Marker::Array32, len),
     }
 }
 
-pub(crate) fn append_map_len(out: &mut Vec<u8>, len: usize) {
-    match (u8::try_from(len), u16::try_from(len)) {
-        (Ok(len @ 0..16), _) => out.push(Marker::FixMap(len).to_u8()),
-        (_, Ok(len)) => append(out, Marker::Map16, len.to_be_bytes()),
-        _ => append(out, Marker::Map32, len_u32(len).to_be_bytes()),
+#[inline]
+pub(crate) fn append_map_len(out: &mut impl Sink, len: usize) {
+    match len {
+        0..16 => out.put(&[Marker::FixMap(len as u8).to_u8()]),
+        _ => append_long_len(out, Marker::Map16, Marker::Map32, len),
     }
 }
 
 /// Saturates, because a message of 4 GiB or more fails the size check anyway.
-fn len_u32(len: usize) -> u32 {
-    u32::try_from(len).unwrap_or(u32::MAX)
+fn append_long_len(out: &mut impl Sink, short: Marker, long: Marker, len: usize) {
+    match u16::try_from(len) {
+        Ok(len) => append(out, short, len.to_be_bytes()),
+        Err(_) => append(out, long, len.try_into().unwrap_or(u32::MAX).to_be_bytes()),
+    }
 }

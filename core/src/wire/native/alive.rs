@@ -198,7 +198,8 @@ pub(super) fn read_alive(bytes: &[u8]) -> Option<Alive<'_>> {
 
 #[inline(always)]
 pub(super) fn read_entry(bytes: &[u8]) -> Option<SyncEntry<'_>> {
-    let (state, rest) = read_state(bytes)?;
+    let (state, rest) = take_u32(bytes)?;
+    let state = SyncState::from_number(state.into())?;
     let (intent, alive) = match rest.split_first()? {
         (&0, rest) => (Intent::NONE, rest),
         _ => take(rest)?,
@@ -209,19 +210,6 @@ pub(super) fn read_entry(bytes: &[u8]) -> Option<SyncEntry<'_>> {
         intent,
         alive,
     })
-}
-
-#[inline(always)]
-fn read_state(bytes: &[u8]) -> Option<(SyncState, &[u8])> {
-    let (state, rest) = take_u32(bytes)?;
-    let state = match state {
-        0 => SyncState::Alive,
-        1 => SyncState::Suspect,
-        2 => SyncState::Dead,
-        3 => SyncState::Left,
-        _ => return None,
-    };
-    Some((state, rest))
 }
 
 pub(super) fn append_entry(out: &mut Vec<u8>, entry: &SyncEntry<'_>) {

@@ -7,7 +7,6 @@
 //! ignored.
 
 use alloc::vec::Vec;
-use core::fmt;
 
 use super::sized::{append, take};
 use crate::coordinate::{CompactCoordinate, Coordinate};
@@ -38,34 +37,24 @@ pub fn read_coordinate(payload: &[u8]) -> Result<Coordinate, CoordinateError> {
 }
 
 /// The reason why an ack has no usable coordinate.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CoordinateError {
     /// The payload is empty, because the sender has coordinates disabled.
+    #[error("no coordinate")]
     Absent,
     /// The coordinate's version is unknown.
+    #[error("a coordinate of unknown version {0}")]
     Version(u8),
     /// The payload is truncated or malformed.
+    #[error("a malformed coordinate")]
     Malformed,
     /// A component is not finite, or is out of range.
+    #[error(
+        "a coordinate with a component that is not finite or exceeds {} seconds",
+        Coordinate::LIMIT
+    )]
     Invalid,
 }
-
-impl fmt::Display for CoordinateError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Absent => f.write_str("no coordinate"),
-            Self::Version(version) => write!(f, "a coordinate of unknown version {version}"),
-            Self::Malformed => f.write_str("a malformed coordinate"),
-            Self::Invalid => write!(
-                f,
-                "a coordinate with a component that is not finite or exceeds {} seconds",
-                Coordinate::LIMIT
-            ),
-        }
-    }
-}
-
-impl core::error::Error for CoordinateError {}
 
 #[cfg(test)]
 mod tests {

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::packet::MessageError;
-use super::sized::{append_bytes, append_sized, split_sized};
+use super::sized::{append_bytes, append_sized, next_sized, split_sized};
 use crate::message::{self, Filter, Filters, RawName};
 
 /// The kinds of filters.
@@ -71,15 +71,8 @@ impl<'a> Iterator for FilterEntries<'a> {
     type Item = Result<Filter<'a>, MessageError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.rest.is_empty() {
-            return None;
-        }
-        let Some((filter, rest)) = split_sized(self.rest) else {
-            self.rest = &[];
-            return Some(Err(MessageError::Malformed));
-        };
-        self.rest = rest;
-        Some(read_filter(filter))
+        let filter = next_sized(&mut self.rest)?;
+        Some(filter.map_or(Err(MessageError::Malformed), read_filter))
     }
 }
 

@@ -6,7 +6,7 @@ use core::marker::PhantomData;
 use serde::{Deserialize, Serialize};
 
 use super::packet::MessageError;
-use super::sized::{append, append_sized, split_sized, take};
+use super::sized::{append, append_sized, next_sized, take};
 
 /// Appends a value to a list. Returns `false` and changes nothing if the list would exceed `limit`
 /// bytes.
@@ -40,15 +40,9 @@ impl<'a, T: Deserialize<'a>> Iterator for Items<'a, T> {
     type Item = Result<T, MessageError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.rest.is_empty() {
-            return None;
-        }
-        let Some((item, rest)) = split_sized(self.rest) else {
-            self.rest = &[];
-            return Some(Err(MessageError::Malformed));
-        };
-        self.rest = rest;
-        let item = take(item).map(|(item, _)| item);
+        let item = next_sized(&mut self.rest)?
+            .and_then(take)
+            .map(|(item, _)| item);
         Some(item.ok_or(MessageError::Malformed))
     }
 }

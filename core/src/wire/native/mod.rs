@@ -200,16 +200,12 @@ fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_LEN] {
     [a, b, c, d]
 }
 
-/// The reason why a first byte is rejected.
-enum FirstByteError {
-    Foreign,
-    Version(u8),
-}
-
-fn check_first_byte(byte: u8) -> Result<(), FirstByteError> {
+/// Fails with `foreign` for another protocol, and with `version` for another version of this one.
+#[inline]
+fn check_first_byte<E>(byte: u8, foreign: E, version: fn(u8) -> E) -> Result<(), E> {
     match byte {
         FIRST_BYTE => Ok(()),
-        _ if is_first_byte(byte) => Err(FirstByteError::Version(byte & 0x0f)),
-        _ => Err(FirstByteError::Foreign),
+        _ if is_first_byte(byte) => Err(version(byte & 0x0f)),
+        _ => Err(foreign),
     }
 }

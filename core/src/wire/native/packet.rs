@@ -1,7 +1,6 @@
 //! Datagrams: a checksum followed by messages.
 
 use alloc::vec::Vec;
-use core::fmt;
 
 use serde::Serialize;
 
@@ -10,8 +9,8 @@ use super::probe::{
     append_accusation, append_ack, append_ping, read_accusation, read_ack, read_ping,
 };
 use super::serf::{append_serf, read_serf};
-use super::sized::{append, begin_sized, end_sized, split_sized, take};
-use super::{CHECKSUM_LEN, FIRST_BYTE, FirstByteError, check_first_byte, checksum, kind};
+use super::sized::{append, begin_sized, end_sized, next_sized, take};
+use super::{CHECKSUM_LEN, FIRST_BYTE, check_first_byte, checksum, kind};
 use crate::message::Message;
 
 pub(super) const HEADER_LEN: usize = 1 + CHECKSUM_LEN;
@@ -157,7 +156,7 @@ fn message_min_len(message: &Message<'_>) -> usize {
 #[inline]
 pub fn read_packet(packet: &[u8]) -> Result<Messages<'_>, PacketError> {
     let (&first, rest) = packet.split_first().ok_or(PacketError::Foreign)?;
-    check_first_byte(first)?;
+    check_first_byte(first, PacketError::Foreign, PacketError::Version)?;
     match rest.split_first_chunk::<CHECKSUM_LEN>() {
         Some((sum, messages)) if *sum == checksum(messages) => Ok(Messages { rest: messages }),
         _ => Err(PacketError::Corrupt),
@@ -165,37 +164,17 @@ pub fn read_packet(packet: &[u8]) -> Result<Messages<'_>, PacketError> {
 }
 
 /// The reason why a packet cannot be decoded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PacketError {
     /// The packet is empty, or its first byte does not belong to the native format.
+    #[error("a packet of another protocol")]
     Foreign,
     /// The version of the native format is unknown.
+    #[error("a packet of unknown version {0}")]
     Version(u8),
     /// The packet is shorter than its header, or the checksum does not match.
+    #[error("a damaged packet")]
     Corrupt,
-}
-
-impl fmt::Display for PacketError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Foreign => f.write_str("a packet of another protocol"),
-            Self::Version(version) => {
-                write!(f, "a packet of unknown version {version}")
-            }
-            Self::Corrupt => f.write_str("a damaged packet"),
-        }
-    }
-}
-
-impl core::error::Error for PacketError {}
-
-impl From<FirstByteError> for PacketError {
-    fn from(error: FirstByteError) -> Self {
-        match error {
-            FirstByteError::Foreign => Self::Foreign,
-            FirstByteError::Version(version) => Self::Version(version),
-        }
-    }
 }
 
 /// An iterator over a packet's messages.
@@ -211,15 +190,7 @@ impl<'a> Messages<'a> {
     /// Returns the next message undecoded, for [`read_message`].
     #[inline(always)]
     pub fn next_encoded(&mut self) -> Option<Result<&'a [u8], MessageError>> {
-        if self.rest.is_empty() {
-            return None;
-        }
-        let Some((message, rest)) = split_sized(self.rest) else {
-            self.rest = &[];
-            return Some(Err(MessageError::Malformed));
-        };
-        self.rest = rest;
-        Some(Ok(message))
+        Some(next_sized(&mut self.rest)?.ok_or(MessageError::Malformed))
     }
 }
 
@@ -281,24 +252,15 @@ fn read_other(message: &[u8]) -> Result<Message<'_>, MessageError> {
 }
 
 /// An error in one message or push/pull entry. It does not affect the others.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MessageError {
     /// The kind is unknown, and may belong to a newer version.
+    #[error("a message of unknown kind {kind}")]
     Unknown {
         /// The unknown kind.
         kind: u8,
     },
     /// The message is truncated or has an invalid field.
+    #[error("a malformed message")]
     Malformed,
 }
-
-impl fmt::Display for MessageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unknown { kind } => write!(f, "a message of unknown kind {kind}"),
-            Self::Malformed => f.write_str("a malformed message"),
-        }
-    }
-}
-
-impl core::error::Error for MessageError {}

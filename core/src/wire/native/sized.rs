@@ -157,6 +157,14 @@ pub(super) fn split_sized(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(usize::try_from(len).ok()?)
 }
 
+/// Takes the next value off a list. Yields `Some(None)` and empties the list if the framing is broken.
+#[inline(always)]
+pub(super) fn next_sized<'a>(list: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
+    let item = (!list.is_empty()).then(|| split_sized(list))?;
+    *list = item.map_or(&[], |(_, rest)| rest);
+    Some(item.map(|(item, _)| item))
+}
+
 /// Encodes a value, without a length.
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     let mut out = Vec::with_capacity(256);

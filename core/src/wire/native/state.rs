@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 
 use super::packet::MessageError;
-use super::sized::{append, append_sized, split_sized, take};
+use super::sized::{append, append_sized, next_sized, split_sized, take};
 use crate::message::SyncExtension;
 use crate::message::{Clocks, MemberTime, StateEntry, UserEvent};
 
@@ -89,15 +89,8 @@ impl<'a> Iterator for StateEntries<'a> {
     type Item = Result<StateEntry<'a>, MessageError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.rest.is_empty() {
-            return None;
-        }
-        let Some((entry, rest)) = split_sized(self.rest) else {
-            self.rest = &[];
-            return Some(Err(MessageError::Malformed));
-        };
-        self.rest = rest;
-        Some(read_entry(entry))
+        let entry = next_sized(&mut self.rest)?;
+        Some(entry.map_or(Err(MessageError::Malformed), read_entry))
     }
 }
 

@@ -1,15 +1,14 @@
 //! Streams: one message per length-prefixed frame.
 
 use alloc::vec::Vec;
-use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use super::alive::{Announcement, append_entry, read_entry};
 use super::packet::MessageError;
 use super::serf::{append_serf, read_serf};
-use super::sized::{append, append_bytes, append_sized, split_sized, take};
-use super::{CHECKSUM_LEN, FIRST_BYTE, FirstByteError, check_first_byte, checksum, kind};
+use super::sized::{append, append_bytes, append_sized, next_sized, split_sized, take};
+use super::{CHECKSUM_LEN, FIRST_BYTE, check_first_byte, checksum, kind};
 use crate::intent::Intent;
 use crate::member::VersionRange;
 use crate::message::{StreamMessage, Sync, SyncEntry, SyncState};
@@ -44,7 +43,7 @@ pub fn frame(received: &[u8], cap: usize) -> Result<Frame, StreamError> {
     let Some((&first, rest)) = received.split_first() else {
         return Ok(Frame::Partial);
     };
-    check_first_byte(first)?;
+    check_first_byte(first, StreamError::Foreign, StreamError::Version)?;
     let Some((body_len, _)) = rest.split_first_chunk::<LEN_LEN>() else {
         return Ok(Frame::Partial);
     };
@@ -282,28 +281,24 @@ impl<'a> Iterator for SyncEntries<'a> {
 
     #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
-        if self.rest.is_empty() {
-            return None;
-        }
-        let Some((entry, rest)) = split_sized(self.rest) else {
-            self.rest = &[];
-            return Some(Err(MessageError::Malformed));
-        };
-        self.rest = rest;
-        Some(read_entry(entry).ok_or(MessageError::Malformed))
+        let entry = next_sized(&mut self.rest)?.and_then(read_entry);
+        Some(entry.ok_or(MessageError::Malformed))
     }
 }
 
 impl core::iter::FusedIterator for SyncEntries<'_> {}
 
 /// The reason why a frame cannot be decoded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum StreamError {
     /// The first byte does not belong to the native format.
+    #[error("a stream of another protocol")]
     Foreign,
     /// The version of the native format is unknown.
+    #[error("a stream of unknown version {0}")]
     Version(u8),
     /// The frame's declared length exceeds the limit.
+    #[error("a message of {len} bytes exceeds the limit of {cap}")]
     TooLarge {
         /// The length in bytes, including the header.
         len: u64,
@@ -311,38 +306,15 @@ pub enum StreamError {
         cap: usize,
     },
     /// The checksum does not match.
+    #[error("a damaged message")]
     Corrupt,
     /// The message's kind is unknown.
+    #[error("a message of unknown kind {kind}")]
     Unknown {
         /// The unknown kind.
         kind: u8,
     },
     /// The message is truncated or has an invalid field.
+    #[error("a malformed message")]
     Malformed,
-}
-
-impl fmt::Display for StreamError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Foreign => f.write_str("a stream of another protocol"),
-            Self::Version(version) => write!(f, "a stream of unknown version {version}"),
-            Self::TooLarge { len, cap } => {
-                write!(f, "a message of {len} bytes exceeds the limit of {cap}")
-            }
-            Self::Corrupt => f.write_str("a damaged message"),
-            Self::Unknown { kind } => write!(f, "a message of unknown kind {kind}"),
-            Self::Malformed => f.write_str("a malformed message"),
-        }
-    }
-}
-
-impl core::error::Error for StreamError {}
-
-impl From<FirstByteError> for StreamError {
-    fn from(error: FirstByteError) -> Self {
-        match error {
-            FirstByteError::Foreign => Self::Foreign,
-            FirstByteError::Version(version) => Self::Version(version),
-        }
-    }
 }

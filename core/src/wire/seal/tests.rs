@@ -158,12 +158,12 @@ proptest! {
         let filled = || [&before[..], &plain].concat();
 
         let mut buf = filled();
-        sealer.seal_packet_as(version, &mut buf, start, nonce, &label);
+        sealer.seal(&mut buf, start, Seal { key: 0, version, nonce }, label.as_bytes());
         prop_assert_eq!(&buf[..start], &before[..]);
         prop_assert_eq!(sealer.open_packet(&mut buf[start..], &label), Ok(&plain[..]));
 
         let mut buf = filled();
-        sealer.seal_frame_as(version, &mut buf, start, nonce, &label);
+        sealer.seal_with_header(&mut buf, start, Seal { key: 0, version, nonce }, &label);
         prop_assert_eq!(&buf[..start], &before[..]);
         let len = buf.len() - start;
         prop_assert_eq!(frame(&buf[start..], len), Ok(Frame::Complete { len }));

@@ -1,6 +1,7 @@
 //! Vectors of stream messages and encryption.
 
 use super::*;
+use crate::wire::seal::Seal;
 
 pub(super) fn check_framing(vector: &Vector) {
     let name = &vector.name;
@@ -96,7 +97,16 @@ pub(super) fn check_sealed(vector: &Vector) -> Vec<u8> {
         (version, nonce) = (sealed[5], sealed[6..18].try_into().expect("12 bytes"));
         plain = sealer.open_frame(&mut opened, &label).expect(name).to_vec();
         buf.extend_from_slice(&plain);
-        sealer.seal_frame_as(version, &mut buf, header, nonce, &label);
+        sealer.seal_with_header(
+            &mut buf,
+            header,
+            Seal {
+                key: 0,
+                version,
+                nonce,
+            },
+            &label,
+        );
     } else {
         (version, nonce) = (sealed[0], sealed[1..13].try_into().expect("12 bytes"));
         plain = sealer
@@ -104,7 +114,16 @@ pub(super) fn check_sealed(vector: &Vector) -> Vec<u8> {
             .expect(name)
             .to_vec();
         buf.extend_from_slice(&plain);
-        sealer.seal_packet_as(version, &mut buf, header, nonce, &label);
+        sealer.seal(
+            &mut buf,
+            header,
+            Seal {
+                key: 0,
+                version,
+                nonce,
+            },
+            label.as_bytes(),
+        );
     }
     assert_eq!(buf, vector.bytes, "{name}");
     plain
