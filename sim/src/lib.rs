@@ -86,6 +86,7 @@ mod faults;
 mod hosts;
 mod network;
 mod node_set;
+mod rows;
 pub mod scenario;
 mod world;
 

@@ -13,7 +13,7 @@
 //! [`Coordinates`], [`Freshness`], [`KeyValues`], [`Lifeguard`], [`MemberEvents`], [`Messages`],
 //! [`Metrics`], [`NameVotes`], [`QueryOutcomes`] and [`Suspicions`] are optional. All others are on by
 //! default; see [`Builder::unchecked`](crate::Builder::unchecked). They never affect the simulation,
-//! and they work incrementally, so they scale to 10,000 nodes. [`World::tallies`] shows how much each
+//! and they work incrementally, so they scale to 100,000 nodes. [`World::tallies`] shows how much each
 //! one judged.
 
 /// Returns a violation with a formatted description.
@@ -154,11 +154,13 @@ impl Checks {
 
     /// Returns the first violation. All checks still run, so that recorders see the last moment.
     pub(crate) fn observe(&mut self, seen: &Observation<'_>) -> Result<(), Violation> {
-        let kind = seen.what.kind();
-        let subscribed = self.all.iter_mut().filter(|it| it.1.includes(kind));
-        let verdicts =
-            subscribed.map(|(it, _)| it.observe(seen).map_err(|found| (it.name(), found)));
-        verdicts.fold(Ok(()), Result::and)
+        let (kind, mut verdict) = (seen.what.kind(), Ok(()));
+        for (check, _) in self.all.iter_mut().filter(|it| it.1.includes(kind)) {
+            if let Err(found) = check.observe(seen) {
+                verdict = verdict.and(Err((check.name(), found)));
+            }
+        }
+        verdict
     }
 
     pub(crate) fn sample(&mut self, world: &World) {

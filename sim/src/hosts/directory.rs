@@ -25,6 +25,8 @@ pub(crate) struct Directory {
     /// addresses follow from indices.
     reassigned: HashMap<SocketAddr, usize, FixedState>,
     owners: HashMap<Name, usize, FixedState>,
+    /// Whether any node has changed its name. Until then, names follow from indices.
+    renamed: bool,
     /// Whether two nodes have ever had the same name.
     pub(crate) has_conflicts: bool,
     /// For each name, the highest incarnation of its former owners.
@@ -103,8 +105,17 @@ impl Directory {
     }
 
     /// Returns the owner of a name: in a conflict, the earliest claimant that is still running.
+    #[inline]
     pub(crate) fn owner(&self, name: &Name) -> Option<usize> {
-        self.owners.get(name).copied()
+        match self.renamed {
+            true => self.owners.get(name).copied(),
+            false => initial_owner(name.as_bytes()).filter(|&node| node < self.owners.len()),
+        }
+    }
+
+    /// Returns a number that changes whenever an address is reassigned.
+    pub(crate) fn version(&self) -> usize {
+        self.reassigned.len()
     }
 
     /// Gives a node an unused name. Returns `false` if it has not run since its last renaming.
@@ -130,6 +141,7 @@ impl Directory {
     }
 
     fn replace_name(&mut self, hosts: &mut [Host], node: usize, name: Name) {
+        self.renamed = true;
         let old = std::mem::replace(&mut hosts[node].identity.name, name);
         let incarnation = std::mem::take(&mut hosts[node].past_incarnation);
         let highest = self.former_incarnations.entry(old.clone()).or_default();
@@ -189,6 +201,15 @@ fn running_claimant(hosts: &[Host], name: &Name) -> Option<usize> {
     claimants(hosts, name).find(|node| hosts[*node].state == State::Running)
 }
 
+/// Returns the index in a name such as `node-7`. It runs for every event, and is faster than a lookup.
+#[inline]
+fn initial_owner(name: &[u8]) -> Option<usize> {
+    let digits = name.strip_prefix(b"node-")?;
+    let canonical = matches!(digits, [b'0'] | [b'1'..=b'9', ..]) && digits.len() <= 8;
+    let append = |sum, digit: &u8| Some(sum * 10 + char::from(*digit).to_digit(10)? as usize);
+    canonical.then(|| digits.iter().try_fold(0, append))?
+}
+
 #[inline(always)]
 fn initial_address(node: usize) -> SocketAddr {
     assert!(node < 0x00ff_fffe, "a world has at most 16,777,214 nodes");
@@ -205,4 +226,30 @@ fn initial_node_at(addr: SocketAddr, nodes: usize) -> Option<usize> {
     };
     let node = ip.to_bits().checked_sub(FIRST_ADDRESS)? as usize;
     (node < nodes && addr.port() == PORT).then_some(node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_exact_name_of_a_registered_node_has_an_owner() {
+        let mut directory = Directory::default();
+        for node in 0..120 {
+            let name = directory.register(node).name;
+            assert_eq!(directory.owner(&name), Some(node));
+        }
+        let long = format!("node-{}", "9".repeat(30));
+        for name in [
+            "node-120",
+            "node-07",
+            "node-",
+            "node-+7",
+            "node-7-b1",
+            "7",
+            &long,
+        ] {
+            assert_eq!(directory.owner(&Name::new(name).unwrap()), None, "{name}");
+        }
+    }
 }

@@ -40,6 +40,9 @@ pub(crate) struct Hosts {
     all: Vec<Host>,
     /// The member profiles, which all nodes share.
     profiles: ProfilePool,
+    /// The live nodes in the view of the last node that crashed, with the digest of that view and
+    /// the version of the directory. In a mass failure, most views are equal.
+    last_view: ((u64, usize), Vec<usize>),
     /// The sets of nodes that joins have connected.
     pub(crate) clusters: Clusters,
     /// Whether every node responds to each query with its name.
@@ -69,6 +72,7 @@ impl Hosts {
         Self {
             all: Vec::new(),
             profiles: ProfilePool::new(),
+            last_view: Default::default(),
             clusters: Clusters::default(),
             answering: false,
             attended: false,

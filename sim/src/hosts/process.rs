@@ -102,20 +102,20 @@ impl Hosts {
             return;
         };
         let incarnation = node.local().incarnation();
-        let mut peers: Vec<usize> = node
-            .members()
-            .filter(|member| member.status() == Status::Alive)
-            .filter_map(|member| directory.node_at(self, member.addr()))
-            .filter(|peer| *peer != index)
-            .collect();
-        peers.sort_unstable();
+        let view = (node.view_digest(), directory.version());
+        if self.last_view.0 != view {
+            let alive = node.members().filter(|it| it.status() == Status::Alive);
+            let mut nodes =
+                Vec::from_iter(alive.filter_map(|it| directory.node_at(self, it.addr())));
+            nodes.sort_unstable();
+            self.last_view = (view, nodes);
+        }
+        let peers = self.last_view.1.iter().copied().filter(|&it| it != index);
         // Otherwise all restarted nodes would contact the same few peers.
-        let first = index.checked_rem(peers.len()).unwrap_or(0);
-        peers.rotate_left(first);
-        peers.truncate(REMEMBERED_PEERS);
-        peers.shrink_to_fit();
-        let host = &mut self[index];
-        host.rejoin.former_peers = peers;
+        let count = peers.clone().count();
+        let peers = peers.cycle().skip(index.checked_rem(count).unwrap_or(0));
+        let host = &mut self.all[index];
+        host.rejoin.former_peers = peers.take(count.min(REMEMBERED_PEERS)).collect();
         host.past_incarnation = host.past_incarnation.max(incarnation);
     }
 }

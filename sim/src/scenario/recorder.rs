@@ -1,22 +1,23 @@
 //! Records crash detection times.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serf_core::{Event, Instant, MemberEventKind};
 
 use crate::check::{Check, Observation, Tally, What, describe};
 use crate::hosts::State;
+use crate::rows::grown;
 
 /// Records crash detection times. It never fails.
 #[derive(Debug, Clone, Default)]
 pub struct Recorder {
-    /// Keyed by node and crash time.
-    crashes: BTreeMap<(usize, Instant), Noticed>,
+    /// By node, oldest first.
+    crashes: Vec<Vec<Noticed>>,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Noticed {
+    crashed: Instant,
     first: Duration,
     last: Duration,
     by: u64,
@@ -25,7 +26,7 @@ struct Noticed {
 impl Recorder {
     /// Returns the time to the first and to the last detection of each detected crash.
     pub fn detections(&self) -> impl Iterator<Item = (Duration, Duration)> + '_ {
-        self.crashes.values().map(|it| (it.first, it.last))
+        self.crashes.iter().flatten().map(|it| (it.first, it.last))
     }
 }
 
@@ -44,21 +45,24 @@ impl Check for Recorder {
         if let Some(node) = node.filter(|node| world.state(*node) == State::Down) {
             let crashed = world.hosts[node].ended;
             let after = seen.at.since(crashed);
-            let noticed = self.crashes.entry((node, crashed)).or_insert(Noticed {
-                first: after,
-                last: after,
-                by: 0,
-            });
-            noticed.last = after;
-            noticed.by += 1;
+            let crashes = grown(&mut self.crashes, node);
+            match crashes.last_mut().filter(|it| it.crashed == crashed) {
+                Some(noticed) => (noticed.last, noticed.by) = (after, noticed.by + 1),
+                None => crashes.push(Noticed {
+                    crashed,
+                    first: after,
+                    last: after,
+                    by: 1,
+                }),
+            }
         }
         Ok(())
     }
 
     fn tally(&self) -> Tally {
-        let by = self.crashes.values().map(|it| it.by).sum();
+        let by = self.crashes.iter().flatten().map(|it| it.by).sum();
         vec![
-            ("crashes noticed", self.crashes.len() as u64),
+            ("crashes noticed", self.detections().count() as u64),
             ("times they were", by),
         ]
     }

@@ -433,7 +433,7 @@ fn fill(report: &mut Report, world: &World, joining: Usage) {
             counted.insert("events that did not reach everybody".to_owned(), short);
         }
     }
-    *count(report, WRONG_VIEWS) = world.views().wrong.len() as u64;
+    *count(report, WRONG_VIEWS) = Truth::of(world).wrong(world).count() as u64;
     if let Some(queries) = world.find_check::<Queries>() {
         report.answered_after = seconds(queries.latencies().to_vec());
     }

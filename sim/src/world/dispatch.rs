@@ -46,6 +46,7 @@ impl World {
     #[inline(never)]
     pub(super) fn dispatch_rare(&mut self, occurrence: Occurrence) {
         self.engine.set_sender(None);
+        self.observers.truth_changed |= matches!(occurrence, Occurrence::Planned(_));
         match occurrence {
             Occurrence::Work { node } => self.finish_slow_input(node as usize),
             Occurrence::Planned(planned) => match *planned {

@@ -251,13 +251,16 @@ impl World {
         const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
         self.observers.views_changed = true;
         let start = self.engine.now();
-        let mut compared = start;
+        let (mut compared, mut truth) = (start, Truth::of(self));
+        self.observers.truth_changed = false;
         loop {
             let changed = std::mem::take(&mut self.observers.views_changed);
             if changed || self.engine.now().since(compared) >= COMPARE_INTERVAL {
                 compared = self.engine.now();
-                let truth = Truth::of(self);
-                if truth.numbers_match(self) && truth.judge(self).agree() {
+                if std::mem::take(&mut self.observers.truth_changed) {
+                    truth = Truth::of(self);
+                }
+                if truth.is_shared(self) {
                     return Ok(Some(self.engine.now().since(start)));
                 }
             }

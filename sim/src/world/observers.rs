@@ -32,6 +32,8 @@ pub(super) struct Observers {
     pub(super) failure: Option<Failure>,
     /// Whether a member list may have changed since the views were last compared.
     pub(super) views_changed: bool,
+    /// Whether a node or the network may have changed since the ground truth was last computed.
+    pub(super) truth_changed: bool,
     next_sample: Instant,
     samples: u64,
     log: Option<Vec<Logged>>,
@@ -45,6 +47,7 @@ impl Observers {
             checks: Some(Box::new(checks)),
             failure: None,
             views_changed: true,
+            truth_changed: false,
             next_sample: Instant::ZERO + SAMPLE_INTERVAL,
             samples: 0,
             log: None,

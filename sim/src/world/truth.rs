@@ -1,6 +1,7 @@
 //! The ground truth about which nodes belong in one view.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use serf_core::{Node, Status};
 
@@ -40,11 +41,21 @@ impl Truth {
     }
 
     /// Divides the nodes by which of them can find each other: `finds` decides that for a node and a
-    /// running member of its list. A configured seed is always found. Takes quadratic time.
+    /// running member of its list. A configured seed is always found. Takes quadratic time if
+    /// connected nodes cannot find each other.
     pub(crate) fn by_knowledge(world: &World, finds: impl Fn(usize, usize) -> bool) -> Self {
         let (reachable, mut sets) = (Self::of(world), Sets::new(world.len()));
         let label = |node: usize| &world.hosts[node].identity.label;
+        // By part of the network: the number of sets among its nodes that are up.
+        let mut separate = vec![0; world.len()];
+        for node in (0..world.len()).filter(|&it| world.hosts[it].is_up()) {
+            separate[reachable.parts[node]] += 1;
+        }
         for (index, node) in world.nodes() {
+            let separate = &mut separate[reachable.parts[index]];
+            if *separate == 1 {
+                continue;
+            }
             let members = node.members().filter(|it| it.status() != Status::Left);
             let known = members.filter_map(|it| world.host_of(&it));
             let seeds = world.hosts.seed_addresses(index);
@@ -52,7 +63,7 @@ impl Truth {
             for other in known.filter(|&it| finds(index, it)).chain(seeds) {
                 let connected = reachable.parts[index] == reachable.parts[other];
                 if connected && world.hosts[other].is_up() && label(index) == label(other) {
-                    sets.join(index, other);
+                    *separate -= usize::from(sets.join(index, other));
                 }
             }
         }
@@ -95,37 +106,48 @@ impl Truth {
 
     /// Returns `false` if some view is wrong, judging by its size alone.
     pub(crate) fn numbers_match(&self, world: &World) -> bool {
-        let (running, matching) = self.matching(world);
-        running == matching || self.alive.contains(&None)
+        self.alive.contains(&None) || self.plausible(world).all(|it| it)
     }
 
     /// Returns the number of running nodes, and of those whose view has a plausible size.
     pub(crate) fn matching(&self, world: &World) -> (usize, usize) {
+        let matching = self.plausible(world).filter(|&it| it);
+        (self.listed().count(), matching.count())
+    }
+
+    /// Returns whether the view of each running node has a plausible size.
+    fn plausible(&self, world: &World) -> impl Iterator<Item = bool> {
         let undecided = self.alive.iter().filter(|it| it.is_none()).count();
-        let plausible = |&node: &usize| {
+        self.listed().map(move |node| {
             let least = self.sizes[self.parts[node]];
             (least..=least + undecided).contains(&world.node(node).map_or(0, Node::alive_count))
-        };
-        (
-            self.listed().count(),
-            self.listed().filter(plausible).count(),
-        )
+        })
+    }
+
+    /// Returns `true` if every view is correct. It stops at the first that is not.
+    pub(crate) fn is_shared(&self, world: &World) -> bool {
+        self.numbers_match(world) && self.wrong(world).next().is_none()
+    }
+
+    /// Returns the nodes with a wrong view. Equal views share the verdict on the first of them.
+    pub(crate) fn wrong(&self, world: &World) -> impl Iterator<Item = (usize, Rc<Wrong>)> {
+        let mut verdicts = BTreeMap::new();
+        self.listed().filter_map(move |node| {
+            let view = (self.parts[node], world.node(node).map(Node::view_digest));
+            let judge = || self.judge_node(world, node).map(Rc::new);
+            Some((node, verdicts.entry(view).or_insert_with(judge).clone()?))
+        })
     }
 
     pub(crate) fn judge(&self, world: &World) -> Views {
-        let mut views = Views::default();
-        // Equal views get equal verdicts.
-        let mut verdicts = BTreeMap::<_, Option<Wrong>>::new();
-        for node in self.listed() {
-            views.looked_at += 1;
-            let view = (self.parts[node], world.node(node).map(Node::view_digest));
-            let verdict = verdicts.entry(view);
-            let wrong = verdict.or_insert_with(|| self.judge_node(world, node));
-            views
-                .wrong
-                .extend(wrong.clone().map(|it| Wrong { node, ..it }));
+        let own = |(node, wrong)| Wrong {
+            node,
+            ..Rc::unwrap_or_clone(wrong)
+        };
+        Views {
+            looked_at: self.listed().count(),
+            wrong: self.wrong(world).map(own).collect(),
         }
-        views
     }
 
     fn judge_node(&self, world: &World, node: usize) -> Option<Wrong> {
@@ -163,8 +185,10 @@ impl Sets {
         node
     }
 
-    fn join(&mut self, one: usize, other: usize) {
+    /// Returns `true` if the nodes were in different sets.
+    fn join(&mut self, one: usize, other: usize) -> bool {
         let (one, other) = (self.first(one), self.first(other));
         self.0[one.max(other)] = one.min(other);
+        one != other
     }
 }

@@ -11,6 +11,7 @@ use crate::check::{Observation, Operation};
 use crate::hosts::{Host, State};
 use crate::network::Ratio;
 use crate::network::Traffic;
+use crate::rows::grown;
 use crate::world::World;
 
 /// A period during which a running node was marked as failed.
@@ -144,10 +145,7 @@ impl Incidents {
         let known = seen.world.node(node).map_or(0, Node::alive_count);
         let always_there = operation == Operation::Start && at == Instant::ZERO && known > 1;
         if aftermath(operation).is_some() && !always_there {
-            if self.operations.len() <= node {
-                self.operations.resize(node + 1, None);
-            }
-            self.operations[node] = Some((super::seconds(at), operation));
+            *grown(&mut self.operations, node) = Some((super::seconds(at), operation));
         }
         if matches!(operation, Operation::Crash | Operation::Start) {
             self.suspected.remove(&node);
@@ -162,7 +160,7 @@ impl Incidents {
     /// Records a suspicion that a node raised itself.
     pub(super) fn suspected(&mut self, seen: &Observation<'_>, member: usize, incarnation: u32) {
         let world = seen.world;
-        if !is_up(&world.hosts[member]) {
+        if !world.hosts[member].is_up() {
             return;
         }
         let (excuse, fault) = self.fault(world, seen.at, seen.node, member);
@@ -209,7 +207,7 @@ impl Incidents {
         believers: u32,
     ) -> Option<Excuse> {
         let world = seen.world;
-        if !is_up(&world.hosts[member]) {
+        if !world.hosts[member].is_up() {
             return None;
         }
         let at = super::seconds(seen.at);
@@ -366,10 +364,6 @@ fn aftermath(operation: Operation) -> Option<&'static str> {
         }
         _ => None,
     }
-}
-
-fn is_up(host: &Host) -> bool {
-    matches!(host.state, State::Running | State::Paused)
 }
 
 fn lossy(world: &World) -> String {

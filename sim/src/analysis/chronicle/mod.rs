@@ -1,7 +1,7 @@
 //! Records the data behind reports.
 //!
 //! A [`Chronicle`] is a [`Check`] that never fails. It keeps a bounded number of samples, events
-//! and incidents, plus two bits per affected pair of nodes, so it scales to 10,000 nodes.
+//! and incidents, plus a bit per affected pair of nodes, so it scales to 10,000 nodes.
 
 mod incidents;
 mod ripples;
@@ -143,6 +143,7 @@ impl Check for Chronicle {
     }
 
     fn sample(&mut self, world: &World) {
+        self.verdicts.share();
         if self.samples.due(world.now()) {
             self.samples.take(world, &mut self.verdicts.views);
         }

@@ -70,6 +70,11 @@ impl Verdicts {
         self.incidents.failed(seen, member, change, believers)
     }
 
+    /// Makes equal views share their memory.
+    pub(crate) fn share(&mut self) {
+        self.views.rows.share();
+    }
+
     /// Returns the number of incidents, and how many are unexplained. A node that recovers and
     /// fails again counts twice.
     pub(crate) fn counts(&self) -> (u64, u64) {

@@ -1,15 +1,14 @@
 //! Tracks which nodes list which members as failed.
 
-use std::collections::BTreeMap;
-
 use serf_core::Name;
+
+use crate::rows::{Rows, grown};
 
 /// The set of (observer, member) pairs in which the observer lists the member as failed.
 #[derive(Debug, Clone, Default)]
 pub(super) struct FailureViews {
-    /// A sparse bitset of members per observer. Zero words are omitted, so that one crash is cheap
-    /// in a large cluster.
-    rows: Vec<BTreeMap<u32, u64>>,
+    /// One bit for each pair, 16 members to a number.
+    pub(super) rows: Rows,
     /// For each member, the number of observers that list it as failed.
     about: Vec<u32>,
     /// For each observer, the number of members that it lists as failed.
@@ -22,57 +21,38 @@ pub(super) struct FailureViews {
 
 impl FailureViews {
     pub(super) fn set(&mut self, observer: usize, member: usize, failed: bool) {
-        let known = self.rows.get(observer);
-        let (index, bit) = ((member / 64) as u32, 1 << (member % 64));
-        let before = known.and_then(|row| row.get(&index)).copied();
-        let before = before.unwrap_or_default();
-        if (before & bit != 0) == failed {
+        let (word, bit) = (self.rows.get(observer, member / 16), 1 << (member % 16));
+        if (word & bit != 0) == failed {
             return;
         }
-        grow(&mut self.rows, observer);
-        grow(&mut self.about, member);
-        grow(&mut self.most_about, member);
-        grow(&mut self.of, observer);
-        grow(&mut self.most_of, observer);
-        match before ^ bit {
-            0 => self.rows[observer].remove(&index),
-            word => self.rows[observer].insert(index, word),
-        };
-        match failed {
-            true => {
-                self.about[member] += 1;
-                self.of[observer] += 1;
-                let (about, of) = (self.about[member], self.of[observer]);
-                self.most_about[member] = self.most_about[member].max(about);
-                self.most_of[observer] = self.most_of[observer].max(of);
-            }
-            false => {
-                self.about[member] -= 1;
-                self.of[observer] -= 1;
-            }
+        self.rows.replace(observer, member / 16, word ^ bit);
+        for (counts, peaks, node) in [
+            (&mut self.about, &mut self.most_about, member),
+            (&mut self.of, &mut self.most_of, observer),
+        ] {
+            let (count, peak) = (grown(counts, node), grown(peaks, node));
+            *count = if failed { *count + 1 } else { *count - 1 };
+            *peak = (*peak).max(*count);
         }
     }
 
     /// Clears the view of a node that has stopped.
     pub(super) fn forget(&mut self, observer: usize) {
-        if self.of(observer) == 0 {
-            return;
-        }
-        for (index, bits) in std::mem::take(&mut self.rows[observer]) {
-            for bit in (0..64).filter(|bit| bits >> bit & 1 == 1) {
-                self.about[index as usize * 64 + bit] -= 1;
+        for word in 0..self.about.len().div_ceil(16) {
+            if self.of(observer) == 0 {
+                return;
+            } else if self.rows.get(observer, word) != 0 {
+                (0..16).for_each(|bit| self.set(observer, word * 16 + bit, false));
             }
         }
-        self.of[observer] = 0;
     }
 
     /// Clears the view of a node that has started and, if its name changed, all views of it.
     pub(super) fn start(&mut self, node: usize, name: &Name) {
         self.forget(node);
-        grow(&mut self.names, node);
-        let before = self.names[node].replace(name.clone());
+        let before = grown(&mut self.names, node).replace(name.clone());
         if before.is_some_and(|before| before != *name) {
-            for observer in 0..self.rows.len() {
+            for observer in 0..self.of.len() {
                 self.set(observer, node, false);
             }
         }
@@ -98,12 +78,6 @@ impl FailureViews {
 
     pub(super) fn of(&self, observer: usize) -> u32 {
         self.of.get(observer).copied().unwrap_or(0)
-    }
-}
-
-fn grow<T: Default + Clone>(list: &mut Vec<T>, index: usize) {
-    if list.len() <= index {
-        list.resize(index + 1, T::default());
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serf_core::{Instant, Member, Node, Status};
 
 use crate::check::{Check, Tally, Verdict};
+use crate::rows::grown;
 use crate::world::{Truth, World};
 
 /// Checks that all [views](crate::check::Views) are correct once the world has been
@@ -41,8 +42,7 @@ impl Check for Agreement {
             return Ok(());
         };
         self.comparisons += 1;
-        let truth = Truth::of(world);
-        if truth.numbers_match(world) && truth.judge(world).agree() {
+        if Truth::of(world).is_shared(world) {
             return Ok(());
         }
         let views = Truth::by_knowledge(world, |_, _| true).judge(world);
@@ -78,7 +78,7 @@ const MAX_VIEWS: usize = 8;
 #[derive(Debug, Clone, Default)]
 pub struct Differences {
     /// Each node's member checksum, and when it last changed.
-    digests: BTreeMap<usize, (u64, Instant)>,
+    digests: Vec<(u64, Instant)>,
     comparisons: u64,
 }
 
@@ -102,7 +102,7 @@ impl Check for Differences {
 
     fn sample(&mut self, world: &World) {
         for (index, node) in world.nodes() {
-            let known = self.digests.entry(index).or_default();
+            let known = grown(&mut self.digests, index);
             if known.0 != node.members_digest() {
                 *known = (node.members_digest(), world.now());
             }
@@ -118,7 +118,7 @@ impl Check for Differences {
         }
         self.comparisons += 1;
         let unchanged = world.nodes().filter_map(|(index, node)| {
-            let (digest, since) = *self.digests.get(&index)?;
+            let (digest, since) = *self.digests.get(index).filter(|it| it.0 != 0)?;
             (since + bound < world.now()).then_some((digest, (index, node)))
         });
         let views: BTreeMap<_, _> = unchanged.collect();

@@ -1,6 +1,5 @@
 //! Healthy, reachable members are not declared failed, and do not stay failed after a fault.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serf_core::{Cause, Event, MemberEventKind, Status};
@@ -9,6 +8,7 @@ use super::reachability::Reachability;
 use crate::check::{Check, Observation, Phase, Tally, Verdict, Wants, What};
 use crate::chronicle::{Excuse, Verdicts, cause};
 use crate::node_set::NodeSet;
+use crate::rows::Rows;
 use crate::world::World;
 
 /// For how long a fault explains a failure.
@@ -31,8 +31,8 @@ pub struct FalseFailures {
     reachability: Reachability,
     /// Members whose current failure has been counted as false.
     counted: NodeSet,
-    /// The members that each observer lists as left.
-    left: BTreeMap<usize, NodeSet>,
+    /// 1 for the members that each observer lists as left.
+    left: Rows,
     total: u64,
 }
 
@@ -50,14 +50,15 @@ impl FalseFailures {
 /// Returns `true` if no fault other than packet loss explains a verdict on a running member.
 fn is_false(world: &World, observer: usize, member: usize, excuse: Option<Excuse>) -> bool {
     let (one, other) = (&world.hosts[observer], &world.hosts[member]);
-    let disturbed = one
-        .disturbed
-        .max(other.disturbed)
-        .max(world.network.disturbed);
+    let disturbed = || {
+        one.disturbed
+            .max(other.disturbed)
+            .max(world.network.disturbed)
+    };
     let unexplained = matches!(excuse, Some(Excuse::None | Excuse::Network));
-    let connected =
-        one.is_healthy() && other.is_healthy() && world.network.connects(observer, member);
-    connected && (unexplained || disturbed + GRACE < world.now())
+    world.network.connects(observer, member)
+        && (one.is_healthy() && other.is_healthy())
+        && (unexplained || disturbed() + GRACE < world.now())
 }
 
 impl Check for FalseFailures {
@@ -77,24 +78,19 @@ impl Check for FalseFailures {
         self.reachability.observe(seen);
         let excuse = self.verdicts.observe(seen);
         if let What::Started { .. } = seen.what {
-            self.left.remove(&node);
+            self.left.start(node, world.name(node));
         }
         let What::Event(Event::Member(change)) = seen.what else {
             return Ok(());
         };
         let (name, failed) = (change.member.name(), change.kind == MemberEventKind::Failed);
         let leaves = change.kind == MemberEventKind::Leave;
-        let matters = failed || leaves || self.left.contains_key(&node);
-        let Some(member) = matters.then(|| world.index_of(name)).flatten() else {
+        let Some(member) = world.index_of(name) else {
             return Ok(());
         };
         // A change from left to failed is no verdict: the member was already down at this node.
-        let left = self.left.entry(node).or_default();
-        let was_down = left.contains(member) || change.cause == Cause::LeaveWithdrawn;
-        match leaves {
-            true => left.insert(member),
-            false => left.remove(member),
-        }
+        let had_left = self.left.replace(node, member, leaves.into()) > 0;
+        let was_down = had_left || change.cause == Cause::LeaveWithdrawn;
         if !failed || !world.hosts[member].is_up() {
             return Ok(());
         }
@@ -125,6 +121,8 @@ impl Check for FalseFailures {
     }
 
     fn verify(&mut self, world: &World) -> Verdict {
+        self.left.share();
+        self.verdicts.share();
         let steady = world.phase() >= Phase::Converged && world.network.is_lossless();
         let running = world.running().count();
         for (index, node) in world

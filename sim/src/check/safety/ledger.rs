@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::iter::successors;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -18,15 +19,19 @@ pub(crate) struct Ledger {
     pub(crate) events: Vec<Sent>,
     /// Lamport time, content hash and id of each event.
     index: BTreeSet<(LamportTime, u64, usize)>,
-    /// The newest event that each receiver has delivered, by sender and the sender's start count.
-    newest: Vec<BTreeMap<(usize, u64), usize>>,
+    /// The newest event of each sender and start count.
+    newest: BTreeMap<(usize, u64), usize>,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sent {
     pub(crate) at: Instant,
     pub(crate) sender: usize,
-    sender_starts: u64,
+    /// The events that the same run of the sender sent before and after this one.
+    previous: Option<usize>,
+    next: Option<usize>,
+    /// Nodes that have delivered this or a later event of that run since they started.
+    passed: NodeSet,
     pub(crate) ltime: LamportTime,
     name: String,
     /// Whether every node used the broadcast tree when the event was sent.
@@ -85,10 +90,14 @@ impl Ledger {
             |node| node != sender && world.uses_tree(node) && world.lists_alive(sender, node);
         let id = self.events.len();
         self.index.insert((ltime, hash, id));
+        let previous = self.newest.insert((sender, world.hosts[sender].starts), id);
+        if let Some(previous) = previous {
+            self.events[previous].next = Some(id);
+        }
         self.events.push(Sent {
             at,
             sender,
-            sender_starts: world.hosts[sender].starts,
+            previous,
             ltime,
             name: name.to_owned(),
             tree_only,
@@ -133,13 +142,18 @@ impl Ledger {
         if sent.ambiguous {
             return Receipt::InOrder(id);
         }
-        self.newest.resize_with(seen.world.len(), BTreeMap::new);
-        let origin = (sent.sender, sent.sender_starts);
-        let newest = self.newest[node].entry(origin).or_default();
-        if *newest > id {
-            return Receipt::Late(id, *newest);
+        let passed = |id: &usize| self.events[*id].passed.contains(node);
+        let later = successors(self.events[id].next, |&it| self.events[it].next);
+        if let Some(newest) = later.take_while(passed).last() {
+            return Receipt::Late(id, newest);
         }
-        *newest = id;
+        let mut earlier = Some(id);
+        while let Some(sent) = earlier.map(|it| &mut self.events[it])
+            && !sent.passed.contains(node)
+        {
+            sent.passed.insert(node);
+            earlier = sent.previous;
+        }
         Receipt::InOrder(id)
     }
 
@@ -161,13 +175,11 @@ impl Ledger {
     /// Forgets what a restarted node delivered, except up to the event clock of its snapshot.
     pub(crate) fn restart(&mut self, node: usize, snapshot_clock: Option<u64>) {
         for event in &mut self.events {
+            event.passed.remove(node);
             if Some(event.ltime.get()) > snapshot_clock {
                 event.delivered.remove(node);
                 event.missed.remove(node);
             }
-        }
-        if let Some(newest) = self.newest.get_mut(node) {
-            newest.clear();
         }
     }
 }

@@ -14,7 +14,6 @@ mod messages;
 mod metrics;
 mod queries;
 mod reachability;
-mod rows;
 mod versions;
 
 pub use self::{admission::*, clock_skew::*, cluster_keys::*, false_failures::*, key_values::*};

@@ -21,6 +21,8 @@ pub(super) struct Reachability {
     changed: BTreeMap<usize, Instant>,
     /// Nodes that have had a narrow uplink, whose queue outlasts the fault.
     narrowed: BTreeSet<usize>,
+    /// Results of `majority_since` since the last operation, by member and the size of its cluster.
+    majorities: BTreeMap<(usize, u32), Instant>,
 }
 
 impl Reachability {
@@ -37,13 +39,16 @@ impl Reachability {
             | What::Done(Resume | Unblock | SetCpu | SetClockRate | SetKeyring) => {
                 self.changed.insert(seen.node, seen.at);
             }
-            _ => {}
+            What::Done(_) | What::Waits { until: None, .. } => {}
+            _ => return,
         }
+        self.majorities.clear();
     }
 
     pub(super) fn sample(&mut self, world: &World) {
         if self.history.is_empty() {
             self.record_network(world);
+            self.majorities.clear();
         }
     }
 
@@ -59,7 +64,7 @@ impl Reachability {
     /// Returns for how long a member has at least been reachable without loss, from `observer` and
     /// from most of its cluster, if that is long enough to rule out a failure.
     pub(super) fn throughout(
-        &self,
+        &mut self,
         world: &World,
         observer: usize,
         member: &Member,
@@ -71,32 +76,45 @@ impl Reachability {
             .filter(|_| params.lifeguard.suspicion)?;
         // The time that a node needs to verify a suspicion, plus the second between samples.
         let window = params.probe_interval + 2 * params.probe_timeout + Duration::from_secs(1);
-        let reaches = |&node: &usize| self.reaches(world, node, subject, world.now() - window);
-        let is_peer = |&node: &usize| world.cluster_of(node) == world.cluster_of(subject);
-        let peers = || world.running().filter(is_peer);
-        (reaches(&observer) && 2 * peers().filter(reaches).count() > peers().count())
-            .then_some(window)
+        let start = world.now() - window;
+        self.since(world, observer, subject)
+            .filter(|&it| it < start)?;
+        // After a partition, thousands of nodes can judge one member. A violation is computed anew.
+        let key = (subject, world.hosts.clusters.size(subject).0);
+        if self.majorities.get(&key).is_none_or(|&it| it < start) {
+            let since = self.majority_since(world, subject);
+            self.majorities.insert(key, since);
+        }
+        (self.majorities[&key] < start).then_some(window)
     }
 
-    fn reaches(&self, world: &World, one: usize, other: usize, start: Instant) -> bool {
-        let Some(first) = self.history.iter().rposition(|(since, _)| *since < start) else {
-            return false;
-        };
+    /// Returns since when most of its cluster has reached a node, or the far future if it does not.
+    fn majority_since(&self, world: &World, subject: usize) -> Instant {
+        let is_peer = |&node: &usize| world.cluster_of(node) == world.cluster_of(subject);
+        let peers = world.running().filter(is_peer);
+        let since = |node| self.since(world, node, subject);
+        let mut times = Vec::from_iter(peers.map(|it| since(it).unwrap_or(Instant::FAR_FUTURE)));
+        times.sort_unstable();
+        *times.get(times.len() / 2).unwrap_or(&Instant::FAR_FUTURE)
+    }
+
+    /// Returns since when two nodes have reached each other without loss, if they do.
+    fn since(&self, world: &World, one: usize, other: usize) -> Option<Instant> {
         let (a, b) = (&world.hosts[one], &world.hosts[other]);
-        let connects = |(_, it): &(Instant, Network)| {
+        let connects = |(_, it): &&(Instant, Network)| {
             it.is_reliable(one, other, &a.params) && it.is_reliable(other, one, &a.params)
         };
+        let connected = self.history.iter().rev().take_while(connects).last()?.0;
         let healthy = |node: usize| {
-            world.hosts[node].is_healthy()
-                && !world.is_contested(node)
-                && self.changed.get(&node).is_none_or(|at| *at < start)
-                && (!self.narrowed.contains(&node) || world.network.busy_until() < start)
+            let busy = self.narrowed.get(&node).map(|_| world.network.busy_until());
+            let changed = self.changed.get(&node).copied().max(busy);
+            (world.hosts[node].is_healthy() && !world.is_contested(node))
+                .then_some(changed.unwrap_or_default())
         };
         let shared = |wire| a.params.wires.include(wire) && b.params.wires.include(wire);
         let key = |node| Some(world.node(node)?.keyring()?.primary());
-        self.history.range(first..).rev().all(connects)
-            && (healthy(one) && healthy(other))
-            && (a.identity.label == b.identity.label && key(one) == key(other))
-            && (shared(Wire::Native) || shared(Wire::Memberlist))
+        let compatible = (a.identity.label == b.identity.label && key(one) == key(other))
+            && (shared(Wire::Native) || shared(Wire::Memberlist));
+        compatible.then_some(connected.max(healthy(one)?).max(healthy(other)?))
     }
 }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serf_core::{Event, Member, MemberEventKind};
 
-use super::rows::Rows;
 use crate::check::{Check, Observation, Tally, Verdict, What};
+use crate::rows::{Rows, grown};
 use crate::world::World;
 
 /// Checks that a running node's member, event and query clocks never decrease.
@@ -70,20 +70,25 @@ impl Check for Incarnations {
             _ => return Ok(()),
         };
         let incarnation = u16::try_from(member.incarnation()).unwrap_or(u16::MAX);
-        if incarnation <= 1 && self.known.is_clear(seen.node) {
-            return Ok(());
-        }
         let Some(index) = seen.world.index_of(member.name()) else {
             return Ok(());
         };
-        let before = self.known.get(seen.node, index);
-        self.known
-            .set(seen.node, index, if reaped { 0 } else { incarnation });
-        self.compared += 1;
+        let known = if reaped || incarnation <= 1 {
+            0
+        } else {
+            incarnation
+        };
+        let before = self.known.replace(seen.node, index, known);
+        self.compared += u64::from(incarnation > 1 || before > 0);
         if incarnation < before && !seen.world.has_moved(index) {
             let (node, name) = (seen.node, member.name());
             bail!("node {node} knew {name} at {before} and now at {incarnation}");
         }
+        Ok(())
+    }
+
+    fn verify(&mut self, _: &World) -> Verdict {
+        self.known.share();
         Ok(())
     }
 
@@ -104,8 +109,9 @@ pub struct Returns {
     gone: Rows,
     /// The same, for members that have been reaped since.
     reaped: Rows,
-    /// The number of nodes that have ever started.
-    started: usize,
+    /// By member: an incarnation that it is known to have reached, or `None` until it has been seen
+    /// running. This saves a visit to its host for each event.
+    claimed: Vec<Option<u32>>,
     returns: u64,
 }
 
@@ -119,10 +125,20 @@ fn is_long_down(world: &World, member: usize) -> bool {
 
 impl Returns {
     /// `gone` and `reaped` are the member's entries before the join.
-    fn judge_join(world: &World, index: usize, member: &Member, gone: u16, reaped: u16) -> Verdict {
+    fn judge_join(
+        &mut self,
+        world: &World,
+        index: usize,
+        member: &Member,
+        (gone, reaped): (u16, u16),
+    ) -> Verdict {
         let (name, incarnation, number) = (member.name(), member.incarnation(), number(member));
-        if world.hosts[index].starts == 0 {
-            bail!("lists {name} as alive although it never started");
+        let claimed = grown(&mut self.claimed, index);
+        if *claimed < Some(incarnation) {
+            if world.hosts[index].starts == 0 {
+                bail!("lists {name} as alive although it never started");
+            }
+            *claimed = Some(world.highest_claimed(index));
         }
         if number <= gone && !world.has_moved(index) {
             bail!("revived {name} at incarnation {incarnation}, at or after which it was gone");
@@ -130,7 +146,7 @@ impl Returns {
         if number <= reaped && is_long_down(world, index) {
             bail!("revived the reaped, long-dead member {name} at incarnation {incarnation}");
         }
-        if gone > 0 && incarnation > world.highest_claimed(index) {
+        if gone > 0 && Some(incarnation) > *claimed {
             bail!("lists {name} at incarnation {incarnation}, which it never had");
         }
         Ok(())
@@ -147,18 +163,15 @@ impl Check for Returns {
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         let (world, node) = (seen.world, seen.node);
         if let What::Started { .. } = seen.what {
-            self.started += usize::from(world.hosts[node].starts == 1);
+            *grown(&mut self.claimed, node) = None;
             self.gone.start(node, world.name(node));
             self.reaped.start(node, world.name(node));
         }
         let What::Event(Event::Member(change)) = seen.what else {
             return Ok(());
         };
-        // Most events are first joins, which need no lookup of the name.
-        let first = self.gone.is_clear(node) && self.reaped.is_clear(node);
         let (gone, reaped) = match change.kind {
             MemberEventKind::Update => return Ok(()),
-            MemberEventKind::Join if first && self.started >= world.len() => return Ok(()),
             MemberEventKind::Join => (0, 0),
             MemberEventKind::Failed | MemberEventKind::Leave => (number(&change.member), 0),
             MemberEventKind::Reap => (0, number(&change.member)),
@@ -166,15 +179,20 @@ impl Check for Returns {
         let Some(index) = world.index_of(change.member.name()) else {
             return Ok(());
         };
-        let before = (self.gone.get(node, index), self.reaped.get(node, index));
-        self.gone.set(node, index, gone);
-        self.reaped.set(node, index, reaped);
+        let gone = self.gone.replace(node, index, gone);
+        let before = (gone, self.reaped.replace(node, index, reaped));
         if change.kind != MemberEventKind::Join {
             return Ok(());
         }
         self.returns += u64::from(before != (0, 0));
-        let verdict = Self::judge_join(world, index, &change.member, before.0, before.1);
+        let verdict = self.judge_join(world, index, &change.member, before);
         verdict.map_err(|found| format!("node {node} {found}"))
+    }
+
+    fn verify(&mut self, _: &World) -> Verdict {
+        self.gone.share();
+        self.reaped.share();
+        Ok(())
     }
 
     fn tally(&self) -> Tally {
