@@ -1,5 +1,6 @@
 //! Health checks.
 
+use std::borrow::Cow;
 use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -114,14 +115,19 @@ pub(super) async fn resolve(hostname: &str, limit: Duration) -> Result<Vec<IpAdd
 /// Why a network probe failed.
 #[derive(Debug)]
 pub(super) struct Failure {
-    cause: String,
+    cause: Cow<'static, str>,
     /// Names the setting that would change the result; may be empty.
     remedy: &'static str,
 }
 
 impl Failure {
-    pub(super) fn new(cause: &str, remedy: &'static str) -> Self {
-        let cause = cause.to_owned();
+    pub(super) const fn new(cause: &'static str, remedy: &'static str) -> Self {
+        let cause = Cow::Borrowed(cause);
+        Self { cause, remedy }
+    }
+
+    pub(super) fn formatted(cause: &str, remedy: &'static str) -> Self {
+        let cause = cause.to_owned().into();
         Self { cause, remedy }
     }
 
@@ -140,7 +146,7 @@ impl From<io::Error> for Failure {
             None if error.kind() == io::ErrorKind::UnexpectedEof => {
                 Self::new("the connection closed without a response", "")
             }
-            None => Self::new(
+            None => Self::formatted(
                 error.to_string().split(" (os error").next().unwrap_or(""),
                 "",
             ),
@@ -153,7 +159,7 @@ pub(super) async fn within<T>(
     limit: Duration,
     probe: impl Future<Output = Result<T, impl Into<Failure>>>,
 ) -> Result<T, Failure> {
-    let late = |_| Failure::new(&format!("no answer within {limit:?}"), "raise timeout");
+    let late = |_| Failure::formatted(&format!("no answer within {limit:?}"), "raise timeout");
     timeout(limit, probe)
         .await
         .map_err(late)?

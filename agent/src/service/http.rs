@@ -1,5 +1,7 @@
 //! HTTP and HTTPS probes. They are as lenient as curl: only the status of the response matters.
 
+mod curl;
+
 use std::io;
 use std::time::Duration;
 
@@ -12,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::check::{Failure, within};
-use super::tls::Tls;
+use super::tls::{self, Tls};
 
 const MAX_REDIRECTS: usize = 10;
 const MAX_HEAD_BYTES: usize = 256 << 10;
@@ -23,6 +25,9 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What servers leave unescaped in `Location`, besides non-ASCII bytes.
 const UNESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'<').add(b'>').add(b'`');
+
+/// The status and the `Location` of a response.
+type Head = (StatusCode, Option<String>);
 
 /// A request that must be answered with a 2xx status.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,13 +121,7 @@ impl HttpProbe {
 
     async fn follow(&mut self) -> Result<(), Failure> {
         for _ in 0..=MAX_REDIRECTS {
-            let stream = TcpStream::connect((self.url.host.as_str(), self.url.port)).await?;
-            let (status, location) = if self.url.https {
-                let stream = self.tls.connect(&self.url.host, stream).await?;
-                exchange(stream, self.request()).await?
-            } else {
-                exchange(stream, self.request()).await?
-            };
+            let (status, location) = self.send().await?;
             let remedy = match (status.as_u16(), location) {
                 (200..=299, _) => return Ok(()),
                 (429, _) if self.pass_on_warning => return Ok(()),
@@ -138,9 +137,22 @@ impl HttpProbe {
             };
             let name = status.canonical_reason().unwrap_or_default();
             let cause = format!("it answers with status {} {name}", status.as_u16());
-            return Err(Failure::new(cause.trim_end(), remedy));
+            return Err(Failure::formatted(cause.trim_end(), remedy));
         }
         Err(Failure::new("too many redirects", ""))
+    }
+
+    async fn send(&self) -> Result<Head, Failure> {
+        let stream = TcpStream::connect((self.url.host.as_str(), self.url.port)).await?;
+        if !self.url.https {
+            return exchange(stream, self.request()).await;
+        }
+        let peer = stream.peer_addr()?;
+        match self.tls.connect(&self.url.host, stream).await {
+            Ok(stream) => exchange(stream, self.request()).await,
+            Err(error) if tls::may_be_unsupported(&error) => curl::send(self, peer, error).await,
+            Err(error) => Err(error.into()),
+        }
     }
 
     fn redirect(&mut self, status: u16, location: &str) -> Result<(), Failure> {
@@ -162,6 +174,12 @@ impl HttpProbe {
     }
 
     fn request(&self) -> String {
+        let (Url { path, query, .. }, method) = (&self.url, &self.method);
+        let headers = self.header_lines().join("\r\n");
+        format!("{method} {path}{query} HTTP/1.1\r\n{headers}\r\n\r\n") + &self.body
+    }
+
+    fn header_lines(&self) -> Vec<String> {
         let Self { url, body, .. } = self;
         let expects_body = matches!(self.method, Method::POST | Method::PUT | Method::PATCH);
         let length = (expects_body || !body.is_empty()).then(|| body.len().to_string());
@@ -176,22 +194,17 @@ impl HttpProbe {
         let given = self.headers.iter().map(|(name, it)| (&**name, &**it));
         let is_given = |name| given.clone().any(|it| it.0.eq_ignore_ascii_case(name));
         let defaults = defaults.into_iter().filter(|(name, _)| !is_given(name));
-        let mut text = format!("{} {}{} HTTP/1.1\r\n", self.method, url.path, url.query);
-        for (name, value) in defaults
-            .filter_map(|it| Some((it.0, it.1?)))
-            .chain(given.clone())
-        {
-            text.extend([name, ": ", value, "\r\n"]);
-        }
-        text + "\r\n" + body
+        let defaults = defaults.filter_map(|(name, value)| Some((name, value?)));
+        let all = defaults.chain(given.clone());
+        all.map(|(name, it)| format!("{name}: {it}")).collect()
     }
 }
 
-/// Sends a request. Returns the status and the `Location` of the final response.
+/// Sends a request. Returns the head of the final response.
 async fn exchange(
     mut stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     request: String,
-) -> Result<(StatusCode, Option<String>), Failure> {
+) -> Result<Head, Failure> {
     // A server may respond and close before it has read the request.
     let _ = stream.write_all(request.as_bytes()).await;
     let _ = stream.flush().await;

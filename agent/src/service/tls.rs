@@ -16,7 +16,8 @@ use tokio_rustls::rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorith
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore,
+    SignatureScheme,
 };
 
 use super::check::Failure;
@@ -26,6 +27,25 @@ static SYSTEM_ROOTS: LazyLock<Arc<Roots>> =
 
 /// The DER encoding of the attribute type `commonName`.
 const COMMON_NAME: [u8; 5] = [6, 3, 0x55, 4, 3];
+
+pub(super) const UNTRUSTED: Failure = Failure::new(
+    "the certificate is not trusted",
+    "add it or its issuer to tls_ca_file",
+);
+pub(super) const WRONG_NAME: Failure =
+    Failure::new("the certificate is for another name", "set tls_server_name");
+pub(super) const EXPIRED: Failure = Failure::new(
+    "the certificate has expired or is not valid yet",
+    "renew it or set tls_skip_verify",
+);
+pub(super) const WEAK: Failure = Failure::new(
+    "the certificate is weak, or not for a server",
+    "reissue it or set tls_skip_verify",
+);
+pub(super) const REFUSED: Failure = Failure::new(
+    "the server needs a client certificate or an old cipher",
+    "use a command check",
+);
 
 /// How a server is authenticated.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -206,34 +226,33 @@ fn has_common_name(certificate: &CertificateDer<'_>, name: &str) -> bool {
         .is_ok_and(|it| it.subject().windows(size).any(is_match))
 }
 
-/// Describes an error of the handshake.
+/// Returns whether another client may complete a failed handshake. rustls lacks X.509 v1, CBC, RSA key
+/// exchange and more, and some servers close the connection if they have no cipher in common.
+pub(super) fn may_be_unsupported(error: &io::Error) -> bool {
+    use io::ErrorKind::{ConnectionReset, UnexpectedEof};
+    match error.get_ref().and_then(|it| it.downcast_ref()) {
+        Some(Error::InvalidMessage(_)) => false,
+        Some(_) => true,
+        None => matches!(error.kind(), ConnectionReset | UnexpectedEof),
+    }
+}
+
+/// Describes an error of TLS.
 pub(super) fn explain(error: &Error) -> Failure {
     use CertificateError::{ExpiredContext, NotValidForNameContext, NotValidYetContext};
-    let (cause, remedy) = match error {
-        _ if is_untrusted(error) => (
-            "the certificate is not trusted",
-            "add it or its issuer to tls_ca_file",
+    match error {
+        _ if is_untrusted(error) => UNTRUSTED,
+        Error::InvalidCertificate(NotValidForNameContext { .. }) => WRONG_NAME,
+        Error::InvalidCertificate(ExpiredContext { .. } | NotValidYetContext { .. }) => EXPIRED,
+        Error::InvalidCertificate(_) => Failure::new(
+            "the certificate is unusual or not X.509 v3",
+            "install curl or set tls_skip_verify",
         ),
-        Error::InvalidCertificate(NotValidForNameContext { expected, .. }) => {
-            let cause = format!(
-                "the certificate is not valid for name {}",
-                expected.to_str()
-            );
-            return Failure::new(&cause, "set tls_server_name");
-        }
-        Error::InvalidCertificate(ExpiredContext { .. } | NotValidYetContext { .. }) => (
-            "the certificate has expired or is not valid yet",
-            "renew it or set tls_skip_verify",
+        Error::AlertReceived(AlertDescription::CertificateRequired) => REFUSED,
+        Error::InvalidMessage(_) => Failure::new("the server does not speak TLS", "use http://"),
+        _ => Failure::new(
+            "no TLS version or cipher in common",
+            "install curl, or enable ECDHE with AES-GCM",
         ),
-        Error::InvalidCertificate(_) => (
-            "the certificate is invalid, weak or not X.509 v3",
-            "reissue it or set tls_skip_verify",
-        ),
-        Error::InvalidMessage(_) => ("the server does not speak TLS", "use http://"),
-        _ => (
-            "the server needs an old cipher or a client certificate",
-            "use a command check with curl",
-        ),
-    };
-    Failure::new(cause, remedy)
+    }
 }

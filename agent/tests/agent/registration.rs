@@ -171,7 +171,7 @@ fn https_checks_verify_the_server_and_send_credentials() {
     let agent = start(&scratch, ip, &json!({ "services": services }));
     wait_for(&agent, "trusted", "up", "");
     wait_for(&agent, "unverified", "up", "");
-    wait_for(&agent, "misnamed", "down", "not valid for name");
+    wait_for(&agent, "misnamed", "down", "set tls_server_name");
     wait_for(&agent, "untrusted", "down", "tls_ca_file");
 }
 

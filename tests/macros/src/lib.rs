@@ -11,7 +11,7 @@ use proc_macro::TokenStream;
 use serf_test_support::{find_reference, python_with_serfclient, succeeds};
 
 /// The name, description and availability of each prerequisite.
-static PREREQUISITES: [(&str, &str, LazyLock<bool>); 5] = [
+static PREREQUISITES: [(&str, &str, LazyLock<bool>); 6] = [
     (
         "reference",
         "HashiCorp's serf on PATH",
@@ -28,6 +28,11 @@ static PREREQUISITES: [(&str, &str, LazyLock<bool>); 5] = [
         LazyLock::new(|| shell_succeeds("chromedriver --version")),
     ),
     (
+        "tls_tools",
+        "curl and openssl",
+        LazyLock::new(|| shell_succeeds("curl --version && openssl version")),
+    ),
+    (
         "serfclient",
         "the Python package serfclient",
         LazyLock::new(|| python_with_serfclient().is_some()),
@@ -40,7 +45,7 @@ static PREREQUISITES: [(&str, &str, LazyLock<bool>); 5] = [
 ];
 
 /// Marks a test as ignored, with the reason, unless this machine has every listed prerequisite:
-/// `reference`, `namespaces`, `browser`, `serfclient` or `io_uring`. Place it above `#[test]`.
+/// `reference`, `namespaces`, `browser`, `tls_tools`, `serfclient` or `io_uring`. Place it above `#[test]`.
 ///
 /// With `CI=true` nothing is ignored, so a missing prerequisite fails the test.
 #[proc_macro_attribute]

@@ -1,8 +1,12 @@
+use std::path::Path;
+use std::process::Stdio;
 use std::sync::Arc;
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::TcpListener;
+use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
@@ -208,4 +212,91 @@ async fn a_self_signed_certificate_is_trusted_for_its_names_while_it_is_valid() 
             .unwrap_err();
         assert!(reason.contains(words), "{reason}");
     }
+}
+
+/// Starts OpenSSL's server with `options` and a self-signed certificate for `name`, which is X.509 v1
+/// before OpenSSL 3.2. Returns it with its address. The certificate is `cert.pem` in `directory`.
+async fn openssl_server(directory: &Path, name: &str, options: &str) -> (Child, String) {
+    let script = format!(
+        "openssl req -new -newkey rsa:2048 -nodes -keyout key.pem -subj '/CN={name}' -out request.pem
+        openssl x509 -req -in request.pem -signkey key.pem -out cert.pem
+        exec openssl s_server -accept 127.0.0.1:0 -key key.pem -cert cert.pem {options}"
+    );
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &script]).current_dir(directory);
+    shell.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut server = shell
+        .stderr(Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let mut lines = BufReader::new(server.stdout.as_mut().unwrap()).lines();
+    let addr = loop {
+        if let Some(addr) = lines
+            .next_line()
+            .await
+            .unwrap()
+            .unwrap()
+            .strip_prefix("ACCEPT ")
+        {
+            break addr.to_owned();
+        }
+    };
+    (server, addr)
+}
+
+#[serf_test_macros::needs(tls_tools)]
+#[tokio::test]
+async fn old_certificates_and_ciphers_pass_and_are_still_verified() {
+    for options in ["-www", "-www -tls1_2 -cipher AES128-SHA"] {
+        let directory = tempfile::tempdir().unwrap();
+        let (_server, addr) = openssl_server(directory.path(), "*.web.test", options).await;
+        let (url, file) = (
+            format!("https://{addr}/"),
+            directory.path().join("cert.pem"),
+        );
+        let trusted = json!({ "tls_ca_file": file, "tls_server_name": "a.web.test" });
+        for check in [trusted, json!({ "tls_skip_verify": true })] {
+            assert_eq!(probe(url.clone(), check).await, Ok(()), "{options}");
+        }
+        for (check, failure) in [
+            (json!({ "tls_ca_file": file }), tls::WRONG_NAME),
+            (json!({ "tls_server_name": "a.web.test" }), tls::UNTRUSTED),
+        ] {
+            let result = probe(url.clone(), check).await;
+            assert_eq!(result, Err(failure.at(&url)), "{options}");
+        }
+    }
+}
+
+#[serf_test_macros::needs(tls_tools)]
+#[tokio::test]
+async fn a_server_with_an_old_cipher_gets_the_request_as_it_is_written() {
+    let directory = tempfile::tempdir().unwrap();
+    let options = "-tls1_2 -cipher AES128-SHA";
+    let (mut server, addr) = openssl_server(directory.path(), "web.test", options).await;
+    let (body, header) = ("@a \"b\"\\\r\nurl = c\tend", "\" \\");
+    let check = json!({ "tls_skip_verify": true, "method": "PUT", "body": body, "header": { "X-A": [header] } });
+    // The server prints what it receives, and sends its input.
+    let respond = async {
+        let mut request = Vec::new();
+        while !request.ends_with(b"end") {
+            request.push(server.stdout.as_mut().unwrap().read_u8().await.unwrap());
+        }
+        let stdin = server.stdin.as_mut().unwrap();
+        stdin.write_all(OK.as_bytes()).await.unwrap();
+        String::from_utf8(request).unwrap()
+    };
+    let url = format!("https://u:p@{addr}/a/../[1-2]?b");
+    let (result, request) = tokio::join!(probe(url, check), respond);
+    assert_eq!(result, Ok(()));
+    let start = format!("PUT /a/../[1-2]?b HTTP/1.1\r\nHost: {addr}\r\n");
+    assert!(
+        request.contains(&start) && request.contains("Basic dTpw"),
+        "{request}"
+    );
+    assert!(
+        request.ends_with(&format!("X-A: {header}\r\n\r\n{body}")),
+        "{request}"
+    );
 }
