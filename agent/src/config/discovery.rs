@@ -4,44 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 use serf_core::Tags;
 
-use super::effective::HIDDEN;
-use super::object::{take, tidy_within};
+use super::extensions::Extensions;
 use crate::dns;
 use crate::duration::GoDuration;
-use crate::service::{self, Definition, Origin, Service};
+use crate::service::{self, Origin, Service};
 use crate::template::{self, Template, Wait};
-
-/// What one source of configuration says about discovery. Absent keys are empty, which counts as not
-/// set.
-#[derive(Debug, Clone, Default, PartialEq, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawDiscovery {
-    services: Vec<Definition>,
-    services_file: String,
-    templates: Vec<RawTemplate>,
-    doubt_below: Option<f64>,
-    doubt_timeout: GoDuration,
-    detection_time: GoDuration,
-    dns_addr: String,
-    dns_domain: String,
-    http_auth: String,
-}
-
-/// The names of its keys.
-const KEYS: &[&str] = &[
-    "services",
-    "services_file",
-    "templates",
-    "doubt_below",
-    "doubt_timeout",
-    "detection_time",
-    "dns_addr",
-    "dns_domain",
-    "http_auth",
-];
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, Serialize)]
 #[serde(
@@ -49,7 +18,7 @@ const KEYS: &[&str] = &[
     deny_unknown_fields,
     expecting = "an object with source and destination"
 )]
-struct RawTemplate {
+pub(crate) struct RawTemplate {
     source: String,
     destination: String,
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -78,111 +47,33 @@ pub(crate) struct Discovery {
     pub(crate) http_auth: String,
 }
 
-/// How long self-preservation keeps a member without evidence, by default.
-const DOUBT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-
 /// When templates are rendered, unless they say something else.
 const WAIT: &str = "2s:10s";
 
-/// How names end, unless another domain is given.
-const DOMAIN: &str = "serf";
-
-impl RawDiscovery {
-    /// Takes its keys out of a configuration.
-    ///
-    /// # Errors
-    /// A value of the wrong type, or an unknown key in it: its key is named.
-    pub(super) fn take_from(given: &mut Map<String, Value>) -> serde_json::Result<Self> {
-        given.get_mut("templates").into_iter().for_each(tidy_within);
-        take(given, KEYS, Self::merge)
-    }
-
-    /// Lists add up, and what comes later wins unless it is empty.
-    pub(crate) fn merge(mut self, later: Self) -> Self {
-        self.services.extend(later.services);
-        self.templates.extend(later.templates);
-        for (value, later) in [
-            (&mut self.services_file, later.services_file),
-            (&mut self.dns_addr, later.dns_addr),
-            (&mut self.dns_domain, later.dns_domain),
-            (&mut self.http_auth, later.http_auth),
-        ] {
-            if !later.is_empty() {
-                *value = later;
-            }
-        }
-        self.doubt_below = later.doubt_below.or(self.doubt_below);
-        if !later.doubt_timeout.0.is_zero() {
-            self.doubt_timeout = later.doubt_timeout;
-        }
-        if !later.detection_time.0.is_zero() {
-            self.detection_time = later.detection_time;
-        }
-        self
-    }
-
-    /// Applies `detection_time`, if it is set.
-    pub(crate) fn tune(&self, protocol: &mut serf_core::Config) -> Result<(), String> {
-        match self.detection_time.0 {
-            Duration::ZERO => Ok(()),
-            time => super::detection::tune(protocol, time),
-        }
-    }
-
-    /// With the defaults filled in, as the effective configuration shows it.
-    pub(crate) fn with_defaults(mut self) -> Self {
-        self.services.iter_mut().for_each(Definition::fill_defaults);
-        if self.doubt_timeout.0.is_zero() {
-            self.doubt_timeout.0 = DOUBT_TIMEOUT;
-        }
-        for template in &mut self.templates {
-            if template.wait.is_empty() {
-                WAIT.clone_into(&mut template.wait);
-            }
-        }
-        self.doubt_below.get_or_insert(0.5);
-        if self.dns_domain.is_empty() {
-            DOMAIN.clone_into(&mut self.dns_domain);
-        }
-        self
-    }
-
-    /// As [`with_defaults`](Self::with_defaults), and without secrets.
-    pub(super) fn shown(self) -> Self {
-        let mut shown = self.with_defaults();
-        for service in &mut shown.services {
-            service.hide_secrets(HIDDEN);
-        }
-        if !shown.http_auth.is_empty() {
-            HIDDEN.clone_into(&mut shown.http_auth);
-        }
-        shown
-    }
-
-    /// Checks everything. Services must fit beside `tags`, or in `state_limit` bytes of state.
+impl Extensions {
+    /// Validates the keys for discovery. Services must fit beside `tags`, or in `state_limit` bytes of state.
     ///
     /// # Errors
     /// In words for the operator: which service or template, what is wrong, and what is accepted.
-    pub(crate) fn check(self, tags: &Tags, state_limit: usize) -> Result<Discovery, String> {
-        let raw = self.with_defaults();
+    pub(crate) fn discovery(self, tags: &Tags, state_limit: usize) -> Result<Discovery, String> {
         let invalid = |error| format!("Invalid services: {error}");
-        let services = service::validate(raw.services, Origin::Config).map_err(invalid)?;
+        let services = service::validate(self.services, Origin::Config).map_err(invalid)?;
         let instances: Vec<_> = services.iter().map(|it| it.instance.clone()).collect();
         service::check_capacity(&instances, tags, state_limit).map_err(invalid)?;
-        let doubt_below = raw.doubt_below.unwrap_or_default();
+        let doubt_below = self.doubt_below.unwrap_or_default();
         if !(0.0..=1.0).contains(&doubt_below) {
             return Err(format!(
                 "Invalid doubt_below: {doubt_below} (expected 0 to 1)"
             ));
         }
-        let domain = raw.dns_domain.trim_matches('.').to_lowercase();
+        let domain = self.dns_domain.trim_matches('.').to_lowercase();
         if !dns::is_domain(&domain) {
             return Err(format!(
                 "Invalid dns_domain: '{domain}' (expected a name such as serf or cluster.example)"
             ));
         }
         let mut templates: Vec<Template> = Vec::new();
-        for given in raw.templates {
+        for given in self.templates {
             let template = given.check()?;
             if templates
                 .iter()
@@ -195,12 +86,12 @@ impl RawDiscovery {
         }
         Ok(Discovery {
             services,
-            services_file: (!raw.services_file.is_empty()).then(|| raw.services_file.into()),
+            services_file: (!self.services_file.is_empty()).then(|| self.services_file.into()),
             templates,
             doubt_below,
-            doubt_timeout: raw.doubt_timeout.0,
-            dns: (!raw.dns_addr.is_empty()).then_some((raw.dns_addr, domain)),
-            http_auth: raw.http_auth,
+            doubt_timeout: self.doubt_timeout.0,
+            dns: (!self.dns_addr.is_empty()).then_some((self.dns_addr, domain)),
+            http_auth: self.http_auth,
         })
     }
 }
@@ -209,7 +100,7 @@ impl Discovery {
     /// Whether the templates are there and can be read as such.
     ///
     /// # Errors
-    /// As [`RawDiscovery::check`].
+    /// As [`Extensions::discovery`].
     pub(crate) fn verify_templates(&self) -> Result<(), String> {
         for template in &self.templates {
             let name = template.source.display();
@@ -222,6 +113,12 @@ impl Discovery {
 }
 
 impl RawTemplate {
+    pub(super) fn fill_defaults(&mut self) {
+        if self.wait.is_empty() {
+            WAIT.clone_into(&mut self.wait);
+        }
+    }
+
     fn check(self) -> Result<Template, String> {
         let shown = match self.destination.as_str() {
             "" => self.source.clone(),
@@ -283,9 +180,9 @@ mod tests {
     fn read(text: &str) -> Result<Discovery, String> {
         let mut given = object(text).unwrap().given;
         service::normalize(&mut given);
-        let raw = RawDiscovery::take_from(&mut given).map_err(|error| error.to_string())?;
+        let raw = Extensions::take_from(&mut given).map_err(|error| error.to_string())?;
         assert!(given.is_empty());
-        raw.check(&Tags::new(), 65_536)
+        raw.with_defaults().discovery(&Tags::new(), 65_536)
     }
 
     #[test]

@@ -1,5 +1,4 @@
-//! What files say: the keys of [`RawConfig`], those for discovery, for event handlers, and for the state of
-//! the node.
+//! All keys of a configuration file: those of [`RawConfig`] and the [`Extensions`].
 
 use std::path::Path;
 
@@ -7,14 +6,10 @@ use serde::Serialize;
 use serde::de::Error as _;
 use serde_json::{Map, Value};
 
-use super::discovery::RawDiscovery;
-use super::handling::Handling;
-use super::object::object;
-use super::packets::Packets;
+use super::extensions::Extensions;
+use super::object::{keys, object};
 use super::raw::{files, read};
 use super::settings::WITHOUT_EFFECT;
-use super::signing::RawSigning;
-use super::state::RawState;
 use super::{ConfigFileError, RawConfig};
 use crate::service;
 
@@ -26,15 +21,7 @@ pub(crate) struct Document {
     #[serde(flatten)]
     pub(crate) config: RawConfig,
     #[serde(flatten)]
-    pub(crate) discovery: RawDiscovery,
-    #[serde(flatten)]
-    pub(crate) handling: Handling,
-    #[serde(flatten)]
-    pub(crate) packets: Packets,
-    #[serde(flatten)]
-    pub(crate) signing: RawSigning,
-    #[serde(flatten)]
-    pub(crate) state: RawState,
+    pub(crate) extensions: Extensions,
     /// What was passed over on reading, in words for the operator.
     #[serde(skip)]
     pub(crate) passed_over: Vec<String>,
@@ -61,25 +48,15 @@ impl Document {
             }
         }
         Ok(Self {
-            discovery: RawDiscovery::take_from(&mut object.given)?,
-            packets: Packets::take_from(&mut object.given)?,
-            handling: Handling::take_from(&mut object.given)?,
-            signing: RawSigning::take_from(&mut object.given)?,
-            state: RawState::take_from(&mut object.given)?,
+            extensions: Extensions::take_from(&mut object.given)?,
             config: RawConfig::from_object(object.given)?,
             passed_over: object.passed_over,
         })
     }
 
-    /// All keys that there are.
-    fn keys(&self) -> Map<String, Value> {
-        let value = serde_json::to_value(self).expect("plain data has a JSON form");
-        value.as_object().cloned().unwrap_or_default()
-    }
-
     /// An unknown key is mostly a known one with a slip in it.
     fn refuse_unknown(given: &Map<String, Value>) -> serde_json::Result<()> {
-        let known = Self::default().keys();
+        let known = keys(&Self::default());
         let Some(key) = given.keys().find(|key| !known.contains_key(*key)) else {
             return Ok(());
         };
@@ -131,23 +108,17 @@ impl Document {
 
     /// Lets a later one add to this one.
     pub(crate) fn merge(mut self, later: Self) -> Self {
+        self.config = self.config.merge(later.config);
+        self.extensions = self.extensions.merge(later.extensions);
         self.passed_over.extend(later.passed_over);
-        Self {
-            config: self.config.merge(later.config),
-            discovery: self.discovery.merge(later.discovery),
-            packets: self.packets.merge(later.packets),
-            handling: self.handling.merge(later.handling),
-            signing: self.signing.merge(later.signing),
-            state: self.state.merge(later.state),
-            passed_over: self.passed_over,
-        }
+        self
     }
 
     /// The keys whose values differ.
     pub(crate) fn differences(&self, other: &Self) -> Vec<String> {
-        let other = other.keys();
+        let other = keys(other);
         let differ = |(key, value): &(String, Value)| other.get(key) != Some(value);
-        let differing = self.keys().into_iter().filter(differ);
+        let differing = keys(self).into_iter().filter(differ);
         differing.map(|(key, _)| key).collect()
     }
 
@@ -155,11 +126,7 @@ impl Document {
     pub(crate) fn effective(self, host_name: &str) -> String {
         let shown = Self {
             config: self.config.shown(host_name),
-            discovery: self.discovery.shown(),
-            packets: self.packets.with_defaults(),
-            handling: self.handling.with_defaults(),
-            signing: self.signing.with_defaults(),
-            state: self.state.with_defaults(),
+            extensions: self.extensions.shown(),
             passed_over: Vec::new(),
         };
         let text = serde_json::to_string_pretty(&shown).expect("plain data has a JSON form");

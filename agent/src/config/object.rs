@@ -1,5 +1,6 @@
 //! The JSON object of a configuration file, as generously read as by the reference system.
 
+use serde::Serialize;
 use serde::de::{DeserializeOwned, Error as _};
 use serde_json::{Deserializer, Map, Value};
 use serf_tokio::files::{explain, json_text};
@@ -97,22 +98,10 @@ pub(super) fn tidy_within(value: &mut Value) {
     }
 }
 
-/// Takes the keys of one part out of a configuration.
-///
-/// # Errors
-/// As [`alone`].
-pub(super) fn take<T: Default + DeserializeOwned>(
-    given: &mut Map<String, Value>,
-    keys: &[&str],
-    merge: impl Fn(T, T) -> T,
-) -> serde_json::Result<T> {
-    let mut found = T::default();
-    for key in keys {
-        if let Some(value) = given.remove(*key) {
-            found = merge(found, alone(key, value)?);
-        }
-    }
-    Ok(found)
+/// Returns the keys of a configuration, with their values.
+pub(super) fn keys(config: &impl Serialize) -> Map<String, Value> {
+    let value = serde_json::to_value(config).expect("plain data has a JSON form");
+    value.as_object().cloned().unwrap_or_default()
 }
 
 /// What a configuration says that has only this key.

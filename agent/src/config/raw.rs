@@ -3,81 +3,17 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
+use super::merge::{Merge, config};
 use super::object::{alone, object, text, tidy};
 use crate::duration::GoDuration;
-
-/// How a later value joins an earlier one.
-trait Merge {
-    fn merge(&mut self, later: Self);
-}
-
-macro_rules! merge_scalars {
-    ($($type:ty),*) => {$(
-        /// A value other than the zero one wins; nothing can be set back to it.
-        impl Merge for $type {
-            fn merge(&mut self, later: Self) {
-                if later != Self::default() {
-                    *self = later;
-                }
-            }
-        }
-    )*};
-}
-
-merge_scalars!(String, Zeroizing<String>, bool, i64, GoDuration);
-
-impl Merge for Vec<String> {
-    fn merge(&mut self, later: Self) {
-        self.extend(later);
-    }
-}
-
-impl Merge for BTreeMap<String, String> {
-    fn merge(&mut self, later: Self) {
-        self.extend(later);
-    }
-}
-
-macro_rules! config {
-    ($(#[$meta:meta])* $name:ident { $($(#[$field_meta:meta])* $field:ident: $type:ty,)* }) => {
-        $(#[$meta])*
-        #[derive(Debug, Clone, Default, PartialEq, Deserialize, Serialize)]
-        #[serde(default, deny_unknown_fields)]
-        pub struct $name {
-            $($(#[$field_meta])* pub $field: $type,)*
-        }
-
-        impl $name {
-            /// Lets a later configuration add to this one: its scalars win unless they are
-            /// empty, zero or false, its tags win key by key, its lists are appended.
-            #[must_use]
-            pub fn merge(mut self, later: Self) -> Self {
-                $(Merge::merge(&mut self.$field, later.$field);)*
-                self
-            }
-
-            /// The keys that are set to something other than their zero value.
-            #[must_use]
-            pub fn set_keys(&self) -> Vec<&'static str> {
-                let zero = Self::default();
-                let mut keys = Vec::new();
-                $(if self.$field != zero.$field {
-                    keys.push(stringify!($field));
-                })*
-                keys
-            }
-        }
-    };
-}
 
 config! {
     /// What one source of configuration says: a file, or all flags together. Absent keys are
     /// empty, zero or false, which counts as not set.
-    RawConfig {
+    pub struct RawConfig {
         /// Name of the node.
         node_name: String,
         /// Old form of the tag `role`.
@@ -189,7 +125,7 @@ config! {
 
 config! {
     /// Details of mDNS.
-    Mdns {
+    pub struct Mdns {
         /// Network interface to use.
         interface: String,
         /// Not over IPv4.

@@ -1,61 +1,11 @@
 //! The configuration keys for signed events and queries.
 
 use std::path::Path;
-use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
-
-use super::object::take;
-use crate::duration::GoDuration;
+use super::extensions::Extensions;
 use crate::signing::Policy;
 
-const DEFAULT_MAX_AGE: Duration = Duration::from_secs(300);
-
-/// The signing keys of one configuration source. Empty values count as unset.
-#[derive(Debug, Clone, Default, PartialEq, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawSigning {
-    allowed_signers: String,
-    require_signature: Vec<String>,
-    signature_cluster: String,
-    signature_max_age: GoDuration,
-}
-
-impl RawSigning {
-    /// Removes its keys from a configuration object.
-    pub(super) fn take_from(given: &mut Map<String, Value>) -> serde_json::Result<Self> {
-        let keys = [
-            "allowed_signers",
-            "require_signature",
-            "signature_cluster",
-            "signature_max_age",
-        ];
-        take(given, &keys, Self::merge)
-    }
-
-    /// Protected names accumulate; otherwise the later value wins.
-    pub(super) fn merge(mut self, later: Self) -> Self {
-        self.require_signature.extend(later.require_signature);
-        if !later.allowed_signers.is_empty() {
-            self.allowed_signers = later.allowed_signers;
-        }
-        if !later.signature_cluster.is_empty() {
-            self.signature_cluster = later.signature_cluster;
-        }
-        if !later.signature_max_age.0.is_zero() {
-            self.signature_max_age = later.signature_max_age;
-        }
-        self
-    }
-
-    pub(super) fn with_defaults(mut self) -> Self {
-        if self.signature_max_age.0.is_zero() {
-            self.signature_max_age = GoDuration(DEFAULT_MAX_AGE);
-        }
-        self
-    }
-
+impl Extensions {
     /// Validates the keys and reads the signers file. Returns `None` if signing is not configured.
     pub(crate) fn policy(&self, label: &str) -> Result<Option<Policy>, String> {
         let filters = self
@@ -74,13 +24,8 @@ impl RawSigning {
             "allowed_signers needs signature_cluster, a name such as \"production\" that keeps \
              signatures for other clusters from being valid in this one",
         )?;
-        let max_age = self.clone().with_defaults().signature_max_age.0;
-        let mut policy = Policy::load(
-            Path::new(&self.allowed_signers),
-            &protected,
-            cluster,
-            max_age,
-        )?;
+        let (file, max_age) = (Path::new(&self.allowed_signers), self.signature_max_age.0);
+        let mut policy = Policy::load(file, &protected, cluster, max_age)?;
         if protected.is_empty() {
             let warning = "Warning: 'allowed_signers' protects nothing without 'require_signature'";
             policy.warnings.push(warning.to_owned());
@@ -108,7 +53,7 @@ mod tests {
     use super::*;
 
     fn policy(text: &str, label: &str) -> Result<Option<Policy>, String> {
-        serde_json::from_str::<RawSigning>(text)
+        serde_json::from_str::<Extensions>(text)
             .unwrap()
             .policy(label)
     }

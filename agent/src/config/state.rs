@@ -1,60 +1,19 @@
 //! The configuration keys for key-value state.
 
-use std::collections::BTreeMap;
-
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 use serf_core::{LamportTime, NodeState};
 
-use super::object::take;
+use super::extensions::Extensions;
 
 /// The highest `state_size_limit`, in bytes.
 const MAX_LIMIT: i64 = 1 << 20;
 
-/// The default `state_size_limit`.
-const DEFAULT_LIMIT: i64 = 65_536;
-
-/// The state settings of one configuration source. A limit of zero is not set.
-#[derive(Debug, Clone, Default, PartialEq, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawState {
-    pub(crate) state: BTreeMap<String, String>,
-    state_size_limit: i64,
-}
-
-impl RawState {
-    /// Takes its keys out of a configuration.
-    ///
-    /// # Errors
-    /// A value of the wrong type: its key is named.
-    pub(super) fn take_from(given: &mut Map<String, Value>) -> serde_json::Result<Self> {
-        take(given, &["state", "state_size_limit"], Self::merge)
-    }
-
-    /// Merges a later source, which wins key by key.
-    pub(super) fn merge(mut self, later: Self) -> Self {
-        self.state.extend(later.state);
-        if later.state_size_limit != 0 {
-            self.state_size_limit = later.state_size_limit;
-        }
-        self
-    }
-
-    /// With the defaults filled in, as the effective configuration shows it.
-    pub(super) fn with_defaults(self) -> Self {
-        let defaults = Self {
-            state_size_limit: DEFAULT_LIMIT,
-            ..Self::default()
-        };
-        defaults.merge(self)
-    }
-
+impl Extensions {
     /// Validates the settings, and returns the size limit in bytes.
     ///
     /// # Errors
     /// Fails with a message for the operator.
-    pub(crate) fn limit(&self) -> Result<usize, String> {
-        let limit = self.clone().with_defaults().state_size_limit;
+    pub(crate) fn state_limit(&self) -> Result<usize, String> {
+        let limit = self.state_size_limit;
         if !(1..=MAX_LIMIT).contains(&limit) {
             return Err(format!(
                 "Invalid state_size_limit: {limit} (expected 1 to {MAX_LIMIT} bytes)"
@@ -87,20 +46,26 @@ impl RawState {
 mod tests {
     use super::*;
 
-    fn raw(text: &str) -> serde_json::Result<RawState> {
-        RawState::take_from(&mut serde_json::from_str(text)?)
+    fn raw(text: &str) -> serde_json::Result<Extensions> {
+        Extensions::take_from(&mut serde_json::from_str(text)?)
     }
 
     #[test]
     fn what_cannot_be_is_refused_with_what_is_accepted() {
-        let error = |text: &str| raw(text).unwrap().limit().unwrap_err();
+        let error = |text: &str| {
+            raw(text)
+                .unwrap()
+                .with_defaults()
+                .state_limit()
+                .unwrap_err()
+        };
         assert!(error(r#"{"state_size_limit": -1}"#).contains("expected 1 to 1048576"));
         assert!(error(r#"{"state": {"": "x"}}"#).contains("1 to 256 bytes long, not 0"));
         let large = r#"{"state_size_limit": 40, "state": {"a": "xxxxxxxx"}}"#;
         assert!(error(large).contains("state: 41 bytes"));
         let wrong = raw(r#"{"state": {"a": 1}}"#).unwrap_err().to_string();
         assert!(wrong.contains("'state.a'"), "{wrong}");
-        assert_eq!(raw("{}").unwrap().limit(), Ok(65_536));
+        assert_eq!(raw("{}").unwrap().with_defaults().state_limit(), Ok(65_536));
     }
 
     #[test]
@@ -108,6 +73,6 @@ mod tests {
         let first = raw(r#"{"state": {"a": "1", "b": "1"}, "state_size_limit": 100}"#).unwrap();
         let all = first.merge(raw(r#"{"state": {"b": "2"}}"#).unwrap());
         assert_eq!((&*all.state["a"], &*all.state["b"]), ("1", "2"));
-        assert_eq!(all.limit(), Ok(100));
+        assert_eq!(all.with_defaults().state_limit(), Ok(100));
     }
 }

@@ -127,19 +127,17 @@ impl Source {
         settings
             .warnings
             .splice(..0, document.passed_over.iter().cloned());
-        settings.protocol.packet_budget = document.packets.size();
-        document.discovery.tune(&mut settings.protocol)?;
-        let limit = document.state.limit();
+        let extensions = document.extensions.clone().with_defaults();
+        extensions.tune(&mut settings.protocol)?;
+        let limit = extensions.state_limit();
         settings.protocol.state_size_limit = limit.map_err(|why| setup(&why))?;
         let configured_tags = settings.tags.clone();
         if let Some(path) = &settings.tags_file {
             let restored = load_tags(path).map_err(|error| setup(&error))?;
             settings.tags.extend(restored.unwrap_or_default());
         }
-        let discovery = document
-            .discovery
-            .clone()
-            .check(&settings.tags, settings.protocol.state_size_limit)?;
+        let limit = settings.protocol.state_size_limit;
+        let discovery = extensions.clone().discovery(&settings.tags, limit)?;
         let dns_addr = discovery.dns.as_ref().map(|(addr, _)| addr);
         for (key, addr) in [
             ("http_addr", settings.http_addr.as_ref()),
@@ -152,7 +150,7 @@ impl Source {
              the 'role' tag, so it cannot advertise services";
             return Err(text.to_owned());
         }
-        let signing = document.signing.policy(&document.config.label);
+        let signing = extensions.policy(&document.config.label);
         let signing = signing.map_err(|why| setup(&why))?.map(Arc::new);
         if let Some(policy) = &signing {
             settings.warnings.extend_from_slice(&policy.warnings);
@@ -162,8 +160,8 @@ impl Source {
             settings,
             configured_tags,
             discovery,
-            patience: document.handling.patience(),
-            state: document.state.state.clone(),
+            patience: extensions.patience(),
+            state: extensions.state,
             started: document.clone(),
             document,
         })

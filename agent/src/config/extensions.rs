@@ -1,0 +1,111 @@
+//! The keys that only files have. They are not in [`RawConfig`](super::RawConfig), which is public and
+//! cannot gain fields. `discovery`, `signing` and `state` validate their own.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use serde::de::Error as _;
+use serde_json::{Map, Value};
+
+use super::discovery::RawTemplate;
+use super::effective::HIDDEN;
+use super::merge::config;
+use super::object::{alone, keys, tidy_within};
+use crate::duration::GoDuration;
+use crate::handler::Patience;
+use crate::service::Definition;
+
+/// From what every IPv4 path can carry to the largest UDP payload.
+const PACKET_SIZES: RangeInclusive<usize> = 508..=65_507;
+
+config! {
+    /// The keys of one source. Empty and zero values count as not set.
+    pub(crate) struct Extensions {
+        services: Vec<Definition>,
+        services_file: String,
+        templates: Vec<RawTemplate>,
+        doubt_below: Option<f64>,
+        doubt_timeout: GoDuration,
+        detection_time: GoDuration,
+        dns_addr: String,
+        dns_domain: String,
+        http_auth: String,
+        handler_wait: GoDuration,
+        handler_timeout: GoDuration,
+        packet_size: Option<usize>,
+        allowed_signers: String,
+        require_signature: Vec<String>,
+        signature_cluster: String,
+        signature_max_age: GoDuration,
+        state: BTreeMap<String, String>,
+        state_size_limit: i64,
+    }
+}
+
+impl Extensions {
+    /// Takes its keys out of a configuration. An error names the key.
+    pub(super) fn take_from(given: &mut Map<String, Value>) -> serde_json::Result<Self> {
+        given.get_mut("templates").into_iter().for_each(tidy_within);
+        let mut found = Self::default();
+        for key in keys(&found).keys() {
+            if let Some(value) = given.remove(key) {
+                found = found.merge(alone(key, value)?);
+            }
+        }
+        if let Some(size) = found.packet_size.filter(|it| !PACKET_SIZES.contains(it)) {
+            let (min, max) = PACKET_SIZES.into_inner();
+            let message = format!("packet_size is {size}; expected {min} to {max} bytes");
+            return Err(serde_json::Error::custom(message));
+        }
+        Ok(found)
+    }
+
+    /// Fills in the keys that are not set. The methods that validate expect this.
+    pub(crate) fn with_defaults(mut self) -> Self {
+        self.services.iter_mut().for_each(Definition::fill_defaults);
+        self.templates
+            .iter_mut()
+            .for_each(RawTemplate::fill_defaults);
+        let seconds = |count| GoDuration(Duration::from_secs(count));
+        let defaults = Self {
+            doubt_below: Some(0.5),
+            doubt_timeout: seconds(15 * 60),
+            dns_domain: "serf".to_owned(),
+            handler_wait: seconds(10),
+            packet_size: Some(serf_core::Config::lan().packet_budget),
+            signature_max_age: seconds(300),
+            state_size_limit: 65_536,
+            ..Self::default()
+        };
+        defaults.merge(self)
+    }
+
+    /// Returns the keys with their defaults, and without secrets.
+    pub(super) fn shown(self) -> Self {
+        let mut shown = self.with_defaults();
+        for service in &mut shown.services {
+            service.hide_secrets(HIDDEN);
+        }
+        if !shown.http_auth.is_empty() {
+            HIDDEN.clone_into(&mut shown.http_auth);
+        }
+        shown
+    }
+
+    /// Applies the keys that are settings of the protocol, except for `state_size_limit`.
+    pub(crate) fn tune(&self, protocol: &mut serf_core::Config) -> Result<(), String> {
+        protocol.packet_budget = self.packet_size.unwrap_or(protocol.packet_budget);
+        match self.detection_time.0 {
+            Duration::ZERO => Ok(()),
+            time => super::detection::tune(protocol, time),
+        }
+    }
+
+    pub(crate) fn patience(&self) -> Patience {
+        Patience {
+            wait: self.handler_wait.0,
+            limit: Some(self.handler_timeout.0).filter(|limit| !limit.is_zero()),
+        }
+    }
+}
