@@ -14,10 +14,12 @@ use crate::event::AgentEvent;
 /// The table of jobs. A key is the job's [`Order`] followed by its command.
 pub(super) const TABLE: &str = "handler-jobs";
 
-/// Limits on the user events that wait for one handler. Repair releases its whole history at once,
-/// which is 2 MiB or about 10,000 events.
-pub(super) const MAX_EVENTS: usize = 32_768;
+/// The limit on the user events that wait for one handler. They wait here and not at the peers, whose
+/// history is only 2 MiB, and where they would hold up the events of other handlers.
 const MAX_BYTES: usize = 32 << 20;
+
+/// The memory that a job takes besides the name and payload of its event.
+const JOB_OVERHEAD: usize = 256;
 
 /// The limit on queries, which soon expire.
 const MAX_QUERIES: usize = 512;
@@ -36,17 +38,26 @@ pub(super) struct Job {
     pub(super) durable: bool,
 }
 
-/// The entry of a job.
+/// The entry of a job: this as a line of JSON, then the payload, which JSON would make four times as large.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Saved {
-    Waiting(Arc<AgentEvent>),
+    Waiting(AgentEvent),
     /// Holds the event's description.
     Started(String),
 }
 
+impl Saved {
+    fn payload(&mut self) -> Option<&mut Arc<[u8]>> {
+        match self {
+            Self::Waiting(AgentEvent::User(event, _)) => Some(&mut event.payload),
+            _ => None,
+        }
+    }
+}
+
 impl Job {
     pub(super) fn save_waiting(&self, batch: &mut Batch) {
-        self.save(|| Saved::Waiting(Arc::clone(&self.event)), batch);
+        self.save(|| Saved::Waiting(AgentEvent::clone(&self.event)), batch);
     }
 
     pub(super) fn save_started(&self, batch: &mut Batch) {
@@ -65,8 +76,10 @@ impl Job {
 
     fn save(&self, entry: impl FnOnce() -> Saved, batch: &mut Batch) {
         if self.durable {
-            let json = serde_json::to_vec(&entry()).expect("a durable event has a JSON form");
-            batch.put(TABLE, self.key(), json);
+            let mut entry = entry();
+            let payload = entry.payload().map(std::mem::take).unwrap_or_default();
+            let json = serde_json::to_vec(&entry).expect("a durable event has a JSON form");
+            batch.put(TABLE, self.key(), [&json[..], b"\n", &payload].concat());
         }
     }
 
@@ -77,7 +90,9 @@ impl Job {
 
     fn user_bytes(&self) -> Option<usize> {
         match &*self.event {
-            AgentEvent::User(event, _) => Some(event.name.len() + event.payload.len()),
+            AgentEvent::User(event, _) => {
+                Some(event.name.len() + event.payload.len() + JOB_OVERHEAD)
+            }
             _ => None,
         }
     }
@@ -94,11 +109,12 @@ impl Job {
 pub(super) fn decode<'a>(mut key: &'a [u8], value: &[u8]) -> Option<(Order, &'a str, Saved)> {
     let mut number = || Some(u64::from_be_bytes(*key.split_off(..8)?.first_chunk()?));
     let order = (number()?, number()?);
-    Some((
-        order,
-        str::from_utf8(key).ok()?,
-        serde_json::from_slice(value).ok()?,
-    ))
+    let mut parts = value.splitn(2, |byte| *byte == b'\n');
+    let mut saved: Saved = serde_json::from_slice(parts.next()?).ok()?;
+    if let Some(payload) = saved.payload() {
+        *payload = parts.next()?.into();
+    }
+    Some((order, str::from_utf8(key).ok()?, saved))
 }
 
 /// The jobs of one handler, in order.
@@ -110,7 +126,6 @@ pub(super) struct Backlog {
     events: VecDeque<Job>,
     /// Kept apart so that they can overtake events.
     queries: VecDeque<Job>,
-    user_events: usize,
     user_bytes: usize,
 }
 
@@ -123,10 +138,9 @@ impl Backlog {
             return fits;
         }
         if let Some(bytes) = job.user_bytes() {
-            if self.user_events >= MAX_EVENTS || self.user_bytes + bytes > MAX_BYTES {
+            if self.user_bytes + bytes > MAX_BYTES {
                 return false;
             }
-            self.user_events += 1;
             self.user_bytes += bytes;
         }
         if let AgentEvent::Member { kind, members } = &*job.event
@@ -159,10 +173,7 @@ impl Backlog {
             return self.queries.remove(index);
         }
         let job = self.events.pop_front()?;
-        if let Some(bytes) = job.user_bytes() {
-            self.user_events -= 1;
-            self.user_bytes -= bytes;
-        }
+        self.user_bytes -= job.user_bytes().unwrap_or(0);
         Some(job)
     }
 
@@ -172,9 +183,10 @@ impl Backlog {
 
     /// Leaves the user events to the next run, which finds them in the store.
     pub(super) fn forget_user_events(&mut self) -> usize {
+        let before = self.events.len();
         self.events.retain(|job| job.user_bytes().is_none());
         self.user_bytes = 0;
-        std::mem::take(&mut self.user_events)
+        before - self.events.len()
     }
 
     /// Removes `members` from earlier events of this kind. Returns `true` if the last job took them.
@@ -270,8 +282,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn user_events_are_limited_in_number_and_bytes_and_member_events_are_not() {
-        for (payload, limit) in [(0, MAX_EVENTS), (MAX_BYTES / 4 - 1, 4)] {
+    async fn six_full_histories_of_user_events_fit_and_member_events_are_not_limited() {
+        for payload in [0, 100, 9000] {
+            // The node counts 96 bytes for each event besides its name and payload.
+            let history = serf_core::Config::lan().event_buffer as usize * 4096 / (payload + 97);
+            let limit = MAX_BYTES / (1 + payload + JOB_OVERHEAD);
+            assert!(limit >= 6 * history);
             let (mut backlog, event) = (Backlog::default(), user_event("x", &"y".repeat(payload)));
             for _ in 0..limit {
                 assert!(push(&mut backlog, event.clone()));

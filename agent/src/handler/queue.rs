@@ -68,7 +68,7 @@ impl Queue {
                     self.drop_event(&event, command, "the agent has since run without its store");
                 }
                 Saved::Waiting(event) => {
-                    if let Some(event) = Arc::unwrap_or_clone(event).after_restart(local) {
+                    if let Some(event) = event.after_restart(local) {
                         self.push_job(order, command, &Arc::new(event), &mut batch);
                     }
                 }
@@ -239,18 +239,33 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_payload_survives_a_restart_and_takes_its_own_size_in_the_store() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store::open(&directory.path().join("s")).unwrap().unwrap();
+        let (event, mut batch) = (Arc::new(user_event("x", &"a\n".repeat(4000))), Batch::new());
+        restored(&store, &["a"]).push(&event, &mut batch);
+        store.write(batch);
+        let saved = store.load(backlog::TABLE).pop_first().unwrap().1;
+        assert!(saved.len() < 8500, "{}", saved.len());
+        let job = restored(&store, &["a"])
+            .schedule
+            .start(Duration::ZERO, Instant::now());
+        assert_eq!(job.unwrap().event, event);
+    }
+
     #[tokio::test]
     async fn a_full_queue_or_a_removed_handler_costs_only_that_handler_its_events() {
         let (mut queue, batch) = (
             Queue::new(scripts(&["user:x=a", "user:y=b"])),
             &mut Batch::new(),
         );
-        let event = Arc::new(user_event("x", ""));
-        (0..backlog::MAX_EVENTS + 3).for_each(|_| queue.push(&event, batch));
+        let event = Arc::new(user_event("x", &"y".repeat(10 << 20)));
+        (0..6).for_each(|_| queue.push(&event, batch));
         queue.push(&Arc::new(user_event("y", "")), batch);
         assert_eq!(queue.stats()["a"].dropped, 3);
         queue.replace(scripts(&["user=b"]), batch);
-        assert_eq!(queue.stats()["a"].dropped, backlog::MAX_EVENTS as u64 + 3);
+        assert_eq!(queue.stats()["a"].dropped, 6);
         assert_eq!(run_all(&mut queue), ["b user-event: y"]);
     }
 }
