@@ -23,7 +23,7 @@
 //!   what others say, kept on one line; the words of refusals
 //! - `mdns`: finding peers by multicast DNS
 //! - `distance`, `connection_limit`: cached round-trip estimates; eviction of idle connections
-//! - `worker`: the threads that serve HTTP and DNS
+//! - `worker`, `sync`: the threads that serve HTTP and DNS; locking
 
 #![forbid(unsafe_code)]
 
@@ -49,6 +49,7 @@ pub mod rpc;
 mod service;
 mod shell;
 mod signing;
+mod sync;
 pub mod syslog;
 mod telemetry;
 mod template;

@@ -17,6 +17,7 @@ use tokio::sync::broadcast;
 use collector::Collector;
 
 use crate::printer::{self, STDOUT};
+use crate::sync::lock;
 use crate::syslog::Syslog;
 use crate::text;
 
@@ -270,10 +271,7 @@ impl Log {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.shared
-            .state
-            .lock()
-            .expect("nothing panics while the log is locked")
+        lock(&self.shared.state)
     }
 }
 

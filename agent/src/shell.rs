@@ -4,6 +4,7 @@ use std::io;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -30,10 +31,8 @@ pub(crate) async fn run(command: &str, limit: Duration) -> Result<(), String> {
         .kill_on_drop(true)
         .spawn()
         .map_err(|error| format!("cannot run /bin/sh: {error}"))?;
-    let group = child.id();
-    let Some(mut output) = child.stdout.take() else {
-        return Err("the shell has no output".to_owned());
-    };
+    let group = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+    let mut output = child.stdout.take().expect("stdout is piped");
     let mut said = Vec::new();
     let ended = timeout(limit, async {
         tokio::select! {
@@ -43,7 +42,8 @@ pub(crate) async fn run(command: &str, limit: Duration) -> Result<(), String> {
     });
     let ended = ended.await.ok();
     if let (None, Some(group)) = (&ended, group) {
-        kill(group).await;
+        // It may have ended meanwhile.
+        let _ = kill_process_group(group, Signal::KILL);
     }
     let _ = timeout(AFTERWARDS, read(&mut output, &mut said)).await;
     // What runs on in the background shall neither block nor break on printing.
@@ -67,14 +67,6 @@ async fn read(output: &mut (impl AsyncRead + Unpin), said: &mut Vec<u8>) {
         let room = KEPT - said.len();
         said.extend(&buffer[..count.min(room)]);
     }
-}
-
-async fn kill(group: u32) {
-    let mut shell = Command::new("/bin/sh");
-    let _ = shell
-        .args(["-c", &format!("kill -9 -{group}")])
-        .status()
-        .await;
 }
 
 fn describe(

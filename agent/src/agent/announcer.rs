@@ -5,18 +5,19 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::Tags;
 use serf_core::tags::encode;
+use serf_core::{NodeState, Tags};
 use serf_tokio::files::{FileError, save_tags};
 use serf_tokio::{CallError, Handle};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::applied::{self, Applied, WaitError};
+use super::applied::{self, WaitError};
 use crate::catalogue::{Instance, RECORD_PREFIX, State};
 use crate::config::Settings;
 use crate::refusal;
+use crate::rpc::protocol::{DrainResponse, RegisterServiceResponse};
 use crate::service::{
     self, Announcement, ENTRY_OVERHEAD_BYTES, Service, ServiceError, Services, WHOLE_HOST,
     check_capacity, widest_tags,
@@ -43,13 +44,6 @@ pub(crate) enum TagsError {
     Node(#[from] CallError),
     #[error(transparent)]
     File(#[from] FileError),
-}
-
-/// The outcome of a registration.
-#[derive(Debug, serde::Serialize)]
-pub(crate) struct Registered {
-    pub(crate) ids: Vec<String>,
-    pub(crate) warnings: Vec<String>,
 }
 
 /// The only writer of the node's tags and service records.
@@ -166,7 +160,10 @@ impl Announcer {
     }
 
     /// Registers the instances of a JSON document: all of them, or none.
-    pub(crate) async fn register(&self, json: &[u8]) -> Result<Registered, ServiceError> {
+    pub(crate) async fn register(
+        &self,
+        json: &[u8],
+    ) -> Result<RegisterServiceResponse, ServiceError> {
         if self.protocol_version < 3 {
             return Err(ServiceError::Protocol);
         }
@@ -194,7 +191,7 @@ impl Announcer {
             )
         }));
         let ids = ids.into_iter().collect();
-        Ok(Registered { ids, warnings })
+        Ok(RegisterServiceResponse { ids, warnings })
     }
 
     /// Removes an instance that a client registered.
@@ -225,9 +222,12 @@ impl Announcer {
 
     /// Waits until every live member has applied what this agent has published. A `limit` of zero
     /// does not wait.
-    pub(crate) async fn wait_until_applied(&self, limit: Duration) -> Result<Applied, WaitError> {
+    pub(crate) async fn wait_until_applied(
+        &self,
+        limit: Duration,
+    ) -> Result<DrainResponse, WaitError> {
         if limit.is_zero() {
-            return Ok(Applied::default());
+            return Ok(DrainResponse::default());
         }
         let round = (4 * self.probe_timeout).max(Duration::from_secs(2));
         applied::wait(&self.handle, round, limit).await
@@ -249,12 +249,13 @@ impl Announcer {
         Ok(())
     }
 
+    async fn own_state(&self) -> Result<Arc<NodeState>, CallError> {
+        let state = self.handle.state(self.handle.name()).await?;
+        Ok(state.unwrap_or_default())
+    }
+
     async fn space_for_records(&self) -> Result<usize, CallError> {
-        let state = self
-            .handle
-            .state(self.handle.name())
-            .await?
-            .unwrap_or_default();
+        let state = self.own_state().await?;
         let others = state
             .iter()
             .filter(|(key, _)| !key.starts_with(RECORD_PREFIX));
@@ -301,11 +302,7 @@ impl Announcer {
     /// a tag without records is read as an instance of its own.
     async fn publish(&self, own_tags: &Tags, wait: Duration) -> Result<(), CallError> {
         let Announcement { tags, records, .. } = self.announcement(own_tags);
-        let state = self
-            .handle
-            .state(self.handle.name())
-            .await?
-            .unwrap_or_default();
+        let state = self.own_state().await?;
         let mut refused = Vec::new();
         for (key, value) in &records {
             if state.get(key) != Some(value) && self.handle.set_state(key, value).await.is_err() {

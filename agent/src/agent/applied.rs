@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::Agent;
 use crate::catalogue::RECORD_PREFIX;
+use crate::rpc::protocol::DrainResponse;
 
 pub(super) const QUERY_NAME: &str = "serf:applied";
 const APPLIED: &[u8] = b"applied";
@@ -69,14 +70,6 @@ enum Progress {
     Applied,
 }
 
-/// The result of a wait.
-#[derive(Debug, Default, Serialize)]
-pub(crate) struct Applied {
-    /// The live members that have confirmed the change, including this one.
-    pub(crate) members: u64,
-    pub(crate) warnings: Vec<String>,
-}
-
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WaitError {
     #[error("the change is in effect, but after {0:?} these members have not applied it: {1}")]
@@ -90,7 +83,7 @@ pub(super) async fn wait(
     handle: &Handle,
     round: Duration,
     limit: Duration,
-) -> Result<Applied, WaitError> {
+) -> Result<DrainResponse, WaitError> {
     let (deadline, mut round_end) = (Instant::now() + limit, Instant::now());
     let mut progress = BTreeMap::new();
     loop {
@@ -119,7 +112,7 @@ pub(super) async fn wait(
             let warnings = groups
                 .map(|(names, why)| format!("Warning: these members {why}: {}", list(&names)))
                 .collect();
-            return Ok(Applied { members, warnings });
+            return Ok(DrainResponse { members, warnings });
         }
         sleep_until(round_end).await;
         if Instant::now() >= deadline {

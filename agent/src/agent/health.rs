@@ -10,6 +10,7 @@ use serf_tokio::Stats;
 use tokio::time::Instant;
 
 use crate::handler::HandlerStats;
+use crate::sync::lock;
 
 /// How long a lost event stays in the warnings.
 const LOSS_SHOWN: Duration = Duration::from_secs(600);
@@ -98,17 +99,11 @@ impl Signs {
     }
 
     pub(super) fn note_lost_events(&self) {
-        *self
-            .lost_events
-            .lock()
-            .expect("nothing panics with this lock") = Some(Instant::now());
+        *lock(&self.lost_events) = Some(Instant::now());
     }
 
     fn record(&self, member: Name, now: Instant) {
-        let mut probes = self
-            .unreached
-            .lock()
-            .expect("nothing panics with this lock");
+        let mut probes = lock(&self.unreached);
         if probes.len() == KEPT {
             probes.pop_front();
         }
@@ -117,10 +112,7 @@ impl Signs {
 
     /// Returns the number of members that datagrams do not reach.
     fn unreached(&self, now: Instant) -> usize {
-        let mut probes = self
-            .unreached
-            .lock()
-            .expect("nothing panics with this lock");
+        let mut probes = lock(&self.unreached);
         probes.retain(|(_, time)| now - *time < REMEMBERED);
         if probes.len() < ONE_WAY_PROBES {
             return 0;
@@ -134,10 +126,7 @@ impl Signs {
 
     /// Returns the health of a node with these statistics.
     pub(crate) fn judge(&self, stats: &Stats, leaving: bool) -> Health {
-        let lost = *self
-            .lost_events
-            .lock()
-            .expect("nothing panics with this lock");
+        let lost = *lock(&self.lost_events);
         let lost = is_recent(lost).then(|| "events-missed: the log has the details".to_owned());
         judge(&State {
             alive: stats.alive,
@@ -163,47 +152,25 @@ struct State {
 }
 
 fn judge(state: &State) -> Health {
-    let &State {
-        alive,
-        failed,
-        score,
-        unreached,
-        cannot_decrypt,
-        leaving,
-    } = state;
-    let mut reasons = Vec::new();
-    if leaving {
-        reasons.push("leaving: the node is leaving the cluster".to_owned());
-    }
-    if cannot_decrypt {
-        let text = "cannot-decrypt: none of this node's keys decrypts incoming traffic; \
-                    install the cluster's key";
-        reasons.push(text.to_owned());
-    }
-    if alive <= 1 {
-        reasons.push("alone: no other member is alive".to_owned());
-    }
-    if unreached > 0 {
-        reasons.push(format!(
-            "udp-one-way: {unreached} members answer over TCP but not over UDP"
-        ));
-    }
-    if score >= UNWELL {
-        reasons.push(format!(
-            "slow: the local health score is {score}, because probes are late or unanswered"
-        ));
-    }
-    Health {
-        status: if reasons.is_empty() {
-            "ready"
-        } else {
-            "degraded"
-        },
-        reasons,
+    let (score, unreached) = (state.score, state.unreached);
+    let ready = Health {
+        status: "ready",
+        reasons: Vec::new(),
         warnings: Vec::new(),
-        alive,
-        failed,
-    }
+        alive: state.alive,
+        failed: state.failed,
+    };
+    let leaving = "leaving: the node is leaving the cluster";
+    let no_key = "cannot-decrypt: none of this node's keys decrypts incoming traffic; install the cluster's key";
+    let one_way = format!("udp-one-way: {unreached} members answer over TCP but not over UDP");
+    let slow =
+        format!("slow: the local health score is {score}, because probes are late or unanswered");
+    ready
+        .with(state.leaving.then(|| leaving.into()))
+        .with(state.cannot_decrypt.then(|| no_key.into()))
+        .with((state.alive <= 1).then(|| "alone: no other member is alive".into()))
+        .with((unreached > 0).then_some(one_way))
+        .with((score >= UNWELL).then_some(slow))
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use serf_tokio::Stats;
 
 use super::Agent;
 use crate::config::Settings;
+use crate::sync::lock;
 
 /// Messages that may be encrypted with one key (NIST SP 800-38D, section 8.3).
 const LIMIT: f64 = 4_294_967_296.0;
@@ -56,7 +57,7 @@ impl KeyAge {
 
     /// Takes note that the keys have changed.
     pub(super) fn renew(&self) {
-        *self.since.lock().expect("nothing panics with this lock") = Since::Now;
+        *lock(&self.since) = Since::Now;
     }
 
     /// How much of what a key is good for has been used, by these numbers of the node: 1 is all of
@@ -67,7 +68,7 @@ impl KeyAge {
     }
 
     fn messages(&self, sent: u64, members: usize) -> f64 {
-        let mut since = self.since.lock().expect("nothing panics with this lock");
+        let mut since = lock(&self.since);
         let of_each = match *since {
             Since::Before(age) => sent as f64 + age.as_secs_f64() * self.at_rest,
             Since::Now => {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use serf_core::{Config, Event, LossTracker, Name};
 
 use super::story::Stories;
+use crate::sync::lock;
 
 /// The shortest time between two reports, so that a burst of suspicions is evaluated once.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -70,7 +71,7 @@ impl LossMonitor {
     }
 
     fn lock(&self) -> (MutexGuard<'_, State>, serf_core::Instant) {
-        let state = self.state.lock().expect("nothing panics with this lock");
+        let state = lock(&self.state);
         (state, serf_core::Instant::ZERO + self.started.elapsed())
     }
 }

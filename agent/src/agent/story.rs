@@ -2,9 +2,11 @@
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use serf_core::{Cause, Event, MemberEventKind, Name};
+
+use crate::rpc::protocol::Happening;
+use crate::sync::lock;
 
 /// Entries kept of all members together.
 const KEPT: usize = 1024;
@@ -30,18 +32,6 @@ struct Entry {
     count: u64,
 }
 
-/// Something that happened to a member, once or several times in a row.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Happening {
-    pub(crate) node: String,
-    pub(crate) event: String,
-    pub(crate) cause: String,
-    /// The first and the last time, in milliseconds since 1970.
-    pub(crate) since: i64,
-    pub(crate) time: i64,
-    pub(crate) count: u64,
-}
-
 impl Stories {
     /// Takes note of an event, if it is about a member.
     pub(crate) fn note(&self, local: &Name, event: &Event) {
@@ -59,11 +49,8 @@ impl Stories {
 
     /// Adds an entry to the history of a member.
     pub(super) fn add(&self, of: Name, what: &'static str, cause: String, detail: String) {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH);
-        let time = since.map_or(0, |since| {
-            i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-        });
-        let mut entries = self.0.lock().expect("nothing panics with this lock");
+        let time = jiff::Timestamp::now().as_millisecond();
+        let mut entries = lock(&self.0);
         let last = entries.iter().rposition(|entry| entry.of == of);
         let again =
             last.filter(|last| entries[*last].event == what && entries[*last].cause == cause);
@@ -95,7 +82,7 @@ impl Stories {
 
     /// What is known of a member, or of all if the name is empty, the latest last.
     pub(crate) fn of(&self, name: &str) -> Vec<Happening> {
-        let entries = self.0.lock().expect("nothing panics with this lock");
+        let entries = lock(&self.0);
         let of_it = entries
             .iter()
             .filter(|entry| name.is_empty() || entry.of.as_str() == name);

@@ -7,6 +7,7 @@ use tokio::sync::{Notify, oneshot, watch};
 
 use super::damping::Flaps;
 use super::events::LastEvents;
+use crate::sync::lock;
 
 #[derive(Debug)]
 pub(super) struct Inbox {
@@ -40,7 +41,7 @@ impl Inbox {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Inputs> {
-        self.inputs.lock().expect("nothing panics with this lock")
+        lock(&self.inputs)
     }
 
     /// Returns the Unix time, unaffected by steps of the system clock since the start.

@@ -1,5 +1,7 @@
 //! What every command implements.
 
+use std::fs::File;
+use std::io::{self, Read};
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches};
@@ -35,4 +37,17 @@ impl From<String> for Failure {
 /// Catches Ctrl-C from now on. `tokio::signal::ctrl_c` would catch it only while it is being awaited.
 pub(super) fn interrupts() -> Result<Signal, Failure> {
     signal(SignalKind::interrupt()).map_err(|error| format!("Cannot catch signals: {error}").into())
+}
+
+/// Reads at most `limit` bytes from a file, or from standard input for `-`. More is an error.
+pub(super) fn read_input(path: &str, limit: u64) -> io::Result<Vec<u8>> {
+    let input: Box<dyn Read> = match path {
+        "-" => Box::new(io::stdin()),
+        path => Box::new(File::open(path)?),
+    };
+    let mut bytes = Vec::new();
+    if input.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
+        return Err(io::Error::other(format!("it is larger than {limit} bytes")));
+    }
+    Ok(bytes)
 }

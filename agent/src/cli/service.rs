@@ -1,7 +1,6 @@
 //! `serf service`
 
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -9,7 +8,7 @@ use std::time::Duration;
 use serde_json::json;
 use serf_tokio::files::json_text;
 
-use super::command::{Failure, Run};
+use super::command::{Failure, Run, read_input};
 use super::output::{Format, complain, say, say_json, say_table};
 use super::remote::{Remote, failed, failed_unless_known};
 use crate::catalogue::take_instances;
@@ -134,10 +133,8 @@ impl Run for Service {
         let client = self.remote.connect().await?;
         let refused = failed_unless_known("Error changing service");
         if let Some(definition) = definition {
-            let done = client
-                .register_service(&definition)
-                .await
-                .map_err(refused)?;
+            let done = client.register_service(&definition).await;
+            let done = done.map_err(refused)?;
             done.warnings.iter().for_each(complain);
             for id in done.ids {
                 say(format_args!("Service '{id}' is registered"));
@@ -146,14 +143,9 @@ impl Run for Service {
             client.deregister_service(id).await.map_err(refused)?;
             say(format_args!("Service '{id}' is deregistered"));
         } else if let Some(id) = self.pass.as_ref().or(self.fail.as_ref()) {
-            let failure = self
-                .fail
-                .as_ref()
-                .map(|_| self.reason.as_deref().unwrap_or(""));
-            client
-                .service_heartbeat(id, failure)
-                .await
-                .map_err(refused)?;
+            let reason = self.reason.as_deref().unwrap_or("");
+            let sent = client.service_heartbeat(id, self.fail.as_ref().and(Some(reason)));
+            sent.await.map_err(refused)?;
         } else if let Some(name) = self.drained() {
             self.drain(&client, name).await?;
         } else {
@@ -173,11 +165,8 @@ impl Service {
     async fn drain(&self, client: &Client, name: &str) -> Result<(), Failure> {
         let refused = failed_unless_known("Error changing service");
         let out = self.out.is_some() || self.out_all;
-        let wait = self
-            .timeout
-            .map_or(DEFAULT_WAIT, |it| it.0)
-            .as_millis()
-            .max(1) as u64;
+        let wait = self.timeout.map_or(DEFAULT_WAIT, |it| it.0);
+        let wait = wait.as_millis().max(1) as u64;
         let request = DrainRequest {
             name: name.to_owned(),
             undo: !out,
@@ -266,12 +255,8 @@ impl Service {
 /// Lists the services through an agent that knows only tags.
 async fn from_tags(client: &Client) -> Result<Vec<ServiceInstance>, ClientError> {
     let mut instances = Vec::new();
-    for mut member in client
-        .members()
-        .await?
-        .into_iter()
-        .filter(|it| it.status != "left")
-    {
+    let members = client.members().await?;
+    for mut member in members.into_iter().filter(|it| it.status != "left") {
         for it in take_instances(&mut member.tags, []) {
             let address = match member.ip() {
                 Some(ip) => SocketAddr::new(ip, it.port).to_string(),
@@ -289,20 +274,9 @@ async fn from_tags(client: &Client) -> Result<Vec<ServiceInstance>, ClientError>
 }
 
 fn read(path: &str) -> io::Result<String> {
-    let input: Box<dyn io::Read> = match path {
-        "-" => Box::new(io::stdin()),
-        path if path.ends_with(".hcl") => {
-            return Err(io::Error::other("HCL is not supported: use JSON"));
-        }
-        path => Box::new(File::open(path)?),
-    };
-    let mut bytes = Vec::new();
-    if input.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_FILE_BYTES {
-        return Err(io::Error::other(format!(
-            "it is larger than {MAX_FILE_BYTES} bytes"
-        )));
+    if path.ends_with(".hcl") {
+        return Err(io::Error::other("HCL is not supported: use JSON"));
     }
-    json_text(&bytes)
-        .map(str::to_owned)
-        .map_err(io::Error::other)
+    let bytes = read_input(path, MAX_FILE_BYTES)?;
+    Ok(json_text(&bytes).map_err(io::Error::other)?.to_owned())
 }

@@ -15,6 +15,7 @@ use super::command::{self, Local};
 use super::queue::{HandlerStats, Queue};
 use crate::agent::storage::flush_unless_failing;
 use crate::event::AgentEvent;
+use crate::sync::lock;
 use crate::telemetry::Telemetry;
 
 /// How long handlers may take.
@@ -266,7 +267,7 @@ impl Handlers {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("nothing panics with this lock")
+        lock(&self.state)
     }
 }
 

@@ -14,6 +14,7 @@ use serf_core::Status;
 use super::answer::{Reply, json};
 use super::follow::{Feed, encode};
 use crate::catalogue::{Host, Instance, Snapshots};
+use crate::sync::lock;
 
 const CAPACITY: usize = 256;
 
@@ -26,7 +27,7 @@ pub(super) struct Activity(Mutex<VecDeque<Value>>);
 
 impl Activity {
     pub(super) fn reply(&self) -> Reply {
-        json(StatusCode::OK, &*self.0.lock().expect("never poisoned"))
+        json(StatusCode::OK, &*lock(&self.0))
     }
 
     /// Records and publishes changes until the node stops.
@@ -41,7 +42,7 @@ impl Activity {
                 tokio::time::sleep(SETTLE).await;
             }
             let now = Arc::clone(&snapshots.borrow().directory);
-            let mut log = self.0.lock().expect("never poisoned");
+            let mut log = lock(&self.0);
             for host in &now.hosts {
                 let old = before
                     .host(&host.name)

@@ -37,6 +37,27 @@ impl From<Reply> for Answer {
     }
 }
 
+/// Why a request fails. Plain text becomes status 400.
+pub(super) struct Refusal(pub(super) StatusCode, pub(super) String);
+
+impl Refusal {
+    pub(super) fn unavailable(why: impl ToString) -> Self {
+        Self(StatusCode::SERVICE_UNAVAILABLE, why.to_string())
+    }
+}
+
+impl From<String> for Refusal {
+    fn from(text: String) -> Self {
+        Self(StatusCode::BAD_REQUEST, text)
+    }
+}
+
+/// Sends a part of a streamed answer. Returns `false` if the client has gone or stalls.
+pub(super) async fn deliver(client: &mut Sender<Bytes>, part: impl Into<Bytes>) -> bool {
+    let sent = tokio::time::timeout(STALLED, client.send_data(part.into())).await;
+    matches!(sent, Ok(Ok(())))
+}
+
 /// Why something cannot be answered or done, for a person to act on.
 pub(super) fn failed(status: StatusCode, error: impl Into<String>) -> Reply {
     let error = error.into();

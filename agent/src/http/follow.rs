@@ -7,16 +7,16 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use http_body_util::channel::Sender;
+use hyper::Method;
 use hyper::body::Bytes;
-use hyper::{Method, StatusCode};
 use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use serf_core::{Event, Name};
 use tokio::sync::{Notify, broadcast, watch};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until};
 
-use super::answer::{Answer, STALLED, failed, stream, written};
+use super::answer::{Answer, Refusal, deliver, stream, written};
 use super::limits::Streams;
 use super::read::milliseconds;
 use super::roster::{Members, Roster};
@@ -113,17 +113,17 @@ impl Frame {
     }
 }
 
-pub(super) fn changes(feed: &Arc<Feed>, followers: &Streams, method: &Method) -> Answer {
+pub(super) fn changes(
+    feed: &Arc<Feed>,
+    followers: &Streams,
+    method: &Method,
+) -> Result<Answer, Refusal> {
     let (reply, client) = stream("text/event-stream", 1);
     if *method == Method::HEAD {
-        return reply.into();
+        return Ok(reply.into());
     }
-    let work = followers.admit(follow(Arc::clone(feed), client));
-    if work.is_none() {
-        let error = "too many clients are following changes; try again later";
-        return failed(StatusCode::SERVICE_UNAVAILABLE, error).into();
-    }
-    Answer { reply, work }
+    let work = Some(followers.admit(follow(Arc::clone(feed), client))?);
+    Ok(Answer { reply, work })
 }
 
 /// Forwards the feed to one client until it disconnects or stalls.
@@ -141,8 +141,7 @@ async fn follow(feed: Arc<Feed>, mut client: Sender<Bytes>) {
                 known.since(&previous)
             }
         };
-        if !part.is_empty() && !matches!(timeout(STALLED, client.send_data(part)).await, Ok(Ok(())))
-        {
+        if !part.is_empty() && !deliver(&mut client, part).await {
             return;
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::{Mutex, Semaphore};
 
-use super::answer::Long;
+use super::answer::{Long, Refusal};
 use crate::connection_limit::ConnectionLimit;
 
 /// How long a client may take to send the head of a request, or its body.
@@ -31,20 +31,35 @@ impl Limits {
             connections: ConnectionLimit::new(descriptors / 4),
             responses: Arc::new(Semaphore::new(MAX_BUFFERED_RESPONSES)),
             stats: Mutex::new(()),
-            followers: Streams(Arc::new(Semaphore::new(descriptors / 4))),
-            queries: Streams(Arc::new(Semaphore::new(descriptors / 8))),
+            followers: Streams::new(descriptors / 4, "clients are following changes"),
+            queries: Streams::new(descriptors / 8, "queries are in flight"),
         }
     }
 }
 
 /// A limit on concurrent streaming responses.
-pub(super) struct Streams(Arc<Semaphore>);
+pub(super) struct Streams {
+    permits: Arc<Semaphore>,
+    /// Completes the refusal "too many ...".
+    what: &'static str,
+}
 
 impl Streams {
-    /// Counts `work` against the limit until it ends. Returns `None` if the limit is reached.
-    pub(super) fn admit(&self, work: impl Future<Output = ()> + Send + 'static) -> Option<Long> {
-        let permit = Arc::clone(&self.0).try_acquire_owned().ok()?;
-        Some(Box::pin(async move {
+    fn new(count: usize, what: &'static str) -> Self {
+        let permits = Arc::new(Semaphore::new(count));
+        Self { permits, what }
+    }
+
+    /// Counts `work` against the limit until it ends.
+    pub(super) fn admit(
+        &self,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) -> Result<Long, Refusal> {
+        let full = |_| Refusal::unavailable(format!("too many {}; try again later", self.what));
+        let permit = Arc::clone(&self.permits)
+            .try_acquire_owned()
+            .map_err(full)?;
+        Ok(Box::pin(async move {
             work.await;
             drop(permit);
         }))

@@ -8,14 +8,14 @@ use serde_json::{Map, Value, json};
 use serf_core::{Status, Tags};
 use serf_tokio::Handle;
 
-use super::answer::{Reply, failed, json};
+use super::answer::{Refusal, Reply, json};
 use super::params::Params;
 use super::roster::{Entry, Roster, timestamp};
 use crate::agent::state::Wanted;
-use crate::agent::story::Happening;
 use crate::bans::Bans;
 use crate::catalogue::{Host, Snapshot, Trust};
 use crate::distance::DistanceCache;
+use crate::rpc::protocol::Happening;
 
 /// What labels of Prometheus begin with that are for relabelling only.
 const META: &str = "__meta_serf_";
@@ -51,15 +51,10 @@ pub(super) async fn members(
     roster: &Roster,
     distances: &DistanceCache,
     query: Option<&str>,
-) -> Reply {
+) -> Result<Reply, Refusal> {
     let params = Params::parse(query, &["name", "status", "tag", "service"]);
-    let params = match params.and_then(|it| it.only("status", STATUSES)) {
-        Ok(params) => params,
-        Err(why) => return failed(StatusCode::BAD_REQUEST, why),
-    };
-    if let Err(unsure) = trusted(roster).await {
-        return unsure;
-    }
+    let params = params?.only("status", STATUSES)?;
+    trusted(roster).await?;
     let members = roster.current();
     let distances = distances.get(members.keys().map(String::as_str)).await;
     let offers = |entry: &Entry| {
@@ -80,7 +75,7 @@ pub(super) async fn members(
             round_trip_ms: distances.get(&entry.name).map(|it| milliseconds(*it)),
         })
         .collect();
-    json(StatusCode::OK, &found)
+    Ok(json(StatusCode::OK, &found))
 }
 
 /// In steps of 10 µs, which is more than an estimate can tell.
@@ -88,23 +83,17 @@ pub(super) fn milliseconds(time: std::time::Duration) -> f64 {
     (time.as_secs_f64() * 100_000.0).round() / 100.0
 }
 
-pub(super) async fn services(roster: &Roster, query: Option<&str>) -> Reply {
+pub(super) async fn services(roster: &Roster, query: Option<&str>) -> Result<Reply, Refusal> {
     let params = Params::parse(
         query,
         &["name", "state", "node", "tag", "id", "service_tag"],
     );
-    let params = match params.and_then(|it| it.only("state", STATES)) {
-        Ok(params) => params,
-        Err(why) => return failed(StatusCode::BAD_REQUEST, why),
-    };
-    let view = match trusted(roster).await {
-        Ok(view) => view,
-        Err(unsure) => return unsure,
-    };
+    let params = params?.only("state", STATES)?;
+    let view = trusted(roster).await?;
     let mut found: Vec<_> = instances(&view, &params, "name").map(|it| it.1).collect();
     found.retain(|it| params.takes("node", it.node) && params.takes("id", it.id));
     found.sort_by_key(|it| (it.service, it.node));
-    json(StatusCode::OK, &found)
+    Ok(json(StatusCode::OK, &found))
 }
 
 /// Returns the members that have not left and have the requested tags.
@@ -148,27 +137,22 @@ fn instances<'v>(
 
 /// Targets for `http_sd_configs` of Prometheus: one for each instance of a service, or a port of every
 /// member. Those that failed stay: an alert is what they are wanted for.
-pub(super) async fn targets(roster: &Roster, query: Option<&str>) -> Reply {
-    let refuse = |why: String| failed(StatusCode::BAD_REQUEST, why);
+pub(super) async fn targets(roster: &Roster, query: Option<&str>) -> Result<Reply, Refusal> {
     let params = Params::parse(query, &["service", "state", "port", "tag", "service_tag"]);
-    let params = match params.and_then(|it| it.only("state", STATES)) {
-        Ok(params) => params,
-        Err(why) => return refuse(why),
-    };
+    let params = params?.only("state", STATES)?;
     let Ok(port) = params.last("port").map(str::parse::<u16>).transpose() else {
-        return refuse("invalid port: expected 0 to 65535".to_owned());
+        return Err("invalid port: expected 0 to 65535".to_owned().into());
     };
     if port.is_some()
         && ["service", "state", "service_tag"]
             .iter()
             .any(|key| params.last(key).is_some())
     {
-        return refuse("port cannot be combined with service, state or service_tag".to_owned());
+        return Err("port cannot be combined with service, state or service_tag"
+            .to_owned()
+            .into());
     }
-    let view = match trusted(roster).await {
-        Ok(view) => view,
-        Err(unsure) => return unsure,
-    };
+    let view = trusted(roster).await?;
     let target = |node: &Host, address: String, more: &[(&str, &str)], meta: &Tags| {
         let mut labels = Map::new();
         let mut add =
@@ -206,49 +190,40 @@ pub(super) async fn targets(roster: &Roster, query: Option<&str>) -> Reply {
             })
             .collect(),
     };
-    json(StatusCode::OK, &found)
+    Ok(json(StatusCode::OK, &found))
 }
 
 /// What members say beyond their tags.
-pub(super) async fn states(roster: &Roster, node: &Handle, query: Option<&str>) -> Reply {
-    let params = Params::parse(query, &["node", "prefix", "newest", "scope"]);
-    let (scope, params) = match params.and_then(|it| Ok((it.scope()?, it))) {
-        Ok(parsed) => parsed,
-        Err(why) => return failed(StatusCode::BAD_REQUEST, why),
-    };
+pub(super) async fn states(
+    roster: &Roster,
+    node: &Handle,
+    query: Option<&str>,
+) -> Result<Reply, Refusal> {
+    let params = Params::parse(query, &["node", "prefix", "newest", "scope"])?;
     let wanted = Wanted {
-        cluster: scope == serf_core::StateScope::Cluster,
+        cluster: params.scope()? == serf_core::StateScope::Cluster,
         nodes: params.all("node").to_vec(),
         prefix: params.last("prefix").unwrap_or_default().to_owned(),
         newest: params.last("newest").map(str::to_owned),
     };
-    if let Err(unsure) = trusted(roster).await {
-        return unsure;
-    }
-    let states = match node.states().await {
-        Ok(states) => states,
-        Err(stopped) => return failed(StatusCode::SERVICE_UNAVAILABLE, stopped.to_string()),
-    };
+    trusted(roster).await?;
+    let states = node.states().await.map_err(Refusal::unavailable)?;
     // There may be many, and other clients share this thread.
     let answer = move || json(StatusCode::OK, &wanted.find(&states));
     let answer = tokio::task::spawn_blocking(answer).await;
-    answer
-        .unwrap_or_else(|panicked| failed(StatusCode::INTERNAL_SERVER_ERROR, panicked.to_string()))
+    answer.map_err(|panicked| Refusal(StatusCode::INTERNAL_SERVER_ERROR, panicked.to_string()))
 }
 
 /// What happened to a member, or to all, and why.
-pub(super) async fn why(roster: &Roster, query: Option<&str>) -> Reply {
-    let params = match Params::parse(query, &["node"]) {
-        Ok(params) => params,
-        Err(why) => return failed(StatusCode::BAD_REQUEST, why),
-    };
+pub(super) async fn why(roster: &Roster, query: Option<&str>) -> Result<Reply, Refusal> {
+    let params = Params::parse(query, &["node"])?;
     let node = params.last("node").unwrap_or_default();
     let snapshot = roster.snapshot().await.unwrap_or_default();
     let status = snapshot.directory.host(node).map(|host| host.status);
     let history = roster.stories.of(node);
     if !node.is_empty() && status.is_none() && history.is_empty() {
         let text = format!("unknown member '{node}'");
-        return failed(StatusCode::NOT_FOUND, text);
+        return Err(Refusal(StatusCode::NOT_FOUND, text));
     }
     let tell = |it: Happening| {
         json!({
@@ -261,7 +236,7 @@ pub(super) async fn why(roster: &Roster, query: Option<&str>) -> Reply {
         "" => json!({ "history": history }),
         node => json!({ "node": node, "status": status, "history": history }),
     };
-    json(StatusCode::OK, &all)
+    Ok(json(StatusCode::OK, &all))
 }
 
 /// Lists the banned names with the time of each ban.
@@ -280,11 +255,11 @@ fn has_tags(tags: &Tags, params: &Params) -> bool {
 }
 
 /// Returns the current snapshot, or status 503 if clients must not act on it.
-async fn trusted(roster: &Roster) -> Result<Arc<Snapshot>, Reply> {
+async fn trusted(roster: &Roster) -> Result<Arc<Snapshot>, Refusal> {
     let reason = match roster.snapshot().await {
         Some(snapshot) if snapshot.trust != Trust::Alone => return Ok(snapshot),
         Some(_) => "this agent has not joined its cluster yet",
         None => "the node has stopped",
     };
-    Err(failed(StatusCode::SERVICE_UNAVAILABLE, reason))
+    Err(Refusal::unavailable(reason))
 }

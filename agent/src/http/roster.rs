@@ -11,6 +11,7 @@ use serf_core::{Status, Tags};
 
 use crate::agent::story::Stories;
 use crate::catalogue::{Directory, Host, Instance, Snapshot, Snapshots, State};
+use crate::sync::lock;
 
 /// All members that are remembered, by name. One that stays as it is stays the same entry.
 pub(super) type Members = BTreeMap<String, Arc<Entry>>;
@@ -97,7 +98,7 @@ impl Roster {
     /// Returns the members of the current snapshot. They are computed once for each directory.
     pub(super) fn current(&self) -> Arc<Members> {
         let directory = Arc::clone(&self.snapshots.borrow().directory);
-        let mut cache = self.cache.lock().expect("nothing panics with this lock");
+        let mut cache = lock(&self.cache);
         if !Arc::ptr_eq(&cache.0, &directory) {
             let members = Arc::new(self.show(&directory.hosts, &cache.1));
             *cache = (directory, members);

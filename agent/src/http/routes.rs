@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
+use serde_json::json;
 use serf_tokio::Stats;
 
 use super::activity::Activity;
-use super::answer::{Answer, Reply, failed, json, not_allowed, respond, text};
+use super::answer::{Answer, Refusal, Reply, failed, json, not_allowed, respond, text};
 use super::follow::{self, Feed};
 use super::guard::Access;
 use super::limits::Limits;
@@ -62,6 +63,11 @@ const CHANGES: [&str; 8] = [
 const DEMO: &str = "/v1/demo";
 
 pub(super) async fn answer(request: Request<Incoming>, server: &Server) -> Answer {
+    let answer = route(request, server).await;
+    answer.unwrap_or_else(|Refusal(status, text)| failed(status, text).into())
+}
+
+async fn route(request: Request<Incoming>, server: &Server) -> Result<Answer, Refusal> {
     let path = request.uri().path().to_owned();
     let backend = &server.backend;
     let demo = backend.demo.as_ref().filter(|_| path == DEMO);
@@ -72,51 +78,48 @@ pub(super) async fn answer(request: Request<Incoming>, server: &Server) -> Answe
         _ => false,
     };
     if !accepted {
-        return not_allowed(if changes { "POST" } else { "GET" }).into();
+        return Ok(not_allowed(if changes { "POST" } else { "GET" }).into());
     }
     if !changes && !READ.contains(&path.as_str()) {
         let paths = [&READ[..], &CHANGES].concat().join(", ");
-        return failed(
-            StatusCode::NOT_FOUND,
-            format!("unknown path: expected one of {paths}"),
-        )
-        .into();
+        let text = format!("unknown path: expected one of {paths}");
+        return Err(Refusal(StatusCode::NOT_FOUND, text));
     }
     if matches!(path.as_str(), "/metrics" | "/healthz") {
-        return own(&path, server).await.into();
+        return Ok(own(&path, server).await.into());
     }
-    let access = &server.access;
-    if let Err(why) = access.admit(request.headers(), path == "/") {
-        return failed(StatusCode::FORBIDDEN, why.to_string()).into();
+    let (access, headers) = (&server.access, request.headers());
+    let mut admitted = access.admit(headers, path == "/");
+    if changes {
+        admitted = admitted.and_then(|()| access.admit_change(headers));
     }
-    if changes && let Err(why) = access.admit_change(request.headers()) {
-        return failed(StatusCode::FORBIDDEN, why.to_string()).into();
-    }
-    let query = request.uri().query();
+    admitted.map_err(|why| Refusal(StatusCode::FORBIDDEN, why.to_string()))?;
+    let (query, method) = (request.uri().query(), request.method());
+    let done = |()| json(StatusCode::OK, &json!({}));
     if let Some(demo) = demo {
-        return send::demo(demo, query).await.into();
+        return Ok(send::demo(demo, query).await.map(done)?.into());
     }
-    let (node, limits) = (&backend.node, &server.limits);
-    match path.as_str() {
-        "/" => page::page(backend.demo.as_ref().map_or("", |demo| &demo.token)).into(),
-        "/v1/members" => read::members(&server.roster, &server.distance_cache, query)
-            .await
-            .into(),
-        "/v1/services" => read::services(&server.roster, query).await.into(),
-        "/v1/states" => read::states(&server.roster, node, query).await.into(),
-        "/v1/targets" => read::targets(&server.roster, query).await.into(),
-        "/v1/why" => read::why(&server.roster, query).await.into(),
-        "/v1/activity" => server.activity.reply().into(),
-        "/v1/bans" => read::bans(&backend.bans).await.into(),
-        "/v1/changes" => follow::changes(&server.feed, &limits.followers, request.method()),
-        "/v1/states/changes" => {
-            watch::states(node, &limits.followers, request.method(), query).await
+    let (node, limits, roster) = (&backend.node, &server.limits, &server.roster);
+    let reply = match path.as_str() {
+        "/" => page::page(backend.demo.as_ref().map_or("", |demo| &demo.token)),
+        "/v1/members" => read::members(roster, &server.distance_cache, query).await?,
+        "/v1/services" => read::services(roster, query).await?,
+        "/v1/states" => read::states(roster, node, query).await?,
+        "/v1/targets" => read::targets(roster, query).await?,
+        "/v1/why" => read::why(roster, query).await?,
+        "/v1/activity" => server.activity.reply(),
+        "/v1/bans" => read::bans(&backend.bans).await,
+        "/v1/changes" => return follow::changes(&server.feed, &limits.followers, method),
+        "/v1/states/changes" => return watch::states(node, &limits.followers, method, query).await,
+        "/v1/query" => return send::query(node, &limits.queries, request).await,
+        "/v1/event" => send::event(&backend.sender, request).await.map(done)?,
+        "/v1/state" => send::state(node, request).await.map(done)?,
+        _ => {
+            let body = services::change(&backend.announcer, request).await?;
+            json(StatusCode::OK, &body)
         }
-        "/v1/event" => send::event(&backend.sender, request).await.into(),
-        "/v1/query" => send::query(node, &limits.queries, request).await,
-        "/v1/state" => send::state(node, request).await.into(),
-        _ => services::change(&backend.announcer, request).await.into(),
-    }
+    };
+    Ok(reply.into())
 }
 
 /// How the node itself is. Collectors and balancers ask this, by whatever name.

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use http_body_util::{BodyExt as _, Limited};
+use hyper::Request;
 use hyper::body::{Bytes, Incoming};
-use hyper::{Request, StatusCode};
 use serde_json::{Value, json};
 use serf_tokio::{Answer as Reported, Answers, Handle};
 use tokio::time::timeout;
 
-use super::answer::{Answer, Reply, STALLED, WAITING, failed, json, stream, written};
+use super::answer::{Answer, Refusal, WAITING, deliver, stream, written};
 use super::limits::{READ_TIMEOUT, Streams};
 use super::params::Params;
 use crate::agent::state::change_state;
@@ -27,99 +27,86 @@ const MAX_BODY: usize = 16 << 10;
 const MAX_VALUE: usize = 1 << 20;
 
 /// Sends a user event to all members. Its payload is the body.
-pub(super) async fn event(sender: &EventSender, request: Request<Incoming>) -> Reply {
-    let sent = async {
-        let params = params(&request, &["name", "coalesce"])?;
-        let name = params.needed("name")?;
-        let coalesce = match params.last("coalesce") {
-            None | Some("true") => true,
-            Some("false") => false,
-            Some(other) => {
-                return Err(format!(
-                    "invalid coalesce '{other}': expected true or false"
-                ));
-            }
-        };
-        let payload = body(request).await?;
-        let outcomes = sender.send(&[(name, &payload, coalesce)]).await;
-        outcomes.into_iter().collect()
+pub(super) async fn event(sender: &EventSender, request: Request<Incoming>) -> Result<(), String> {
+    let params = params(&request, &["name", "coalesce"])?;
+    let name = params.needed("name")?;
+    let coalesce = match params.last("coalesce") {
+        None | Some("true") => true,
+        Some("false") => false,
+        Some(other) => {
+            return Err(format!(
+                "invalid coalesce '{other}': expected true or false"
+            ));
+        }
     };
-    done(sent.await)
+    let payload = body(request).await?;
+    let outcomes = sender.send(&[(name, &payload, coalesce)]).await;
+    outcomes.into_iter().collect()
 }
 
 /// Sets a key in the state of this node, whose value is the body, or removes it.
-pub(super) async fn state(node: &Handle, request: Request<Incoming>) -> Reply {
-    let changed = async {
-        let params = params(&request, &["key", "ttl", "delete", "scope"])?;
-        if let Some(key) = params.last("delete") {
-            if params.last("key").or(params.last("ttl")).is_some() {
-                return Err("delete cannot be combined with key or ttl".to_owned());
-            }
-            let delete = vec![key.to_owned()];
-            return change_state(node, params.scope()?, BTreeMap::new(), delete, None).await;
+pub(super) async fn state(node: &Handle, request: Request<Incoming>) -> Result<(), String> {
+    let params = params(&request, &["key", "ttl", "delete", "scope"])?;
+    if let Some(key) = params.last("delete") {
+        if params.last("key").or(params.last("ttl")).is_some() {
+            return Err("delete cannot be combined with key or ttl".to_owned());
         }
-        let key = params.needed("key")?.to_owned();
-        let ttl = match params.last("ttl").map(str::parse::<GoDuration>) {
-            None => None,
-            Some(Ok(GoDuration(ttl))) if !ttl.is_zero() => Some(ttl),
-            Some(_) => return Err("invalid ttl: expected a duration, such as 30s".to_owned()),
-        };
-        let value = body_of(request, MAX_VALUE).await?;
-        let value = String::from_utf8(value.to_vec());
-        let value = value.map_err(|_| "the value is not UTF-8".to_owned())?;
-        let set = BTreeMap::from([(key, value)]);
-        change_state(node, params.scope()?, set, Vec::new(), ttl).await
+        let delete = vec![key.to_owned()];
+        return change_state(node, params.scope()?, BTreeMap::new(), delete, None).await;
+    }
+    let key = params.needed("key")?.to_owned();
+    let ttl = match params.last("ttl").map(str::parse::<GoDuration>) {
+        None => None,
+        Some(Ok(GoDuration(ttl))) if !ttl.is_zero() => Some(ttl),
+        Some(_) => return Err("invalid ttl: expected a duration, such as 30s".to_owned()),
     };
-    done(changed.await)
+    let value = body_of(request, MAX_VALUE).await?;
+    let value = String::from_utf8(value.to_vec());
+    let value = value.map_err(|_| "the value is not UTF-8".to_owned())?;
+    let set = BTreeMap::from([(key, value)]);
+    change_state(node, params.scope()?, set, Vec::new(), ttl).await
 }
 
 /// Stops a node of a demo, or starts it again.
-pub(super) async fn demo(demo: &Demo, query: Option<&str>) -> Reply {
-    let changed = async {
-        let params = Params::parse(query, &["stop", "start"])?;
-        match params.last("stop") {
-            Some(name) => demo.crash(name).await,
-            None => demo.restart(params.needed("start")?).await,
-        }
-    };
-    done(changed.await)
+pub(super) async fn demo(demo: &Demo, query: Option<&str>) -> Result<(), String> {
+    let params = Params::parse(query, &["stop", "start"])?;
+    match params.last("stop") {
+        Some(name) => demo.crash(name).await,
+        None => demo.restart(params.needed("start")?).await,
+    }
 }
 
 /// Asks the members something. The answers are objects, each on a line of its own, as they come.
-pub(super) async fn query(node: &Handle, queries: &Streams, request: Request<Incoming>) -> Answer {
-    let refuse = |why: String| failed(StatusCode::BAD_REQUEST, why).into();
-    let asked = async {
-        let params = params(&request, &["name", "node", "tag", "timeout"])?;
-        let timeout = match params.last("timeout") {
-            None => 0,
-            Some(text) => {
-                let GoDuration(time) = text.parse().map_err(|_| {
-                    format!("invalid timeout '{text}': expected a duration, such as 5s")
-                })?;
-                i64::try_from(time.as_nanos()).unwrap_or(i64::MAX)
-            }
-        };
-        let name = params.needed("name")?.to_owned();
-        let tag = |(key, value): (&str, Option<&str>)| {
-            let exactly = |value| format!("^{}$", regex::escape(value));
-            (key.to_owned(), value.map_or(".+".to_owned(), exactly))
-        };
-        let tags: BTreeMap<_, _> = params.tags().map(tag).collect();
-        let nodes = params.all("node").to_vec();
-        let payload = body(request).await?;
-        let request = QueryRequest {
-            name,
-            filter_nodes: Some(nodes),
-            filter_tags: Some(tags),
-            timeout,
-            payload: Some(codec::Bytes(payload.to_vec())),
-            ..QueryRequest::default()
-        };
-        Ok::<_, String>(request)
+pub(super) async fn query(
+    node: &Handle,
+    queries: &Streams,
+    request: Request<Incoming>,
+) -> Result<Answer, Refusal> {
+    let params = params(&request, &["name", "node", "tag", "timeout"])?;
+    let timeout = match params.last("timeout") {
+        None => 0,
+        Some(text) => {
+            let GoDuration(time) = text.parse().map_err(|_| {
+                format!("invalid timeout '{text}': expected a duration, such as 5s")
+            })?;
+            i64::try_from(time.as_nanos()).unwrap_or(i64::MAX)
+        }
     };
-    let question = match asked.await {
-        Ok(question) => question,
-        Err(why) => return refuse(why),
+    let name = params.needed("name")?.to_owned();
+    let tag = |(key, value): (&str, Option<&str>)| {
+        let exactly = |value| format!("^{}$", regex::escape(value));
+        (key.to_owned(), value.map_or(".+".to_owned(), exactly))
+    };
+    let tags: BTreeMap<_, _> = params.tags().map(tag).collect();
+    let nodes = params.all("node").to_vec();
+    let payload = body(request).await?;
+    let question = QueryRequest {
+        name,
+        filter_nodes: Some(nodes),
+        filter_tags: Some(tags),
+        timeout,
+        payload: Some(codec::Bytes(payload.to_vec())),
+        ..QueryRequest::default()
     };
     // Its place first: what is asked should be heard.
     let (reply, mut sender) = stream("application/x-ndjson", WAITING);
@@ -128,27 +115,15 @@ pub(super) async fn query(node: &Handle, queries: &Streams, request: Request<Inc
         let Ok(mut answers) = begun.await else { return };
         while let Some(answer) = answers.next().await {
             for line in lines(answer) {
-                let line = Bytes::from(written(&line) + "\n");
-                let sent = timeout(STALLED, sender.send_data(line));
-                if !matches!(sent.await, Ok(Ok(()))) {
+                if !deliver(&mut sender, written(&line) + "\n").await {
                     return;
                 }
             }
         }
-    });
-    if work.is_none() {
-        return failed(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "too many queries are in flight; try again later",
-        )
-        .into();
-    }
-    match ask(node, question).await {
-        // Whoever waits for it is in the same answer.
-        Ok(answers) => drop(begin.send(answers)),
-        Err(why) => return refuse(why),
-    }
-    Answer { reply, work }
+    })?;
+    drop(begin.send(ask(node, question).await?));
+    let work = Some(work);
+    Ok(Answer { reply, work })
 }
 
 fn lines(answer: Reported) -> Vec<Value> {
@@ -183,12 +158,5 @@ pub(super) async fn body_of(request: Request<Incoming>, most: usize) -> Result<B
             "cannot read the body: {why} (the limit is {most} bytes)"
         )),
         Err(_) => Err("timed out reading the body".to_owned()),
-    }
-}
-
-fn done(done: Result<(), String>) -> Reply {
-    match done {
-        Ok(()) => json(StatusCode::OK, &json!({})),
-        Err(why) => failed(StatusCode::BAD_REQUEST, why),
     }
 }

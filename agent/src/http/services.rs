@@ -6,7 +6,7 @@ use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
 use serde_json::{Value, json};
 
-use super::answer::{Reply, failed, json};
+use super::answer::Refusal;
 use super::params::Params;
 use super::send::body_of;
 use crate::agent::announcer::Announcer;
@@ -17,14 +17,6 @@ const MAX_BODY_BYTES: usize = 512 << 10;
 
 /// Below the time after which the server gives up a request.
 const MAX_WAIT: Duration = Duration::from_secs(100);
-
-struct Refusal(StatusCode, String);
-
-impl From<String> for Refusal {
-    fn from(text: String) -> Self {
-        Self(StatusCode::BAD_REQUEST, text)
-    }
-}
 
 impl From<ServiceError> for Refusal {
     fn from(error: ServiceError) -> Self {
@@ -39,14 +31,10 @@ impl From<ServiceError> for Refusal {
 }
 
 /// Handles `/v1/service` and the paths below it.
-pub(super) async fn change(announcer: &Announcer, request: Request<Incoming>) -> Reply {
-    match apply(announcer, request).await {
-        Ok(body) => json(StatusCode::OK, &body),
-        Err(Refusal(status, text)) => failed(status, text),
-    }
-}
-
-async fn apply(announcer: &Announcer, request: Request<Incoming>) -> Result<Value, Refusal> {
+pub(super) async fn change(
+    announcer: &Announcer,
+    request: Request<Incoming>,
+) -> Result<Value, Refusal> {
     let uri = request.uri().clone();
     let params = |known: &[&str]| Params::parse(uri.query(), known);
     let body = body_of(request, MAX_BODY_BYTES).await?;

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use http_body_util::channel::Sender;
+use hyper::Method;
 use hyper::body::Bytes;
-use hyper::{Method, StatusCode};
 use serde_json::json;
 use serf_tokio::{Handle, StateChanges, StateScope};
 use tokio::time::timeout;
 
-use super::answer::{Answer, STALLED, failed, stream};
+use super::answer::{Answer, Refusal, deliver, stream};
 use super::follow::encode;
 use super::limits::Streams;
 use super::params::Params;
@@ -23,26 +23,17 @@ pub(super) async fn states(
     followers: &Streams,
     method: &Method,
     query: Option<&str>,
-) -> Answer {
-    let params = Params::parse(query, &["prefix", "scope"]);
-    let (scope, params) = match params.and_then(|it| Ok((it.scope()?, it))) {
-        Ok(parsed) => parsed,
-        Err(why) => return failed(StatusCode::BAD_REQUEST, why).into(),
-    };
+) -> Result<Answer, Refusal> {
+    let params = Params::parse(query, &["prefix", "scope"])?;
+    let cluster = params.scope()? == StateScope::Cluster;
     let (reply, client) = stream("text/event-stream", 1);
     if *method == Method::HEAD {
-        return reply.into();
+        return Ok(reply.into());
     }
-    let prefix = params.last("prefix").unwrap_or_default();
-    let Ok(changes) = watch_state(node, scope == StateScope::Cluster, prefix).await else {
-        return failed(StatusCode::SERVICE_UNAVAILABLE, "the node has stopped").into();
-    };
-    let work = followers.admit(forward(changes, client));
-    if work.is_none() {
-        let error = "too many clients are following changes; try again later";
-        return failed(StatusCode::SERVICE_UNAVAILABLE, error).into();
-    }
-    Answer { reply, work }
+    let changes = watch_state(node, cluster, params.last("prefix").unwrap_or_default()).await;
+    let changes = changes.map_err(Refusal::unavailable)?;
+    let work = Some(followers.admit(forward(changes, client))?);
+    Ok(Answer { reply, work })
 }
 
 async fn forward(mut changes: StateChanges, mut client: Sender<Bytes>) {
@@ -55,10 +46,7 @@ async fn forward(mut changes: StateChanges, mut client: Sender<Bytes>) {
             Ok(Err(_stopped)) => return,
             Err(_silence) => ":\n\n".to_owned(),
         };
-        if !matches!(
-            timeout(STALLED, client.send_data(part.into())).await,
-            Ok(Ok(()))
-        ) {
+        if !deliver(&mut client, part).await {
             return;
         }
     }

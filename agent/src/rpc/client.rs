@@ -17,6 +17,7 @@ use super::dial::dial;
 use super::frame::{FrameReader, Limits};
 use super::protocol::{self as msg, command};
 use super::stream::{Sink, Source};
+use crate::sync::lock;
 
 /// Records of one subscription that may wait to be taken; later ones are lost.
 const SUBSCRIPTION_CAPACITY: usize = 512;
@@ -153,6 +154,10 @@ struct Answered {
 }
 
 impl Answered {
+    fn decode<T: Decode>(self) -> Result<T, ClientError> {
+        Ok(T::decode(self.into_result()?)?)
+    }
+
     fn into_result(self) -> Result<Value, ClientError> {
         match self.error.is_empty() {
             true => Ok(self.body),
@@ -276,7 +281,7 @@ impl Client {
         let version = msg::HandshakeRequest {
             version: msg::VERSION,
         };
-        let shaking = client.call(command::HANDSHAKE, Some(&version), Body::Never);
+        let shaking = client.execute(command::HANDSHAKE, &version);
         // Something that accepts connections and says nothing is no agent.
         tokio::time::timeout(options.timeout, shaking)
             .await
@@ -285,9 +290,7 @@ impl Client {
             let token = msg::AuthRequest {
                 auth_key: options.auth.clone(),
             };
-            client
-                .call(command::AUTH, Some(&token), Body::Never)
-                .await?;
+            client.execute(command::AUTH, &token).await?;
         }
         Ok(client)
     }
@@ -295,16 +298,23 @@ impl Client {
     /// True when the connection is gone.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        self.waiting.lock().expect("never poisoned").is_none()
+        lock(&self.waiting).is_none()
     }
 
-    async fn call(
+    /// Sends a request whose response has no body.
+    async fn execute(&self, command: &str, body: &(dyn Encode + Sync)) -> Result<(), ClientError> {
+        let answered = self.exchange(command, Some(body), Body::Never).await?;
+        answered.into_result().map(drop)
+    }
+
+    /// Sends a request whose response has a body if it succeeds.
+    async fn fetch<T: Decode>(
         &self,
         command: &str,
         body: Option<&(dyn Encode + Sync)>,
-        answer: Body,
-    ) -> Result<Value, ClientError> {
-        self.exchange(command, body, answer).await?.into_result()
+    ) -> Result<T, ClientError> {
+        let answered = self.exchange(command, body, Body::OnSuccess).await?;
+        answered.decode()
     }
 
     async fn exchange(
@@ -356,7 +366,7 @@ impl Client {
         if let Some(body) = body {
             body.encode(&mut bytes);
         }
-        match self.waiting.lock().expect("never poisoned").as_mut() {
+        match lock(&self.waiting).as_mut() {
             Some(waiting) => waiting.insert(seq, waiter),
             None => return Err(ClientError::Closed),
         };
@@ -378,7 +388,7 @@ async fn read_responses(read: Source, waiting: Arc<Mutex<Waiting>>) {
     let mut frames = FrameReader::new(read, Limits::RESPONSE);
     // What is wrong with the stream does not matter: it cannot be read any further.
     let _ = dispatch(&mut frames, &waiting).await;
-    *waiting.lock().expect("never poisoned") = None;
+    *lock(&waiting) = None;
 }
 
 /// `None` at the end of the stream.
@@ -396,12 +406,7 @@ async fn next_frame(frames: &mut FrameReader<Source>) -> Option<Value> {
 async fn dispatch(frames: &mut FrameReader<Source>, waiting: &Mutex<Waiting>) -> Option<()> {
     loop {
         let header = msg::ResponseHeader::decode(next_frame(frames).await?).ok()?;
-        let has_body = match waiting
-            .lock()
-            .expect("never poisoned")
-            .as_ref()?
-            .get(&header.seq)
-        {
+        let has_body = match lock(waiting).as_ref()?.get(&header.seq) {
             Some(Waiter::Reply { body, .. }) => body.follows(&header.error),
             Some(Waiter::Subscription { accepted, .. }) => accepted.is_none(),
             // A repeated error, which real agents send when a token is missing.
@@ -412,7 +417,7 @@ async fn dispatch(frames: &mut FrameReader<Source>, waiting: &Mutex<Waiting>) ->
         } else {
             Value::Nil
         };
-        let mut waiting = waiting.lock().expect("never poisoned");
+        let mut waiting = lock(waiting);
         let waiting = waiting.as_mut()?;
         let error = header.error;
         // A requester that no longer waits needs no answer.

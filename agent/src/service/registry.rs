@@ -1,7 +1,7 @@
 //! All instances of this agent, the tasks that check them, and the services file.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serf_core::Tags;
@@ -18,6 +18,7 @@ use super::error::ServiceError;
 use super::health;
 use super::heartbeats::Heartbeats;
 use crate::catalogue::Instance;
+use crate::sync::lock;
 
 /// How long the agent's start waits for first results. A slower check continues in the background.
 const STARTUP_WAIT: Duration = Duration::from_secs(5);
@@ -66,24 +67,16 @@ impl Services {
                 tracing::warn!(target: "agent", "Ignoring '{key}' in the services file: {error}");
             }
         }
-        services.heartbeats.restore(&mut services.lock());
+        services.heartbeats.restore(&mut lock(&services.entries));
         *services.saved.lock().await = saved;
         let mut changes = services.changes();
         let checked = async {
-            while services.lock().iter().any(Entry::is_pending) {
+            while lock(&services.entries).iter().any(Entry::is_pending) {
                 let _ = changes.changed().await;
             }
         };
         let _ = timeout(STARTUP_WAIT, checked).await;
         Ok(services)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Entry>> {
-        self.entries.lock().expect("nothing panics with this lock")
-    }
-
-    fn drains(&self) -> MutexGuard<'_, Drains> {
-        self.drains.lock().expect("nothing panics with this lock")
     }
 
     /// Returns a receiver that is notified when a check or a client changes an instance.
@@ -93,7 +86,7 @@ impl Services {
 
     /// Returns the instances in their current states.
     pub(crate) fn instances(&self) -> Vec<Instance> {
-        let (entries, drains) = (self.lock(), self.drains());
+        let (entries, drains) = (lock(&self.entries), lock(&self.drains));
         entries
             .iter()
             .map(|it| drains.apply(it.instance()))
@@ -102,12 +95,12 @@ impl Services {
 
     /// Returns the operator's tags as they are announced: a drain of the host covers `svc:` tags too.
     pub(crate) fn own_tags(&self, tags: &Tags) -> Tags {
-        self.drains().apply_to_tags(tags)
+        lock(&self.drains).apply_to_tags(tags)
     }
 
     /// Replaces the configured instances. Those of clients stay, unless their id is now configured.
     pub(crate) fn configure(self: &Arc<Self>, services: Vec<Service>) {
-        let mut entries = self.lock();
+        let mut entries = lock(&self.entries);
         let configured = |id: &str| services.iter().any(|it| it.instance.id == id);
         let is_gone = |it: &mut Entry| it.service.origin == Origin::Config && !configured(it.id());
         for entry in entries.extract_if(.., is_gone) {
@@ -120,7 +113,7 @@ impl Services {
 
     /// Adds or replaces a client's instances: all of them, or none.
     pub(crate) fn register(self: &Arc<Self>, services: Vec<Service>) -> Result<(), ServiceError> {
-        let mut entries = self.lock();
+        let mut entries = lock(&self.entries);
         for service in &services {
             refuse_configured(&entries, &service.instance.id)?;
         }
@@ -149,7 +142,7 @@ impl Services {
 
     /// Removes an instance that a client registered.
     pub(crate) fn deregister(&self, id: &str) -> Result<(), ServiceError> {
-        let mut entries = self.lock();
+        let mut entries = lock(&self.entries);
         refuse_configured(&entries, id)?;
         let position = position(&entries, id)?;
         entries.remove(position);
@@ -161,7 +154,7 @@ impl Services {
     /// Drains with a reason, or else restores, the instance with the id `name`; if there is none, all of
     /// that service; or the [`WHOLE_HOST`].
     pub(crate) fn set_drain(&self, name: &str, reason: Option<&str>) -> Result<(), ServiceError> {
-        let (mut entries, mut drains) = (self.lock(), self.drains());
+        let (mut entries, mut drains) = (lock(&self.entries), lock(&self.drains));
         let (by_id, host) = (position(&entries, name), name == WHOLE_HOST);
         let by_service = by_id.is_err();
         let is_chosen =
@@ -192,7 +185,7 @@ impl Services {
 
     /// Reports to the TTL checks of an instance. Returns whether that changed it.
     pub(crate) fn heartbeat(&self, id: &str, failure: Option<&str>) -> Result<bool, ServiceError> {
-        let mut entries = self.lock();
+        let mut entries = lock(&self.entries);
         let position = position(&entries, id)?;
         let entry = &mut entries[position];
         let service = Arc::clone(&entry.service);
@@ -249,7 +242,7 @@ impl Services {
         index: usize,
         change: impl FnOnce(&mut Entry) -> bool,
     ) -> Option<Instant> {
-        let mut entries = self.lock();
+        let mut entries = lock(&self.entries);
         let position = entries
             .iter()
             .position(|it| Arc::ptr_eq(&it.service, service))?;
@@ -269,8 +262,8 @@ impl Services {
     }
 
     fn file_content(&self) -> serde_json::Result<Tags> {
-        let entries = self.lock();
-        let mut content = self.drains().save(entries.iter().map(Entry::id));
+        let entries = lock(&self.entries);
+        let mut content = lock(&self.drains).save(entries.iter().map(Entry::id));
         for entry in entries
             .iter()
             .filter(|it| it.service.origin == Origin::Client)

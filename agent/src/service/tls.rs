@@ -176,12 +176,10 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match self.roots {
-            Some(_) => {
-                crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
-            }
-            None => Ok(HandshakeSignatureValid::assertion()),
+        if self.roots.is_none() {
+            return Ok(HandshakeSignatureValid::assertion());
         }
+        crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -190,12 +188,10 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match self.roots {
-            Some(_) => {
-                crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
-            }
-            None => Ok(HandshakeSignatureValid::assertion()),
+        if self.roots.is_none() {
+            return Ok(HandshakeSignatureValid::assertion());
         }
+        crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

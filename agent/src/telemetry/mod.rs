@@ -16,6 +16,7 @@ use serf_tokio::Stats;
 use serf_tokio::files::Store;
 
 use crate::catalogue::Host;
+use crate::sync::lock;
 pub(crate) use prometheus::render;
 pub(crate) use services::{of_catalogue, of_services};
 pub(crate) use sink::{Sinks, push};
@@ -61,6 +62,31 @@ pub(crate) struct Reading {
     value: Value,
 }
 
+/// The name and value of a label, if there is one.
+type Label<'a> = Option<(&'static str, &'a str)>;
+
+impl Reading {
+    fn new(name: &'static str, label: Label<'_>, value: Value) -> Self {
+        let key = Key::new(name, label);
+        Self { key, value }
+    }
+}
+
+impl Key {
+    fn new(name: &'static str, label: Label<'_>) -> Self {
+        let label = label.map(|(label, value)| (label, value.to_owned()));
+        Self { name, label }
+    }
+}
+
+fn gauge(name: &'static str, label: Label<'_>, value: impl Into<usize>) -> Reading {
+    Reading::new(name, label, Value::Gauge(value.into() as f64))
+}
+
+fn counter(name: &'static str, label: Label<'_>, count: u64) -> Reading {
+    Reading::new(name, label, Value::Counter(count))
+}
+
 impl Telemetry {
     /// Counts one more.
     pub(crate) fn count(&self, name: &'static str) {
@@ -70,9 +96,8 @@ impl Telemetry {
     /// Counts one more of a member of a family, whose name may come from anybody: there is room
     /// for so many.
     pub(crate) fn count_one_of(&self, name: &'static str, label: &'static str, value: &str) {
-        let label = Some((label, value.to_owned()));
-        let key = Key { name, label };
-        let own = &mut *self.own.lock().expect("nothing panics with this lock");
+        let key = Key::new(name, Some((label, value)));
+        let own = &mut *lock(&self.own);
         if let Some(count) = own.get_mut(&key) {
             return add_one(count);
         }
@@ -92,12 +117,11 @@ impl Telemetry {
         value: &str,
         took: Duration,
     ) {
-        let label = Some((label, value.to_owned()));
         let first = Value::Sample {
             count: 0,
             total: Duration::ZERO,
         };
-        self.update(Key { name, label }, first, |value| {
+        self.update(Key::new(name, Some((label, value))), first, |value| {
             if let Value::Sample { count, total } = value {
                 *count += 1;
                 *total += took;
@@ -107,7 +131,7 @@ impl Telemetry {
 
     /// Says which templates there are, all of them fine so far.
     pub(crate) fn set_templates<'t>(&self, destinations: impl Iterator<Item = &'t str>) {
-        let mut own = self.own.lock().expect("nothing panics with this lock");
+        let mut own = lock(&self.own);
         own.retain(|key, _| key.name != TEMPLATE);
         drop(own);
         destinations.for_each(|it| self.set_template(it, false));
@@ -115,7 +139,7 @@ impl Telemetry {
 
     /// Returns the destinations of the templates that fail.
     pub(crate) fn failing_templates(&self) -> Vec<String> {
-        let own = self.own.lock().expect("nothing panics with this lock");
+        let own = lock(&self.own);
         own.iter()
             .filter(|(key, value)| key.name == TEMPLATE && matches!(value, Value::Gauge(1.0)))
             .filter_map(|(key, _)| Some(key.label.as_ref()?.1.clone()))
@@ -124,27 +148,20 @@ impl Telemetry {
 
     /// Says whether a template fails.
     pub(crate) fn set_template(&self, destination: &str, fails: bool) {
-        let label = Some(("destination", destination.to_owned()));
+        let key = Key::new(TEMPLATE, Some(("destination", destination)));
         let now = Value::Gauge(f64::from(u8::from(fails)));
-        let key = Key {
-            name: TEMPLATE,
-            label,
-        };
         self.update(key, now, |value| *value = now);
     }
 
     fn update(&self, key: Key, first: Value, change: impl FnOnce(&mut Value)) {
-        let mut own = self.own.lock().expect("nothing panics with this lock");
+        let mut own = lock(&self.own);
         change(own.entry(key).or_insert(first));
     }
 
     /// All numbers, those of the node included, and how much of its key has been used.
     pub(crate) fn read(&self, node: &Stats, key_used: Option<f64>) -> Vec<Reading> {
         let mut readings = Vec::with_capacity(96);
-        let mut add = |name, value| {
-            let key = Key { name, label: None };
-            readings.push(Reading { key, value });
-        };
+        let mut add = |name, value| readings.push(Reading::new(name, None, value));
         for (name, count) in node.counters.iter() {
             // Together they are how long something took.
             if !name.starts_with("round_trip") {
@@ -181,17 +198,16 @@ impl Telemetry {
                 add(name, Value::Counter(count));
             }
         }
-        let gauge = |count: usize| Value::Gauge(count as f64);
-        for (name, value) in [
-            ("health_score", Value::Gauge(f64::from(node.health_score))),
-            ("members", gauge(node.members)),
-            ("members_alive", gauge(node.alive)),
-            ("members_failed", gauge(node.failed)),
-            ("members_left", gauge(node.left)),
-            ("subscribers", gauge(node.subscribers)),
-            ("cannot_decrypt", gauge(usize::from(node.cannot_decrypt))),
+        for (name, count) in [
+            ("health_score", node.health_score.into()),
+            ("members", node.members),
+            ("members_alive", node.alive),
+            ("members_failed", node.failed),
+            ("members_left", node.left),
+            ("subscribers", node.subscribers),
+            ("cannot_decrypt", node.cannot_decrypt.into()),
         ] {
-            add(name, value);
+            add(name, Value::Gauge(count as f64));
         }
         if let Some(used) = key_used {
             add("key_used_ratio", Value::Gauge(used));
@@ -202,17 +218,14 @@ impl Telemetry {
             ("queries", node.queues.queries),
             ("events", node.queues.events),
         ] {
-            for (name, value) in [
-                ("queue_depth", gauge(stats.depth)),
-                ("queue_age_seconds", Value::Gauge(stats.age.as_secs_f64())),
-                ("queue_displaced", Value::Counter(stats.displaced)),
-            ] {
-                let label = Some(("queue", queue.to_owned()));
-                let key = Key { name, label };
-                readings.push(Reading { key, value });
-            }
+            let (label, age) = (Some(("queue", queue)), stats.age.as_secs_f64());
+            readings.extend([
+                gauge("queue_depth", label, stats.depth),
+                Reading::new("queue_age_seconds", label, Value::Gauge(age)),
+                counter("queue_displaced", label, stats.displaced),
+            ]);
         }
-        let own = self.own.lock().expect("nothing panics with this lock");
+        let own = lock(&self.own);
         readings.extend(own.iter().map(|(key, value)| Reading {
             key: key.clone(),
             value: *value,
@@ -225,25 +238,17 @@ impl Telemetry {
 pub(crate) fn of_members(members: &[Arc<Host>]) -> impl Iterator<Item = Reading> {
     let with = |status| members.iter().filter(move |it| it.status == status);
     let all = with(Status::Failed).chain(with(Status::Alive));
-    all.take(MAX_MEMBERS).map(|member| Reading {
-        key: Key {
-            name: "member_up",
-            label: Some(("member", member.name.clone())),
-        },
-        value: Value::Gauge(f64::from(u8::from(member.status == Status::Alive))),
+    all.take(MAX_MEMBERS).map(|it| {
+        let is_up = it.status == Status::Alive;
+        gauge("member_up", Some(("member", &it.name)), is_up)
     })
 }
 
 /// Returns the number of lossy members, and a gauge that names each.
 pub(crate) fn of_lossy(members: &[serf_core::Name]) -> impl Iterator<Item = Reading> {
-    let gauge = |name, label, value| Reading {
-        key: Key { name, label },
-        value: Value::Gauge(value),
-    };
-    let each = members
-        .iter()
-        .map(move |it| gauge("member_lossy", Some(("member", it.to_string())), 1.0));
-    each.chain([gauge("members_lossy", None, members.len() as f64)])
+    let each = members.iter();
+    let each = each.map(|name| gauge("member_lossy", Some(("member", name)), true));
+    each.chain([gauge("members_lossy", None, members.len())])
 }
 
 fn add_one(value: &mut Value) {
@@ -276,30 +281,19 @@ pub(crate) fn dump(readings: &[Reading]) -> String {
 
 /// Returns the metrics of an event handler.
 pub(crate) fn of_handler(command: &str, stats: &HandlerStats) -> [Reading; 3] {
+    let label = Some(("script", command));
     [
-        ("handler_backlog", Value::Gauge(stats.waiting as f64)),
-        ("handler_dropped", Value::Counter(stats.dropped)),
-        ("handler_interrupted", Value::Counter(stats.interrupted)),
+        gauge("handler_backlog", label, stats.waiting),
+        counter("handler_dropped", label, stats.dropped),
+        counter("handler_interrupted", label, stats.interrupted),
     ]
-    .map(|(name, value)| {
-        let label = Some(("script", command.to_owned()));
-        let key = Key { name, label };
-        Reading { key, value }
-    })
 }
 
 /// Returns the metrics of a store.
 pub(crate) fn of_store(store: &Store) -> [Reading; 2] {
     let status = store.status();
-    let failing = f64::from(u8::from(status.trouble.is_some()));
-    [
-        ("store_failures", Value::Counter(status.failures)),
-        ("store_failing", Value::Gauge(failing)),
-    ]
-    .map(|(name, value)| {
-        let key = Key { name, label: None };
-        Reading { key, value }
-    })
+    let failing = gauge("store_failing", None, status.trouble.is_some());
+    [counter("store_failures", None, status.failures), failing]
 }
 
 #[cfg(test)]

@@ -4,32 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serf_core::{Name, Status};
 
-use super::{Key, MAX_MEMBERS, MAX_NAMES, Reading, Value};
+use super::{MAX_MEMBERS, MAX_NAMES, Reading, gauge};
 use crate::catalogue::{Instance, Snapshot, State};
-
-fn gauge(name: &'static str, label: Option<(&'static str, &str)>, value: usize) -> Reading {
-    let label = label.map(|(label, value)| (label, value.to_owned()));
-    Reading {
-        key: Key { name, label },
-        value: Value::Gauge(value as f64),
-    }
-}
 
 /// Returns the gauges of this agent's `own` instances and of flapping members.
 pub(crate) fn of_services(own: &[Instance], flapping: &BTreeSet<Name>) -> Vec<Reading> {
     let mut readings = Vec::new();
     for it in own {
         for (name, state) in [("service_up", State::Up), ("service_out", State::Out)] {
-            readings.push(gauge(
-                name,
-                Some(("id", &it.id)),
-                usize::from(it.state == state),
-            ));
+            readings.push(gauge(name, Some(("id", &it.id)), it.state == state));
         }
     }
     readings.push(gauge("members_flapping", None, flapping.len()));
     let flapping = flapping.iter().take(MAX_MEMBERS);
-    readings.extend(flapping.map(|name| gauge("member_flapping", Some(("member", name)), 1)));
+    readings.extend(flapping.map(|name| gauge("member_flapping", Some(("member", name)), true)));
     readings
 }
 

@@ -1,8 +1,6 @@
 //! The forms of `serf state` that write.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::{self, Read};
 use std::process::ExitCode;
 
 use serde_json::{Map, Value};
@@ -11,18 +9,16 @@ use serf_tokio::files::{explain, json_text};
 
 use super::State;
 use crate::agent::state::is_internal;
-use crate::cli::command::Failure;
+use crate::cli::command::{Failure, read_input};
 use crate::cli::output::{complain, say};
 use crate::cli::remote::failed_unless_known;
 use crate::duration::GoDuration;
 use crate::rpc::protocol::StateRequest;
 use crate::rpc::{Client, ClientError};
+use crate::service::ENTRY_OVERHEAD_BYTES;
 
 /// The largest input. An export of the largest cluster fits.
 const MAX_INPUT: u64 = 256 << 20;
-
-/// Bytes that a key counts for besides its name and value.
-const KEY_OVERHEAD: usize = 32;
 
 /// The size at which a bulk write starts a new batch: half of the default `state_size_limit`.
 const BATCH_SIZE: usize = 32 << 10;
@@ -135,18 +131,8 @@ fn pair<'a>(text: &'a str, flag: &str, value: &str) -> Result<(&'a str, &'a str)
     pair.ok_or_else(|| format!("Error: Invalid {flag} '{text}' (expected KEY={value})"))
 }
 
-/// Reads a file, or standard input for `-`.
 fn read(path: &str) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::new();
-    let read = match path {
-        "-" => io::stdin().take(MAX_INPUT).read_to_end(&mut bytes),
-        _ => File::open(path).and_then(|it| it.take(MAX_INPUT).read_to_end(&mut bytes)),
-    };
-    match read {
-        Ok(size) if (size as u64) < MAX_INPUT => Ok(bytes),
-        Ok(_) => Err(format!("Error: {path} is larger than {MAX_INPUT} bytes")),
-        Err(error) => Err(format!("Error: Cannot read {path}: {error}")),
-    }
+    read_input(path, MAX_INPUT).map_err(|error| format!("Error: Cannot read {path}: {error}"))
 }
 
 fn parse(bytes: &[u8]) -> Result<Values, String> {
@@ -169,7 +155,7 @@ fn parse(bytes: &[u8]) -> Result<Values, String> {
 }
 
 fn size(key: &str, value: &str) -> usize {
-    key.len() + value.len() + KEY_OVERHEAD
+    key.len() + value.len() + ENTRY_OVERHEAD_BYTES
 }
 
 fn request(prefix: &str) -> StateRequest {
@@ -189,12 +175,8 @@ async fn own_name(client: &Client) -> Result<String, ClientError> {
 async fn own_keys(client: &Client, prefix: &str) -> Result<BTreeSet<String>, ClientError> {
     let mut request = request(prefix);
     request.nodes = Some(vec![own_name(client).await?]);
-    Ok(client
-        .state(&request)
-        .await?
-        .into_iter()
-        .map(|it| it.key)
-        .collect())
+    let entries = client.state(&request).await?;
+    Ok(entries.into_iter().map(|it| it.key).collect())
 }
 
 /// Returns the keys whose deletion has no visible effect.
@@ -224,11 +206,9 @@ async fn size_after(client: &Client, values: &Values) -> Result<(usize, usize), 
     for entry in client.cluster_state(&request("")).await? {
         let size = entry.node.len() + size(&entry.key, &entry.value.unwrap_or_default());
         before += size;
-        after += if values.contains_key(&entry.key) {
-            0
-        } else {
-            size
-        };
+        if !values.contains_key(&entry.key) {
+            after += size;
+        }
     }
     Ok((before, after))
 }

@@ -10,8 +10,8 @@ impl Client {
     /// # Errors
     /// As [`ClientError`]; likewise for all requests below.
     pub async fn members(&self) -> Result<Vec<msg::Member>, ClientError> {
-        let body = self.call(command::MEMBERS, None, Body::OnSuccess).await?;
-        Ok(msg::MembersResponse::decode(body)?.members)
+        let response: msg::MembersResponse = self.fetch(command::MEMBERS, None).await?;
+        Ok(response.members)
     }
 
     /// The members that match all patterns.
@@ -23,10 +23,8 @@ impl Client {
         &self,
         filter: &msg::MembersFilteredRequest,
     ) -> Result<Vec<msg::Member>, ClientError> {
-        let body = self
-            .call(command::MEMBERS_FILTERED, Some(filter), Body::Always)
-            .await?;
-        Ok(msg::MembersResponse::decode(body)?.members)
+        let answered = self.exchange(command::MEMBERS_FILTERED, Some(filter), Body::Always);
+        Ok(answered.await?.decode::<msg::MembersResponse>()?.members)
     }
 
     /// Joins the cluster that the addresses belong to; answers how many were reached.
@@ -38,10 +36,8 @@ impl Client {
             existing: addrs.to_vec(),
             replay,
         };
-        let body = self
-            .call(command::JOIN, Some(&request), Body::Always)
-            .await?;
-        Ok(msg::JoinResponse::decode(body)?.num)
+        let answered = self.exchange(command::JOIN, Some(&request), Body::Always);
+        Ok(answered.await?.decode::<msg::JoinResponse>()?.num)
     }
 
     /// Sends a user event to all members. With `coalesce`, receivers may keep only the latest of
@@ -60,9 +56,7 @@ impl Client {
             payload: (!payload.is_empty()).then(|| Bytes(payload.to_vec())),
             coalesce,
         };
-        self.call(command::EVENT, Some(&request), Body::Never)
-            .await?;
-        Ok(())
+        self.execute(command::EVENT, &request).await
     }
 
     /// Declares a failed member as left; with `prune` also forgets it. An unknown name succeeds.
@@ -74,9 +68,7 @@ impl Client {
             node: name.to_owned(),
             prune,
         };
-        self.call(command::FORCE_LEAVE, Some(&request), Body::Never)
-            .await?;
-        Ok(())
+        self.execute(command::FORCE_LEAVE, &request).await
     }
 
     /// Bans members from the cluster. Returns once this agent enforces the ban; the others follow.
@@ -97,8 +89,7 @@ impl Client {
 
     async fn change_bans(&self, nodes: Vec<String>, lift: bool) -> Result<(), ClientError> {
         let request = msg::BanRequest { nodes, lift };
-        self.call(command::BAN, Some(&request), Body::Never).await?;
-        Ok(())
+        self.execute(command::BAN, &request).await
     }
 
     /// Returns the banned names, each with the time of its ban in milliseconds since 1970.
@@ -106,8 +97,8 @@ impl Client {
     /// # Errors
     /// The agent does not support bans.
     pub async fn bans(&self) -> Result<BTreeMap<String, i64>, ClientError> {
-        let body = self.call(command::BANS, None, Body::OnSuccess).await?;
-        Ok(msg::BansResponse::decode(body)?.bans)
+        let response: msg::BansResponse = self.fetch(command::BANS, None).await?;
+        Ok(response.bans)
     }
 
     /// Makes the agent leave its cluster and end.
@@ -115,8 +106,8 @@ impl Client {
     /// # Errors
     /// As [`ClientError`]; the agent ends all the same if it got the request.
     pub async fn leave(&self) -> Result<(), ClientError> {
-        self.call(command::LEAVE, None, Body::Never).await?;
-        Ok(())
+        let answered = self.exchange(command::LEAVE, None, Body::Never).await?;
+        answered.into_result().map(drop)
     }
 
     /// Makes the agent reload its configuration, and waits until it is applied.
@@ -125,8 +116,7 @@ impl Client {
     /// The configuration is invalid, in which case nothing has changed, or the agent does not support
     /// the command. Parts that failed on their own are in [`msg::ReloadResponse::errors`].
     pub async fn reload(&self) -> Result<msg::ReloadResponse, ClientError> {
-        let body = self.call(command::RELOAD, None, Body::OnSuccess).await?;
-        Ok(msg::ReloadResponse::decode(body)?)
+        self.fetch(command::RELOAD, None).await
     }
 
     /// Removes and then sets tags of the agent.
@@ -142,9 +132,7 @@ impl Client {
             tags: set,
             delete_tags: (!delete.is_empty()).then_some(delete),
         };
-        self.call(command::TAGS, Some(&request), Body::Never)
-            .await?;
-        Ok(())
+        self.execute(command::TAGS, &request).await
     }
 
     /// Numbers about the agent: section to key to value.
@@ -152,8 +140,7 @@ impl Client {
     /// # Errors
     /// As [`ClientError`].
     pub async fn stats(&self) -> Result<msg::Stats, ClientError> {
-        let body = self.call(command::STATS, None, Body::OnSuccess).await?;
-        Ok(msg::Stats::decode(body)?)
+        self.fetch(command::STATS, None).await
     }
 
     /// The coordinate of a member, or `None` if it is not known.
@@ -164,10 +151,8 @@ impl Client {
         let request = msg::CoordinateRequest {
             node: node.to_owned(),
         };
-        let body = self
-            .call(command::GET_COORDINATE, Some(&request), Body::OnSuccess)
-            .await?;
-        let response = msg::CoordinateResponse::decode(body)?;
+        let response: msg::CoordinateResponse =
+            self.fetch(command::GET_COORDINATE, Some(&request)).await?;
         Ok(response.ok.then_some(response.coord))
     }
 
@@ -195,9 +180,7 @@ impl Client {
             id,
             payload: (!payload.is_empty()).then(|| Bytes(payload.to_vec())),
         };
-        self.call(command::RESPOND, Some(&request), Body::Never)
-            .await?;
-        Ok(())
+        self.execute(command::RESPOND, &request).await
     }
 
     /// Has every member install a key, given in base64, so that it can decrypt with it.
@@ -255,7 +238,7 @@ impl Client {
     /// # Errors
     /// As [`ClientError`].
     pub async fn why(&self, node: &str) -> Result<msg::WhyResponse, ClientError> {
-        Ok(msg::WhyResponse::decode(self.ask_why(node).await?)?)
+        self.ask_why(node).await
     }
 
     /// As [`why`](Self::why), also of all members if the name is empty, and with how often each
@@ -264,15 +247,14 @@ impl Client {
     /// # Errors
     /// As [`ClientError`].
     pub async fn history(&self, node: &str) -> Result<msg::HistoryResponse, ClientError> {
-        Ok(msg::HistoryResponse::decode(self.ask_why(node).await?)?)
+        self.ask_why(node).await
     }
 
-    async fn ask_why(&self, node: &str) -> Result<Value, ClientError> {
+    async fn ask_why<T: Decode>(&self, node: &str) -> Result<T, ClientError> {
         let request = msg::WhyRequest {
             node: node.to_owned(),
         };
-        self.call(command::WHY, Some(&request), Body::OnSuccess)
-            .await
+        self.fetch(command::WHY, Some(&request)).await
     }
 
     /// Takes a service of the agent out, so that nobody is sent to it, or back in. Agents of HashiCorp
@@ -285,9 +267,7 @@ impl Client {
             name: name.to_owned(),
             out,
         };
-        self.call(command::SERVICE, Some(&request), Body::Never)
-            .await?;
-        Ok(())
+        self.execute(command::SERVICE, &request).await
     }
 
     /// What the agent would make of a template now. `name` is what mistakes are told with. Agents of
@@ -300,10 +280,8 @@ impl Client {
             name: name.to_owned(),
             template: template.to_owned(),
         };
-        let body = self
-            .call(command::RENDER, Some(&request), Body::OnSuccess)
-            .await?;
-        Ok(msg::RenderResponse::decode(body)?.text)
+        let response: msg::RenderResponse = self.fetch(command::RENDER, Some(&request)).await?;
+        Ok(response.text)
     }
 
     /// What members say beyond their tags. Agents of HashiCorp do not know this command, as for
@@ -315,10 +293,8 @@ impl Client {
         &self,
         request: &msg::StateRequest,
     ) -> Result<Vec<msg::StateEntry>, ClientError> {
-        let body = self
-            .call(command::STATE, Some(request), Body::OnSuccess)
-            .await?;
-        Ok(msg::StateResponse::decode(body)?.entries)
+        let response: msg::StateResponse = self.fetch(command::STATE, Some(request)).await?;
+        Ok(response.entries)
     }
 
     /// Changes what the agent's node says beyond its tags; with `ttl`, what is set goes after that time.
@@ -355,8 +331,7 @@ impl Client {
         let ttl = ttl.map_or(0, |ttl| i64::try_from(ttl.as_nanos()).unwrap_or(i64::MAX));
         let delete = Some(delete);
         let request = msg::SetStateRequest { set, delete, ttl };
-        self.call(command, Some(&request), Body::Never).await?;
-        Ok(())
+        self.execute(command, &request).await
     }
 
     /// Subscribes to what members say under keys that begin with `prefix`: first the values that there are,
@@ -366,12 +341,7 @@ impl Client {
     /// # Errors
     /// As [`ClientError`].
     pub async fn watch_state(&self, prefix: &str) -> Result<Subscription, ClientError> {
-        let request = msg::StateRequest {
-            prefix: prefix.to_owned(),
-            ..msg::StateRequest::default()
-        };
-        self.begin(command::WATCH_STATE, &request, STATE_CAPACITY)
-            .await
+        self.watch(command::WATCH_STATE, prefix).await
     }
 
     /// Like [`state`](Self::state), for the cluster's keys. Each entry names its last writer.
@@ -382,10 +352,9 @@ impl Client {
         &self,
         request: &msg::StateRequest,
     ) -> Result<Vec<msg::StateEntry>, ClientError> {
-        let body = self
-            .call(command::CLUSTER_STATE, Some(request), Body::OnSuccess)
-            .await?;
-        Ok(msg::StateResponse::decode(body)?.entries)
+        let response: msg::StateResponse =
+            self.fetch(command::CLUSTER_STATE, Some(request)).await?;
+        Ok(response.entries)
     }
 
     /// Like [`watch_state`](Self::watch_state), for the cluster's keys.
@@ -393,12 +362,15 @@ impl Client {
     /// # Errors
     /// See [`ClientError`].
     pub async fn watch_cluster_state(&self, prefix: &str) -> Result<Subscription, ClientError> {
+        self.watch(command::WATCH_CLUSTER_STATE, prefix).await
+    }
+
+    async fn watch(&self, command: &str, prefix: &str) -> Result<Subscription, ClientError> {
         let request = msg::StateRequest {
             prefix: prefix.to_owned(),
             ..msg::StateRequest::default()
         };
-        self.begin(command::WATCH_CLUSTER_STATE, &request, STATE_CAPACITY)
-            .await
+        self.begin(command, &request, STATE_CAPACITY).await
     }
 
     /// Subscribes to the agent's log: recent lines at or above the level, then new ones, each as
@@ -432,10 +404,9 @@ impl Client {
     /// As [`ClientError`].
     pub async fn stop(&self, handle: u64) -> Result<(), ClientError> {
         let request = msg::StopRequest { stop: handle };
-        self.call(command::STOP, Some(&request), Body::Never)
-            .await?;
+        self.execute(command::STOP, &request).await?;
         // Only now: until the agent has answered, records of it can still arrive.
-        if let Some(waiting) = self.waiting.lock().expect("never poisoned").as_mut() {
+        if let Some(waiting) = lock(&self.waiting).as_mut() {
             waiting.remove(&handle);
         }
         Ok(())

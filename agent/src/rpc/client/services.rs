@@ -8,8 +8,8 @@ impl Client {
     /// # Errors
     /// Fails if the agent does not support the command; it then closes the connection.
     pub async fn services(&self) -> Result<Vec<msg::ServiceInstance>, ClientError> {
-        let body = self.call(command::SERVICES, None, Body::OnSuccess).await?;
-        Ok(msg::ServicesResponse::decode(body)?.instances)
+        let response: msg::ServicesResponse = self.fetch(command::SERVICES, None).await?;
+        Ok(response.instances)
     }
 
     /// Drains or restores an instance, a service or the whole host, and optionally waits for the cluster.
@@ -21,10 +21,7 @@ impl Client {
         &self,
         request: &msg::DrainRequest,
     ) -> Result<msg::DrainResponse, ClientError> {
-        let body = self
-            .call(command::DRAIN, Some(request), Body::OnSuccess)
-            .await?;
-        Ok(msg::DrainResponse::decode(body)?)
+        self.fetch(command::DRAIN, Some(request)).await
     }
 
     /// Registers the instances that `definition` describes in JSON, replacing those with the same ids.
@@ -38,10 +35,7 @@ impl Client {
     ) -> Result<msg::RegisterServiceResponse, ClientError> {
         let definition = definition.to_owned();
         let request = msg::RegisterServiceRequest { definition };
-        let body = self
-            .call(command::REGISTER_SERVICE, Some(&request), Body::OnSuccess)
-            .await?;
-        Ok(msg::RegisterServiceResponse::decode(body)?)
+        self.fetch(command::REGISTER_SERVICE, Some(&request)).await
     }
 
     /// Removes an instance that was registered at run time.
@@ -50,9 +44,7 @@ impl Client {
     /// Fails if the agent has no such instance, or has it from its configuration.
     pub async fn deregister_service(&self, id: &str) -> Result<(), ClientError> {
         let request = msg::DeregisterServiceRequest { id: id.to_owned() };
-        self.call(command::DEREGISTER_SERVICE, Some(&request), Body::Never)
-            .await?;
-        Ok(())
+        self.execute(command::DEREGISTER_SERVICE, &request).await
     }
 
     /// Reports to the TTL checks of an instance: `None` if it is healthy, or else the reason.
@@ -66,8 +58,6 @@ impl Client {
     ) -> Result<(), ClientError> {
         let (id, failure) = (id.to_owned(), failure.map(str::to_owned));
         let request = msg::ServiceHeartbeatRequest { id, failure };
-        self.call(command::SERVICE_HEARTBEAT, Some(&request), Body::Never)
-            .await?;
-        Ok(())
+        self.execute(command::SERVICE_HEARTBEAT, &request).await
     }
 }

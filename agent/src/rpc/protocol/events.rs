@@ -59,6 +59,7 @@ records! {
     }
 
     /// Record of `stream` for lost events, if the filter includes `loss`. An extension.
+    #[non_exhaustive]
     pub struct LossRecord {
         /// `loss`.
         "Event" => event: String,

@@ -52,6 +52,7 @@ records! {
 
     /// Response to `drain`.
     #[non_exhaustive]
+    #[derive(serde::Serialize)]
     pub struct DrainResponse {
         /// The number of members that have confirmed the change; 0 without a wait.
         "Members" => members: u64,
@@ -68,6 +69,7 @@ records! {
 
     /// Response to `register-service`.
     #[non_exhaustive]
+    #[derive(serde::Serialize)]
     pub struct RegisterServiceResponse {
         /// The ids of the registered instances.
         "IDs" => ids: Vec<String>,

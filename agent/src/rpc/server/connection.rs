@@ -89,11 +89,27 @@ impl Subscription {
     }
 }
 
-/// What becomes of the connection after a command.
-enum Then {
-    Continue,
-    Close,
+/// Why a command has not succeeded.
+enum Failure {
+    /// The error to reply with. The connection stays open.
+    Refused(String),
+    Closed(Closed),
+    /// The agent has left the cluster, and the client has its reply.
+    Left,
 }
+
+impl<E: Into<Closed>> From<E> for Failure {
+    fn from(error: E) -> Self {
+        Self::Closed(error.into())
+    }
+}
+
+fn refused(error: impl ToString) -> Failure {
+    Failure::Refused(error.to_string())
+}
+
+/// The outcome of a command. One that succeeds has sent its reply.
+type Replied = Result<(), Failure>;
 
 impl Connection {
     pub(super) fn new(stream: Stream, peer: String, server: Arc<Server>) -> Self {
@@ -140,8 +156,11 @@ impl Connection {
                 return Ok(());
             };
             self.header.update(value)?;
-            if let Then::Close = self.evaluate().await? {
-                return Ok(());
+            match self.evaluate().await {
+                Ok(()) => {}
+                Err(Failure::Refused(error)) => self.send(&error).await?,
+                Err(Failure::Closed(reason)) => return Err(reason),
+                Err(Failure::Left) => return Ok(()),
             }
         }
     }
@@ -181,14 +200,17 @@ impl Connection {
         Ok(T::decode(value)?)
     }
 
-    async fn reply(&self, error: &str) -> Result<Then, Closed> {
-        self.output.send(self.header.seq, error, None).await?;
-        Ok(Then::Continue)
+    /// Sends a reply without a body. An empty `error` means success.
+    async fn send(&self, error: &str) -> io::Result<()> {
+        self.output.send(self.header.seq, error, None).await
     }
 
-    async fn reply_with(&self, error: &str, body: &(dyn Encode + Sync)) -> Result<Then, Closed> {
-        self.output.send(self.header.seq, error, Some(body)).await?;
-        Ok(Then::Continue)
+    async fn reply(&self) -> Replied {
+        Ok(self.send("").await?)
+    }
+
+    async fn reply_with(&self, error: &str, body: &(dyn Encode + Sync)) -> Replied {
+        Ok(self.output.send(self.header.seq, error, Some(body)).await?)
     }
 
     /// Answers what takes its time to put together, such as anything about all members: on another
@@ -196,7 +218,7 @@ impl Connection {
     async fn reply_aside<B: Encode>(
         &self,
         work: impl FnOnce() -> (String, B) + Send + 'static,
-    ) -> Result<Then, Closed> {
+    ) -> Replied {
         let seq = self.header.seq;
         let response = tokio::task::spawn_blocking(move || {
             let (error, body) = work();
@@ -205,33 +227,30 @@ impl Connection {
         let response = response
             .await
             .map_err(|panicked| Closed::Request(panicked.to_string()))?;
-        self.output.write(&response).await?;
-        Ok(Then::Continue)
+        Ok(self.output.write(&response).await?)
     }
 
     /// A failure is told to the client, in its words.
-    async fn reply_result<T, E: ToString>(&self, result: Result<T, E>) -> Result<Then, Closed> {
-        match result {
-            Ok(_) => self.reply("").await,
-            Err(failure) => self.reply(&failure.to_string()).await,
-        }
+    async fn reply_result<T>(&self, result: Result<T, impl ToString>) -> Replied {
+        result.map_err(refused)?;
+        self.reply().await
     }
 
-    async fn evaluate(&mut self) -> Result<Then, Closed> {
+    async fn evaluate(&mut self) -> Replied {
         let name = self.header.command.clone();
         self.agent.telemetry.count("agent.ipc.command");
         if name != command::HANDSHAKE && !self.shaken_hands {
             self.turn_away(error::HANDSHAKE_REQUIRED).await?;
-            return Err(Closed::Request(error::HANDSHAKE_REQUIRED.to_owned()));
+            return Err(Closed::Request(error::HANDSHAKE_REQUIRED.to_owned()).into());
         }
         if !self.authenticated && name != command::HANDSHAKE && name != command::AUTH {
             self.auth_refusals += 1;
             if self.auth_refusals < MAX_AUTH_REFUSALS {
                 // As in HashiCorp Serf, a body is read as the next header and refused too.
-                return self.reply(error::AUTH_REQUIRED).await;
+                return Err(refused(error::AUTH_REQUIRED));
             }
             self.turn_away(error::AUTH_REQUIRED).await?;
-            return Err(Closed::Stranger);
+            return Err(Closed::Stranger.into());
         }
         match name.as_str() {
             command::HANDSHAKE => self.handshake().await,
@@ -273,8 +292,8 @@ impl Connection {
                 self.change_keys(&name).await
             }
             _ => {
-                self.reply(error::UNSUPPORTED_COMMAND).await?;
-                Err(Closed::Request(format!("command '{name}' not recognized")))
+                self.send(error::UNSUPPORTED_COMMAND).await?;
+                Err(Closed::Request(format!("command '{name}' not recognized")).into())
             }
         }
     }
@@ -283,7 +302,7 @@ impl Connection {
     /// connection that is closed before all of a request was read takes the answer with it. HashiCorp's
     /// client also misses an answer with which the end comes, so that follows later.
     async fn turn_away(&mut self, error: &str) -> Result<(), Closed> {
-        self.reply(error).await?;
+        self.send(error).await?;
         if timeout(FAREWELL, self.read_to_end()).await.is_err() {
             self.output.close().await?;
             self.read_to_end().await;
@@ -295,29 +314,29 @@ impl Connection {
         while let Ok(Some(_)) = self.next_value().await {}
     }
 
-    async fn handshake(&mut self) -> Result<Then, Closed> {
+    async fn handshake(&mut self) -> Replied {
         let request: msg::HandshakeRequest = self.body().await?;
         if request.version != msg::VERSION {
-            return self.reply(error::UNSUPPORTED_VERSION).await;
+            return Err(refused(error::UNSUPPORTED_VERSION));
         }
         if self.shaken_hands {
-            return self.reply(error::DUPLICATE_HANDSHAKE).await;
+            return Err(refused(error::DUPLICATE_HANDSHAKE));
         }
         self.shaken_hands = true;
         self.trust();
-        self.reply("").await
+        self.reply().await
     }
 
-    async fn auth(&mut self) -> Result<Then, Closed> {
+    async fn auth(&mut self) -> Replied {
         let request: msg::AuthRequest = self.body().await?;
         if !same(request.auth_key.as_bytes(), self.agent.rpc_auth.as_bytes()) {
-            return self.reply(error::INVALID_AUTH).await;
+            return Err(refused(error::INVALID_AUTH));
         }
         if !self.authenticated {
             self.authenticated = true;
             self.trust();
         }
-        self.reply("").await
+        self.reply().await
     }
 
     fn trust(&mut self) {

@@ -6,7 +6,6 @@
 //! stalls or sends garbage loses its own connection and nothing else.
 
 mod connection;
-mod discovery;
 mod keys;
 mod listener;
 mod members;

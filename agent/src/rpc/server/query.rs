@@ -14,6 +14,7 @@ use super::subscription::Output;
 use crate::refusal;
 use crate::rpc::codec::Bytes;
 use crate::rpc::protocol::{QueryRecord, QueryRequest, error, query};
+use crate::sync::lock;
 
 /// Queries that may wait for the answer of one client; for one more the oldest is forgotten.
 const MAX_PENDING: usize = 1024;
@@ -43,7 +44,7 @@ impl Pending {
     /// Takes a query in, and numbers it.
     pub(super) fn add(&self, query: &Query) -> u64 {
         let now = Instant::now();
-        let mut told = self.0.lock().expect("nothing panics with this lock");
+        let mut told = lock(&self.0);
         told.open.retain(|_, (_, deadline)| *deadline > now);
         if told.open.len() >= MAX_PENDING {
             told.open.pop_first();
@@ -58,7 +59,7 @@ impl Pending {
 
     /// The query of this number, unless its time is over.
     pub(super) fn find(&self, id: u64) -> Option<QueryKey> {
-        let told = self.0.lock().expect("nothing panics with this lock");
+        let told = lock(&self.0);
         let (key, deadline) = told.open.get(&id)?;
         (*deadline > Instant::now()).then_some(*key)
     }

@@ -1,14 +1,13 @@
 //! The RPC commands for key-value state.
 
 use std::io;
-use std::time::Duration;
 
 use serf_tokio::StateChanges;
 use tokio::sync::oneshot;
 
 use super::subscription::Output;
-use crate::agent::state::{Entry, Wanted};
-use crate::rpc::protocol::{SetStateRequest, StateEntry, StateRequest};
+use crate::agent::state::Entry;
+use crate::rpc::protocol::StateEntry;
 
 impl From<Entry> for StateEntry {
     fn from(entry: Entry) -> Self {
@@ -17,33 +16,6 @@ impl From<Entry> for StateEntry {
             key: entry.key,
             value: Some(entry.value),
             version: entry.version,
-        }
-    }
-}
-
-impl From<StateRequest> for Wanted {
-    fn from(request: StateRequest) -> Self {
-        let StateRequest {
-            nodes,
-            prefix,
-            newest,
-        } = request;
-        Self {
-            nodes: nodes.unwrap_or_default(),
-            cluster: false,
-            newest: newest.then(|| prefix.clone()),
-            prefix,
-        }
-    }
-}
-
-impl SetStateRequest {
-    /// Returns the values' time to live, if they have one.
-    pub(super) fn ttl(&self) -> Result<Option<Duration>, String> {
-        match u64::try_from(self.ttl) {
-            Ok(0) => Ok(None),
-            Ok(nanos) => Ok(Some(Duration::from_nanos(nanos))),
-            Err(_) => Err("the time to live is negative".to_owned()),
         }
     }
 }

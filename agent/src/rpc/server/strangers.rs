@@ -5,6 +5,8 @@ use std::fmt::Display;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use crate::sync::lock;
+
 /// The time for which one line has to do, after the first.
 const PERIOD: Duration = Duration::from_secs(10);
 
@@ -19,7 +21,7 @@ impl Strangers {
     /// Logs why a client was sent away: at once if it is the first in a while, and otherwise
     /// together with others.
     pub(super) fn report(&self, peer: &str, reason: impl Display) {
-        let mut unlogged = self.0.lock().expect("nothing panics with this lock");
+        let mut unlogged = lock(&self.0);
         if let Some(unlogged) = &mut *unlogged {
             *unlogged += 1;
             return;
@@ -29,7 +31,7 @@ impl Strangers {
         let this = self.clone();
         tokio::spawn(async move {
             tokio::time::sleep(PERIOD).await;
-            let unlogged = this.0.lock().expect("nothing panics with this lock").take();
+            let unlogged = lock(&this.0).take();
             if let Some(more @ 1..) = unlogged {
                 tracing::warn!(
                     target: "agent.ipc",

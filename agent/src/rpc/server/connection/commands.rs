@@ -9,7 +9,8 @@ use crate::refusal;
 use crate::rpc::codec::Bytes;
 use crate::rpc::server::members::search;
 use crate::rpc::server::subscription::{monitor, stream};
-use crate::rpc::server::{discovery, keys, query, state, stats};
+use crate::rpc::server::{keys, query, state, stats};
+use crate::template::preview;
 
 /// Subscriptions that one connection may have open.
 const MAX_SUBSCRIPTIONS: usize = 64;
@@ -21,21 +22,17 @@ const MAX_SEEDS: usize = 1024;
 const MAX_FILTER: usize = 16 << 10;
 
 impl Connection {
-    pub(super) async fn members(&self) -> Result<Then, Closed> {
-        match self.agent.handle.members().await {
-            Ok(members) => {
-                self.reply_aside(move || {
-                    let members = members.iter().map(msg::Member::from).collect();
-                    (String::new(), msg::MembersResponse { members })
-                })
-                .await
-            }
-            Err(stopped) => self.reply(&stopped.to_string()).await,
-        }
+    pub(super) async fn members(&self) -> Replied {
+        let members = self.agent.handle.members().await.map_err(refused)?;
+        self.reply_aside(move || {
+            let members = members.iter().map(msg::Member::from).collect();
+            (String::new(), msg::MembersResponse { members })
+        })
+        .await
     }
 
     /// Clients read a body also when it failed.
-    pub(super) async fn members_filtered(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn members_filtered(&mut self) -> Replied {
         let request: msg::MembersFilteredRequest = self.body().await?;
         let members = match self.agent.handle.members().await {
             Ok(members) => members,
@@ -55,158 +52,111 @@ impl Connection {
         .await
     }
 
-    pub(super) async fn join(&mut self) -> Result<Then, Closed> {
-        let request: msg::JoinRequest = self.body().await?;
-        if request.existing.is_empty() {
-            // A success, for clients of old.
-            return self.reply_with("", &msg::JoinResponse { num: 0 }).await;
-        }
-        if request.existing.len() > MAX_SEEDS {
-            let text = format!(
-                "{} addresses: the limit is {MAX_SEEDS}",
-                request.existing.len()
-            );
-            return self.reply_with(&text, &msg::JoinResponse { num: 0 }).await;
-        }
-        match self.agent.join(&request.existing, request.replay).await {
-            Ok(joined) => {
-                let num = i32::try_from(joined.contacted.len()).unwrap_or(i32::MAX);
-                self.reply_with("", &msg::JoinResponse { num }).await
+    pub(super) async fn join(&mut self) -> Replied {
+        let msg::JoinRequest { existing, replay } = self.body().await?;
+        let (error, contacted) = match existing.len() {
+            // HashiCorp's agent takes it for a success.
+            0 => (String::new(), 0),
+            count if count > MAX_SEEDS => {
+                (format!("{count} addresses: the limit is {MAX_SEEDS}"), 0)
             }
-            Err(failure) => {
-                let text = describe_join_error(&failure);
-                self.reply_with(&text, &msg::JoinResponse { num: 0 }).await
-            }
-        }
+            _ => match self.agent.join(&existing, replay).await {
+                Ok(joined) => (String::new(), joined.contacted.len()),
+                Err(failure) => (describe_join_error(&failure), 0),
+            },
+        };
+        let num = i32::try_from(contacted).unwrap_or(i32::MAX);
+        self.reply_with(&error, &msg::JoinResponse { num }).await
     }
 
-    pub(super) async fn leave(&self) -> Result<Then, Closed> {
+    pub(super) async fn leave(&self) -> Replied {
         tracing::info!(target: "agent.ipc", "Graceful leave triggered");
-        let left = self.agent.leave().await;
-        let replied = self.reply_result(left).await;
+        let error = self.agent.leave().await.err().map(|it| it.to_string());
+        let replied = self.send(&error.unwrap_or_default()).await;
         // The agent ends in any case: also if the leave failed or the client has gone.
         self.agent.dismiss();
         replied?;
-        Ok(Then::Close)
+        Err(Failure::Left)
     }
 
-    pub(super) async fn reload(&self) -> Result<Then, Closed> {
+    pub(super) async fn reload(&self) -> Replied {
         let (reply, outcome) = oneshot::channel();
         // A failure drops `reply`, which is reported below.
         let _ = self.server.reloads.send(reply).await;
-        match outcome.await {
-            Ok(Ok(report)) => self.reply_with("", &report).await,
-            Ok(Err(invalid)) => self.reply(&invalid).await,
-            Err(_) => self.reply("the agent is shutting down").await,
-        }
+        let outcome = outcome
+            .await
+            .map_err(|_| refused("the agent is shutting down"))?;
+        self.reply_with("", &outcome.map_err(refused)?).await
     }
 
-    pub(super) async fn ban(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn ban(&mut self) -> Replied {
         let msg::BanRequest { nodes, lift } = self.body().await?;
         let done = self.agent.bans.change(&nodes, lift).await;
         self.reply_result(done).await
     }
 
-    pub(super) async fn bans(&self) -> Result<Then, Closed> {
+    pub(super) async fn bans(&self) -> Replied {
         let bans = self.agent.bans.banned().await;
         self.reply_with("", &msg::BansResponse { bans }).await
     }
 
-    pub(super) async fn force_leave(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn force_leave(&mut self) -> Replied {
         let msg::ForceLeaveRequest { node, prune } = self.body().await?;
         tracing::info!(target: "agent", "Force leaving node: {node}");
         let done = self.agent.handle.force_leave(&node, prune).await;
         self.reply_result(done).await
     }
 
-    pub(super) async fn stream(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn stream(&mut self) -> Replied {
         let request: msg::StreamRequest = self.body().await?;
-        let seq = self.header.seq;
-        if self.subscriptions.contains_key(&seq) {
-            return self.reply(error::STREAM_EXISTS).await;
-        }
+        let seq = self.subscription_seq()?;
         if request.filter.len() > MAX_FILTER {
             let text = format!("{}: more than {MAX_FILTER} bytes", error::INVALID_FILTER);
-            return self.reply(&text).await;
+            return Err(refused(text));
         }
-        let Ok(filters) = EventFilter::parse_stream_list(&request.filter) else {
-            return self.reply(error::INVALID_FILTER).await;
-        };
-        if let Some(full) = self.full() {
-            return self.reply(&full).await;
-        }
-        let events = self.agent.events.subscribe();
-        self.reply("").await?;
-        let output = self.output.clone();
-        let pending = self.pending.clone();
-        self.subscribe(|stop| stream(seq, filters, events, pending, output, stop));
-        Ok(Then::Continue)
+        let filters = EventFilter::parse_stream_list(&request.filter);
+        let filters = filters.map_err(|_| refused(error::INVALID_FILTER))?;
+        let (events, pending) = (self.agent.events.subscribe(), self.pending.clone());
+        self.subscribe(|output, stop| stream(seq, filters, events, pending, output, stop))
+            .await
     }
 
-    pub(super) async fn monitor(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn monitor(&mut self) -> Replied {
         let request: msg::MonitorRequest = self.body().await?;
-        let seq = self.header.seq;
-        let level: Level = match request.log_level.parse() {
-            Ok(level) => level,
-            Err(UnknownLevel(text)) => {
-                return self.reply(&format!("Unknown log level: {text}")).await;
-            }
-        };
+        let unknown = |UnknownLevel(text)| refused(format!("Unknown log level: {text}"));
+        let level: Level = request.log_level.parse().map_err(unknown)?;
         if self.monitor.is_some() {
-            return self.reply(error::MONITOR_EXISTS).await;
+            return Err(refused(error::MONITOR_EXISTS));
         }
-        if self.subscriptions.contains_key(&seq) {
-            return self.reply(error::STREAM_EXISTS).await;
-        }
-        if let Some(full) = self.full() {
-            return self.reply(&full).await;
-        }
-        let lines = self.agent.log.subscribe();
-        self.reply("").await?;
-        let output = self.output.clone();
-        self.subscribe(|stop| monitor(seq, level, lines, output, stop));
+        let (seq, lines) = (self.subscription_seq()?, self.agent.log.subscribe());
         self.monitor = Some(seq);
-        Ok(Then::Continue)
+        self.subscribe(|output, stop| monitor(seq, level, lines, output, stop))
+            .await
     }
 
-    pub(super) async fn query(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn query(&mut self) -> Replied {
         let request: msg::QueryRequest = self.body().await?;
-        let seq = self.header.seq;
-        if self.subscriptions.contains_key(&seq) {
-            return self.reply(error::STREAM_EXISTS).await;
-        }
-        if let Some(full) = self.full() {
-            return self.reply(&full).await;
-        }
-        let answers = match query::ask(&self.agent.handle, request).await {
-            Ok(answers) => answers,
-            Err(failure) => {
-                tracing::warn!(target: "agent", "failed to send query: {failure}");
-                return self.reply(&failure).await;
-            }
-        };
-        self.reply("").await?;
-        let output = self.output.clone();
-        self.subscribe(|stop| query::pass_on(seq, answers, output, stop));
-        Ok(Then::Continue)
+        let seq = self.subscription_seq()?;
+        let answers = query::ask(&self.agent.handle, request).await;
+        let answers = answers.map_err(|failure| {
+            tracing::warn!(target: "agent", "failed to send query: {failure}");
+            refused(failure)
+        })?;
+        self.subscribe(|output, stop| query::pass_on(seq, answers, output, stop))
+            .await
     }
 
-    pub(super) async fn respond(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn respond(&mut self) -> Replied {
         let msg::RespondRequest { id, payload } = self.body().await?;
-        let Some(query) = self.pending.find(id) else {
-            return self.reply(error::INVALID_QUERY_ID).await;
-        };
+        let query = self.pending.find(id);
+        let query = query.ok_or_else(|| refused(error::INVALID_QUERY_ID))?;
         let Bytes(payload) = payload.unwrap_or_default();
-        match self.agent.handle.respond(query, &payload).await {
-            Ok(()) => self.reply("").await,
-            Err(failure) => {
-                let words = error::RESPOND_FAILED;
-                self.reply(&format!("{words}: {failure}")).await
-            }
-        }
+        let done = self.agent.handle.respond(query, &payload).await;
+        let done = done.map_err(|failure| format!("{}: {failure}", error::RESPOND_FAILED));
+        self.reply_result(done).await
     }
 
-    pub(super) async fn change_keys(&mut self, name: &str) -> Result<Then, Closed> {
+    pub(super) async fn change_keys(&mut self, name: &str) -> Replied {
         let msg::KeyRequest { key } = self.body().await?;
         match keys::operation(name, &key) {
             Ok(operation) => self.operate_keys(operation).await,
@@ -218,7 +168,7 @@ impl Connection {
         }
     }
 
-    pub(super) async fn operate_keys(&self, operation: KeyOperation) -> Result<Then, Closed> {
+    pub(super) async fn operate_keys(&self, operation: KeyOperation) -> Replied {
         let lists = operation == KeyOperation::List;
         match self.agent.handle.key_operation(operation).await {
             Ok(report) => self.reply_aside(move || keys::answer(report, lists)).await,
@@ -229,28 +179,42 @@ impl Connection {
         }
     }
 
-    fn full(&self) -> Option<String> {
-        (self.subscriptions.len() >= MAX_SUBSCRIPTIONS).then(|| {
-            format!("A connection can have at most {MAX_SUBSCRIPTIONS} streams: stop one first")
-        })
+    /// Returns the request's sequence number, if a subscription can be opened under it.
+    fn subscription_seq(&self) -> Result<u64, Failure> {
+        if self.subscriptions.contains_key(&self.header.seq) {
+            return Err(refused(error::STREAM_EXISTS));
+        }
+        if self.subscriptions.len() >= MAX_SUBSCRIPTIONS {
+            let text = format!(
+                "A connection can have at most {MAX_SUBSCRIPTIONS} streams: stop one first"
+            );
+            return Err(refused(text));
+        }
+        Ok(self.header.seq)
     }
 
-    fn subscribe<F>(&mut self, task: impl FnOnce(oneshot::Receiver<()>) -> F)
+    /// Confirms the request, and then runs `task` until it ends or the client stops it.
+    async fn subscribe<F>(
+        &mut self,
+        task: impl FnOnce(Output, oneshot::Receiver<()>) -> F,
+    ) -> Replied
     where
         F: Future<Output = io::Result<()>> + Send + 'static,
     {
+        self.reply().await?;
         let (stop, stopped) = oneshot::channel();
         let (end, ended) = oneshot::channel::<()>();
-        let task = task(stopped);
+        let task = task(self.output.clone(), stopped);
         self.tasks.spawn(async move {
             let _end = end;
             task.await
         });
         let subscription = Subscription { stop, ended };
         self.subscriptions.insert(self.header.seq, subscription);
+        Ok(())
     }
 
-    pub(super) async fn stop(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn stop(&mut self) -> Replied {
         let request: msg::StopRequest = self.body().await?;
         if let Some(Subscription { stop, ended }) = self.subscriptions.remove(&request.stop) {
             drop(stop);
@@ -260,126 +224,84 @@ impl Connection {
         if self.monitor == Some(request.stop) {
             self.monitor = None;
         }
-        self.reply("").await
+        self.reply().await
     }
 
-    pub(super) async fn stats(&self) -> Result<Then, Closed> {
-        match stats::collect(&self.agent).await {
-            Ok(numbers) => {
-                self.reply_aside(|| (String::new(), numbers.sections()))
-                    .await
-            }
-            Err(stopped) => self.reply(&stopped.to_string()).await,
-        }
+    pub(super) async fn stats(&self) -> Replied {
+        let numbers = stats::collect(&self.agent).await.map_err(refused)?;
+        let sections = || (String::new(), numbers.sections());
+        self.reply_aside(sections).await
     }
 
-    pub(super) async fn tags(&mut self) -> Result<Then, Closed> {
-        let request: msg::TagsRequest = self.body().await?;
-        let delete = request.delete_tags.unwrap_or_default();
-        let done = self
-            .agent
-            .announcer
-            .change_tags(request.tags, &delete)
-            .await;
+    pub(super) async fn tags(&mut self) -> Replied {
+        let msg::TagsRequest { tags, delete_tags } = self.body().await?;
+        let delete = delete_tags.unwrap_or_default();
+        let done = self.agent.announcer.change_tags(tags, &delete).await;
         self.reply_result(done).await
     }
 
-    pub(super) async fn why(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn why(&mut self) -> Replied {
         let msg::WhyRequest { node } = self.body().await?;
-        match self.agent.handle.members().await {
-            Ok(members) => {
-                let member = members.iter().find(|member| member.name().as_str() == node);
-                let history = self.agent.stories.of(&node).into_iter();
-                let history = history.map(|it| msg::Happening {
-                    node: it.node,
-                    time: it.time,
-                    event: it.event,
-                    cause: it.cause,
-                    count: it.count,
-                    since: it.since,
-                });
-                let response = msg::HistoryResponse {
-                    status: member.map_or_else(String::new, |member| member.status().to_string()),
-                    history: history.collect(),
-                };
-                self.reply_with("", &response).await
-            }
-            Err(stopped) => self.reply(&stopped.to_string()).await,
-        }
+        let members = self.agent.handle.members().await.map_err(refused)?;
+        let member = members.iter().find(|member| member.name().as_str() == node);
+        let response = msg::HistoryResponse {
+            status: member.map_or_else(String::new, |member| member.status().to_string()),
+            history: self.agent.stories.of(&node),
+        };
+        self.reply_with("", &response).await
     }
 
-    pub(super) async fn render(&mut self) -> Result<Then, Closed> {
-        let request: msg::RenderRequest = self.body().await?;
-        match discovery::render(&self.agent, request).await {
-            Ok(response) => self.reply_with("", &response).await,
-            Err(failure) => self.reply(&failure).await,
-        }
+    pub(super) async fn render(&mut self) -> Replied {
+        let msg::RenderRequest { name, template } = self.body().await?;
+        let snapshot = self.agent.catalogue().fresh().await.map_err(refused)?;
+        let text = preview(name, template, snapshot).await.map_err(refused)?;
+        self.reply_with("", &msg::RenderResponse { text }).await
     }
 
-    pub(super) async fn state(&mut self, cluster: bool) -> Result<Then, Closed> {
+    pub(super) async fn state(&mut self, cluster: bool) -> Replied {
         let request: msg::StateRequest = self.body().await?;
         let wanted = Wanted {
             cluster,
-            ..Wanted::from(request)
+            nodes: request.nodes.unwrap_or_default(),
+            newest: request.newest.then(|| request.prefix.clone()),
+            prefix: request.prefix,
         };
-        match self.agent.handle.states().await {
-            Ok(states) => {
-                self.reply_aside(move || {
-                    let found = wanted.find(&states).into_iter();
-                    let entries = found.map(msg::StateEntry::from).collect();
-                    (String::new(), msg::StateResponse { entries })
-                })
-                .await
-            }
-            Err(stopped) => self.reply(&stopped.to_string()).await,
-        }
+        let states = self.agent.handle.states().await.map_err(refused)?;
+        self.reply_aside(move || {
+            let found = wanted.find(&states).into_iter();
+            let entries = found.map(msg::StateEntry::from).collect();
+            (String::new(), msg::StateResponse { entries })
+        })
+        .await
     }
 
-    pub(super) async fn set_state(&mut self, scope: StateScope) -> Result<Then, Closed> {
+    pub(super) async fn set_state(&mut self, scope: StateScope) -> Replied {
         let request: msg::SetStateRequest = self.body().await?;
-        let ttl = match request.ttl() {
-            Ok(ttl) => ttl,
-            Err(why) => return self.reply(&why).await,
-        };
+        let nanos = u64::try_from(request.ttl);
+        let nanos = nanos.map_err(|_| refused("the time to live is negative"))?;
+        let ttl = (nanos > 0).then(|| Duration::from_nanos(nanos));
         let delete = request.delete.unwrap_or_default();
         let done = change_state(&self.agent.handle, scope, request.set, delete, ttl).await;
         self.reply_result(done).await
     }
 
-    pub(super) async fn watch_state(&mut self, cluster: bool) -> Result<Then, Closed> {
+    pub(super) async fn watch_state(&mut self, cluster: bool) -> Replied {
         let request: msg::StateRequest = self.body().await?;
-        let seq = self.header.seq;
-        if self.subscriptions.contains_key(&seq) {
-            return self.reply(error::STREAM_EXISTS).await;
-        }
-        if let Some(full) = self.full() {
-            return self.reply(&full).await;
-        }
-        match watch_state(&self.agent.handle, cluster, &request.prefix).await {
-            Ok(changes) => {
-                self.reply("").await?;
-                let output = self.output.clone();
-                self.subscribe(|stop| state::watch(seq, changes, output, stop));
-                Ok(Then::Continue)
-            }
-            Err(stopped) => self.reply(&stopped.to_string()).await,
-        }
+        let seq = self.subscription_seq()?;
+        let changes = watch_state(&self.agent.handle, cluster, &request.prefix).await;
+        let changes = changes.map_err(refused)?;
+        self.subscribe(|output, stop| state::watch(seq, changes, output, stop))
+            .await
     }
 
-    pub(super) async fn coordinate(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn coordinate(&mut self) -> Replied {
         let msg::CoordinateRequest { node } = self.body().await?;
-        match self.agent.handle.coordinate(&node).await {
-            Ok(known) => {
-                let response = msg::CoordinateResponse {
-                    ok: known.is_some(),
-                    coord: known
-                        .as_ref()
-                        .map(msg::Coordinate::from)
-                        .unwrap_or_default(),
-                };
-                self.reply_with("", &response).await
-            }
-            Err(stopped) => self.reply(&stopped.to_string()).await,
-        }
+        let known = self.agent.handle.coordinate(&node).await.map_err(refused)?;
+        let known = known.as_ref().map(msg::Coordinate::from);
+        let response = msg::CoordinateResponse {
+            ok: known.is_some(),
+            coord: known.unwrap_or_default(),
+        };
+        self.reply_with("", &response).await
     }
 }

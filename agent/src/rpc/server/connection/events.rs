@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Closed, Connection, Then};
+use super::{Connection, Replied};
 use crate::agent::verified::EventSender;
 use crate::rpc::codec::Decode as _;
 use crate::rpc::protocol::{self as msg, command};
@@ -11,7 +11,7 @@ use crate::rpc::protocol::{self as msg, command};
 const MAX_BATCH_EVENTS: usize = 64;
 
 impl Connection {
-    pub(super) async fn user_event(&mut self) -> Result<Then, Closed> {
+    pub(super) async fn user_event(&mut self) -> Replied {
         let first: msg::EventRequest = self.body().await?;
         let mut requests = vec![(self.header.seq, first)];
         while requests.len() < MAX_BATCH_EVENTS
@@ -37,8 +37,7 @@ impl Connection {
             let error = result.err().unwrap_or_default();
             replies.extend(msg::response(*seq, &error, None));
         }
-        self.output.write(&replies).await?;
-        Ok(Then::Continue)
+        Ok(self.output.write(&replies).await?)
     }
 
     /// Takes the next request if it has been read whole and is a valid event. Anything else is left
