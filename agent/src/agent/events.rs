@@ -46,6 +46,9 @@ pub(crate) async fn follow(
         };
         let reached = async { Some(checkpoints.as_mut()?.reached(position).await) };
         tokio::select! {
+            // While events are ready, this registers no waker for checkpoints.
+            biased;
+            Some(()) = due => ready = follower.pipeline.flush(now()),
             event = events.next() => {
                 while let Some(reached) = checkpoints.as_mut().and_then(|it| it.try_reached(position)) {
                     follower.commit(Some(reached));
@@ -57,7 +60,6 @@ pub(crate) async fn follow(
                 };
             }
             Some(reached) = reached => follower.commit(Some(reached)),
-            Some(()) = due => ready = follower.pipeline.flush(now()),
         }
     }
     let rest = follower.pipeline.drain();
@@ -123,11 +125,14 @@ impl Follower<'_> {
     }
 
     fn commit(&mut self, checkpoint: Option<Checkpoint>) {
-        let batch = mem::take(&mut self.pipeline.batch);
-        self.agent
-            .handlers
-            .push(&mem::take(&mut self.staged), batch, checkpoint);
         self.needs_checkpoint = false;
+        if checkpoint.is_some() || !self.staged.is_empty() || !self.pipeline.batch.is_empty() {
+            let (events, batch) = (
+                mem::take(&mut self.staged),
+                mem::take(&mut self.pipeline.batch),
+            );
+            self.agent.handlers.push(&events, batch, checkpoint);
+        }
     }
 }
 

@@ -100,6 +100,10 @@ impl Pipeline {
     ) -> Vec<AgentEvent> {
         match event {
             Event::Member(event) => self.push_member(event, now),
+            // The coalescer would return it at once.
+            Event::User(event) if !event.coalesce && event.from.is_some() => {
+                vec![AgentEvent::User(event, signed)]
+            }
             Event::User(event) => {
                 self.users
                     .set_wall_time(UNIX_EPOCH.elapsed().unwrap_or_default());
