@@ -64,7 +64,8 @@ fn parse(text: &str) -> Option<Duration> {
 
 impl<'de> Deserialize<'de> for GoDuration {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(from)?;
+        let hint = |error| serde::de::Error::custom(format!("{error}, such as \"30s\""));
+        let text = String::deserialize(from).map_err(hint)?;
         if text.is_empty() {
             return Ok(Self::default());
         }

@@ -170,6 +170,12 @@ mod tests {
     }
 
     #[test]
+    fn a_duration_without_a_unit_is_refused_with_an_example() {
+        let error = Document::from_json(r#"{"detection_time": 4}"#).unwrap_err();
+        assert!(error.to_string().ends_with(r#"such as "30s""#), "{error}");
+    }
+
+    #[test]
     fn an_unknown_key_is_named_with_the_one_that_is_meant_or_with_all() {
         let error = |text: &str| Document::from_json(text).unwrap_err().to_string();
         for (key, meant) in [
