@@ -144,6 +144,10 @@ pub enum Event {
     ResolveSeeds,
     /// A member, possibly this node, sent a request. Answer it with [`Node::reply`](crate::Node::reply).
     Request(Request),
+    /// The [send time](UserEvent::sent_micros) of a coalesced event that was delivered without one,
+    /// because a legacy member had relayed it. This is no second delivery: pass it to
+    /// [`UserCoalescer::date`](crate::coalesce::UserCoalescer::date), or ignore it.
+    UserEventDated(UserEvent),
 }
 
 /// A request to this node alone. Cheap to clone.

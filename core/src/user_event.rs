@@ -42,8 +42,9 @@ pub struct UserEvent {
     /// When a coalesced event was sent, in microseconds since 1970. It is later than that of the events
     /// that its sender had received.
     ///
-    /// `None` where [`from`](Self::from) is, and if the sender's wall clock and this node's differ by
-    /// more than a minute.
+    /// `None` if the event arrived by gossip, if HashiCorp's agent or release da044f1 or older sent it,
+    /// and if the sender's wall clock and this node's differ by more than a minute. If da044f1 repaired
+    /// the event, the time is estimated from its age.
     #[serde(default)]
     pub sent_micros: Option<u64>,
 }

@@ -33,7 +33,7 @@ impl Subscription {
         loop {
             tokio::select! {
                 event = self.node.next() => match event {
-                    Some(Ok(Event::User(_) | Event::Query(_))) => {}
+                    Some(Ok(Event::User(_) | Event::UserEventDated(_) | Event::Query(_))) => {}
                     other => return other,
                 },
                 event = self.accepted.recv() => return match event {

@@ -304,7 +304,7 @@ fn log(event: &Event) {
             until.before(1)
         ),
         // `publish` logs it, without the payload.
-        Event::User(_) => {}
+        Event::User(_) | Event::UserEventDated(_) => {}
         other => tracing::debug!(target: "serf", "{other:?}"),
     }
 }

@@ -107,18 +107,21 @@ impl Pipeline {
             Event::User(event) => {
                 self.users
                     .set_wall_time(UNIX_EPOCH.elapsed().unwrap_or_default());
-                if self.users.is_superseded(&event) {
-                    let (name, ltime) = (&event.name, event.ltime);
-                    tracing::info!(target: "agent", "Skipping event '{name}' of time {ltime}: a later one supersedes it");
-                    return Vec::new();
-                }
+                let is_superseded = self.users.is_superseded(&event);
                 self.signers
                     .extend(signed.clone().map(|signed| (event.clone(), signed)));
                 let ready = self.users.push(event.clone(), now);
-                if ready.is_none() {
+                if is_superseded {
+                    let (name, ltime) = (&event.name, event.ltime);
+                    tracing::info!(target: "agent", "Skipping event '{name}' of time {ltime}: a later one supersedes it");
+                } else if ready.is_none() {
                     let key = self.save(&AgentEvent::User(event, signed));
                     self.user_keys.extend(key);
                 }
+                self.release_users(ready)
+            }
+            Event::UserEventDated(copy) => {
+                let ready = self.users.date(&copy);
                 self.release_users(ready)
             }
             Event::Query(query) => vec![AgentEvent::Query(query, signed)],
@@ -132,7 +135,11 @@ impl Pipeline {
     /// Returns the events that are due.
     pub(super) fn flush(&mut self, now: Instant) -> Vec<AgentEvent> {
         let (members, users) = (self.members.flush(now), self.users.flush(now));
-        [self.release_members(members), self.release_users(users)].concat()
+        let ready = [self.release_members(members), self.release_users(users)].concat();
+        if self.users.deadline().is_none() {
+            self.signers.retain(|event, _| self.users.retains(event));
+        }
+        ready
     }
 
     /// Returns all events that wait.
@@ -208,15 +215,17 @@ impl Pipeline {
 
     /// Attaches the signers to events that leave the coalescer.
     fn release_users(&mut self, events: impl IntoIterator<Item = UserEvent>) -> Vec<AgentEvent> {
-        let attach = |event| {
-            let signed = self.signers.remove(&event);
+        let attach = |event: UserEvent| {
+            // A coalesced event can come back.
+            let signed = match event.coalesce {
+                true => self.signers.get(&event).cloned(),
+                false => self.signers.remove(&event),
+            };
             AgentEvent::User(event, signed)
         };
         let events: Vec<_> = events.into_iter().map(attach).collect();
         events.iter().for_each(|event| self.save_newest(event));
         if self.users.deadline().is_none() {
-            // The rest belong to superseded events.
-            self.signers.clear();
             delete(&mut self.user_keys, &mut self.batch);
         }
         events

@@ -190,6 +190,13 @@ impl Verifier {
                 let tags = &query.filters.tags;
                 (Kind::Query { nodes, tags }, &query.name, &mut query.payload)
             }
+            // It only reorders events that have been verified.
+            Event::UserEventDated(copy) => {
+                if let Some((plain, _)) = self.policy().and(Trailer::split(&copy.payload)) {
+                    copy.payload = plain.into();
+                }
+                return Ok(None);
+            }
             _ => return Ok(None),
         };
         let mut message = Message {

@@ -7,10 +7,10 @@
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::cmp::Ordering;
 use core::time::Duration;
 
-use crate::clock::{LamportTime, MAX_CLOCK_SKEW};
+use super::ranking::Ranking;
+use crate::clock::MAX_CLOCK_SKEW;
 use crate::event::{MemberEvent, MemberEventKind};
 use crate::member::Name;
 use crate::time::Instant;
@@ -165,16 +165,17 @@ impl MemberCoalescer {
 
 /// Coalesces user events that allow it, keeping the newest of each name.
 ///
-/// Two events are ordered by their [send times](UserEvent::sent_micros) if both have one, and otherwise
-/// by their Lamport times. Events that rank equally are all kept.
+/// The newest is the one with the latest [send time](UserEvent::sent_micros), unless an event without
+/// one has a higher Lamport time than all that have one. Coalescers that get the same events in any order
+/// end on the same one. Events with equal times that wait together are all kept.
 #[derive(Debug, Clone)]
 pub struct UserCoalescer {
     burst: Burst,
     /// The newest events of each name.
     waiting: BTreeMap<Arc<str>, Vec<UserEvent>>,
     count: usize,
-    /// The times of the newest event of each name, so that a late older one is never emitted.
-    newest: BTreeMap<Arc<str>, (LamportTime, Option<u64>)>,
+    /// Outlasts the wait, so that a late older event is never emitted.
+    rankings: BTreeMap<Arc<str>, Ranking>,
     /// Later send times are from a clock that has been corrected since.
     horizon: u64,
 }
@@ -187,7 +188,7 @@ impl UserCoalescer {
             burst: Burst::new(periods),
             waiting: BTreeMap::new(),
             count: 0,
-            newest: BTreeMap::new(),
+            rankings: BTreeMap::new(),
             horizon: u64::MAX,
         }
     }
@@ -201,11 +202,24 @@ impl UserCoalescer {
     /// Returns true if a newer event of this name is known.
     #[must_use]
     pub fn is_superseded(&self, event: &UserEvent) -> bool {
-        event.coalesce && self.rank(event).is_lt()
+        let ranking = self.rankings.get(&event.name).filter(|_| event.coalesce);
+        let latest = ranking.and_then(|it| it.latest(Some(event), self.horizon));
+        latest.is_some_and(|it| {
+            it != event && !(is_tie(it, event) && self.waiting.contains_key(&event.name))
+        })
     }
 
-    /// Holds an event back, or drops it if a newer one of its name has been pushed. Returns the event
-    /// if it is to be handled at once.
+    /// Returns true if a pushed event may still be emitted, or emitted again.
+    #[must_use]
+    pub fn retains(&self, event: &UserEvent) -> bool {
+        let ranking = self.rankings.get(&event.name);
+        ranking.is_some_and(|it| it.contains(event))
+    }
+
+    /// Holds an event back, or drops it if a newer one of its name has been pushed.
+    ///
+    /// Returns an event that is to be handled at once: this one, or an earlier one that it shows to be
+    /// the newest after all.
     #[must_use = "an event that comes back does not wait"]
     pub fn push(&mut self, event: UserEvent, now: Instant) -> Option<UserEvent> {
         if self.burst.periods.off() || !event.coalesce {
@@ -215,22 +229,31 @@ impl UserCoalescer {
             }
             return Some(event);
         }
-        let rank = self.rank(&event);
-        if rank.is_ge() {
-            self.remember(&event);
-            if rank.is_gt() {
-                let outdated = self.waiting.remove(&event.name);
-                self.count -= outdated.map_or(0, |events| events.len());
-            }
-            if self.count >= MAX_WAITING {
-                return Some(event);
-            }
-            self.count += 1;
-            let events = self.waiting.entry(Arc::clone(&event.name)).or_default();
-            events.push(event);
-        }
         self.burst.extend(now);
+        let is_superseded = self.is_superseded(&event);
+        self.insert(event.clone());
+        if is_superseded {
+            return self.revise(&event.name);
+        }
+        let waiting = self.waiting.get(&event.name);
+        if !waiting.is_some_and(|it| is_tie(&it[0], &event)) {
+            self.discard(&event.name);
+        }
+        if self.count >= MAX_WAITING {
+            return Some(self.emit(event));
+        }
+        self.count += 1;
+        let events = self.waiting.entry(Arc::clone(&event.name)).or_default();
+        events.push(event);
         None
+    }
+
+    /// Applies [`Event::UserEventDated`](crate::Event::UserEventDated). Returns an earlier event if that
+    /// is the newest after all. It is to be handled at once, even if it has been handled before.
+    #[must_use = "an event that comes back does not wait"]
+    pub fn date(&mut self, copy: &UserEvent) -> Option<UserEvent> {
+        self.rankings.get_mut(&copy.name)?.date(copy);
+        self.revise(&copy.name)
     }
 
     /// Returns when to call [`flush`](Self::flush), or `None` if nothing is buffered.
@@ -252,35 +275,66 @@ impl UserCoalescer {
     pub fn drain(&mut self) -> Vec<UserEvent> {
         self.burst.times = None;
         self.count = 0;
-        let waiting = core::mem::take(&mut self.waiting);
-        waiting.into_values().flatten().collect()
+        let waiting = core::mem::take(&mut self.waiting).into_values();
+        let sorted = waiting.flat_map(|mut events| {
+            events.sort();
+            events
+        });
+        sorted.map(|event| self.emit(event)).collect()
     }
 
     /// Drops older events of this name from now on. After a restart, call it with the last event of
-    /// each name that was emitted.
+    /// each name that was emitted. The event itself is never emitted, so it needs no payload.
     pub fn remember(&mut self, event: &UserEvent) {
-        if self.newest.len() >= 3 * MAX_WAITING {
-            let mut times: Vec<_> = self.newest.values().copied().collect();
-            let cutoff = *times.select_nth_unstable(2 * MAX_WAITING).1;
-            self.newest
-                .retain(|name, time| *time > cutoff || self.waiting.contains_key(name));
-        }
-        if self.rank(event).is_gt() {
-            self.newest
-                .insert(Arc::clone(&event.name), (event.ltime, event.sent_micros));
-        }
+        let mut event = event.clone();
+        event.coalesce = false;
+        self.insert(event.clone());
+        self.emit(event);
     }
 
-    /// Compares an event with the newest of its name.
-    fn rank(&self, event: &UserEvent) -> Ordering {
-        match (self.newest.get(&event.name), event.sent_micros) {
-            (Some(&(ltime, Some(newest))), Some(sent)) if newest <= self.horizon => {
-                (sent, event.ltime).cmp(&(newest, ltime))
-            }
-            (Some((ltime, _)), _) => event.ltime.cmp(ltime),
-            (None, _) => Ordering::Greater,
+    fn insert(&mut self, event: UserEvent) {
+        if self.rankings.len() >= 3 * MAX_WAITING {
+            let mut times: Vec<_> = self.rankings.values().map(Ranking::ltime).collect();
+            let cutoff = *times.select_nth_unstable(2 * MAX_WAITING).1;
+            self.rankings
+                .retain(|name, it| it.ltime() > cutoff || self.waiting.contains_key(name));
         }
+        let ranking = self.rankings.entry(Arc::clone(&event.name)).or_default();
+        ranking.insert(event, self.horizon);
     }
+
+    /// Unless the newest event of a name waits, drops those that do, and returns it if another was
+    /// emitted last.
+    fn revise(&mut self, name: &str) -> Option<UserEvent> {
+        let ranking = self.rankings.get(name)?;
+        let latest = ranking.latest(None, self.horizon)?.clone();
+        let is_due = latest.coalesce && ranking.emitted.as_ref() != Some(&latest);
+        if let Some(waiting) = self.waiting.get_mut(name)
+            && waiting.contains(&latest)
+        {
+            // A send time has broken the tie.
+            let outdated = |it: &mut UserEvent| latest.sent_micros.is_some() && *it != latest;
+            self.count -= waiting.extract_if(.., outdated).count();
+            return None;
+        }
+        self.discard(name);
+        is_due.then(|| self.emit(latest))
+    }
+
+    fn discard(&mut self, name: &str) {
+        self.count -= self.waiting.remove(name).map_or(0, |events| events.len());
+    }
+
+    fn emit(&mut self, event: UserEvent) -> UserEvent {
+        if let Some(ranking) = self.rankings.get_mut(&event.name) {
+            ranking.emitted = Some(event.clone());
+        }
+        event
+    }
+}
+
+fn is_tie(a: &UserEvent, b: &UserEvent) -> bool {
+    (a.ltime, a.sent_micros) == (b.ltime, b.sent_micros)
 }
 
 #[cfg(test)]
@@ -372,6 +426,41 @@ mod tests {
         assert!(!coalescer.is_superseded(&sent(1, 1_001)));
         coalescer.set_wall_time(Duration::from_secs(900));
         assert!(!coalescer.is_superseded(&sent(3, 900)));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn the_last_event_does_not_depend_on_the_order_or_path_of_arrival(
+            // The Lamport time, the send time, whether that comes later, and whether a flush follows.
+            events in proptest::collection::vec((1..5u64, 0..6u64, 0..2, 0..2), 1..8),
+        ) {
+            let last = |reverse: bool| {
+                let mut all: Vec<_> = events.iter().enumerate().collect();
+                if reverse {
+                    all.reverse();
+                }
+                let mut coalescer = UserCoalescer::new(PERIODS);
+                let (mut ran, mut dated_later) = (Vec::new(), Vec::new());
+                for (nth, &(ltime, sent, is_late, flushes)) in all {
+                    let mut event = user_event("deploy", ltime, &nth.to_string());
+                    if sent > 1 {
+                        (event.sent_micros, event.from) = (Some(sent), Name::new("a").ok());
+                    }
+                    if sent > 1 && is_late == 1 && reverse {
+                        dated_later.push(event.clone());
+                        event.sent_micros = None;
+                    }
+                    ran.extend(coalescer.push(event, at(0)));
+                    if flushes == 1 {
+                        ran.extend(coalescer.drain());
+                    }
+                }
+                ran.extend(dated_later.iter().filter_map(|it| coalescer.date(it)));
+                ran.extend(coalescer.drain());
+                ran.pop()
+            };
+            proptest::prop_assert_eq!(last(false), last(true));
+        }
     }
 
     #[test]

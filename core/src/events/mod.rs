@@ -8,6 +8,7 @@ pub(crate) mod buffer;
 pub mod coalesce;
 mod gossiped;
 mod log;
+mod ranking;
 mod resume;
 mod send_time;
 mod time_set;
@@ -21,7 +22,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use self::buffer::EventBuffer;
 use self::gossiped::GossipedEvents;
 use self::log::{EventLog, LogItem, Logged, Released, seen_at};
-use self::send_time::SendClock;
+use self::send_time::{SendClock, wall_time_at};
 use crate::clock::window::Refused;
 use crate::clock::{LamportClock, LamportTime};
 use crate::config::Params;
@@ -39,6 +40,10 @@ use crate::wire::native::{self, Items};
 
 /// Bytes of event history for each unit of `event_buffer`.
 const HISTORY_PER_TIME: usize = 4096;
+
+/// The bits that mark an origin whose coalesced events have send times. Release da044f1 drops those
+/// when it repairs an event, but keeps its origin and age.
+const DATING: u64 = 0xffff;
 
 /// The events that predate a node's membership: those before a Lamport time or before an instant.
 #[derive(Debug, Clone, Copy, Default)]
@@ -116,7 +121,7 @@ impl Events {
         let (origin, previous) = self.own_chain.unwrap_or_else(|| {
             // The times tell two runs apart even if they have the same seed.
             let run = (rng.next_u64(), &cx.name, cx.now, event.ltime);
-            (xxh3_64(&native::encode(&run)), LamportTime::ZERO)
+            (xxh3_64(&native::encode(&run)) | DATING, LamportTime::ZERO)
         });
         self.own_chain = Some((origin, event.ltime));
         ChainedEvent {
@@ -146,7 +151,11 @@ impl Events {
             let buffered = self.buffer.insert(&event, self.clock.time());
             let mut event = buffered.unwrap_or_else(|_| UserEvent::from(&event));
             event.from = sender.name.and_then(|name| name.try_into().ok());
-            event.sent_micros = self.send_clock.witness(sender.sent, age, cx);
+            let is_stripped = event.coalesce && sender.name.is_none() && origin & DATING == DATING;
+            let estimate = age
+                .filter(|_| is_stripped)
+                .and_then(|it| wall_time_at(it, cx));
+            event.sent_micros = self.send_clock.witness(sender.sent.or(estimate), age, cx);
             self.log.insert(
                 Logged {
                     origin,
@@ -253,6 +262,8 @@ impl Events {
                     }
                     if !self.gossiped.claim(&event) {
                         deliver(event.clone(), cx);
+                    } else if event.sent_micros.is_some() {
+                        cx.event(Event::UserEventDated(event.clone()));
                     }
                     Some(event)
                 }

@@ -23,11 +23,14 @@ impl SendClock {
     pub(crate) fn witness(&mut self, sent: Option<u64>, age: Option<u32>, cx: &Cx) -> Option<u64> {
         let (sent, wall) = (sent?, cx.wall_micros()?);
         self.0 = plausible(self.0, wall).max(plausible(sent, wall));
-        let expected = age.map_or(sent.min(wall), |it| {
-            wall.saturating_sub(u64::from(it) * 1000)
-        });
+        let expected = age.map_or(Some(sent.min(wall)), |it| wall_time_at(it, cx))?;
         (sent.abs_diff(expected) <= MAX_CLOCK_SKEW).then_some(sent)
     }
+}
+
+/// Returns the wall time `age` milliseconds ago.
+pub(super) fn wall_time_at(age: u32, cx: &Cx) -> Option<u64> {
+    Some(cx.wall_micros()?.saturating_sub(u64::from(age) * 1000))
 }
 
 /// Returns zero for a time that is too far ahead. A receiver may trust two clocks that err in opposite

@@ -123,19 +123,26 @@ impl Node {
         self.cx.check_running()?;
         self.broadcast.check_capacity(&self.cx)?;
         let event = self.events.new_event(name, payload, coalesce, &self.cx)?;
-        if self.sends_by_tree() {
+        let by_tree = self.sends_by_tree();
+        if !by_tree {
+            self.on_user_event(&event);
+        }
+        // Peers beyond a partition need the send time, which only the log keeps.
+        if by_tree || coalesce && self.cx.tree && self.cx.params.gossip_burst > 0 {
             let chained = self.events.chain(event, &mut self.queries.rng, &self.cx);
             let own = self.cx.name.clone();
             let sender = Sender {
                 name: Some((&own).into()),
                 sent: self.events.send_clock.next(&self.cx).filter(|_| coalesce),
             };
-            self.send_to_all(&Payload::Event(chained, sender));
             self.events
                 .on_chained_event(&chained, sender, Some(0), &mut self.cx);
-            self.deliver_events();
-        } else {
-            self.on_user_event(&event);
+            if by_tree {
+                self.send_to_all(&Payload::Event(chained, sender));
+                self.deliver_events();
+            } else {
+                self.events.deliver_events(&self.bans, &mut self.cx);
+            }
         }
         Ok(event.ltime)
     }

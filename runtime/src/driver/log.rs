@@ -106,7 +106,10 @@ pub(super) fn event(event: &Event) {
             debug!(target: TARGET, from = from.as_str(), bytes = payload.len(), "message");
         }
         // Formatting these would cost more than delivering them.
-        Event::User(_) | Event::Request(_) | Event::StateChanged { .. } => {}
+        Event::User(_)
+        | Event::UserEventDated(_)
+        | Event::Request(_)
+        | Event::StateChanged { .. } => {}
         other => debug!(target: TARGET, event = ?other, "event"),
     }
 }

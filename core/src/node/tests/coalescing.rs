@@ -33,10 +33,12 @@ fn deploys(cluster: &Cluster, n: usize) -> Vec<String> {
     });
     let mut ran = Vec::new();
     for (at, event) in &cluster.events {
-        if let (true, Event::User(event)) = (*at == n, event) {
-            ran.extend(coalescer.push(event.clone(), cluster.now));
-            ran.extend(coalescer.drain());
-        }
+        ran.extend(match event {
+            Event::User(event) if *at == n => coalescer.push(event.clone(), cluster.now),
+            Event::UserEventDated(copy) if *at == n => coalescer.date(copy),
+            _ => None,
+        });
+        ran.extend(coalescer.drain());
     }
     let ran = ran.iter().filter(|it| &*it.name == "deploy");
     ran.map(|it| String::from_utf8_lossy(&it.payload).into())
@@ -108,4 +110,51 @@ fn an_older_event_from_a_legacy_push_pull_is_still_coalesced() {
     let is_v1 = |it: &Event| matches!(it, Event::User(it) if *it.payload == *b"v1");
     assert!(cluster.events.iter().any(|(at, it)| *at == 2 && is_v1(it)));
     assert_eq!(deploys(&cluster, 2), ["v2"]);
+}
+
+#[test]
+fn the_later_event_wins_although_a_legacy_member_brings_the_older_one_first() {
+    // After the longer wait, node 0 has only a legacy peer left and sends by gossip.
+    for wait in [0, 100] {
+        let mut cluster = with_offsets(&[0, 0, 0]);
+        let mut legacy = Config::lan();
+        legacy.wires = Wires::Memberlist;
+        cluster.start(1, node(1, legacy, 7, cluster.now));
+        cluster.join_seeds(1, &[0]);
+        cluster.run(10 * SECOND);
+        separate(&mut cluster, &[(0, 2), (1, 2)]);
+        cluster.run(wait * SECOND);
+        send(&mut cluster, 0, "other", "");
+        send(&mut cluster, 0, "deploy", "v1");
+        send(&mut cluster, 2, "deploy", "v2");
+        cluster.run(100 * SECOND);
+        cluster.refusing.retain(|&(a, b)| a == 0 || b == 0);
+        cluster.run(60 * SECOND);
+        assert_eq!(deploys(&cluster, 2), ["v2", "v1"], "v1 has no send time");
+        cluster.heal();
+        cluster.run(60 * SECOND);
+        assert_eq!(deploys(&cluster, 0), ["v1", "v2"]);
+        assert_eq!(deploys(&cluster, 2), ["v2", "v1", "v2"]);
+    }
+}
+
+#[test]
+fn an_event_that_an_older_release_has_repaired_is_dated_by_its_age() {
+    for (age, expected) in [(30_000, &["v2"][..]), (0, &["v2", "v1"])] {
+        let mut cluster = with_offsets(&[0, 0]);
+        send(&mut cluster, 1, "deploy", "v2");
+        cluster.run(10 * SECOND);
+        let [sender, receiver] = &mut cluster.nodes[..] else {
+            unreachable!("there are two nodes");
+        };
+        let event = sender.events.new_event("deploy", b"v1", true, &sender.cx);
+        let rng = &mut sender.queries.rng;
+        let chained = sender.events.chain(event.unwrap(), rng, &sender.cx);
+        let (name, sent, cx) = (None, None, &mut receiver.cx);
+        let stripped = crate::message::Sender { name, sent };
+        (receiver.events).on_chained_event(&chained, stripped, Some(age), cx);
+        receiver.deliver_events();
+        cluster.drain(1);
+        assert_eq!(deploys(&cluster, 1), expected);
+    }
 }
