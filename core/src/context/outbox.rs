@@ -6,6 +6,7 @@
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
@@ -138,8 +139,8 @@ pub(crate) struct StreamWrite {
 pub(crate) enum StreamContent {
     /// A probe of the named member.
     Ping(u32, Name),
-    /// The answer to a probe or a direct message.
-    Ack(u32),
+    /// The answer to a probe or a direct message, with its payload.
+    Ack(u32, Vec<u8>),
     /// The direct message with this id.
     Direct(u64),
     /// The full state for a push/pull. It is a refusal if all of the names are refused; see

@@ -48,7 +48,8 @@ impl Coordinates {
         }
     }
 
-    /// Updates the coordinates from a member's ack, if it carries one.
+    /// Updates the coordinates from a member's ack, if it carries one. Returns true if that is the
+    /// initial coordinate: the member has not completed a probe since it started.
     #[inline]
     pub(crate) fn on_ack(
         &mut self,
@@ -57,15 +58,9 @@ impl Coordinates {
         wire: Wire,
         payload: &[u8],
         cx: &mut Cx,
-    ) {
-        if self.client.is_some() && !payload.is_empty() {
-            self.update(slot, sent, wire, payload, cx);
-        }
-    }
-
-    fn update(&mut self, slot: Slot, sent: Instant, wire: Wire, payload: &[u8], cx: &mut Cx) {
-        let Some(coordinates) = &mut self.client else {
-            return;
+    ) -> bool {
+        let Some(coordinates) = self.client.as_mut().filter(|_| !payload.is_empty()) else {
+            return false;
         };
         let rtt = cx.now.since(sent);
         cx.counters.round_trips += 1;
@@ -76,13 +71,15 @@ impl Coordinates {
             Wire::Native => native::read_coordinate(payload),
             Wire::Memberlist => memberlist::read_coordinate(payload),
         };
-        let learnt = theirs.ok().and_then(|theirs| {
+        let theirs = theirs.ok();
+        let learnt = theirs.and_then(|theirs| {
             let update = coordinates.update(slot, &theirs, rtt, || rng.next_u64());
             update.ok()
         });
         if learnt.is_none() {
             cx.counters.dropped_coordinates += 1;
         }
+        theirs.is_some_and(|it| it.vec == Coordinate::ORIGIN.vec)
     }
 
     pub(crate) fn forget(&mut self, slot: Slot) {

@@ -45,13 +45,17 @@ const HISTORY_PER_TIME: usize = 4096;
 /// when it repairs an event, but keeps its origin and age.
 const DATING: u64 = 0xffff;
 
-/// The events that predate a node's membership: those before a Lamport time or before an instant.
+/// The events that predate a node's membership: those before an instant or, if that or their age is
+/// unknown, before a Lamport time.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Past(pub(crate) LamportTime, pub(crate) Option<Instant>);
 
 impl Past {
     fn contains(self, time: LamportTime, age: Option<u32>, cx: &Cx) -> bool {
-        time < self.0 || age.is_some() && seen_at(age, cx.now) < self.1
+        match self.1.and(age) {
+            Some(_) => seen_at(age, cx.now) < self.1,
+            None => time < self.0,
+        }
     }
 }
 
@@ -65,6 +69,8 @@ pub(crate) struct Events {
     pub(crate) gossiped: GossipedEvents,
     /// When this node joined without replay, perhaps reaching only itself or other new nodes.
     pub(crate) joined_at: Option<Instant>,
+    /// When this node last tried to join while it was new and had no peer.
+    pub(crate) dialled_at: Option<Instant>,
     /// The origin of this run, and the time of its last event.
     own_chain: Option<(u64, LamportTime)>,
 }
@@ -78,6 +84,7 @@ impl Events {
             log: EventLog::new((params.event_buffer as usize).saturating_mul(HISTORY_PER_TIME)),
             gossiped: GossipedEvents::default(),
             joined_at: None,
+            dialled_at: None,
             own_chain: None,
         }
     }

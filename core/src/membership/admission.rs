@@ -22,7 +22,7 @@ use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::event::Event;
 use crate::member::Name;
-use crate::message::{Accusation, Alive, Sync, SyncEntry, SyncState};
+use crate::message::{Accusation, Alive, RawName, Sync, SyncEntry, SyncState};
 use crate::time::Instant;
 use crate::transport::exchange::NOT_ADMITTED;
 use crate::wire::Wire;
@@ -85,6 +85,10 @@ impl Admission {
 
     pub(crate) fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()
+    }
+
+    pub(crate) fn refuses(&self, name: RawName<'_>) -> bool {
+        core::str::from_utf8(name.as_bytes()).is_ok_and(|it| self.refused.contains_key(it))
     }
 
     fn refuse(&mut self, record: Record, reason: &str, now: Instant) {

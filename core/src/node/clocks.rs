@@ -15,8 +15,8 @@ pub(super) struct Arrival {
     pub(super) enters: bool,
     /// It enters by a join without replay.
     pub(super) skips_past: bool,
-    /// The time of its join, if it has seen no event since and the peer is unknown: it started alone, and
-    /// meets the cluster only now.
+    /// When it began to join, if that was before this push/pull: it has since been alone, or has met
+    /// members through their gossip only.
     pub(super) skips_before: Option<Instant>,
     /// It dialled the peer and knew no other member, so it trusts the peer's clocks.
     pub(super) newcomer: bool,
@@ -42,11 +42,14 @@ impl Node {
         let skips =
             self.joins.any(|it| !it.replay) || !(seeds.is_empty() || seeds.replay || replays);
         let is_unknown = from.is_some_and(|from| self.members.named(from).is_none());
-        let meets_cluster = is_unknown && !enters && !replays && self.events.log.is_empty();
+        let is_new = self.events.log.is_empty() || self.members.table().len() == 1;
+        let meets_cluster = is_unknown && is_new && !enters && !replays;
+        let was_member = !self.events.buffer.has_joined() && self.members.table().live() > 1;
+        let dialled_at = self.events.dialled_at.filter(|_| was_member && skips);
         Arrival {
             enters,
             skips_past: enters && skips,
-            skips_before: self.events.joined_at.filter(|_| meets_cluster),
+            skips_before: dialled_at.or(self.events.joined_at.filter(|_| meets_cluster)),
             newcomer: dialled && self.members.table().len() <= 1,
         }
     }

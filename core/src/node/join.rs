@@ -11,8 +11,10 @@ use crate::error::CommandError;
 use crate::journal::Input;
 use crate::member::{Name, Status};
 use crate::membership::order::Order;
+use crate::message::Ping;
+use crate::push_pull::identify;
 use crate::push_pull::join::{JoinMode, MAX_SEEDS};
-use crate::push_pull::redial::{Seeds, identify, is_candidate, max_exchanges};
+use crate::push_pull::redial::{Seeds, is_candidate, max_exchanges};
 use crate::snapshot::{EventCursors, State as Snapshot};
 use crate::time::Instant;
 use crate::transport::streams::{Purpose, Role};
@@ -144,7 +146,7 @@ impl Node {
     /// that the snapshot lists as alive come first. Completes with
     /// [`Outcome::Join`](crate::Outcome::Join).
     ///
-    /// A node of another name at a member's address counts as a failure, and is not merged.
+    /// A node of another name or cluster at a member's address counts as a failure, and is not merged.
     ///
     /// # Errors
     /// Fails if there are no failed members, or for the same reasons as [`join`](Self::join).
@@ -160,7 +162,12 @@ impl Node {
         failed.truncate(MAX_SEEDS);
         let id = self.take_join_id(failed.len())?;
         let records = failed.iter().filter_map(|slot| self.members.get(*slot));
-        let seeds = records.map(|it| (it.profile.addr, identify(Purpose::Join(id), it, &self.cx)));
+        let seeds = records.map(|it| {
+            (
+                it.profile.addr,
+                identify::role(Purpose::Join(id), it, &self.cx),
+            )
+        });
         self.begin_join(id, true, true, seeds.collect());
         Ok(id)
     }
@@ -177,6 +184,9 @@ impl Node {
             any,
             is_first: !self.events.buffer.has_joined(),
         };
+        if mode.is_first && self.members.table().live() == 1 {
+            self.events.dialled_at = Some(self.cx.now);
+        }
         self.joins.begin(id, mode, to);
         self.advance_joins(false);
     }
@@ -192,6 +202,18 @@ impl Node {
                 self.push_pull.exchange_soon(&mut self.cx);
             }
             self.cx.done(join.id, join.outcome());
+        }
+    }
+
+    /// Handles a probe of this node. A prober holds it to be a member, even if it has restarted empty.
+    pub(super) fn on_probed(&mut self, ping: &Ping<'_>, from: SocketAddr, wire: Wire) {
+        let name = ping.source_name;
+        if self.members.table().find(name).is_none() {
+            if !self.admission.as_ref().is_some_and(|it| it.refuses(name)) {
+                self.redial.on_unknown_prober(ping, from, wire);
+            }
+        } else if !self.events.buffer.has_joined() {
+            self.push_pull.exchange_soon(&mut self.cx);
         }
     }
 

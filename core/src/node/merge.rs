@@ -116,9 +116,9 @@ impl Node {
         } else {
             LamportTime::ZERO
         };
-        self.events
-            .log
-            .raise_floor(extension.map_or(past, |it| it.floor.min(past)), self.cx.now);
+        let floor = extension.map_or(past, |it| it.floor.min(past));
+        let since = arrival.skips_before.unwrap_or(self.cx.now);
+        self.events.log.raise_floor(floor, since);
         self.events.gossiped.start = self.events.gossiped.start.max(past);
         if let Some(extension) = &extension {
             let past = Past(past, arrival.skips_before);

@@ -274,7 +274,7 @@ impl Node {
                 source: self.cx.addr,
                 source_name: (&name).into(),
             }),
-            &StreamContent::Ack(seq) => StreamMessage::Ack(Ack { seq, payload: &[] }),
+            StreamContent::Ack(seq, payload) => StreamMessage::Ack(Ack { seq: *seq, payload }),
             StreamContent::Direct(id) => self.direct.get(*id, &name)?,
             StreamContent::StateVersions => {
                 versions = write_versions(&self.states, &self.members, &self.cx);

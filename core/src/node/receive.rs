@@ -1,6 +1,7 @@
 //! Input: passes each message, from a datagram or a stream, to the part that handles it.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 use core::mem;
 use core::net::SocketAddr;
 
@@ -19,10 +20,11 @@ use crate::message::{
     StateDelta, StreamMessage,
 };
 use crate::probe::Acked;
+use crate::push_pull::identify;
 use crate::secret;
 use crate::time::Instant;
 use crate::transport::exchange::{self, Closed, Progress};
-use crate::transport::streams::{Purpose, Role};
+use crate::transport::streams::{IDENTIFY_SEQ, Purpose, Role};
 use crate::wire::Wire;
 use crate::wire::memberlist::{self, Unpacker};
 use crate::wire::native::{self, MessageError, read_message, read_packet};
@@ -248,12 +250,15 @@ impl Node {
         let notify = self.name_if_departed(ping.source_name);
         let to = given_or(ping.source, from);
         let (checksums, digest) = (self.repair.received.take(), self.legacy.digest.take());
+        // Matching checksums save the lookup of the sender.
+        let mut may_be_unknown = checksums.is_none() || !self.events.buffer.has_joined();
         if let Some(theirs) = checksums {
             let differ = self.on_checksums(theirs, |node| {
                 node.members
                     .named(ping.source_name)
                     .filter(|it| it.profile.addr == to)
             });
+            may_be_unknown |= differ;
             if differ
                 && self.push_pull.should_dial_namesake(
                     ping.source_name,
@@ -264,6 +269,9 @@ impl Node {
             {
                 self.exchange(Purpose::Periodic, (to, wire));
             }
+        }
+        if may_be_unknown {
+            self.on_probed(ping, from, wire);
         }
         if let Some(theirs) = digest {
             let own = (self.members_checksum(), &self.events.buffer);
@@ -321,8 +329,12 @@ impl Node {
         let checksums = self.repair.received.take();
         match self.detector.on_ack(ack.seq, &mut self.cx) {
             Acked::Direct { slot, sent } => {
-                self.coordinates
-                    .on_ack(slot, sent, wire, ack.payload, &mut self.cx);
+                let (coordinates, cx) = (&mut self.coordinates, &mut self.cx);
+                if coordinates.on_ack(slot, sent, wire, ack.payload, cx)
+                    && let Some(record) = self.members.get(slot)
+                {
+                    self.redial.on_idle_member(record, cx);
+                }
                 self.broadcast.on_probe(self.cx.now.since(sent));
                 if let Some(theirs) = checksums {
                     self.on_checksums(theirs, |node| node.members.get(slot));
@@ -433,7 +445,12 @@ impl Node {
             let result = node
                 .direct
                 .receive(&message, kind, &node.members, &mut node.cx);
-            result.map(|()| reply(StreamContent::Ack(message.id as u32), &mut node.cx))
+            result.map(|()| {
+                reply(
+                    StreamContent::Ack(message.id as u32, Vec::new()),
+                    &mut node.cx,
+                )
+            })
         };
         let ended = match (&role, message) {
             (_, Err(fault)) => Err(fault),
@@ -445,7 +462,11 @@ impl Node {
                 Err(StreamFailure::NotAdmitted)
             }
             (Role::Inbound, Ok(StreamMessage::Ping(ping))) if ping.target == self.cx.name => {
-                reply(StreamContent::Ack(ping.seq), &mut self.cx);
+                if ping.seq != IDENTIFY_SEQ {
+                    self.on_probed(&ping, peer, wire);
+                }
+                let references = identify::references(&ping, &self.members, &self.cx);
+                reply(StreamContent::Ack(ping.seq, references), &mut self.cx);
                 Ok(())
             }
             (Role::Inbound, Ok(StreamMessage::Serf(message))) => {
@@ -475,7 +496,12 @@ impl Node {
             (Role::Sync { .. }, Ok(StreamMessage::Sync(sync))) => {
                 self.merge(&sync, peer, wire, true)
             }
-            (Role::Identify { .. }, Ok(StreamMessage::Ack(_))) => Ok(()),
+            (Role::Identify { .. }, Ok(StreamMessage::Ack(ack))) => {
+                match identify::is_foreign(ack.payload, &self.members) {
+                    true if !self.redial.remembers(peer) => Err(StreamFailure::OtherCluster),
+                    _ => Ok(()),
+                }
+            }
             (Role::Ping { seq, .. }, Ok(StreamMessage::Ack(ack))) if ack.seq == *seq => Ok(()),
             (Role::Inbound, Ok(StreamMessage::StateVersions(versions))) => {
                 let list = answer_versions(versions, &self.states, &self.members, &self.cx).into();

@@ -4,10 +4,12 @@
 //!
 //! - `join`: joins in flight
 //! - `redial`: lost seeds and failed members
+//! - `identify`: whether a dialled node is still the lost member
 //! - `healing`: recovery after a partition
 //! - `write`: encoding this node's state
 
 mod healing;
+pub(crate) mod identify;
 pub(crate) mod join;
 pub(crate) mod redial;
 pub(crate) mod write;

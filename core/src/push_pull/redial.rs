@@ -1,4 +1,4 @@
-//! Redialling lost seeds and failed members, so that a split cluster reunites.
+//! Redialling lost seeds, failed members and one-sided peers, so that a split cluster reunites.
 //!
 //! Nodes take turns. In a small cluster each has six per `reconnect_interval`. In a larger one the
 //! turns are further apart, so that the cluster's dial rate does not grow with its size.
@@ -11,14 +11,17 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::identify;
 use super::join::MAX_SEEDS;
 use crate::action::StreamFailure;
 use crate::context::Cx;
+use crate::context::dest::given_or;
 use crate::context::timers::Timer;
 use crate::event::Event;
 use crate::member::{Name, Status};
 use crate::membership::table::record::{Record, State};
 use crate::membership::{Members, same_endpoint};
+use crate::message::Ping;
 use crate::time::{Instant, nanos};
 use crate::transport::streams::{Purpose, Role, Streams};
 use crate::wire::Wire;
@@ -71,6 +74,9 @@ pub(crate) struct Redial {
     /// another key does. Each costs a full push/pull. The wire format is kept because HashiCorp's agent
     /// logs an error when it is dialled in the native one.
     fruitless: BTreeMap<SocketAddr, (u32, Wire)>,
+    /// The latest peer that seems to know this node without being known, or the reverse. One of the
+    /// two has restarted without state, and answers probes, so it never fails.
+    one_sided: Option<(Role, SocketAddr)>,
     /// A random offset that spreads the turns of all nodes evenly.
     phase: u64,
     /// Counts turns from a random start.
@@ -84,6 +90,7 @@ impl Redial {
             seeds: Seeds::default(),
             remembered: Vec::new(),
             fruitless: BTreeMap::new(),
+            one_sided: None,
             phase: random >> 1,
             turn: random as u32,
             next_turn: Instant::FAR_FUTURE,
@@ -118,6 +125,7 @@ impl Redial {
             cx.event(Event::ResolveSeeds);
         }
         self.dial_failed(members, streams, cx);
+        self.dial_one_sided(members, streams, cx);
         if self.turn.is_multiple_of(TURNS_PER_INTERVAL) {
             self.dial_remembered(members, streams, cx);
         }
@@ -192,10 +200,52 @@ impl Redial {
             let backoff = age.min(u64::from(TURNS_PER_INTERVAL) - 1);
             let period = 1 + backoff.max((rank / GROUP_SIZE) as u64);
             if (u64::from(self.turn) + rank as u64).is_multiple_of(period) {
-                let role = identify(Purpose::Reconnect, record, cx);
+                let role = identify::role(Purpose::Reconnect, record, cx);
                 streams.redial(role, record.profile.addr, cx);
             }
         }
+    }
+
+    /// Notes a probe by a peer that is not a member.
+    #[cold]
+    pub(crate) fn on_unknown_prober(&mut self, ping: &Ping<'_>, from: SocketAddr, wire: Wire) {
+        if let Ok(target) = Name::try_from(ping.source_name) {
+            let purpose = Purpose::Reconnect;
+            let role = Role::Identify {
+                purpose,
+                wire,
+                target,
+            };
+            self.one_sided = Some((role, given_or(ping.source, from)));
+        }
+    }
+
+    /// Notes a member that has never probed a peer, and so probably knows none. Only one of an older
+    /// version needs the dial, because it does not dial its probers.
+    #[cold]
+    pub(crate) fn on_idle_member(&mut self, record: &Record, cx: &Cx) {
+        if !record.profile.calls {
+            let role = identify::role(Purpose::Periodic, record, cx);
+            self.one_sided = Some((role, record.profile.addr));
+        }
+    }
+
+    /// Dials the one-sided peer, unless it was a newcomer whose announcement has arrived since.
+    fn dial_one_sided(&mut self, members: &Members, streams: &mut Streams, cx: &mut Cx) {
+        let Some((role, addr)) = self.one_sided.take() else {
+            return;
+        };
+        let has_room = members.table().len() < cx.params.max_members as usize;
+        if !matches!(&role, Role::Identify { purpose: Purpose::Reconnect, target, .. }
+            if !has_room || members.named(target.into()).is_some())
+        {
+            streams.redial(role, addr, cx);
+        }
+    }
+
+    /// Returns true if this node has joined through an address.
+    pub(crate) fn remembers(&self, addr: SocketAddr) -> bool {
+        self.remembered.iter().any(|it| same_endpoint(it.0, addr))
     }
 
     /// Dials the addresses of earlier joins whose member has been reaped, or was never seen.
@@ -219,8 +269,7 @@ impl Redial {
     pub(crate) fn remember(&mut self, addrs: impl Iterator<Item = SocketAddr>, members: &Members) {
         let earlier = core::mem::take(&mut self.remembered);
         for (addr, member) in addrs.map(|addr| (addr, None)).chain(earlier) {
-            let is_known = self.remembered.iter().any(|(known, _)| *known == addr);
-            if !is_known && self.remembered.len() < MAX_REMEMBERED {
+            if !self.remembers(addr) && self.remembered.len() < MAX_REMEMBERED {
                 self.remembered.push((addr, member));
             }
         }
@@ -259,15 +308,6 @@ pub(crate) fn max_exchanges(members: &Members) -> usize {
 /// Returns true for a failed member, except for this node under an earlier name.
 pub(crate) fn is_candidate(record: &Record, cx: &Cx) -> bool {
     record.status() == Status::Failed && record.profile.addr != cx.addr
-}
-
-/// Returns the role of a stream that checks whether a member is still at its address.
-pub(crate) fn identify(purpose: Purpose, record: &Record, cx: &Cx) -> Role {
-    Role::Identify {
-        purpose,
-        wire: cx.dial_wire(record),
-        target: record.profile.name.clone(),
-    }
 }
 
 fn canonical(mut addr: SocketAddr) -> SocketAddr {

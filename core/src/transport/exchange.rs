@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Transport;
-use super::streams::Role;
+use super::streams::{IDENTIFY_SEQ, Role};
 use crate::action::{StreamFailure, StreamId, StreamInput};
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::context::{Cx, Phase};
@@ -96,7 +96,9 @@ impl Transport {
                 (wire, StreamContent::Sync { join, unknown })
             }
             Role::Ping { seq, target, wire } => (wire, StreamContent::Ping(seq, target)),
-            Role::Identify { target, wire, .. } => (wire, StreamContent::Ping(0, target)),
+            Role::Identify { target, wire, .. } => {
+                (wire, StreamContent::Ping(IDENTIFY_SEQ, target))
+            }
             Role::Direct(message) => (Wire::Native, StreamContent::Direct(message)),
             Role::State => (Wire::Native, StreamContent::StateVersions),
         };

@@ -27,6 +27,9 @@ const SILENT: Duration = Duration::from_secs(1);
 /// holds a file descriptor.
 const REDIAL_CONNECT_PROBES: u32 = 3;
 
+/// The sequence number in the ping of [`Role::Identify`].
+pub(crate) const IDENTIFY_SEQ: u32 = 0;
+
 /// The open streams, by id.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Streams {

@@ -287,6 +287,92 @@ fn a_cluster_of_ten_thousand_redials_a_lost_seed_a_few_times_per_second() {
     }
 }
 
+/// It answers pings, so it never fails and is not redialled.
+#[test]
+fn members_that_restart_at_once_without_state_are_found_again() {
+    let [current, legacy] = formats();
+    for (size, restarted, udp) in [(2, 1, true), (5, 1, true), (5, 2, true), (5, 1, false)] {
+        for (config, run) in [(&current, 2), (&current, 3), (&legacy, 2)] {
+            let mut cluster = Cluster::new(size, current.clone());
+            let seeds: Vec<_> = (0..restarted).collect();
+            (0..restarted).for_each(|n| cluster.start(n, node(n, config.clone(), 1, cluster.now)));
+            (0..size).for_each(|n| cluster.join_seeds(n, &seeds));
+            cluster.run(60 * SECOND);
+            if !udp {
+                cluster.partition(&[0], &[1, 2, 3, 4]);
+                cluster.refusing.clear();
+            }
+            for &n in &seeds {
+                cluster.start(n, node(n, config.clone(), run, cluster.now));
+                cluster.join_seeds(n, &seeds);
+            }
+            cluster.run(2 * TURN);
+            let alive = cluster.alive();
+            assert!(alive.iter().all(|it| *it == size), "{alive:?}, UDP: {udp}");
+        }
+    }
+}
+
+/// Without turns, the restarted node does not dial its prober, like HashiCorp's agent.
+#[test]
+fn a_legacy_member_that_restarts_at_once_without_state_is_dialled() {
+    let [current, mut legacy] = formats();
+    (legacy.reconnect_interval, legacy.push_pull_interval) = Default::default();
+    for run in 2..8 {
+        let mut cluster = Cluster::new(4, current.clone());
+        cluster.start(0, node(0, legacy.clone(), 1, cluster.now));
+        (1..4).for_each(|n| cluster.join_seeds(n, &[0]));
+        cluster.run(100 * SECOND);
+        cluster.start(0, node(0, legacy.clone(), run, cluster.now));
+        cluster.run(2 * TURN);
+        assert_eq!(cluster.alive(), [4; 4]);
+    }
+}
+
+#[test]
+fn a_node_that_many_unknown_peers_probe_dials_one_per_turn() {
+    let mut cluster = Cluster::new(1, Config::lan());
+    cluster.absent_hosts_are_silent = true;
+    let target = name(0);
+    for n in 1..=200 {
+        let (source, source_name) = (addr(n), &name(n));
+        let ping = packet(&Message::Ping(crate::message::Ping {
+            seq: 1,
+            target: (&target).into(),
+            source,
+            source_name: source_name.into(),
+        }));
+        cluster.nodes[0].handle_datagram(source, &ping, cluster.now);
+        cluster.run(SECOND / 10);
+    }
+    let dials = cluster.nodes[0].counters().timed_out_streams;
+    assert!((3..=4).contains(&dials), "{dials}");
+}
+
+#[test]
+fn a_namesake_of_a_failed_member_stays_in_its_own_cluster() {
+    // Alone, it is that member after a restart without state.
+    for (reused, seed, expected) in [
+        (&[2][..], 4, [3, 3, 2, 3, 2]),
+        (&[2, 3], 4, [2, 2, 3, 3, 3]),
+        (&[2], 2, [4, 4, 4, 4, 1]),
+    ] {
+        let mut cluster = Cluster::new(5, Config::lan());
+        let start = |cluster: &mut Cluster, n, run: u8, seed| {
+            let fresh = node(n, Config::lan(), run, cluster.now);
+            cluster.start(n, fresh.with_run_id(run.into()));
+            cluster.join_seeds(n, &[seed]);
+        };
+        (0..4).for_each(|n| start(&mut cluster, n, 1, 0));
+        cluster.run(10 * SECOND);
+        cluster.down.extend(reused);
+        cluster.run(90 * SECOND);
+        reused.iter().for_each(|&n| start(&mut cluster, n, 2, seed));
+        cluster.run(300 * SECOND);
+        assert_eq!(cluster.alive(), expected);
+    }
+}
+
 /// It answers pings, so it never fails, but it sends no refutation to an unknown peer.
 #[test]
 fn a_suspect_that_has_forgotten_the_cluster_is_found_by_push_pull() {

@@ -359,3 +359,23 @@ fn a_crash_during_a_partition_hides_no_event_of_the_other_side() {
         assert_eq!(outcome, (delivered, reported), "{near} {far}");
     }
 }
+
+#[test]
+fn a_node_that_meets_the_cluster_by_gossip_skips_no_event_since_its_start() {
+    let mut cluster = cluster(3);
+    cluster.say(0, "earlier");
+    cluster.run(SECOND);
+    cluster.refusing.extend([(2, 0), (2, 1), (0, 2), (1, 2)]);
+    cluster.start(2, node(2, Config::lan(), 2, cluster.now));
+    cluster.join_seeds(2, &[0]);
+    cluster.events.clear();
+    let seed = cluster.nodes[0].own_record().clone();
+    cluster.nodes[2].on_alive(&seed.alive());
+    cluster.deaf.extend([(0, 2), (1, 2)]);
+    cluster.run(SECOND);
+    cluster.say(0, "later");
+    cluster.refusing.clear();
+    cluster.nodes[2].join(&[addr(0)], cluster.now).unwrap();
+    cluster.run(SECOND);
+    assert_eq!(cluster.user_events(2), ["later"]);
+}

@@ -1,0 +1,78 @@
+//! Tells a lost member from a node of another cluster at its address.
+//!
+//! A ping that names the member precedes the push/pull, so a node of another name does not answer. But
+//! names repeat between clusters, for example if they are derived from addresses. A node that has peers
+//! and does not know the dialler therefore lists some members in its ack, of which the dialler must
+//! know one.
+
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::context::Cx;
+use crate::membership::table::record::Record;
+use crate::membership::{Members, same_endpoint};
+use crate::message::{Ping, RawName};
+use crate::transport::streams::{IDENTIFY_SEQ, Purpose, Role};
+use crate::wire::native::{Items, append_item};
+use crate::wire::run_id;
+
+const MAX_REFERENCES: usize = 32;
+
+/// A member that the ack lists.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct Reference<'a> {
+    #[serde(borrow)]
+    name: RawName<'a>,
+    #[serde(with = "crate::wire::native::field::addr")]
+    addr: SocketAddr,
+    /// Several addresses may have gone to the other cluster.
+    run_id: Option<u32>,
+}
+
+impl Reference<'_> {
+    fn is_known(&self, members: &Members) -> bool {
+        members.named(self.name).is_some_and(|it| {
+            let runs = self.run_id.zip(run_id(it.profile.meta()));
+            same_endpoint(it.profile.addr, self.addr) && runs.is_none_or(|(a, b)| a == b)
+        })
+    }
+}
+
+/// Returns the role of a stream that checks whether a member is still at its address.
+pub(crate) fn role(purpose: Purpose, record: &Record, cx: &Cx) -> Role {
+    Role::Identify {
+        purpose,
+        wire: cx.dial_wire(record),
+        target: record.profile.name.clone(),
+    }
+}
+
+/// Returns the payload of the ack to a stream ping.
+pub(crate) fn references(ping: &Ping<'_>, members: &Members, cx: &Cx) -> Vec<u8> {
+    let dialler = Reference {
+        name: ping.source_name,
+        addr: ping.source,
+        run_id: None,
+    };
+    let mut list = Vec::new();
+    if ping.seq == IDENTIFY_SEQ && members.table().live() > 1 && !dialler.is_known(members) {
+        let peers = members.table().iter().filter(|(slot, _)| *slot != cx.me);
+        for (_, Record { profile, .. }) in peers.take(MAX_REFERENCES) {
+            let reference = Reference {
+                name: (&profile.name).into(),
+                addr: profile.addr,
+                run_id: run_id(profile.meta()),
+            };
+            let _ = append_item(&mut list, usize::MAX, &reference);
+        }
+    }
+    list
+}
+
+/// Returns true if the payload of an ack shows that its sender is in another cluster.
+pub(crate) fn is_foreign(references: &[u8], members: &Members) -> bool {
+    let mut listed = Items::<Reference<'_>>::new(references).flatten();
+    !references.is_empty() && !listed.any(|it| it.is_known(members))
+}
