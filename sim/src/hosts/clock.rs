@@ -1,5 +1,7 @@
 //! A host's monotonic clock, which may drift.
 
+use std::time::Duration;
+
 use serf_core::Instant;
 
 /// A piecewise linear clock. It showed `local` at the simulated time `world`, and has run at its
@@ -10,6 +12,8 @@ pub(crate) struct Clock {
     local: u64,
     /// Deviation in parts per million.
     ppm: i32,
+    /// What earlier rates have gained or lost, in total.
+    drifted: Duration,
 }
 
 const MILLION: i128 = 1_000_000;
@@ -46,8 +50,14 @@ impl Clock {
         *self = Self {
             local: self.local(now).as_nanos(),
             world: now.as_nanos(),
+            drifted: self.drift(now),
             ppm: ppm.clamp(Self::LIMITS.0, Self::LIMITS.1),
         };
+    }
+
+    /// Returns the sum of the time that the clock has gained and the time that it has lost.
+    pub(crate) fn drift(&self, now: Instant) -> Duration {
+        self.drifted + now.since(Instant::from_nanos(self.world)) * self.error() / 1_000_000
     }
 
     /// Returns the absolute drift in parts per million.

@@ -118,8 +118,9 @@ impl CatchUp {
             for event in it.events.iter().map(|&id| &ledger.events[id]) {
                 self.delivered += u64::from(event.delivered.contains(node));
                 self.missed += u64::from(event.missed.contains(node));
-                // The events can go down with the last peer that had them.
-                if !event.accounted_for(node) && established_peers(world, node, at).count() > 0 {
+                // The events can go down with the last peer that had them, or be out of reach.
+                let mut peers = established_peers(world, node, at);
+                if !event.accounted_for(node) && peers.any(|it| world.lists_alive(node, it)) {
                     bail!("node {node} came back at {at:?} and silently lost {event}");
                 }
             }

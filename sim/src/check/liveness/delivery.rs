@@ -7,7 +7,7 @@ use serf_core::snapshot::State;
 use serf_core::{Event, Instant, LamportTime, UserEvent};
 
 use super::catch_up::CatchUp;
-use crate::check::{Check, Ledger, Observation, Operation, Phase, Receipt, Tally, Verdict, What};
+use crate::check::{Check, Ledger, Observation, Phase, Receipt, Tally, Verdict, What};
 use crate::world::World;
 
 /// How long an event's Lamport time may take to reach all connected nodes.
@@ -39,9 +39,6 @@ pub struct Delivery {
     open: Vec<usize>,
     /// The number of events older than `SPREAD_TIME`, and their highest Lamport time.
     spread: (usize, Option<LamportTime>),
-    /// The highest Lamport time of any event, now and at each node's last join without replay.
-    clock: u64,
-    clock_at_join: BTreeMap<usize, u64>,
     /// The event clock of each node's snapshot. The node cannot tell which earlier events it delivered.
     restored: BTreeMap<usize, Option<u64>>,
     deliveries: u64,
@@ -132,17 +129,15 @@ impl Delivery {
 
     /// Closes the events that all nodes account for, and fails on one that was lost silently.
     fn judge_losses(&mut self, world: &World, converged: bool) -> Verdict {
+        // A node dates an event against its restart or join by the age that peers have measured.
+        let drifts = world.hosts.iter().map(|it| it.clock.drift(world.now()));
+        let drift: Duration = drifts.sum();
         for id in std::mem::take(&mut self.open) {
             let event = &self.ledger.events[id];
-            // A node dates an event against its restart or join by the age that peers state.
-            let misdated = |node: &usize| {
-                let snapshot_clock = self.restored.get(node).copied().flatten();
-                let floor = snapshot_clock.max(self.clock_at_join.get(node).copied());
-                Some(event.ltime.get()) <= floor && world.faults().clock_drifts > 0
-            };
-            let owes = |node: &usize| {
-                let skipped = self.catch_up.joined.get(node) >= Some(&event.at);
-                !event.missed.contains(*node) && !skipped && !misdated(node)
+            let earliest = Instant::ZERO + event.at.since(Instant::ZERO + drift);
+            let owes = |&node: &usize| {
+                let skipped = self.catch_up.joined.get(&node) >= Some(&earliest);
+                !event.missed.contains(node) && !skipped && world.is_up_since(node, earliest)
             };
             let mut owing = event.lacking(world).filter(owes).peekable();
             if owing.peek().is_none() {
@@ -196,13 +191,11 @@ impl Check for Delivery {
                 self.ledger.restart(node, clock);
                 self.restored.insert(node, clock);
             }
-            What::Done(Operation::Join) => drop(self.clock_at_join.insert(node, self.clock)),
             What::Sent {
                 ltime,
                 name,
                 payload,
             } => {
-                self.clock = self.clock.max(ltime.get());
                 let clock_current = Some(ltime) > self.spread_time(seen.at);
                 if let Some(id) = self.ledger.send(seen, ltime, name, payload) {
                     self.deadlines.push_back((id, clock_current));

@@ -51,6 +51,9 @@ impl LoneFailure {
 
 /// Returns Lifeguard's suspicion timeout for a cluster size and a number of confirmations.
 pub(super) fn timeout(params: &Params, live_members: usize, confirmations: usize) -> Duration {
+    if params.suspicion_max_mult == 0 {
+        return params.probe_interval * params.suspicion_mult;
+    }
     let scale = libm::log10(live_members as f64).max(1.0);
     let min = (params.probe_interval * params.suspicion_mult).mul_f64(scale);
     let wanted = params.suspicion_mult.saturating_sub(2) as usize;

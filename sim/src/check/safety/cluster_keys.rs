@@ -16,7 +16,7 @@ use crate::world::World;
 /// - Once the world has converged, a write or a later one is visible within the
 ///   [settling time](crate::check::settling_time), and all agree on a key that has not been written for as long.
 ///
-/// The order is not judged if clocks drift, or for a key that was written with a wrong wall clock.
+/// The order is not judged for a key that was written with a wrong or drifting clock.
 ///
 /// Scenarios with `state.cluster` work enable this check.
 #[derive(Debug, Clone, Default)]
@@ -54,14 +54,12 @@ impl ClusterKeys {
     fn compare(&mut self, world: &World, node: usize) -> Verdict {
         self.comparisons += 1;
         let copy = copy_at(world, node);
-        let drifts = world.faults().clock_drifts > 0;
         for (key, history) in &mut self.keys {
-            let ordered = !drifts && !history.skewed;
             let (shown, floor) = (copy.get(key), history.floors.get(&node).copied());
             if shown.is_none() && floor.is_none() {
                 continue;
             }
-            let is_current = |it: &Write| !ordered || Some(it.at + self.tolerance) >= floor;
+            let is_current = |it: &Write| history.skewed || Some(it.at + self.tolerance) >= floor;
             let too_old = history.writes.partition_point(|it| !is_current(it));
             let mut recent = history.writes[too_old..].iter();
             let Some(write) = recent.find(|it| it.text.as_deref() == shown) else {
@@ -82,14 +80,14 @@ impl Check for ClusterKeys {
         let (at, node) = (seen.at, seen.node);
         match seen.what {
             What::Wrote { scope, batch } if scope != StateScope::Local => {
-                let offset = seen.world.hosts[node].wall_offset;
+                let host = &seen.world.hosts[node];
                 for (key, text, _) in batch.iter().filter(|it| it.2.is_none()) {
                     self.tolerance += Duration::from_micros(1);
                     let history = self.keys.entry(key.to_owned()).or_default();
                     let text = text.map(str::to_owned);
                     history.writes.push(Write { at, text, node });
                     history.floors.insert(node, at);
-                    history.skewed |= offset != 0;
+                    history.skewed |= host.wall_offset != 0 || !host.clock.drift(at).is_zero();
                 }
             }
             What::Started { .. } => {

@@ -42,6 +42,8 @@ pub(crate) struct Sent {
     ambiguous: bool,
     /// Nodes that delivered the event and must remember that they did.
     pub(crate) delivered: NodeSet,
+    /// Those of them whose disk was full, so that a restart may forget it.
+    unsaved: NodeSet,
     /// Nodes that reported the event as missed and have not delivered it since.
     pub(crate) missed: NodeSet,
     /// Nodes whose first join was in flight. Peers may list them, but to them the event is past.
@@ -135,6 +137,13 @@ impl Ledger {
         }
         sent.delivered.insert(node);
         sent.missed.remove(node);
+        if seen.world.hosts[node]
+            .disk
+            .as_ref()
+            .is_some_and(|it| it.full)
+        {
+            sent.unsaved.insert(node);
+        }
         if sent.awaits(seen.world, node) {
             sent.waiting.remove(node);
             sent.last = seen.at;
@@ -172,11 +181,11 @@ impl Ledger {
         missed || !covered
     }
 
-    /// Forgets what a restarted node delivered, except up to the event clock of its snapshot.
+    /// Forgets what a restarted node delivered, except what its files cover.
     pub(crate) fn restart(&mut self, node: usize, snapshot_clock: Option<u64>) {
         for event in &mut self.events {
             event.passed.remove(node);
-            if Some(event.ltime.get()) > snapshot_clock {
+            if Some(event.ltime.get()) > snapshot_clock || event.unsaved.contains(node) {
                 event.delivered.remove(node);
                 event.missed.remove(node);
             }
