@@ -95,7 +95,11 @@ impl Check for FalseFailures {
             return Ok(());
         }
         let cause = || cause(&change.cause);
-        if !was_down && let Some(time) = self.reachability.throughout(world, node, &change.member) {
+        // A former address has really failed.
+        if !was_down
+            && let Some(time) = self.reachability.throughout(world, node, member)
+            && world.address_of(member) == change.member.addr()
+        {
             self.total += 1;
             bail!(
                 "node {node} failed {name}, which was reachable for {time:?}: {}",

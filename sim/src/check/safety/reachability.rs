@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use serf_core::{Event, Instant, Member, Wire};
+use serf_core::{Event, Instant, Wire};
 
 use crate::check::{NetworkChange, Observation, Operation, What};
 use crate::network::Network;
@@ -67,18 +67,15 @@ impl Reachability {
         &mut self,
         world: &World,
         observer: usize,
-        member: &Member,
+        subject: usize,
     ) -> Option<Duration> {
-        // Plain SWIM promises nothing, and a former name or address has really failed.
+        let since = self.since(world, observer, subject)?;
         let params = &world.hosts[observer].params;
-        let subject = world
-            .host_of(member)
-            .filter(|_| params.lifeguard.suspicion)?;
         // The time that a node needs to verify a suspicion, plus the second between samples.
         let window = params.probe_interval + 2 * params.probe_timeout + Duration::from_secs(1);
         let start = world.now() - window;
-        self.since(world, observer, subject)
-            .filter(|&it| it < start)?;
+        // Plain SWIM promises nothing.
+        (params.lifeguard.suspicion && since < start).then_some(())?;
         // After a partition, thousands of nodes can judge one member. A violation is computed anew.
         let key = (subject, world.hosts.clusters.size(subject).0);
         if self.majorities.get(&key).is_none_or(|&it| it < start) {
