@@ -1,21 +1,22 @@
-//! `serf-sim bench`: convergence, detection and healing times at several cluster sizes.
+//! `serf-sim bench`: times and costs at several cluster sizes.
 
 mod load;
+mod membership;
 mod plot;
 mod repair;
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use serf_sim::scenario::{Cluster, Report, Trial, quantile};
+use serf_sim::scenario::{Cluster, Report, quantile};
 
 use crate::arguments::{count, pair};
 use crate::lifeguard;
 use crate::page::{Samples, distributions};
 use crate::pool::{Limits, run_all};
 use crate::run::json;
-use crate::source::{check_writable, write};
-use crate::table::{columns, number};
+use crate::source::{check_writable, parse, write};
+use crate::table::{seconds, table};
 use crate::{BadInput, Verdict};
 
 /// The benchmark to run.
@@ -33,6 +34,8 @@ enum What {
     Load,
     /// Time and bytes to repair one missed event or member update
     Repair,
+    /// Time to agree, traffic, CPU time and memory of failures, partitions and churn
+    Membership,
 }
 
 /// Benchmarks simulated clusters of several sizes
@@ -40,20 +43,21 @@ enum What {
 pub(crate) struct Args {
     /// What to measure
     what: What,
-    /// Cluster sizes (default: 100 and 1000; lifeguard 128, load 100, repair 1000). Clusters above
-    /// 1,000 nodes start joined, unless `--set cluster.joined=false`
+    /// Cluster sizes (default: 100 and 1000; lifeguard 128, load 100, repair 1000, membership
+    /// 100, 300 and 1000). Clusters above 1,000 nodes start joined, unless `--set cluster.joined=false`
     #[arg(long, value_delimiter = ',')]
     pub(crate) nodes: Vec<usize>,
-    /// Seeds per case (default: 20; lifeguard 3, load 1, repair 5)
+    /// Seeds per case (default: 20; lifeguard 3, load and membership 1, repair 5)
     #[arg(long, value_parser = count)]
     pub(crate) seeds: Option<usize>,
     /// Override a scenario key, such as `network.loss=0.1`; not for lifeguard
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) set: Vec<(String, String)>,
-    /// Also measure with this key set, such as `config.gossip_burst=0`; not for lifeguard or repair
+    /// Also measure with this key set, such as `config.gossip_burst=0`; not for lifeguard, repair
+    /// or membership
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     beside: Vec<(String, String)>,
-    /// Simulations to run in parallel (default: one per core)
+    /// Simulations to run in parallel (default: one per core); not for membership
     #[arg(long, value_parser = count)]
     pub(crate) jobs: Option<usize>,
     /// Has no effect: a simulation runs on one thread
@@ -62,9 +66,14 @@ pub(crate) struct Args {
     /// Print the results as JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// Write a plot to this file: SVG for load, HTML otherwise
+    /// Write a plot to this file: SVG for load and membership, HTML otherwise
     #[arg(long, value_name = "FILE")]
     pub(crate) plot: Option<String>,
+    /// Cases to run besides `idle` (default: all)
+    #[arg(long, value_delimiter = ',', value_parser = membership::CASES.map(|it| it.0), help_heading = "For membership")]
+    cases: Vec<String>,
+    #[arg(from_global)]
+    max_memory: Option<u32>,
     #[command(flatten)]
     pub(crate) grid: lifeguard::Grid,
     #[command(flatten)]
@@ -77,6 +86,14 @@ impl Args {
             default
         } else {
             &self.nodes
+        }
+    }
+
+    /// Prints the rows as JSON or as a table.
+    pub(crate) fn print<R: Serialize>(&self, rows: &[R], table: impl Fn(&[R]) -> String) {
+        match self.json {
+            true => outln!("{}", json(&rows)),
+            false => out!("{}", table(rows)),
         }
     }
 
@@ -98,7 +115,7 @@ struct Row {
     #[serde(skip_serializing_if = "Option::is_none")]
     beside: Option<String>,
     /// Keyed by name, such as `p50`.
-    percentiles: BTreeMap<String, f64>,
+    percentiles: BTreeMap<&'static str, f64>,
     seconds: Vec<f64>,
     failed: usize,
 }
@@ -112,102 +129,88 @@ const PERCENTILES: [(&str, f64); 5] = [
     ("p100", 1.0),
 ];
 
-impl What {
-    /// Returns the scenario, which is empty for benchmarks that have their own module.
-    fn toml(self) -> &'static str {
-        match self {
-            Self::Lifeguard | Self::Load | Self::Repair => "",
-            Self::Convergence => {
-                "about = \"Events spread\"\nlasts = \"60s\"\ncluster.nodes = 2\n\
-                 [[work]]\nfrom = \"16s\"\nuntil = \"25s\"\nevery = \"1s\"\nevent.payload = 64\n\
-                 [expect]\ndelivered_to_all_within = \"30s\"\n"
-            }
-            Self::Detection => {
-                "about = \"One node crashes\"\nlasts = \"60s\"\ncluster.nodes = 2\n\
-                 [[fault]]\nat = \"1s\"\ncrash.nodes = \"any 1\"\n"
-            }
-            Self::Partition => {
-                // The run ends once all views have converged.
-                "about = \"A partition into halves\"\nlasts = \"61s\"\ncluster.nodes = 2\n\
-                 [[fault]]\nat = \"1s\"\nfor = \"60s\"\npartition.side = \"50%\"\n\
-                 [expect]\nconverged_within = \"9m\"\n"
-            }
-        }
-    }
+/// A name, and where a report has the samples.
+type Measurement = (&'static str, fn(&Report) -> &[f64]);
 
-    fn numbers(self, report: &Report) -> Vec<(&'static str, Vec<f64>)> {
-        match self {
-            Self::Lifeguard | Self::Load | Self::Repair => Vec::new(),
-            Self::Convergence => vec![("event at the last node", report.delivered_after.clone())],
-            Self::Detection => vec![
-                ("noticed by the first node", report.noticed_first.clone()),
-                ("noticed by the last node", report.noticed_last.clone()),
-            ],
-            Self::Partition => {
-                let healed = report.converged_after.into_iter().collect();
-                vec![("all views equal after the cut", healed)]
-            }
-        }
-    }
-}
+const EVENTS: &str = r#"about = "Events spread"
+lasts = "60s"
+work = [{ from = "16s", until = "25s", every = "1s", event.payload = 64 }]
+expect.delivered_to_all_within = "30s""#;
+
+const CRASH: &str = r#"about = "One node crashes"
+lasts = "60s"
+fault = [{ at = "1s", crash.nodes = "any 1" }]"#;
+
+/// The run ends once all views have converged.
+const PARTITION: &str = r#"about = "A partition into halves"
+lasts = "61s"
+fault = [{ at = "1s", for = "60s", partition.side = "50%" }]
+expect.converged_within = "9m""#;
 
 pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
     args.plot.as_deref().map_or(Ok(()), check_writable)?;
+    let event: Measurement = ("event at the last node", |it| &it.delivered_after);
+    let first: Measurement = ("noticed by the first node", |it| &it.noticed_first);
+    let last: Measurement = ("noticed by the last node", |it| &it.noticed_last);
+    let healed: Measurement = ("all views equal after the cut", |it| {
+        it.converged_after.as_slice()
+    });
     match args.what {
-        What::Lifeguard => return lifeguard::bench(args),
-        What::Load => return load::bench(args),
-        What::Repair => return repair::bench(args),
-        What::Convergence | What::Detection | What::Partition => {}
+        What::Convergence => times(args, EVENTS, &[event]),
+        What::Detection => times(args, CRASH, &[first, last]),
+        What::Partition => times(args, PARTITION, &[healed]),
+        What::Lifeguard => lifeguard::bench(args),
+        What::Load => load::bench(args),
+        What::Repair => repair::bench(args),
+        What::Membership => membership::bench(args),
     }
-    let mut rows: Vec<Row> = Vec::new();
+}
+
+/// Runs a scenario at each size, and reports the percentiles of each measurement.
+fn times(args: &Args, toml: &str, measurements: &[Measurement]) -> Result<Verdict, BadInput> {
+    let mut variants = vec![(None, &[][..])];
+    variants.extend(args.beside_label().map(|it| (Some(it), &args.beside[..])));
     // Validate all scenarios before running any.
     let mut scenarios = Vec::new();
     for &nodes in args.nodes_or(&[100, 1_000]) {
-        scenarios.push((None, scenario(args, nodes, &[])?));
-        if let Some(label) = args.beside_label() {
-            scenarios.push((Some(label), scenario(args, nodes, &args.beside)?));
+        check_nodes(nodes)?;
+        // Applied last, so that the size in the table is the size that ran.
+        let size = [("cluster.nodes".to_owned(), nodes.to_string())];
+        for (label, keys) in &variants {
+            let toml = format!("cluster.nodes = 2\n{toml}");
+            scenarios.push((label, parse(&toml, &[&args.set, *keys, &size].concat())?));
         }
     }
+    let mut rows = Vec::new();
     for (beside, scenario) in scenarios {
-        let nodes = scenario.cluster.nodes;
-        let work: Vec<_> = (0..args.seeds.unwrap_or(20) as u64)
-            .map(|seed| (scenario.clone(), seed))
-            .collect();
-        let first = rows.len();
-        let limits = Limits::new(args.jobs, None);
-        let all = run_all(&work, limits, |_, report| {
-            for (nth, (what, seconds)) in args.what.numbers(&report).into_iter().enumerate() {
-                if rows.len() <= first + nth {
-                    rows.push(Row {
-                        nodes,
-                        what,
-                        beside: beside.clone(),
-                        percentiles: BTreeMap::new(),
-                        seconds: Vec::new(),
-                        failed: 0,
-                    });
-                }
-                let row = &mut rows[first + nth];
-                row.seconds.extend(seconds);
-                row.failed += usize::from(report.failure.is_some());
-            }
+        let seeds = 0..args.seeds.unwrap_or(20) as u64;
+        let work: Vec<_> = seeds.map(|seed| (scenario.clone(), seed)).collect();
+        let mut reports = Vec::new();
+        let all = run_all(&work, Limits::new(args.jobs, None), |_, report| {
             if let Some(wrong) = &report.failure {
                 errln!("seed {}: {}: {}", report.seed, wrong.expected, wrong.found);
             }
+            reports.push(report);
         });
+        for &(what, samples) in measurements.iter().filter(|_| !reports.is_empty()) {
+            let mut seconds: Vec<f64> = reports.iter().flat_map(samples).copied().collect();
+            seconds.sort_by(f64::total_cmp);
+            let percentile = |&(name, share)| Some((name, quantile(&seconds, share)?));
+            rows.push(Row {
+                nodes: scenario.cluster.nodes,
+                what,
+                beside: beside.clone(),
+                percentiles: PERCENTILES.iter().filter_map(percentile).collect(),
+                seconds,
+                failed: reports.iter().filter(|it| it.failure.is_some()).count(),
+            });
+        }
         if !all {
             errln!("stopped early");
             break;
         }
     }
-    for row in &mut rows {
-        row.seconds.sort_by(f64::total_cmp);
-        let shares = PERCENTILES.into_iter();
-        row.percentiles = shares
-            .filter_map(|(name, share)| Some((name.to_owned(), quantile(&row.seconds, share)?)))
-            .collect();
-    }
-    print(args, &rows);
+    args.print(&rows, percentiles);
     if let Some(path) = &args.plot {
         write(path, &plot(&rows))?;
     }
@@ -224,42 +227,20 @@ fn check_nodes(count: usize) -> Result<(), BadInput> {
     Ok(())
 }
 
-fn scenario(args: &Args, count: usize, beside: &[(String, String)]) -> Result<Trial, BadInput> {
-    check_nodes(count)?;
-    let nodes = count.to_string();
-    let set = args.set.iter().chain(beside);
-    let mut overrides: Vec<_> = set
-        .map(|(key, value)| (key.as_str(), value.as_str()))
-        .collect();
-    // Applied last, so that the size in the table is the size that ran.
-    overrides.push(("cluster.nodes", nodes.as_str()));
-    let scenario = Trial::parse_with(args.what.toml(), &overrides);
-    scenario.map_err(|error| BadInput(error.to_string()))
-}
-
-fn print(args: &Args, rows: &[Row]) {
-    if args.json {
-        return outln!("{}", json(&rows));
-    }
+fn percentiles(rows: &[Row]) -> String {
     let heads = [
         "", "nodes", "samples", "50 %", "90 %", "99 %", "99.9 %", "most",
     ];
-    let mut cells = vec![heads.map(str::to_owned).to_vec()];
-    for row in rows {
+    let cells = |row: &Row| {
         let what = match &row.beside {
             Some(set) => format!("{} with {set}", row.what),
             None => row.what.to_owned(),
         };
         let mut line = vec![what, row.nodes.to_string(), row.seconds.len().to_string()];
-        line.extend(
-            PERCENTILES.map(|(_, share)| match quantile(&row.seconds, share) {
-                Some(seconds) => format!("{} s", number(seconds)),
-                None => "-".to_owned(),
-            }),
-        );
-        cells.push(line);
-    }
-    out!("{}", columns(&cells));
+        line.extend(PERCENTILES.map(|(_, share)| seconds(quantile(&row.seconds, share))));
+        line
+    };
+    table(heads, rows.iter().map(cells))
 }
 
 /// Strips the table prefix from a `KEY=VALUE` setting, to fit a chart label.

@@ -9,10 +9,10 @@ use crate::arguments::{count, pair, seeds};
 use crate::distribution::{Distribution, Numbers, share};
 use crate::pool::{Limits, run_all};
 use crate::results::Results;
-use crate::run::repeat;
+use crate::run::announce_failure;
 use crate::source::Source;
 use crate::stored::{Stored, any};
-use crate::table::{columns, heading, number};
+use crate::table::{heading, optional, table};
 use crate::{BadInput, Verdict};
 
 /// Compares two scenarios, or two results of `run --json` or `explore --json`
@@ -44,12 +44,7 @@ pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
     let a = given(args, &args.a, "--set-a", &args.set_a)?;
     let b = given(args, &args.b, "--set-b", &args.set_b)?;
     let (a, b) = (a.side(args.jobs), b.side(args.jobs));
-    let mut rows = vec![vec![
-        String::new(),
-        label(&args.a, &args.set_a),
-        label(&args.b, &args.set_b),
-        "change".to_owned(),
-    ]];
+    let mut rows = Vec::new();
     let faults = || {
         let both = a.numbers.fault_names().chain(b.numbers.fault_names());
         both.collect::<BTreeSet<_>>().into_iter()
@@ -65,22 +60,16 @@ pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
     for name in names {
         let one = find(&left, name).unwrap_or_default();
         let other = find(&right, name).unwrap_or_default();
-        rows.extend(about(
-            heading(name),
-            (&one, a.numbers.seeds),
-            (&other, b.numbers.seeds),
-        ));
+        let (one, other) = ((&one, a.numbers.seeds), (&other, b.numbers.seeds));
+        rows.extend(about(heading(name), one, other));
     }
     if a.means.is_some() || b.means.is_some() {
         let (one, other) = (a.means(), b.means());
         let names: BTreeSet<&String> = one.keys().chain(other.keys()).collect();
         for name in names {
             let mean = |of: &BTreeMap<String, f64>| Some(of.get(name).copied().unwrap_or(0.0));
-            rows.push(row(
-                format!("{name}, mean per seed"),
-                mean(&one),
-                mean(&other),
-            ));
+            let label = format!("{name}, mean per seed");
+            rows.push(row(label, mean(&one), mean(&other)));
         }
     }
     rows.push(vec![
@@ -88,7 +77,8 @@ pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
         format!("{} of {}", a.failed, a.runs),
         format!("{} of {}", b.failed, b.runs),
     ]);
-    out!("{}", columns(&rows));
+    let (one, other) = (label(&args.a, &args.set_a), label(&args.b, &args.set_b));
+    out!("{}", table(["", &one, &other, "change"], rows));
     Ok(Verdict::of(a.failed + b.failed == 0))
 }
 
@@ -96,23 +86,14 @@ pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
 /// and the share of seeds in which it occurred.
 fn about(name: &str, one: (&Distribution, u64), other: (&Distribution, u64)) -> Vec<Vec<String>> {
     let varies = |it: &Distribution| it.quantile(0.0) != it.quantile(1.0);
+    let quantiles = |name, at| row(name, one.0.quantile(at), other.0.quantile(at));
     if !varies(one.0) && !varies(other.0) {
-        return vec![row(
-            name.to_owned(),
-            one.0.quantile(0.5),
-            other.0.quantile(0.5),
-        )];
+        return vec![quantiles(name.to_owned(), 0.5)];
     }
-    let mut rows: Vec<Vec<String>> = TAIL
-        .iter()
-        .map(|(label, at)| {
-            let name = match *at == 0.5 {
-                true => format!("{name}, {label}"),
-                false => format!("  {label}"),
-            };
-            row(name, one.0.quantile(*at), other.0.quantile(*at))
-        })
-        .collect();
+    let mut rows = Vec::from(TAIL.map(|(label, at)| match at == 0.5 {
+        true => quantiles(format!("{name}, {label}"), at),
+        false => quantiles(format!("  {label}"), at),
+    }));
     let happened = |(of, seeds): (&Distribution, u64)| share(of.seeds, seeds);
     let label = "  seeds in which it happened".to_owned();
     rows.push(vec![label, happened(one), happened(other)]);
@@ -121,7 +102,6 @@ fn about(name: &str, one: (&Distribution, u64), other: (&Distribution, u64)) -> 
 
 /// Formats two values and their difference.
 fn row(name: String, one: Option<f64>, other: Option<f64>) -> Vec<String> {
-    let cell = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), number);
     let change = match (one, other) {
         (Some(one), Some(other)) if one == other => "=".to_owned(),
         (Some(one), Some(other)) if one != 0.0 => {
@@ -129,7 +109,7 @@ fn row(name: String, one: Option<f64>, other: Option<f64>) -> Vec<String> {
         }
         _ => String::new(),
     };
-    vec![name, cell(one), cell(other), change]
+    vec![name, optional(one), optional(other), change]
 }
 
 fn label(name: &str, set: &[(String, String)]) -> String {
@@ -225,22 +205,12 @@ impl Given {
         };
         let mut reports = Vec::new();
         let all = run_all(&runs, Limits::new(jobs, None), |_, report| {
-            if let Some(wrong) = &report.failure {
-                let again = repeat(&arguments, report.seed);
-                errln!(
-                    "seed {}: {}; repeat it: {again}",
-                    report.seed,
-                    wrong.expected
-                );
-            }
+            announce_failure(&report, &arguments);
             reports.push(report);
         });
         if !all {
-            errln!(
-                "stopped early: {} of {} seeds run",
-                reports.len(),
-                runs.len()
-            );
+            let (ran, wanted) = (reports.len(), runs.len());
+            errln!("stopped early: {ran} of {wanted} seeds run");
         }
         Side::of(&reports)
     }

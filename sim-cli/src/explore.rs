@@ -7,7 +7,7 @@ use crate::arguments::{count, seeds, shard, time};
 use crate::baseline::Baseline;
 use crate::pool::{Limits, name_panics, run_all};
 use crate::results::{Part, Results};
-use crate::run::{json, repeat};
+use crate::run::{announce_failure, json, repeat};
 use crate::source::{Scenarios, Source, check_writable, write};
 use crate::{BadInput, Verdict, interrupt, junit};
 
@@ -71,13 +71,7 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
     name_panics(move |seed| repeat(&arguments, seed));
     run_all(&work, limits, |_, report| {
         let again = repeat(&args.source.arguments(), report.seed);
-        if let Some(wrong) = &report.failure {
-            errln!(
-                "seed {}: {}; repeat it: {again}",
-                report.seed,
-                wrong.expected
-            );
-        }
+        announce_failure(&report, &args.source.arguments());
         results.add(report, again);
     });
     results.sort();
@@ -103,12 +97,8 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
     if let (Verdict::Passed, false) = (verdict, args.json) {
         say_required(&scenarios);
     }
-    match verdict {
-        Verdict::Passed if results.unfinished.is_empty() || interrupt::requested() => {
-            Ok(Verdict::Passed)
-        }
-        _ => Ok(Verdict::Failed),
-    }
+    let complete = results.unfinished.is_empty() || interrupt::requested();
+    Ok(Verdict::of(verdict == Verdict::Passed && complete))
 }
 
 /// Says what a sweep that held has shown.

@@ -38,17 +38,8 @@ pub(crate) fn xml(results: &Results) -> String {
 }
 
 fn escaped(text: &str) -> String {
-    text.chars()
-        .map(|c| match c {
-            '&' => "&amp;".to_owned(),
-            '<' => "&lt;".to_owned(),
-            '>' => "&gt;".to_owned(),
-            '"' => "&quot;".to_owned(),
-            // XML cannot represent the other control characters.
-            c if c.is_control() && c != '\n' => "?".to_owned(),
-            c => c.to_string(),
-        })
-        .collect()
+    // XML cannot represent the other control characters.
+    crate::page::escaped(text).replace(|c: char| c.is_control() && c != '\n', "?")
 }
 
 #[cfg(test)]

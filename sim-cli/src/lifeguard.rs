@@ -10,9 +10,8 @@ use serf_sim::scenario::quantile;
 use crate::bench::Args;
 use crate::page::distributions;
 use crate::pool::{Limits, Stop, spread};
-use crate::run::json;
 use crate::source::write;
-use crate::table::{columns, number};
+use crate::table::{seconds, table};
 use crate::{BadInput, Verdict};
 
 /// Options of `bench lifeguard`.
@@ -87,10 +86,8 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
     let limits = Limits::new(args.jobs, None);
     let all = spread(&work, limits, run, |bar, nth, outcome| {
         let (experiment, _) = &work[nth];
-        let row = rows
-            .iter_mut()
-            .find(|it| it.variant == experiment.variant.name());
-        if let Some(row) = row {
+        let variant = experiment.variant.name();
+        if let Some(row) = rows.iter_mut().find(|it| it.variant == variant) {
             bar.set_message(row.variant);
             row.add(experiment, &outcome);
         }
@@ -103,11 +100,7 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         row.first.sort_by(f64::total_cmp);
         row.full.sort_by(f64::total_cmp);
     }
-    if args.json {
-        outln!("{}", json(&rows));
-    } else {
-        print(&rows);
-    }
+    args.print(&rows, tables);
     if let Some(path) = &args.plot {
         let lines = |of: fn(&Row) -> &[f64]| {
             let lines = rows.iter().map(|row| (row.variant.to_owned(), of(row)));
@@ -184,12 +177,11 @@ fn plan(args: &Args) -> Result<Vec<(Experiment, u64)>, BadInput> {
 impl Row {
     fn add(&mut self, experiment: &Experiment, outcome: &Outcome) {
         if experiment.runs.is_none() {
-            let seconds = |times: &[Duration]| times.iter().map(Duration::as_secs_f64).collect();
-            let (first, full): (Vec<f64>, Vec<f64>) =
-                (seconds(&outcome.first), seconds(&outcome.full));
             self.once += experiment.concurrent;
-            self.first.extend(first);
-            self.full.extend(full);
+            self.first
+                .extend(outcome.first.iter().map(Duration::as_secs_f64));
+            self.full
+                .extend(outcome.full.iter().map(Duration::as_secs_f64));
             return;
         }
         self.false_failures += outcome.false_failures;
@@ -212,68 +204,58 @@ impl Row {
     }
 }
 
-fn print(rows: &[Row; 5]) {
+fn tables(rows: &[Row]) -> String {
     let percent = |value: f64| format!("{value:.2} %");
-    outln!("Repeated anomalies: false positives (FP), those at healthy members (FP-), and load");
     let heads = [
         "", "FP", "FP-", "messages", "MB", "FP", "paper", "FP-", "paper", "messages", "paper",
         "bytes", "paper",
     ];
-    let mut cells = vec![heads.map(str::to_owned).to_vec()];
-    let swim = rows[0].totals();
-    for (row, paper) in rows.iter().zip(PAPER) {
+    let totals = rows.iter().zip(PAPER).map(|(row, paper)| {
         let totals = row.totals();
         let mut line = vec![row.variant.to_owned()];
         line.extend(totals[..3].iter().map(u64::to_string));
         line.push((row.bytes / 1_000_000).to_string());
-        for ((ours, swim), paper) in totals.into_iter().zip(swim).zip(paper) {
+        for ((ours, swim), paper) in totals.into_iter().zip(rows[0].totals()).zip(paper) {
             line.push(match swim {
                 0 => "-".to_owned(),
                 _ => percent(ours as f64 * 100.0 / swim as f64),
             });
             line.push(percent(paper));
         }
-        cells.push(line);
-    }
-    out!("{}", columns(&cells));
+        line
+    });
+    let totals = table(heads, totals);
 
-    outln!("\nFP and FP- by the number of anomalous members");
-    let counts: Vec<usize> = rows[0]
-        .false_failures_by_concurrent
-        .keys()
-        .copied()
-        .collect();
-    let mut heads = vec![String::new()];
-    heads.extend(counts.iter().map(usize::to_string));
-    let mut cells = vec![heads];
-    for row in rows {
-        let mut line = vec![row.variant.to_owned()];
+    let counts = || rows[0].false_failures_by_concurrent.keys();
+    let heads = Vec::from_iter(counts().map(usize::to_string));
+    let by_count = rows.iter().map(|row| {
         let by = |of: &BTreeMap<usize, u64>, count| of.get(count).copied().unwrap_or_default();
-        line.extend(counts.iter().map(|count| {
+        let cells = counts().map(|count| {
             let all = by(&row.false_failures_by_concurrent, count);
             format!("{all}, {}", by(&row.at_healthy_by_concurrent, count))
-        }));
-        cells.push(line);
-    }
-    out!("{}", columns(&cells));
+        });
+        [row.variant.to_owned()].into_iter().chain(cells).collect()
+    });
+    let by_count = table(
+        [""].into_iter().chain(heads.iter().map(|it| &**it)),
+        by_count,
+    );
 
-    outln!("\nSingle anomaly: time until the first and the last healthy member detected it");
     let heads = [
         "", "noticed", "50 %", "99 %", "99.9 %", "by all", "50 %", "99 %", "99.9 %",
     ];
-    let mut cells = vec![heads.map(str::to_owned).to_vec()];
-    for row in rows {
+    let times = rows.iter().map(|row| {
         let mut line = vec![row.variant.to_owned()];
         for times in [&row.first, &row.full] {
             line.push(format!("{} of {}", times.len(), row.once));
-            line.extend(
-                [0.5, 0.99, 0.999].map(|share| match quantile(times, share) {
-                    Some(seconds) => format!("{} s", number(seconds)),
-                    None => "-".to_owned(),
-                }),
-            );
+            line.extend([0.5, 0.99, 0.999].map(|share| seconds(quantile(times, share))));
         }
-        cells.push(line);
-    }
-    out!("{}", columns(&cells));
+        line
+    });
+    format!(
+        "Repeated anomalies: false positives (FP), those at healthy members (FP-), and load\n{totals}\n\
+         FP and FP- by the number of anomalous members\n{by_count}\n\
+         Single anomaly: time until the first and the last healthy member detected it\n{}",
+        table(heads, times)
+    )
 }

@@ -3,7 +3,7 @@
 //! The `serf-sim` library does the simulation. This crate adds files, the terminal and real time.
 //!
 //! Each command has its own module. `source` loads scenarios, `pool` runs simulations in parallel,
-//! `results` holds mergeable results, and `page` renders reports.
+//! `results` holds mergeable results, `page` renders reports, and `resources` watches the memory.
 
 #![forbid(unsafe_code)]
 // The standard macros panic on a closed pipe; use those in `output`.
@@ -30,6 +30,7 @@ mod page;
 mod pool;
 mod postmortem;
 mod replay;
+mod resources;
 mod results;
 mod run;
 mod shrink;
@@ -45,13 +46,16 @@ use clap::{Parser, Subcommand};
 
 /// Simulates Serf clusters in virtual time. Every run is reproducible from its seed.
 ///
-/// Exit code: 0 on success, 1 if an expectation or invariant failed, 2 on invalid input, 130 if
-/// interrupted before any failure.
+/// Exit code: 0 on success, 1 if an expectation or invariant failed, 2 on invalid input or if
+/// memory ran out, 130 if interrupted before any failure.
 #[derive(Parser)]
 #[command(name = "serf-sim", version, long_version = serf_core::BUILD)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
+    /// Stop before using more memory than this; 0 never stops (default: what is available)
+    #[arg(long, global = true, value_name = "MIB", help_heading = "Memory")]
+    max_memory: Option<u32>,
 }
 
 #[derive(Subcommand)]
@@ -92,7 +96,9 @@ struct BadInput(String);
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let verdict = match Cli::parse().command {
+    let cli = Cli::parse();
+    resources::watch(cli.max_memory);
+    let verdict = match cli.command {
         Command::List(args) => list::list(&args),
         Command::Run(args) => run::run(&args),
         Command::Live(args) => live::live(&args),

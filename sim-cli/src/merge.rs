@@ -53,8 +53,6 @@ pub(crate) fn merge(args: &Args) -> Result<Verdict, BadInput> {
         errln!("{part} was interrupted or never started");
     }
     let complete = missing.is_empty() && merged.unfinished.is_empty();
-    match report(&merged, (args.json, args.checks), args.junit.as_deref())? {
-        Verdict::Passed if complete => Ok(Verdict::Passed),
-        _ => Ok(Verdict::Failed),
-    }
+    let verdict = report(&merged, (args.json, args.checks), args.junit.as_deref())?;
+    Ok(Verdict::of(verdict == Verdict::Passed && complete))
 }

@@ -1,4 +1,4 @@
-//! Runs simulations in parallel, and gives spare cores to the individual worlds.
+//! Runs simulations in parallel.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

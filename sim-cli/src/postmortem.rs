@@ -10,7 +10,7 @@ use crate::log;
 use crate::page;
 use crate::replay::load_keys;
 use crate::source::{check_writable, quoted, write};
-use crate::table::{columns, number};
+use crate::table::{columns, number, table};
 use crate::{BadInput, Verdict};
 
 /// Explains from journals or logs which members were marked as failed, and why
@@ -70,14 +70,9 @@ pub(crate) struct Reconstruction {
 /// Runs the scenario, and writes it to `path` with the result as a comment.
 fn reconstruct(found: &Postmortem, path: &str) -> Result<Reconstruction, BadInput> {
     // Write it first, in case the user interrupts the simulation of a large cluster.
-    let unverified = found.scenario().to_toml();
-    write(
-        path,
-        &commented(
-            "This scenario has not been compared with the incident.",
-            &unverified,
-        ),
-    )?;
+    let save = |comment: &str, toml: String| write(path, &commented(comment, &toml));
+    let unverified = "This scenario has not been compared with the incident.";
+    save(unverified, found.scenario().to_toml())?;
     let run = found
         .reproduce()
         .map_err(|error| BadInput(format!("cannot run the scenario in '{path}': {error}")))?;
@@ -86,10 +81,7 @@ fn reconstruct(found: &Postmortem, path: &str) -> Result<Reconstruction, BadInpu
     let offset = found.scenario_start();
     let times =
         format!("These are the times of the records. The scenario starts at {offset:.2} s.");
-    write(
-        path,
-        &commented(&format!("{text}\n{times}"), &run.scenario.to_toml()),
-    )?;
+    save(&format!("{text}\n{times}"), run.scenario.to_toml())?;
     outln!("\n{text}\nrun the scenario: serf-sim run {}", quoted(path));
     Ok(result)
 }
@@ -192,21 +184,15 @@ fn read(path: &Path, keys: &[Key]) -> Result<Witness, BadInput> {
 }
 
 fn print(found: &Postmortem) {
-    let mut rows = vec![["source", "from [s]", "to [s]"].map(str::to_owned).to_vec()];
-    for (nth, witness) in found.witnesses().iter().enumerate() {
-        let (from, to) = found.span(nth);
-        let lone = if found.is_aligned(nth) {
-            ""
-        } else {
-            " (by its own clock)"
+    let rows = found.witnesses().iter().enumerate().map(|(nth, witness)| {
+        let ((from, to), name) = (found.span(nth), &witness.name);
+        let name = match found.is_aligned(nth) {
+            true => name.to_string(),
+            false => format!("{name} (by its own clock)"),
         };
-        rows.push(vec![
-            format!("{}{lone}", witness.name),
-            number(from),
-            number(to),
-        ]);
-    }
-    out!("{}", columns(&rows));
+        vec![name, number(from), number(to)]
+    });
+    out!("{}", table(["source", "from [s]", "to [s]"], rows));
     outln!("{}", network(found));
     if found.cases().is_empty() {
         outln!("\nno member was marked as failed");

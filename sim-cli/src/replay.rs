@@ -175,16 +175,11 @@ fn summarize(replay: &Replay<'_>, args: &Args, stop: Option<&Stop>, torn: bool) 
             summary.bytes
         );
     }
-    let mut rows = Vec::new();
-    let inputs = summary.inputs.iter().map(|(kind, n)| ("in", *kind, *n));
-    let actions = summary.actions.iter().map(|(kind, n)| ("out", *kind, *n));
-    let events = summary
-        .events
-        .iter()
-        .map(|(kind, n)| ("event", kind.as_str(), *n));
-    for (what, kind, count) in inputs.chain(actions).chain(events) {
-        rows.push(vec![format!("{what}: {kind}"), count.to_string()]);
-    }
+    let row = |what, kind: &str, count: &u64| vec![format!("{what}: {kind}"), count.to_string()];
+    let inputs = summary.inputs.iter().map(|(kind, n)| row("in", kind, n));
+    let actions = summary.actions.iter().map(|(kind, n)| row("out", kind, n));
+    let events = summary.events.iter().map(|(kind, n)| row("event", kind, n));
+    let rows: Vec<_> = inputs.chain(actions).chain(events).collect();
     out!("{}", columns(&rows));
 }
 

@@ -10,7 +10,9 @@ use crate::coverage::Coverage;
 use crate::distribution::{Numbers, share};
 use crate::run::print_checks;
 use crate::stored::FORMAT;
-use crate::table::{columns, heading, number};
+use crate::table::{heading, number, table};
+
+type Counts = BTreeMap<String, u64>;
 
 /// The results of one or more shards.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -76,13 +78,8 @@ impl Part {
 
 impl fmt::Display for Part {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            first,
-            end,
-            of,
-            nth,
-        } = self;
-        write!(f, "part {nth}/{of} of seeds {first}..{end}")
+        let (nth, of) = (self.nth, self.of);
+        write!(f, "part {nth}/{of} of seeds {}..{}", self.first, self.end)
     }
 }
 
@@ -112,12 +109,7 @@ impl Results {
         self.seeds.push(report.seed);
         self.numbers.add(&report);
         self.node_seconds += (report.simulated * report.nodes as f64).round() as u64;
-        for (fault, count) in report.faults {
-            *self.faults.entry(fault).or_default() += count;
-        }
-        for (check, tally) in report.checks {
-            add_tally(self.checks.entry(check).or_default(), tally);
-        }
+        self.add_counts(report.faults, report.checks);
         if let Some(wrong) = report.failure {
             self.failures.push(Failed {
                 seed: report.seed,
@@ -136,10 +128,12 @@ impl Results {
         self.node_seconds += other.node_seconds;
         self.failures.extend(other.failures);
         self.numbers.merge(other.numbers);
-        for (fault, count) in other.faults {
-            *self.faults.entry(fault).or_default() += count;
-        }
-        for (check, tally) in other.checks {
+        self.add_counts(other.faults, other.checks);
+    }
+
+    fn add_counts(&mut self, faults: Counts, checks: BTreeMap<String, Counts>) {
+        add_tally(&mut self.faults, faults);
+        for (check, tally) in checks {
             add_tally(self.checks.entry(check).or_default(), tally);
         }
     }
@@ -185,11 +179,8 @@ impl Results {
             outln!("  {count} times: {expected}");
         }
         for failed in &self.failures {
-            let Wrong {
-                expected,
-                found,
-                at,
-            } = &failed.wrong;
+            let (at, expected, found) =
+                (failed.wrong.at, &failed.wrong.expected, &failed.wrong.found);
             outln!("\nseed {} at {at:.3} s: {expected}: {found}", failed.seed);
             outln!("  repeat it: {}", failed.repeat);
         }
@@ -219,23 +210,23 @@ impl Results {
             return;
         }
         let head = ["", "seeds"].into_iter().chain(TAIL.map(|(name, _)| name));
-        let mut rows: Vec<Vec<String>> = vec![head.map(str::to_owned).collect()];
+        let mut rows = Vec::new();
         for (name, of) in numbers.named(numbers.fault_names()) {
             let tail = of.tail().into_iter().flatten().map(number);
             let start = [heading(name).to_owned(), share(of.seeds, numbers.seeds)];
             rows.push(start.into_iter().chain(tail).collect());
         }
         outln!("\nfrequency and distribution over {} seeds:", numbers.seeds);
-        out!("{}", columns(&rows));
+        out!("{}", table(head, rows));
     }
 }
 
-fn add_tally(sum: &mut BTreeMap<String, u64>, tally: BTreeMap<String, u64>) {
+fn add_tally(sum: &mut Counts, tally: Counts) {
     for (what, count) in tally {
         let most = what.starts_with("most ");
         let known = sum.entry(what).or_default();
         *known = if most {
-            (*known).max(count)
+            count.max(*known)
         } else {
             *known + count
         };

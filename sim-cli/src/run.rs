@@ -12,9 +12,10 @@ use serf_sim::scenario::{Report, TAIL, Trial, quantile};
 
 use crate::arguments::{count, seed};
 use crate::page::Page;
+use crate::resources::Resources;
 use crate::source::{Source, check_writable, write};
 use crate::stored;
-use crate::table::{columns, heading, number};
+use crate::table::{columns, heading, number, optional, seconds, table};
 use crate::trace::TraceFile;
 use crate::{BadInput, Verdict, interrupt};
 
@@ -35,6 +36,9 @@ pub(crate) struct Args {
     /// Also print each check's counters
     #[arg(long)]
     checks: bool,
+    /// Also print the CPU time and peak memory, which are not deterministic
+    #[arg(long)]
+    resources: bool,
     /// Write one line for each change of state to this file
     #[arg(long, value_name = "FILE")]
     trace: Option<String>,
@@ -60,6 +64,7 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     let start = Instant::now();
     let (report, world) = watched(&scenario, seed, checks);
     let took = start.elapsed().as_secs_f64();
+    let resources = args.resources.then(Resources::used);
     let again = repeat(&args.source.arguments(), seed);
     let mut written = Ok(());
     if let (Some(path), Some(chronicle)) = (&args.report, world.find_check::<Chronicle>()) {
@@ -75,21 +80,21 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     drop(world);
     let written = written.and(trace.map_or(Ok(()), TraceFile::finish));
     if args.json {
-        outln!("{}", json(&stored::Run::of(&scenario, &report)));
+        outln!("{}", json(&stored::Run::of(&scenario, &report, resources)));
     } else {
         summarize(&scenario, &report, took);
+        if let Some(used) = resources {
+            let cpu = seconds(used.cpu_seconds);
+            let memory = optional(used.peak_memory_bytes.map(|it| (it >> 20) as f64));
+            outln!("\nCPU time: {cpu}, peak memory: {memory} MiB");
+        }
         if args.checks {
             print_checks(&report.checks);
         }
     }
     if let Some(wrong) = &report.failure {
-        errln!(
-            "FAILED at {:.3} s: {}: {}",
-            wrong.at,
-            wrong.expected,
-            wrong.found
-        );
-        errln!("repeat it: {again}");
+        let (at, expected, found) = (wrong.at, &wrong.expected, &wrong.found);
+        errln!("FAILED at {at:.3} s: {expected}: {found}\nrepeat it: {again}");
     }
     written?;
     Ok(Verdict::of(report.failure.is_none()))
@@ -98,6 +103,14 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
 /// Returns the command that reproduces a seed.
 pub(crate) fn repeat(arguments: &str, seed: u64) -> String {
     format!("serf-sim run{arguments} --seed {seed}")
+}
+
+/// Reports a failed seed of many on standard error, with the command that reproduces it.
+pub(crate) fn announce_failure(report: &Report, arguments: &str) {
+    if let Some(wrong) = &report.failure {
+        let (seed, again) = (report.seed, repeat(arguments, report.seed));
+        errln!("seed {seed}: {}; repeat it: {again}", wrong.expected);
+    }
 }
 
 /// Runs the scenario, with a progress bar if the output is a terminal.
@@ -152,8 +165,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
         .collect();
     if !times.is_empty() {
         let head = ["", "times"].into_iter().chain(TAIL.map(|(name, _)| name));
-        let head = vec![head.map(str::to_owned).collect()];
-        out!("\n{}", columns(&[head, times].concat()));
+        out!("\n{}", table(head, times));
     }
 }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serf_sim::scenario::{Report, Required, Trial};
 
 use crate::BadInput;
+use crate::resources::Resources;
 use crate::results::Results;
 use crate::source::read;
 
@@ -22,10 +23,12 @@ pub(crate) struct Run<'a> {
     required: BTreeMap<String, String>,
     #[serde(flatten)]
     report: &'a Report,
+    #[serde(flatten)]
+    resources: Option<Resources>,
 }
 
 impl<'a> Run<'a> {
-    pub(crate) fn of(trial: &Trial, report: &'a Report) -> Self {
+    pub(crate) fn of(trial: &Trial, report: &'a Report, resources: Option<Resources>) -> Self {
         let required = match report.held() {
             true => trial.required(report),
             false => Vec::new(),
@@ -35,6 +38,7 @@ impl<'a> Run<'a> {
             format: FORMAT,
             required: required.into_iter().map(pair).collect(),
             report,
+            resources,
         }
     }
 }

@@ -10,9 +10,9 @@ use crate::arguments::{count, seeds, values};
 use crate::distribution::{Distribution, Numbers, share};
 use crate::page::{Variation, variations};
 use crate::pool::{Limits, run_all};
-use crate::run::{json, repeat};
+use crate::run::{announce_failure, json, repeat};
 use crate::source::{Source, check_writable, write};
-use crate::table::{columns, heading, number};
+use crate::table::{heading, optional, table};
 use crate::{BadInput, Verdict};
 
 /// Runs a scenario with several values of a key, over many seeds
@@ -64,11 +64,8 @@ pub(crate) fn sweep(args: &Args) -> Result<Verdict, BadInput> {
     let each = args.seeds.clone().count();
     let all = run_all(&work, Limits::new(args.jobs, None), |nth, report| {
         let point = &mut points[nth / each];
-        if let Some(wrong) = &report.failure {
-            point.failed += 1;
-            let again = repeat(&point.arguments, report.seed);
-            errln!("{}; repeat it: {again}", wrong.expected);
-        }
+        announce_failure(&report, &point.arguments);
+        point.failed += u64::from(report.failure.is_some());
         point.numbers.add(&report);
     });
     if !all {
@@ -97,12 +94,12 @@ fn prepare(args: &Args) -> Result<(Vec<Point>, Work), BadInput> {
     }
     let mut chosen: Vec<Vec<String>> = vec![Vec::new()];
     for (_, values) in &args.vary {
-        let more = |before: &Vec<String>| {
-            let before = before.clone();
-            let with = |value: &String| [before.as_slice(), std::slice::from_ref(value)].concat();
-            values.iter().map(with).collect::<Vec<_>>()
-        };
-        chosen = chosen.iter().flat_map(more).collect();
+        let pairs = chosen
+            .iter()
+            .flat_map(|a| values.chunks(1).map(move |b| (a, b)));
+        chosen = pairs
+            .map(|(before, value)| [before, value].concat())
+            .collect();
     }
     let (mut points, mut work) = (Vec::new(), Vec::new());
     for values in chosen {
@@ -178,43 +175,28 @@ fn differing<'a>(points: &[Point], names: &'a [String]) -> (Vec<&'a String>, Vec
 
 /// Prints one table per statistic, with one row per combination.
 fn print(args: &Args, points: &[Point], names: &[String]) {
-    let keys = || args.vary.iter().map(|(key, _)| key.clone());
-    let mut rows = vec![keys().chain(["passed".to_owned()]).collect::<Vec<_>>()];
-    rows.extend(points.iter().map(|point| {
-        let passed = format!(
-            "{} of {}",
-            point.numbers.seeds - point.failed,
-            point.numbers.seeds
-        );
+    let keys = || args.vary.iter().map(|(key, _)| key.as_str());
+    let rows = points.iter().map(|point| {
+        let seeds = point.numbers.seeds;
+        let passed = format!("{} of {seeds}", seeds - point.failed);
         point.values.iter().cloned().chain([passed]).collect()
-    }));
-    out!("{}", columns(&rows));
+    });
+    out!("{}", table(keys().chain(["passed"]), rows));
     let (differ, alike) = differing(points, names);
     for name in differ {
-        let tail = TAIL.iter().map(|(label, _)| (*label).to_owned());
-        let head = keys().chain(["seeds".to_owned()]).chain(tail);
-        let mut rows = vec![head.collect::<Vec<_>>()];
-        for point in points {
-            let cell = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), number);
+        let heads = keys().chain(["seeds"]).chain(TAIL.map(|(label, _)| label));
+        let rows = points.iter().map(|point| {
             let seeds = share(point.seeds(name), point.numbers.seeds);
             let values = point.values.iter().cloned().chain([seeds]);
-            rows.push(
-                values
-                    .chain(point.tail(name).into_iter().map(cell))
-                    .collect(),
-            );
-        }
-        out!("\n{}\n{}", heading(name), columns(&rows));
+            Vec::from_iter(values.chain(point.tail(name).into_iter().map(optional)))
+        });
+        out!("\n{}\n{}", heading(name), table(heads, rows));
     }
     if let (false, Some(point)) = (alike.is_empty(), points.first()) {
-        let most = |name: &String| point.tail(name).pop().flatten();
-        let most = |name: &String| most(name).map_or_else(|| "-".to_owned(), number);
-        let rows = alike
-            .iter()
-            .map(|name| vec![heading(name).to_owned(), most(name)]);
-        let head = vec!["the same with all values".to_owned(), "most".to_owned()];
-        let rows: Vec<_> = std::iter::once(head).chain(rows).collect();
-        out!("\n{}", columns(&rows));
+        let most = |name: &str| optional(point.tail(name).pop().flatten());
+        let row = |name: &String| vec![heading(name).to_owned(), most(name)];
+        let heads = ["the same with all values", "most"];
+        out!("\n{}", table(heads, alike.into_iter().map(row)));
     }
 }
 

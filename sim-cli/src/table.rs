@@ -10,18 +10,34 @@ pub(crate) fn columns(rows: &[Vec<String>]) -> String {
     let widths: Vec<usize> = (0..count).map(width).collect();
     let mut out = String::new();
     for row in rows {
-        let mut line = String::new();
-        for (column, cell) in row.iter().enumerate() {
-            let width = widths[column];
-            match column {
-                0 => line.push_str(&format!("{cell:<width$}")),
-                _ => line.push_str(&format!("  {cell:>width$}")),
-            }
-        }
-        out.push_str(line.trim_end());
+        let cells = row.iter().zip(&widths).enumerate();
+        let line = cells.map(|(column, (cell, width))| match column {
+            0 => format!("{cell:<width$}"),
+            _ => format!("  {cell:>width$}"),
+        });
+        out.push_str(String::from_iter(line).trim_end());
         out.push('\n');
     }
     out
+}
+
+/// Formats rows below their headings.
+pub(crate) fn table<'a>(
+    heads: impl IntoIterator<Item = &'a str>,
+    rows: impl IntoIterator<Item = Vec<String>>,
+) -> String {
+    let heads = heads.into_iter().map(str::to_owned).collect();
+    columns(&Vec::from_iter([heads].into_iter().chain(rows)))
+}
+
+/// Formats a number, or a dash if there is none.
+pub(crate) fn optional(value: Option<f64>) -> String {
+    value.map_or_else(|| "-".to_owned(), number)
+}
+
+/// Formats a number of seconds with its unit, or a dash.
+pub(crate) fn seconds(value: Option<f64>) -> String {
+    optional(value) + value.map_or("", |_| " s")
 }
 
 /// Returns the heading of a statistic. It can differ from the JSON key, which never changes.

@@ -5,12 +5,12 @@ use std::time::Duration;
 use serde::Serialize;
 use serf_sim::scenario::{Load, LoadResult, Span, Trial, quantile};
 
-use super::{Args, check_nodes, plot};
+use super::plot::{Plot, Point};
+use super::{Args, check_nodes};
 use crate::arguments::{count, time};
 use crate::pool::{Limits, Stop, spread};
-use crate::run::json;
 use crate::source::{parse, write};
-use crate::table::{columns, number};
+use crate::table::{number, table};
 use crate::{BadInput, Verdict};
 
 /// Options of `bench load`.
@@ -60,19 +60,19 @@ pub(super) struct Options {
 
 /// The results of one cluster size, variant and rate, over all seeds.
 #[derive(Debug, Serialize)]
-pub(super) struct Row {
-    pub(super) variant: String,
-    pub(super) nodes: usize,
-    pub(super) rate: u32,
+struct Row {
+    variant: String,
+    nodes: usize,
+    rate: u32,
     accepted: u64,
     refused: u64,
-    pub(super) lost: u64,
+    lost: u64,
     out_of_order: u64,
     duplicates: u64,
     p50_ms: Option<f64>,
-    pub(super) p99_ms: Option<f64>,
+    p99_ms: Option<f64>,
     max_ms: Option<f64>,
-    pub(super) bytes_per_event_and_node: f64,
+    bytes_per_event_and_node: f64,
     busiest_over_mean: f64,
     crossings_per_event: f64,
     crossing_bytes_per_event: f64,
@@ -169,11 +169,7 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         .zip(&results)
         .filter(|(_, runs)| !runs.is_empty());
     let rows: Vec<Row> = finished.map(|(case, runs)| Row::new(case, runs)).collect();
-    if args.json {
-        outln!("{}", json(&rows));
-    } else {
-        out!("{}", table(&rows));
-    }
+    args.print(&rows, summary);
     if let Some(path) = &args.plot {
         let caption = format!(
             "Simulated: {}-byte events for {}, links of {}, {} % packet loss.",
@@ -182,7 +178,7 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
             Span(options.latency),
             (options.loss * 1e4).round() / 100.0
         );
-        write(path, &plot::svg(&rows, &caption))?;
+        write(path, &plot(&rows, &caption))?;
     }
     Ok(Verdict::Passed)
 }
@@ -252,54 +248,44 @@ impl Row {
     }
 }
 
-fn table(rows: &[Row]) -> String {
+fn summary(rows: &[Row]) -> String {
+    let heads = ",nodes,events/s,accepted,refused,lost,reordered,twice,p50 ms,p99 ms,max ms,\
+                 B/event/node,busiest/mean,crossings/event,crossing B/event";
+    // The last two columns are about regions.
     let regions = rows.iter().any(|row| row.crossing_bytes_per_event > 0.0);
-    let mut heads = vec![
-        "",
-        "nodes",
-        "events/s",
-        "accepted",
-        "refused",
-        "lost",
-        "reordered",
-        "twice",
-        "p50 ms",
-        "p99 ms",
-        "max ms",
-        "B/event/node",
-        "busiest/mean",
-    ];
-    if regions {
-        heads.extend(["crossings/event", "crossing B/event"]);
-    }
-    let mut cells = vec![heads.into_iter().map(str::to_owned).collect()];
-    for row in rows {
-        let mut line = vec![
-            row.variant.clone(),
-            row.nodes.to_string(),
-            row.rate.to_string(),
-        ];
-        line.extend(
-            [
-                row.accepted,
-                row.refused,
-                row.lost,
-                row.out_of_order,
-                row.duplicates,
-            ]
-            .map(|count| count.to_string()),
-        );
-        line.extend(
-            [row.p50_ms, row.p99_ms, row.max_ms]
-                .map(|ms| ms.map_or("-".to_owned(), |ms| format!("{ms:.1}"))),
-        );
+    let shown = heads.split(',').count() - if regions { 0 } else { 2 };
+    let cells = |row: &Row| {
+        let mut line = vec![row.variant.clone(), row.nodes.to_string()];
+        let sent = [row.rate.into(), row.accepted, row.refused];
+        let wrong = [row.lost, row.out_of_order, row.duplicates];
+        line.extend(sent.iter().chain(&wrong).map(u64::to_string));
+        let millis = |ms: Option<f64>| ms.map_or("-".to_owned(), |ms| format!("{ms:.1}"));
+        line.extend([row.p50_ms, row.p99_ms, row.max_ms].map(millis));
         line.push(number(row.bytes_per_event_and_node.round()));
-        line.push(format!("{:.1}", row.busiest_over_mean));
-        if regions {
-            line.push(format!("{:.1}", row.crossings_per_event));
-            line.push(number(row.crossing_bytes_per_event.round()));
-        }
-        cells.push(line);
+        line.extend([row.busiest_over_mean, row.crossings_per_event].map(|it| format!("{it:.1}")));
+        line.push(number(row.crossing_bytes_per_event.round()));
+        line[..shown].to_vec()
+    };
+    table(heads.split(',').take(shown), rows.iter().map(cells))
+}
+
+fn plot(rows: &[Row], caption: &str) -> String {
+    let point = |row: &Row| Point {
+        series: format!("{}, {} nodes", row.variant, row.nodes),
+        x: row.rate.into(),
+        values: vec![row.p99_ms, Some(row.bytes_per_event_and_node)],
+        hollow: row.lost > 0,
+    };
+    Plot {
+        title: "Event latency and traffic against the event rate",
+        x_label: "events per second",
+        panels: &[
+            ("Time until the last node has an event (p99)", &["ms", "s"]),
+            ("Bytes sent per event and node", &["B", "kB"]),
+        ],
+        points: rows.iter().map(point).collect(),
+        caption,
+        hollow: "some events were lost, and the time covers the rest",
     }
-    columns(&cells)
+    .svg()
 }

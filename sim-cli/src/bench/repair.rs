@@ -5,8 +5,7 @@ use serf_sim::scenario::{Missed, quantile};
 
 use super::Args;
 use super::load::{measure, trial};
-use crate::run::json;
-use crate::table::{columns, number};
+use crate::table::{optional, table};
 use crate::{BadInput, Verdict};
 
 #[derive(Serialize)]
@@ -46,47 +45,28 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
     let results = measure(args, &cases, 5, |(_, missed, trial), seed, _| {
         Some(trial.measure_repair(*missed, args.load.warm_up, seed))
     })?;
-    let rows = cases
-        .iter()
-        .zip(results)
-        .map(|((what, _, trial), runs)| Row {
+    let rows = cases.iter().zip(results).map(|((what, _, trial), runs)| {
+        let repaired = runs.iter().flatten();
+        Row {
             what,
             nodes: trial.cluster.nodes,
-            unrepaired: runs.iter().filter(|run| run.is_none()).count(),
-            seconds: runs
-                .iter()
-                .flatten()
-                .map(|run| run.0.as_secs_f64())
-                .collect(),
-            bytes: runs.iter().flatten().map(|run| run.1 as f64).collect(),
-        });
-    if args.json {
-        outln!("{}", json(&rows.collect::<Vec<_>>()));
-        return Ok(Verdict::Passed);
-    }
-    let heads = [
-        "missed",
-        "nodes",
-        "unrepaired",
-        "median s",
-        "max s",
-        "median bytes",
-        "max bytes",
-    ];
-    let mut cells = vec![heads.map(str::to_owned).to_vec()];
-    for row in rows {
-        let mut line = vec![
-            row.what.to_owned(),
-            row.nodes.to_string(),
-            row.unrepaired.to_string(),
-        ];
-        for samples in [&row.seconds, &row.bytes] {
-            line.extend(
-                [0.5, 1.0].map(|share| quantile(samples, share).map_or("-".to_owned(), number)),
-            );
+            unrepaired: runs.len() - repaired.clone().count(),
+            seconds: repaired.clone().map(|run| run.0.as_secs_f64()).collect(),
+            bytes: repaired.map(|run| run.1 as f64).collect(),
         }
-        cells.push(line);
-    }
-    out!("{}", columns(&cells));
+    });
+    let heads = "missed,nodes,unrepaired,median s,max s,median bytes,max bytes".split(',');
+    args.print(&Vec::from_iter(rows), |rows| {
+        table(heads.clone(), rows.iter().map(cells))
+    });
     Ok(Verdict::Passed)
+}
+
+fn cells(row: &Row<'_>) -> Vec<String> {
+    let mut line = vec![row.what.to_owned()];
+    line.extend([row.nodes, row.unrepaired].map(|count| count.to_string()));
+    for samples in [&row.seconds, &row.bytes] {
+        line.extend([0.5, 1.0].map(|share| optional(quantile(samples, share))));
+    }
+    line
 }

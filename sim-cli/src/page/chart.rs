@@ -6,6 +6,7 @@ use serf_sim::scenario::quantile;
 
 use super::escaped;
 use super::scale::{Scale, label, nice};
+use super::svg::{line, rect, text};
 
 /// A data series.
 #[derive(Debug, Clone)]
@@ -17,6 +18,21 @@ pub(crate) struct Line {
     pub(crate) points: Vec<(f64, f64)>,
     /// Whether to draw it as a step function.
     pub(crate) steps: bool,
+}
+
+impl Line {
+    pub(crate) fn new(
+        label: &str,
+        class: &'static str,
+        points: impl Iterator<Item = (f64, f64)>,
+    ) -> Self {
+        Self {
+            label: label.to_owned(),
+            class,
+            points: points.collect(),
+            steps: false,
+        }
+    }
 }
 
 /// An axis and its labels.
@@ -67,12 +83,7 @@ impl Chart<'_> {
     }
 
     pub(crate) fn svg(&self, width: f64, height: f64) -> String {
-        let x = Scale {
-            low: self.x.low,
-            high: self.x.high,
-            from: LEFT,
-            to: width - self.right(),
-        };
+        let x = Scale::new((self.x.low, self.x.high), (LEFT, width - self.right()));
         let shown = match self.y.steps.is_empty() {
             true => self.without_spikes(),
             false => self.y.high,
@@ -82,12 +93,7 @@ impl Chart<'_> {
             high if self.y.steps.is_empty() => nice(high / 4.0) * (high / nice(high / 4.0)).ceil(),
             high => high,
         };
-        let y = Scale {
-            low: self.y.low,
-            high: top,
-            from: height - BOTTOM,
-            to: TOP,
-        };
+        let y = Scale::new((self.y.low, top), (height - BOTTOM, TOP));
         let mut out = format!(
             "<svg class=\"chart\" viewBox=\"0 0 {width} {height}\" role=\"img\" \
              aria-label=\"{}\" data-left=\"{LEFT}\" data-right=\"{}\" data-low=\"{}\" \
@@ -106,12 +112,7 @@ impl Chart<'_> {
             let path = path(line, x, y);
             let _ = writeln!(out, "<path class=\"line {}\" d=\"{path}\"/>", line.class);
             // A categorical axis has few points, so mark each one.
-            let measured = if self.x.names.is_empty() {
-                &[][..]
-            } else {
-                &line.points
-            };
-            for (at, value) in measured {
+            for (at, value) in line.points.iter().filter(|_| !self.x.names.is_empty()) {
                 let (at, value) = (x.place(*at), y.place(*value));
                 let _ = writeln!(
                     out,
@@ -122,12 +123,7 @@ impl Chart<'_> {
         }
         self.spikes(&mut out, x, y);
         self.labels(&mut out, x, y);
-        let _ = writeln!(
-            out,
-            "<line class=\"cross\" y1=\"{}\" y2=\"{}\"/>\n</svg>",
-            y.to, y.from
-        );
-        out
+        out + &line("cross", (0.0, 0.0), (y.to, y.from)) + "</svg>\n"
     }
 
     /// Returns the width of the right margin, which holds the line labels.
@@ -164,34 +160,18 @@ impl Chart<'_> {
             at if at > x.to - 90.0 => (at - 8.0, "end"),
             at => (at + 8.0, "start"),
         };
-        let _ = writeln!(
-            out,
-            "<text class=\"spiked\" x=\"{at:.1}\" y=\"{:.1}\" text-anchor=\"{anchor}\">up to {}{}</text>",
-            y.to + 9.0,
-            label(most.1),
-            escaped(self.y.unit)
-        );
+        let peak = format!("up to {}{}", label(most.1), self.y.unit);
+        *out += &text("spiked", at, y.to + 9.0, anchor, &peak);
     }
 
     fn shade(&self, out: &mut String, x: Scale, y: Scale) {
         for (nth, &(from, to)) in self.shades.iter().enumerate() {
             let (left, right) = (x.place(from), x.place(to));
-            let _ = writeln!(
-                out,
-                "<rect class=\"shade\" x=\"{left:.1}\" y=\"{:.1}\" width=\"{:.1}\" \
-                 height=\"{:.1}\"/>",
-                y.to,
-                (right - left).max(1.0),
-                y.from - y.to
-            );
+            let size = ((right - left).max(1.0), y.from - y.to);
+            *out += &rect("shade", (left, y.to), size, 0);
             if nth == 0 {
-                let _ = writeln!(
-                    out,
-                    "<text class=\"shaded\" x=\"{:.1}\" y=\"{:.1}\">partition</text>",
-                    left + 5.0,
-                    // Below the label of a peak.
-                    y.to + 26.0
-                );
+                // Below the label of a peak.
+                *out += &text("shaded", left + 5.0, y.to + 26.0, "start", "partition");
             }
         }
     }
@@ -199,16 +179,8 @@ impl Chart<'_> {
     fn axes(&self, out: &mut String, x: Scale, y: Scale) {
         for value in y.marks(4, self.y.steps) {
             let at = y.place(value);
-            let _ = writeln!(
-                out,
-                "<line class=\"grid\" x1=\"{}\" x2=\"{}\" y1=\"{at:.1}\" y2=\"{at:.1}\"/>\
-                 <text class=\"tick\" x=\"{}\" y=\"{:.1}\" text-anchor=\"end\">{}</text>",
-                x.from,
-                x.to,
-                x.from - 8.0,
-                at + 4.0,
-                label(value)
-            );
+            *out += &line("grid", (x.from, x.to), (at, at));
+            *out += &text("tick", x.from - 8.0, at + 4.0, "end", &label(value));
         }
         let wanted = ((x.to - x.from) / 70.0) as usize;
         let marks = match self.x.names {
@@ -216,35 +188,15 @@ impl Chart<'_> {
             names => (0..names.len()).map(|nth| nth as f64).collect(),
         };
         for (nth, value) in marks.into_iter().enumerate() {
-            let at = x.place(value);
-            let label = match self.x.names.get(nth) {
-                Some(name) => escaped(name),
-                None => label(value),
-            };
-            let _ = writeln!(
-                out,
-                "<line class=\"mark\" x1=\"{at:.1}\" x2=\"{at:.1}\" y1=\"{}\" y2=\"{}\"/>\
-                 <text class=\"tick\" x=\"{at:.1}\" y=\"{}\" text-anchor=\"middle\">{}</text>",
-                y.from,
-                y.from + 4.0,
-                y.from + 17.0,
-                label
-            );
+            let (at, label) = (x.place(value), label(value));
+            let label = self.x.names.get(nth).unwrap_or(&label);
+            *out += &line("mark", (at, at), (y.from, y.from + 4.0));
+            *out += &text("tick", at, y.from + 17.0, "middle", label);
         }
-        let _ = writeln!(
-            out,
-            "<line class=\"axis\" x1=\"{}\" x2=\"{}\" y1=\"{}\" y2=\"{}\"/>\n\
-             <text class=\"name\" x=\"0\" y=\"11\">{}</text>\n\
-             <text class=\"name\" x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">{}</text>",
-            x.from,
-            x.to,
-            y.from,
-            y.from,
-            escaped(self.y.label),
-            (x.from + x.to) / 2.0,
-            y.from + 35.0,
-            escaped(self.x.label),
-        );
+        *out += &line("axis", (x.from, x.to), (y.from, y.from));
+        *out += &text("name", 0.0, 11.0, "start", self.y.label);
+        let centre = (x.from + x.to) / 2.0;
+        *out += &text("name", centre, y.from + 35.0, "middle", self.x.label);
     }
 
     /// Labels each line at its end, and moves overlapping labels apart.
@@ -268,14 +220,8 @@ impl Chart<'_> {
         let over = free - APART - y.from;
         for (at, line) in ends {
             let at = if over > 0.0 { at - over } else { at };
-            let _ = writeln!(
-                out,
-                "<text class=\"end {}\" x=\"{:.1}\" y=\"{:.1}\">{}</text>",
-                line.class,
-                x.to + 8.0,
-                at + 4.0,
-                escaped(&line.label)
-            );
+            let class = format!("end {}", line.class);
+            *out += &text(&class, x.to + 8.0, at + 4.0, "start", &line.label);
         }
     }
 

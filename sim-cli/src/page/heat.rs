@@ -5,8 +5,9 @@ use std::fmt::Write;
 use serf_sim::chronicle::Sample;
 
 use super::chart::{LEFT, RIGHT, WIDE};
-use super::panels::shades;
-use super::scale::{Scale, TIMES, label};
+use super::panels::{shades, time_label};
+use super::scale::{Scale, label};
+use super::svg::{line, rect, text, time_axis};
 use super::{Page, escaped};
 
 const TOP: f64 = 8.0;
@@ -51,15 +52,8 @@ pub(super) fn maps(page: &Page<'_>) -> String {
 }
 
 fn level(share: f32) -> usize {
-    match share {
-        none if none <= 0.0 => 0,
-        some => {
-            1 + LEVELS
-                .iter()
-                .position(|most| some <= *most)
-                .unwrap_or(LEVELS.len() - 1)
-        }
-    }
+    let below = LEVELS.iter().take_while(|most| share > **most).count();
+    usize::from(share > 0.0) + below.min(LEVELS.len() - 1)
 }
 
 fn map(
@@ -78,18 +72,8 @@ fn map(
     }
     let height = TOP + BOTTOM + (rows as f64 * 14.0).clamp(112.0, 320.0);
     let (low, high) = page.span();
-    let x = Scale {
-        low,
-        high,
-        from: LEFT,
-        to: WIDE - RIGHT,
-    };
-    let y = Scale {
-        low: 0.0,
-        high: rows as f64,
-        from: TOP,
-        to: height - BOTTOM,
-    };
+    let x = Scale::new((low, high), (LEFT, WIDE - RIGHT));
+    let y = Scale::new((0.0, rows as f64), (TOP, height - BOTTOM));
     // Draw one path per level, because there can be thousands of cells.
     let mut paths = vec![String::new(); 2 * (LEVELS.len() + 1)];
     let mut cells = String::new();
@@ -106,12 +90,8 @@ fn map(
             })
             .collect();
         let mut start = 0;
-        while start < levels.len() {
-            let run = levels[start..]
-                .iter()
-                .take_while(|it| **it == levels[start])
-                .count();
-            if !matches!(levels[start], 0) {
+        for run in levels.chunk_by(PartialEq::eq).map(<[_]>::len) {
+            if levels[start] != 0 {
                 let begin = match start {
                     0 => low,
                     _ => page.time(samples[start - 1].at),
@@ -135,8 +115,7 @@ fn map(
          <svg class=\"heat\" viewBox=\"0 0 {WIDE} {height}\" role=\"img\" aria-label=\"{}\" \
          data-left=\"{LEFT}\" data-right=\"{}\" data-top=\"{TOP}\" data-bottom=\"{}\" \
          data-low=\"{low}\" data-high=\"{high}\" data-nodes=\"{}\" data-what=\"{}\" \
-         data-times=\"{}\" data-cells=\"{}\">\n<rect class=\"field\" x=\"{LEFT}\" y=\"{TOP}\" \
-         width=\"{:.1}\" height=\"{:.1}\"/>\n",
+         data-times=\"{}\" data-cells=\"{}\">\n",
         escaped(title),
         escaped(note),
         legend(title),
@@ -152,9 +131,8 @@ fn map(
             .join(" ")
             .replace('\u{2212}', "-"),
         cells.trim_end(),
-        x.to - x.from,
-        y.to - y.from,
     );
+    out += &rect("field", (LEFT, TOP), (x.to - x.from, y.to - y.from), 0);
     for (kind, path) in paths
         .iter()
         .enumerate()
@@ -199,28 +177,12 @@ fn legend(title: &str) -> &'static str {
 fn frame(out: &mut String, page: &Page<'_>, x: Scale, y: Scale) {
     for (from, to) in shades(page) {
         for at in [x.place(from), x.place(to)] {
-            let _ = writeln!(
-                out,
-                "<line class=\"edge\" x1=\"{at:.1}\" x2=\"{at:.1}\" y1=\"{}\" y2=\"{}\"/>",
-                y.from, y.to
-            );
+            *out += &line("edge", (at, at), (y.from, y.to));
         }
     }
-    for value in x.marks(12, TIMES) {
-        let at = x.place(value);
-        let _ = writeln!(
-            out,
-            "<text class=\"tick\" x=\"{at:.1}\" y=\"{:.1}\" text-anchor=\"middle\">{}</text>",
-            y.to + 17.0,
-            label(value)
-        );
-    }
+    *out += &time_axis(x, y.to + 17.0, time_label(page));
     let nodes = page.report.nodes;
-    let nodes_scale = Scale {
-        low: 0.0,
-        high: nodes as f64,
-        ..y
-    };
+    let nodes_scale = Scale::new((0.0, nodes as f64), (y.from, y.to));
     let wanted = if nodes <= 20 { nodes } else { 5 };
     for value in nodes_scale.marks(wanted, &[1.0]) {
         let node = value as usize;
@@ -228,24 +190,12 @@ fn frame(out: &mut String, page: &Page<'_>, x: Scale, y: Scale) {
             continue;
         }
         let at = nodes_scale.place(value + if nodes <= 128 { 0.5 } else { 0.0 });
-        let _ = writeln!(
-            out,
-            "<text class=\"tick\" x=\"{}\" y=\"{:.1}\" text-anchor=\"end\">{node}</text>",
-            x.from - 8.0,
-            at + 4.0
-        );
+        *out += &text("tick", x.from - 8.0, at + 4.0, "end", &node.to_string());
     }
     let _ = writeln!(
         out,
         "<text class=\"name\" transform=\"translate(11 {:.1}) rotate(-90)\" \
-         text-anchor=\"middle\">node</text>\n\
-         <text class=\"name\" x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">{}</text>",
-        (y.from + y.to) / 2.0,
-        (x.from + x.to) / 2.0,
-        y.to + 35.0,
-        match page.scenario.cluster.cold {
-            true => "seconds since the start",
-            false => "seconds since all had joined",
-        }
+         text-anchor=\"middle\">node</text>",
+        (y.from + y.to) / 2.0
     );
 }

@@ -6,6 +6,7 @@ mod heat;
 mod panels;
 mod postmortem;
 mod scale;
+mod svg;
 mod timeline;
 
 use serf_sim::chronicle::Chronicle;

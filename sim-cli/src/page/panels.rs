@@ -62,19 +62,30 @@ pub(super) fn all(page: &Page<'_>) -> String {
     format!("<section class=\"pair\">\n{charts}</section>\n")
 }
 
-fn time_axis<'a>(page: &Page<'_>) -> Axis<'a> {
-    let (low, high) = page.span();
-    Axis {
-        label: match page.scenario.cluster.cold {
-            true => "seconds since the start",
-            false => "seconds since all had joined",
-        },
-        unit: " s",
-        low,
-        high,
-        steps: TIMES,
-        names: &[],
+pub(super) fn time_label(page: &Page<'_>) -> &'static str {
+    match page.scenario.cluster.cold {
+        true => "seconds since the start",
+        false => "seconds since all had joined",
     }
+}
+
+fn time_axis<'a>(page: &Page<'_>) -> Axis<'a> {
+    let mut axis = seconds(time_label(page), 0.0);
+    (axis.low, axis.high) = page.span();
+    axis
+}
+
+/// Returns one value of each sample over time.
+fn sampled(page: &Page<'_>, label: &str, class: &'static str, of: impl Fn(&Sample) -> f64) -> Line {
+    let samples = page.chronicle.samples().iter();
+    Line::new(label, class, samples.map(|it| (page.time(it.at), of(it))))
+}
+
+/// Returns a step function that starts at the origin.
+fn steps(label: &str, class: &'static str, points: impl IntoIterator<Item = (f64, f64)>) -> Line {
+    let mut line = Line::new(label, class, [(0.0, 0.0)].into_iter().chain(points));
+    line.steps = true;
+    line
 }
 
 /// Formats a count with its noun, such as `1 crash` or `2 crashes`.
@@ -96,15 +107,6 @@ pub(super) fn shades(page: &Page<'_>) -> Vec<(f64, f64)> {
 fn agreement<'a>(page: &Page<'_>, samples: &[Sample]) -> Option<Chart<'a>> {
     let of_all = |count: usize, all: usize| count as f64 / all.max(1) as f64 * 100.0;
     let nodes = page.report.nodes;
-    let line = |label: &str, class, value: &dyn Fn(&Sample) -> f64| Line {
-        label: label.to_owned(),
-        class,
-        points: samples
-            .iter()
-            .map(|it| (page.time(it.at), value(it)))
-            .collect(),
-        steps: false,
-    };
     let all_agree = |it: &Sample| it.running == nodes && it.agreeing == nodes;
     if samples.iter().all(all_agree) {
         return None;
@@ -123,8 +125,10 @@ fn agreement<'a>(page: &Page<'_>, samples: &[Sample]) -> Option<Chart<'a>> {
         x: time_axis(page),
         y: share("share of nodes, in per cent"),
         lines: vec![
-            line("running", "faint solid", &|it| of_all(it.running, nodes)),
-            line("agreeing", "a", &|it| of_all(it.agreeing, nodes)),
+            sampled(page, "running", "faint solid", |it| {
+                of_all(it.running, nodes)
+            }),
+            sampled(page, "agreeing", "a", |it| of_all(it.agreeing, nodes)),
         ],
         shades: shades(page),
         wide: true,
@@ -150,43 +154,28 @@ fn infection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
     let curve = |spread: &&Spread| {
         let whole = spread.running.max(spread.told.len()).max(1) as f64;
         let told = spread.told.iter().zip(1_u32..);
-        std::iter::once((0.0, 0.0))
-            .chain(told.map(|(after, nth)| (f64::from(*after), f64::from(nth) / whole * 100.0)))
-            .take_while(|(after, _)| *after <= longest)
-            .collect::<Vec<_>>()
+        let points = told.map(|(after, nth)| (f64::from(*after), f64::from(nth) / whole * 100.0));
+        steps("", "faint", points.take_while(|it| it.0 <= longest))
     };
-    let curves: Vec<Vec<(f64, f64)>> = spreads.iter().map(curve).collect();
+    let mut lines: Vec<Line> = spreads.iter().map(curve).collect();
     // For each share of nodes, the given quantile of the time to reach it. Some events never do.
     let by_then = |events: f64| {
-        let points = (1..=100).filter_map(|percent| {
-            let reached = curves.iter().map(|curve| {
-                let mut points = curve.iter();
+        Vec::from_iter((1..=100).filter_map(|percent| {
+            let reached = lines.iter().map(|curve| {
+                let mut points = curve.points.iter();
                 let first = points.find(|it| it.1 >= f64::from(percent));
                 first.map_or(f64::INFINITY, |it| it.0)
             });
             let at = quantile(&reached.collect::<Vec<_>>(), events);
             at.filter(|at| at.is_finite())
                 .map(|at| (at, f64::from(percent)))
-        });
-        std::iter::once((0.0, 0.0)).chain(points).collect()
+        }))
     };
-    let mut lines: Vec<Line> = curves
-        .iter()
-        .map(|points| Line {
-            label: String::new(),
-            class: "faint",
-            points: points.clone(),
-            steps: true,
-        })
-        .collect();
-    for (label, class, events) in [("90 %", "a dashed", 0.9), ("median", "a", 0.5)] {
-        lines.push(Line {
-            label: label.to_owned(),
-            class,
-            points: by_then(events),
-            steps: true,
-        });
-    }
+    let (most, median) = (by_then(0.9), by_then(0.5));
+    lines.extend([
+        steps("90 %", "a dashed", most),
+        steps("median", "a", median),
+    ]);
     let events = counted(spreads.len(), "event");
     let note = match quantile(&page.report.delivered_after, 0.5) {
         Some(median) => format!(
@@ -215,14 +204,8 @@ fn distribution(label: &str, class: &'static str, values: &[f64]) -> Line {
     sorted.sort_by(f64::total_cmp);
     let count = sorted.len() as f64;
     let points = sorted.iter().zip(1_u32..);
-    Line {
-        label: label.to_owned(),
-        class,
-        points: std::iter::once((0.0, 0.0))
-            .chain(points.map(|(value, nth)| (*value, f64::from(nth) / count * 100.0)))
-            .collect(),
-        steps: true,
-    }
+    let points = points.map(|(value, nth)| (*value, f64::from(nth) / count * 100.0));
+    steps(label, class, points)
 }
 
 /// Renders one distribution per name, cycling through the colours.
@@ -249,17 +232,14 @@ pub(super) fn distributions(title: &str, lines: &[(String, &[f64])]) -> String {
 
 fn detection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
     let (first, last) = (&page.report.noticed_first, &page.report.noticed_last);
-    let each = page.chronicle.detection();
+    let each = page.chronicle.detection().into_iter();
     let lines = vec![
         distribution("first node", "a dashed", first),
-        Line {
-            label: "each node".to_owned(),
-            class: "faint solid",
-            points: std::iter::once((0.0, 0.0))
-                .chain(each.iter().map(|(at, share)| (*at, share * 100.0)))
-                .collect(),
-            steps: true,
-        },
+        steps(
+            "each node",
+            "faint solid",
+            each.map(|it| (it.0, it.1 * 100.0)),
+        ),
         distribution("last node", "a", last),
     ];
     let note = format!(
@@ -285,17 +265,7 @@ fn traffic<'a>(
     unit: &'a str,
     of: impl Fn(&Sample) -> (f64, f64),
 ) -> Option<Chart<'a>> {
-    let samples = page.chronicle.samples();
-    let line = |label: &str, class, value: &dyn Fn(&Sample) -> f64| Line {
-        label: label.to_owned(),
-        class,
-        points: samples
-            .iter()
-            .map(|it| (page.time(it.at), value(it)))
-            .collect(),
-        steps: false,
-    };
-    if samples.is_empty() {
+    if page.chronicle.samples().is_empty() {
         return None;
     }
     let (average, what) = match title {
@@ -314,8 +284,8 @@ fn traffic<'a>(
         x: time_axis(page),
         y: values(unit),
         lines: vec![
-            line("busiest node", "faint solid", &|it| of(it).1),
-            line("average", "a", &|it| of(it).0),
+            sampled(page, "busiest node", "faint solid", |it| of(it).1),
+            sampled(page, "average", "a", |it| of(it).0),
         ],
         shades: shades(page),
         wide: false,
@@ -343,14 +313,8 @@ pub(super) fn variation(of: &Variation) -> String {
         .map(|(line, _)| line)
         .map(|((label, numbers), class)| {
             let points = numbers.iter().enumerate();
-            Line {
-                label: (*label).to_owned(),
-                class,
-                points: points
-                    .filter_map(|(nth, number)| Some((nth as f64, (*number)?)))
-                    .collect(),
-                steps: false,
-            }
+            let points = points.filter_map(|(nth, number)| Some((nth as f64, (*number)?)));
+            Line::new(label, class, points)
         });
     Chart {
         title: &of.title,

@@ -1,12 +1,11 @@
 //! The report of `serf-sim postmortem`.
 
-use std::collections::BTreeSet;
-use std::fmt::Write;
-
 use serf_sim::postmortem::{Case, Condition, Postmortem};
+use std::collections::BTreeSet;
 
 use super::chart::{RIGHT, WIDE};
-use super::scale::{Scale, TIMES, label};
+use super::scale::Scale;
+use super::svg::{rect, text, time_axis};
 use super::{escaped, shell};
 use crate::postmortem::{Reconstruction, condition, network, title};
 
@@ -92,12 +91,7 @@ fn timeline(found: &Postmortem, rows: &[&str]) -> String {
     let (low, high) = spans.fold((0.0_f64, 1.0_f64), |all, it| {
         (all.0.min(it.0), all.1.max(it.1))
     });
-    let x = Scale {
-        low,
-        high,
-        from: LEFT,
-        to: WIDE - RIGHT,
-    };
+    let x = Scale::new((low, high), (LEFT, WIDE - RIGHT));
     let height = rows.len() as f64 * ROW + 40.0;
     let mut out = format!(
         "<figure class=\"wide\"><h2>Members marked as failed</h2>\n<p class=\"note\" \
@@ -110,12 +104,8 @@ fn timeline(found: &Postmortem, rows: &[&str]) -> String {
     );
     let mut bar = |class: &str, row: usize, (from, to): (f64, f64), (top, high): (f64, f64)| {
         let (left, right) = (x.place(from), x.place(to));
-        let _ = writeln!(
-            out,
-            "<rect class=\"{class}\" x=\"{left:.1}\" y=\"{:.1}\" width=\"{:.1}\" height=\"{high}\" rx=\"2\"/>",
-            row as f64 * ROW + top,
-            (right - left).max(3.0)
-        );
+        let size = ((right - left).max(3.0), high);
+        out += &rect(class, (left, row as f64 * ROW + top), size, 2);
     };
     for (row, name) in rows.iter().enumerate() {
         for (nth, it) in found.witnesses().iter().enumerate() {
@@ -141,40 +131,15 @@ fn timeline(found: &Postmortem, rows: &[&str]) -> String {
                 }
                 _ => "wrongly",
             };
-            bar(
-                class,
-                row,
-                (case.failed_at, case.over_at.unwrap_or(high)),
-                (10.0, 9.0),
-            );
+            let failed = (case.failed_at, case.over_at.unwrap_or(high));
+            bar(class, row, failed, (10.0, 9.0));
         }
     }
     for (row, name) in rows.iter().enumerate() {
-        let _ = writeln!(
-            out,
-            "<text class=\"bar\" x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"end\">{}</text>",
-            LEFT - 12.0,
-            row as f64 * ROW + 17.0,
-            escaped(&short(name))
-        );
+        let y = row as f64 * ROW + 17.0;
+        out += &text("bar", LEFT - 12.0, y, "end", &short(name));
     }
-    for value in x.marks(12, TIMES) {
-        let at = x.place(value);
-        let _ = writeln!(
-            out,
-            "<text class=\"tick\" x=\"{at:.1}\" y=\"{:.1}\" text-anchor=\"middle\">{}</text>",
-            height - 22.0,
-            label(value)
-        );
-    }
-    let _ = writeln!(
-        out,
-        "<text class=\"name\" x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">seconds since \
-         the earliest record</text>\n</svg></figure>",
-        (x.from + x.to) / 2.0,
-        height - 4.0
-    );
-    out
+    out + &time_axis(x, height - 22.0, "seconds since the earliest record") + "</svg></figure>\n"
 }
 
 /// Truncates a name to fit the margin.

@@ -11,6 +11,16 @@ pub(crate) struct Scale {
 }
 
 impl Scale {
+    /// Maps a range of values to a range of coordinates.
+    pub(crate) fn new((low, high): (f64, f64), (from, to): (f64, f64)) -> Self {
+        Self {
+            low,
+            high,
+            from,
+            to,
+        }
+    }
+
     pub(crate) fn place(self, value: f64) -> f64 {
         let share = (value - self.low) / (self.high - self.low).max(1e-12);
         self.from + share.clamp(0.0, 1.0) * (self.to - self.from)

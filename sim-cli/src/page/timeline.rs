@@ -1,10 +1,9 @@
 //! The timeline of faults and workloads.
 
-use std::fmt::Write;
-
+use super::Page;
 use super::chart::{LEFT, RIGHT, WIDE};
-use super::scale::{Scale, TIMES, label};
-use super::{Page, escaped};
+use super::scale::Scale;
+use super::svg::{line, rect, text, time_axis};
 
 /// The maximum number of fault rows.
 const ROWS: usize = 24;
@@ -39,12 +38,7 @@ pub(super) fn faults(page: &Page<'_>) -> String {
     }
     rows.truncate(ROWS);
     let height = rows.len() as f64 * ROW + 26.0;
-    let x = Scale {
-        low,
-        high,
-        from: LEFT,
-        to: WIDE - RIGHT,
-    };
+    let x = Scale::new((low, high), (LEFT, WIDE - RIGHT));
     let mut out = format!(
         "<figure class=\"wide\"><h2>Faults and workload</h2>\n<svg viewBox=\"0 0 {WIDE} \
          {height}\" role=\"img\" aria-label=\"Faults and workload\">\n"
@@ -61,31 +55,11 @@ pub(super) fn faults(page: &Page<'_>) -> String {
             true => (left + 8.0, "start"),
             false => (at, anchor),
         };
-        let _ = writeln!(
-            out,
-            "<line class=\"grid\" x1=\"{}\" x2=\"{}\" y1=\"{:.1}\" y2=\"{:.1}\"/>\
-             <rect class=\"{class}\" x=\"{left:.1}\" y=\"{:.1}\" width=\"{:.1}\" height=\"14\" \
-             rx=\"2\"/><text class=\"bar\" x=\"{at:.1}\" y=\"{:.1}\" \
-             text-anchor=\"{anchor}\">{}</text>",
-            x.from,
-            x.to,
-            top + 11.0,
-            top + 11.0,
-            top + 4.0,
-            (right - left).max(4.0),
-            top + 15.0,
-            escaped(what)
-        );
+        out += &line("grid", (x.from, x.to), (top + 11.0, top + 11.0));
+        out += &rect(class, (left, top + 4.0), ((right - left).max(4.0), 14.0), 2);
+        out += &text("bar", at, top + 15.0, anchor, what);
     }
-    for value in x.marks(12, TIMES) {
-        let _ = writeln!(
-            out,
-            "<text class=\"tick\" x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">{}</text>",
-            x.place(value),
-            height - 6.0,
-            label(value)
-        );
-    }
+    out += &time_axis(x, height - 6.0, "");
     out.push_str("</svg></figure>\n");
     out
 }

@@ -477,6 +477,46 @@ fn benchmarks_print_percentiles() {
 }
 
 #[test]
+fn bench_membership_measures_every_case_at_every_size() {
+    let place = directory();
+    let args = "bench membership --nodes 10,20 --json --plot m.svg";
+    let output = serf_sim(place.path(), &args.split(' ').collect::<Vec<_>>());
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    assert!(text(&output.stderr).contains("16 of 16: churn-events, 20 nodes"));
+    let rows: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(rows.len(), 16);
+    for row in &rows {
+        let positive = |key: &str| row[key].as_f64() > Some(0.0);
+        assert!(row["agreed_after"].is_number(), "{row}");
+        assert_eq!(positive("peak_memory_bytes"), cfg!(target_os = "linux"));
+        if row["case"] == "idle" || row["case"] == "split" {
+            assert_eq!(positive("bytes_per_change"), row["case"] == "split");
+        }
+    }
+    let plot = std::fs::read_to_string(place.path().join("m.svg")).expect("written");
+    assert!(plot.contains("<title>churn-events: ") && plot.contains("Peak memory"));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_run_that_outgrows_the_memory_stops_with_advice_and_keeps_earlier_results() {
+    let place = directory();
+    for (args, rows) in [
+        ("run calm --nodes 100000", 0),
+        ("explore calm --nodes 100000 --seeds 0..2", 0),
+        ("bench membership --nodes 10,100000 --cases idle", 2),
+    ] {
+        let args = format!("{args} --max-memory 150");
+        let output = serf_sim(place.path(), &args.split(' ').collect::<Vec<_>>());
+        let said = text(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{args}: {said}");
+        assert!(said.contains("does not fit in memory"), "{said}");
+        assert!(said.contains("fewer --nodes"), "{said}");
+        assert_eq!(text(&output.stdout).lines().count(), rows, "{args}");
+    }
+}
+
+#[test]
 fn benchmarks_compare_settings() {
     let place = directory();
     let args = [

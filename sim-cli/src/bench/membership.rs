@@ -1,0 +1,223 @@
+//! `serf-sim bench membership`: the cost of membership changes against the cluster size.
+
+use std::process::{Command, Stdio};
+
+use serde::Serialize;
+use serf_sim::scenario::{Report, quantile};
+
+use super::plot::{Plot, Point};
+use super::{Args, check_nodes};
+use crate::resources::Resources;
+use crate::source::{Source, write};
+use crate::table::{optional, table};
+use crate::{BadInput, Verdict, interrupt};
+
+const CHURN: &str = r#"work.0={every="500ms", until="60s", churn={nodes="all", away="10s"}}"#;
+const EVENTS: &str = r#"work.1={every="1s", event.payload=100}"#;
+const SPLIT: &str = r#"fault.0={at="1s", for="60s", partition.side="50%"}"#;
+const CRASH: &str = r#"fault.0={at="5s", crash.nodes="any 1"}"#;
+const POWER_OFF: &str = r#"fault.0={at="5s", power_off.nodes="any 1"}"#;
+const TENTH: &str = r#"fault.0={at="5s", power_off.nodes="10%"}"#;
+
+/// A name, the number of status changes that each of n nodes learns, and overrides of a minute's
+/// rest.
+type Case = (&'static str, fn(usize) -> usize, &'static [&'static str]);
+
+/// The first is the baseline for traffic, and always runs.
+pub(super) const CASES: [Case; 8] = [
+    ("idle", |_| 1, &[]),
+    ("one-crash", |_| 1, &[CRASH]),
+    ("one-power-off", |_| 1, &[POWER_OFF]),
+    ("tenth-power-off", |n| (n / 10).max(1), &[TENTH]),
+    ("split", |n| n, &["lasts=90s", SPLIT]),
+    (
+        "cold-start",
+        |n| n,
+        &["cluster.cold=true", "cluster.joined=false"],
+    ),
+    ("churn", |_| 240, &["lasts=120s", CHURN]),
+    ("churn-events", |_| 240, &["lasts=120s", CHURN, EVENTS]),
+];
+
+/// The medians of one case and size over all seeds.
+#[derive(Serialize)]
+struct Row {
+    case: &'static str,
+    nodes: usize,
+    /// Simulated seconds from the end of the fault until all views agreed, unless one never did.
+    agreed_after: Option<f64>,
+    bytes_per_node_per_second: f64,
+    /// The bytes that a node sent beyond those of an idle node.
+    extra_bytes_per_node: f64,
+    bytes_per_change: f64,
+    cpu_seconds: Option<f64>,
+    peak_memory_bytes: Option<f64>,
+    failed: usize,
+}
+
+pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
+    if args.jobs.is_some() || !args.beside.is_empty() {
+        return Err(BadInput(
+            "bench membership supports neither --jobs nor --beside".to_owned(),
+        ));
+    }
+    let wanted =
+        |name| args.cases.is_empty() || name == "idle" || args.cases.iter().any(|it| it == name);
+    let mut work = Vec::new();
+    for &nodes in args.nodes_or(&[100, 300, 1_000]) {
+        check_nodes(nodes)?;
+        for case in CASES.iter().filter(|it| wanted(it.0)) {
+            let own = ["cluster.joined=true", "lasts=60s"].iter().chain(case.2);
+            let own = own.filter_map(|it| crate::arguments::pair(it).ok());
+            let source = Source {
+                scenario: Some("calm".to_owned()),
+                nodes: Some(nodes),
+                set: own.chain(args.set.clone()).collect(),
+            };
+            source.load()?;
+            work.push((case, nodes, source));
+        }
+    }
+    interrupt::watch();
+    let mut rows: Vec<Row> = Vec::new();
+    let ended = work.iter().try_for_each(|(case, nodes, source)| {
+        errln!(
+            "{} of {}: {}, {nodes} nodes",
+            rows.len() + 1,
+            work.len(),
+            case.0
+        );
+        let runs = (0..args.seeds.unwrap_or(1)).map(|seed| run(args, source, seed));
+        let idle = rows
+            .iter()
+            .rfind(|it| it.case == "idle" && case.0 != "idle");
+        rows.push(Row::new(
+            case,
+            *nodes,
+            &runs.collect::<Result<Vec<_>, _>>()?,
+            idle,
+        ));
+        Ok(())
+    });
+    args.print(&rows, |rows| {
+        let heads = [
+            "",
+            "nodes",
+            "agreed s",
+            "B/node/s",
+            "extra kB/node",
+            "B/change",
+            "CPU s",
+            "MiB",
+        ];
+        table(heads, rows.iter().map(Row::cells))
+    });
+    if let Some(path) = &args.plot {
+        write(path, &plot(&rows))?;
+    }
+    match ended {
+        Err(error) if !interrupt::requested() => Err(error),
+        _ => Ok(Verdict::of(rows.iter().all(|row| row.failed == 0))),
+    }
+}
+
+/// Runs one seed in a process of its own, whose peak memory is that of this run alone.
+fn run(args: &Args, source: &Source, seed: usize) -> Result<(Report, Resources), BadInput> {
+    let failed = |why| {
+        BadInput(format!(
+            "the run did not finish ({why}); later ones were skipped"
+        ))
+    };
+    let mut command = Command::new(std::env::current_exe().map_err(|it| failed(it.to_string()))?);
+    command.args([
+        "run",
+        "calm",
+        "--json",
+        "--resources",
+        &format!("--seed={seed}"),
+    ]);
+    command.args(source.nodes.map(|it| format!("--nodes={it}")));
+    command.args(args.max_memory.map(|it| format!("--max-memory={it}")));
+    command.args(
+        source
+            .set
+            .iter()
+            .map(|(key, value)| format!("--set={key}={value}")),
+    );
+    let output = command
+        .stderr(Stdio::inherit())
+        .output()
+        .map_err(|it| failed(it.to_string()))?;
+    let report = serde_json::from_slice(&output.stdout).ok();
+    let report = report.filter(|it: &Report| !it.stopped && !interrupt::requested());
+    let result = report.zip(serde_json::from_slice(&output.stdout).ok());
+    result.ok_or_else(|| failed(output.status.to_string()))
+}
+
+impl Row {
+    fn new(case: &Case, nodes: usize, runs: &[(Report, Resources)], idle: Option<&Self>) -> Self {
+        let median = |of: fn(&(Report, Resources)) -> Option<f64>| {
+            quantile(&runs.iter().map(of).collect::<Option<Vec<_>>>()?, 0.5)
+        };
+        let rate = median(|it| Some(it.0.bytes_per_node_per_second)).unwrap_or_default();
+        let seconds = median(|it| Some(it.0.simulated - it.0.began_at)).unwrap_or_default();
+        let extra = (rate - idle.map_or(rate, |it| it.bytes_per_node_per_second)) * seconds;
+        Self {
+            case: case.0,
+            nodes,
+            agreed_after: median(|it| it.0.converged_after),
+            bytes_per_node_per_second: rate,
+            extra_bytes_per_node: extra,
+            bytes_per_change: extra / case.1(nodes) as f64,
+            cpu_seconds: median(|it| it.1.cpu_seconds),
+            peak_memory_bytes: median(|it| Some(it.1.peak_memory_bytes? as f64)),
+            failed: runs.iter().filter(|it| it.0.failure.is_some()).count(),
+        }
+    }
+
+    fn cells(&self) -> Vec<String> {
+        let numbers = [
+            Some(self.nodes as f64),
+            self.agreed_after,
+            Some(self.bytes_per_node_per_second.round()),
+            Some(self.extra_bytes_per_node / 1e3),
+            Some(self.bytes_per_change.round()),
+            self.cpu_seconds,
+            self.peak_memory_bytes.map(|it| (it / 1_048_576.0).round()),
+        ];
+        let name = format!(
+            "{}{}",
+            self.case,
+            if self.failed > 0 { " (FAILED)" } else { "" }
+        );
+        [name].into_iter().chain(numbers.map(optional)).collect()
+    }
+}
+
+fn plot(rows: &[Row]) -> String {
+    let point = |row: &Row| Point {
+        series: row.case.to_owned(),
+        x: row.nodes as f64,
+        values: vec![
+            row.agreed_after.map(|it| it * 1e3),
+            Some(row.extra_bytes_per_node),
+            row.cpu_seconds.map(|it| it * 1e3),
+            row.peak_memory_bytes,
+        ],
+        hollow: row.failed > 0,
+    };
+    Plot {
+        title: "The cost of membership changes against the cluster size",
+        x_label: "nodes",
+        panels: &[
+            ("Simulated time until all views agree", &["ms", "s"]),
+            ("Bytes sent per node, above idle", &["B", "kB", "MB"]),
+            ("CPU time of the simulation", &["ms", "s"]),
+            ("Peak memory of the simulation", &["B", "kB", "MB", "GB"]),
+        ],
+        points: rows.iter().map(point).collect(),
+        caption: "Simulated on one thread. Values of zero are not drawn.",
+        hollow: "a check failed",
+    }
+    .svg()
+}
