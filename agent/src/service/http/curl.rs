@@ -13,6 +13,8 @@ use super::{BODY_TIMEOUT, Head, HttpProbe, Url, exchange};
 use crate::service::check::Failure;
 use crate::service::tls;
 
+const FLAGS: &str = "silent\nshow-error\ninclude\nno-buffer\nhttp1.1\ngloboff\npath-as-is\n";
+
 /// Repeats a request to `peer`, whose handshake with rustls has failed with `error`.
 pub(super) async fn send(
     probe: &HttpProbe,
@@ -48,7 +50,7 @@ pub(super) async fn send(
         Some(60) if message.contains("expired") || message.contains("not yet") => tls::EXPIRED,
         Some(60) if message.contains("weak") || message.contains("purpose") => tls::WEAK,
         Some(60) => tls::UNTRUSTED,
-        Some(35 | 56) if error.get_ref().is_some() => tls::REFUSED,
+        Some(35 | 56) if error.kind() == io::ErrorKind::InvalidData => tls::REFUSED,
         Some(0 | 52) => return head,
         _ => error.into(),
     })
@@ -62,14 +64,9 @@ fn options(probe: &HttpProbe, peer: SocketAddr) -> String {
         ipv6 if ipv6.contains(':') => format!("https://[{ipv6}]{path}{query}"),
         host => format!("https://{host}{path}{query}"),
     };
-    let mut text =
-        "silent\nshow-error\ninclude\nno-buffer\nhttp1.1\ngloboff\npath-as-is\n".to_owned();
-    text += if tls.skip_verify { "insecure\n" } else { "" };
-    text += if probe.method == Method::HEAD {
-        "head\n"
-    } else {
-        ""
-    };
+    let mut text = FLAGS.to_owned();
+    text.extend(tls.skip_verify.then_some("insecure\n"));
+    text.extend((probe.method == Method::HEAD).then_some("head\n"));
     let mut set = |option: &str, value: &str| {
         let value = value.replace('\\', r"\\").replace('"', r#"\""#);
         let value = value.replace('\n', r"\n").replace('\r', r"\r");

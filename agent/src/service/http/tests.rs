@@ -129,6 +129,13 @@ async fn a_failure_names_the_cause_the_url_and_the_setting_but_no_secret() {
 }
 
 #[tokio::test]
+async fn a_server_that_closes_during_the_handshake_is_not_blamed_for_its_ciphers() {
+    let (addr, _) = serve(&["", ""]).await;
+    let reason = probe(format!("https://{addr}"), json!({})).await;
+    assert!(reason.unwrap_err().starts_with("the connection closed"));
+}
+
+#[tokio::test]
 async fn redirects_are_followed_on_request_and_credentials_stay_with_their_host() {
     let (other, other_requests) = serve(&[OK]).await;
     let other = other.replace("127.0.0.1", "localhost");
