@@ -6,21 +6,12 @@ use std::time::Duration;
 use serf_tokio::{Handle, StateBatch, StateChanges, StateScope, StateValue, States, Stopped};
 
 use crate::catalogue::RECORD_PREFIX;
+use crate::rpc::protocol::StateEntry;
 use crate::{bans, refusal};
 
 /// Returns true for the keys in which agents publish their own records.
 pub(crate) fn is_internal(key: &str) -> bool {
     key.starts_with(RECORD_PREFIX) || key == bans::STATE_KEY
-}
-
-/// A key with its value, and the member that owns or wrote it.
-#[derive(Debug, Clone, PartialEq, serde::Serialize)]
-pub(crate) struct Entry {
-    pub(crate) node: String,
-    pub(crate) key: String,
-    pub(crate) value: String,
-    /// Of two values, the one with the higher version is newer.
-    pub(crate) version: u64,
 }
 
 /// A selection of entries.
@@ -38,11 +29,11 @@ pub(crate) struct Wanted {
 
 impl Wanted {
     /// Returns the entries, sorted by member and key; the cluster's by key.
-    pub(crate) fn find(&self, states: &States) -> Vec<Entry> {
-        let entry = |node: &str, key: &str, value: &StateValue| Entry {
+    pub(crate) fn find(&self, states: &States) -> Vec<StateEntry> {
+        let entry = |node: &str, key: &str, value: &StateValue| StateEntry {
             node: node.to_owned(),
             key: key.to_owned(),
-            value: value.text().to_owned(),
+            value: Some(value.text().to_owned()),
             version: value.version().get(),
         };
         if let Some(key) = &self.newest {

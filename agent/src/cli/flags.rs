@@ -109,18 +109,17 @@ fn normalise(command: &Command, anywhere: bool, args: &[String]) -> Result<Vec<S
                     || arg.get_all_aliases().is_some_and(|all| all.contains(&name))
             })
             .ok_or_else(|| FlagError::Unknown(name.to_owned()))?;
+        let is_on = || {
+            let (flag, text) = (name.to_owned(), value.unwrap_or("true"));
+            let value = text.to_owned();
+            boolean(text).ok_or(FlagError::NotBoolean { flag, value })
+        };
         if matches!(known.get_action(), ArgAction::SetTrue) {
             let long = format!("--{name}");
-            match value.map_or(Some(true), boolean) {
-                Some(true) => out.push(long),
+            match is_on()? {
+                true => out.push(long),
                 // The last one counts: take back what was said before.
-                Some(false) => out.retain(|earlier| *earlier != long),
-                None => {
-                    return Err(FlagError::NotBoolean {
-                        flag: name.to_owned(),
-                        value: value.unwrap_or_default().to_owned(),
-                    });
-                }
+                false => out.retain(|earlier| *earlier != long),
             }
             continue;
         }
@@ -129,12 +128,7 @@ fn normalise(command: &Command, anywhere: bool, args: &[String]) -> Result<Vec<S
             .get_num_args()
             .is_some_and(|count| count.min_values() == 0)
         {
-            let on = value.map_or(Some(true), boolean);
-            let on = on.ok_or_else(|| FlagError::NotBoolean {
-                flag: name.to_owned(),
-                value: value.unwrap_or_default().to_owned(),
-            })?;
-            out.push(format!("--{name}={on}"));
+            out.push(format!("--{name}={}", is_on()?));
             continue;
         }
         let value = match value {

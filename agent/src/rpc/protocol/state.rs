@@ -22,6 +22,7 @@ records! {
     }
 
     /// A key in the state of a member; also the record of `watch-state`.
+    #[derive(serde::Serialize)]
     pub struct StateEntry {
         /// Name of the member.
         "Node" => node: String,

@@ -6,19 +6,7 @@ use serf_tokio::StateChanges;
 use tokio::sync::oneshot;
 
 use super::subscription::Output;
-use crate::agent::state::Entry;
 use crate::rpc::protocol::StateEntry;
-
-impl From<Entry> for StateEntry {
-    fn from(entry: Entry) -> Self {
-        Self {
-            node: entry.node,
-            key: entry.key,
-            value: Some(entry.value),
-            version: entry.version,
-        }
-    }
-}
 
 /// Sends the current values, then each change, until `stop` fires.
 pub(super) async fn watch(

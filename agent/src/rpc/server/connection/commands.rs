@@ -268,8 +268,7 @@ impl Connection {
         };
         let states = self.agent.handle.states().await.map_err(refused)?;
         self.reply_aside(move || {
-            let found = wanted.find(&states).into_iter();
-            let entries = found.map(msg::StateEntry::from).collect();
+            let entries = wanted.find(&states);
             (String::new(), msg::StateResponse { entries })
         })
         .await
