@@ -36,6 +36,8 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// Returns the position and kind of any damage. Later calls return the same error.
+    // Inline, so that only a program that reads journals compiles their deserialiser.
+    #[inline]
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Result<Option<Entry<'a>>, Damage> {
         if self.version.is_none() {

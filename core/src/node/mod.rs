@@ -42,6 +42,7 @@ use alloc::vec::Vec;
 use core::hint;
 use core::time::Duration;
 
+use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
 use self::lifecycle::Leave;
@@ -78,6 +79,7 @@ use crate::rng::{Purpose, Rng};
 use crate::tags;
 use crate::time::{Instant, nanos};
 use crate::transport::Transport;
+use crate::wire::msgpack::Sink;
 use crate::wire::seal::PACKET_OVERHEAD;
 use crate::wire::{Wires, append_run_id};
 
@@ -244,6 +246,11 @@ impl Node {
     /// that of the previous run. Call this directly after creating the node.
     #[must_use]
     pub fn with_run_id(mut self, id: u32) -> Self {
+        self.set_run_id(id);
+        self
+    }
+
+    fn set_run_id(&mut self, id: u32) {
         self.tape.input(None, || Input::WithRunId(id));
         self.cx.run_id = Some(id);
         let own = &self.own_record().profile;
@@ -255,7 +262,6 @@ impl Node {
         if self.cx.outbox.pop().is_some() {
             self.report(self.cx.me, MemberEventKind::Join, Cause::Announced);
         }
-        self
     }
 
     /// Interns member profiles in `pool`, so that nodes in one process share them.
@@ -360,8 +366,7 @@ impl Node {
         if !self.cx.outbox.is_empty() || !self.tape.is_recording() {
             return false;
         }
-        let mut node = Vec::with_capacity(self.saved_len() + PACKET_OVERHEAD);
-        self.save(&mut node);
+        let node = self.save();
         self.tape
             .restart(self.cx.now, node, self.transport.envelope.keys());
         true
@@ -379,20 +384,42 @@ impl Node {
         self.tape.waiting()
     }
 
-    /// Returns the number of bytes that [`save`](Self::save) appends. Reserving them avoids a
-    /// reallocation, which would leave plaintext in freed memory.
-    pub(crate) fn saved_len(&self) -> usize {
-        postcard::serialize_with_flavor(self, postcard::ser_flavors::Size::default())
-            .expect("a node has nothing that cannot be written")
-    }
-
     /// Serialises a drained node, except for its keys and its profile pool.
-    pub(crate) fn save(&self, out: &mut Vec<u8>) {
-        let serializer = postcard::to_extend(self, core::mem::take(out));
-        *out = serializer.expect("a node has nothing that cannot be written");
+    pub(crate) fn save(&self) -> Vec<u8> {
+        /// A dynamic sink, so that the serialiser is compiled once for both passes.
+        struct Output<'a>(&'a mut dyn Sink);
+
+        impl Flavor for Output<'_> {
+            type Output = ();
+
+            fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+                self.try_extend(&[byte])
+            }
+
+            fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+                self.0.put(bytes);
+                Ok(())
+            }
+
+            fn finalize(self) -> postcard::Result<()> {
+                Ok(())
+            }
+        }
+
+        let write = |sink: &mut dyn Sink| {
+            postcard::serialize_with_flavor(self, Output(sink))
+                .expect("every field of a node is serialisable");
+        };
+        // A reallocation, also for the seal, would leave plaintext in freed memory.
+        let mut capacity = PACKET_OVERHEAD;
+        write(&mut capacity);
+        let mut saved = Vec::with_capacity(capacity);
+        write(&mut saved);
+        saved
     }
 
     /// Deserialises a node. Returns `None` unless this build [saved](Self::save) the bytes.
+    #[inline]
     pub(crate) fn resume(saved: &[u8], keys: Option<Keyring>) -> Option<Self> {
         let mut node: Self = postcard::from_bytes(saved).ok()?;
         node.members.reindex();

@@ -39,6 +39,8 @@ impl Checkpoint<'_> {
     ///
     /// # Errors
     /// See [`CheckpointError`].
+    // Inline, so that only a program that replays journals compiles the deserialiser of a node.
+    #[inline]
     pub fn build(&self, keys: &[Key]) -> Result<Node, CheckpointError> {
         if self.keys.is_empty() {
             return Node::resume(&self.node, None).ok_or(CheckpointError::Unknown);
@@ -177,7 +179,7 @@ impl Input<'_> {
                 let verdict = refusal.map_or(Ok(()), Err);
                 node.admit(member, verdict, now);
             }
-            Self::WithRunId(id) => *node = node.clone().with_run_id(*id),
+            Self::WithRunId(id) => node.set_run_id(*id),
             Self::Call(member, payload, kind) => {
                 drop(node.send_direct((*member, *payload, *kind), now))
             }

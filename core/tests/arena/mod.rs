@@ -1,20 +1,28 @@
 //! Memory in which a key is looked for, by tests that are alone in their program.
 
-use std::alloc::{GlobalAlloc, Layout};
-use std::cell::UnsafeCell;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicPtr, AtomicUsize, Ordering};
 
 /// Memory that is never used twice, so that whatever was once written and not wiped stays there.
 struct Arena {
-    bytes: UnsafeCell<[u8; SIZE]>,
+    /// Allocated on first use: a static of this size takes seconds to compile.
+    bytes: OnceLock<AtomicPtr<u8>>,
     used: AtomicUsize,
 }
 
 const SIZE: usize = 512 << 20;
 
-// SAFETY: each byte is handed out once; `traces` reads while no other thread writes.
-#[allow(unsafe_code, reason = "an allocator cannot be written without")]
-unsafe impl Sync for Arena {}
+impl Arena {
+    #[allow(unsafe_code, reason = "an allocator cannot be written without")]
+    fn start(&self) -> *mut u8 {
+        // SAFETY: the layout is not empty.
+        let allocate = || unsafe { System.alloc_zeroed(Layout::new::<[u8; SIZE]>()) };
+        self.bytes
+            .get_or_init(|| allocate().into())
+            .load(Ordering::Relaxed)
+    }
+}
 
 // SAFETY: all blocks are apart from each other, aligned, and there for ever.
 #[allow(unsafe_code, reason = "an allocator cannot be written without")]
@@ -22,10 +30,10 @@ unsafe impl GlobalAlloc for Arena {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let room = layout.size() + layout.align();
         let start = self.used.fetch_add(room, Ordering::Relaxed);
-        if start + room > SIZE {
+        if start + room > SIZE || self.start().is_null() {
             return std::ptr::null_mut();
         }
-        let block = self.bytes.get().cast::<u8>().wrapping_add(start);
+        let block = self.start().wrapping_add(start);
         block.wrapping_add(block.align_offset(layout.align()))
     }
 
@@ -34,7 +42,7 @@ unsafe impl GlobalAlloc for Arena {
 
 #[global_allocator]
 static ARENA: Arena = Arena {
-    bytes: UnsafeCell::new([0; SIZE]),
+    bytes: OnceLock::new(),
     used: AtomicUsize::new(0),
 };
 
@@ -54,7 +62,7 @@ const PIECE: usize = 24;
 pub(crate) fn traces() -> usize {
     let used = ARENA.used.load(Ordering::Relaxed).min(SIZE);
     // SAFETY: the arena is initialised, and nobody writes to it when a test looks.
-    let bytes = unsafe { std::slice::from_raw_parts(ARENA.bytes.get().cast::<u8>(), used) };
+    let bytes = unsafe { std::slice::from_raw_parts(ARENA.start(), used) };
     let secrets = [&SECRET[..], SECRET_TEXT.as_bytes()];
     let pieces = secrets.map(|secret| secret.windows(PIECE).step_by(8));
     let pieces: Vec<&[u8]> = pieces.into_iter().flatten().collect();

@@ -15,8 +15,7 @@ impl Cluster {
                 continue;
             }
             self.drain(n);
-            let mut saved = Vec::new();
-            self.nodes[n].save(&mut saved);
+            let saved = self.nodes[n].save();
             let keys = self.nodes[n].keyring().cloned();
             self.nodes[n] = Node::resume(&saved, keys).expect("it can be read");
         }
@@ -96,8 +95,7 @@ fn keys_are_not_saved() {
     let mut cluster = Cluster::new(1, Config::lan());
     cluster.nodes[0] = node;
     cluster.drain(0);
-    let mut saved = Vec::new();
-    cluster.nodes[0].save(&mut saved);
+    let saved = cluster.nodes[0].save();
     assert!(!saved.windows(8).any(|bytes| bytes == [0x5a; 8]));
     assert!(
         Node::resume(&saved, None)
@@ -108,11 +106,10 @@ fn keys_are_not_saved() {
 }
 
 #[test]
-fn what_is_no_saved_node_is_refused() {
+fn invalid_checkpoint_bytes_are_refused() {
     let mut cluster = Cluster::new(1, Config::lan());
     cluster.drain(0);
-    let mut saved = Vec::new();
-    cluster.nodes[0].save(&mut saved);
+    let saved = cluster.nodes[0].save();
     for len in [0, 1, saved.len() / 2, saved.len() - 1] {
         assert!(
             Node::resume(&saved[..len], None).is_none(),
@@ -122,7 +119,7 @@ fn what_is_no_saved_node_is_refused() {
 }
 
 #[test]
-fn a_journal_that_goes_on_begins_with_the_node_as_it_was_and_without_its_keys() {
+fn a_rotated_journal_begins_with_a_checkpoint_without_keys() {
     let key = Key::new(&[0x5a; 32]).expect("a key");
     let identity = Identity::new(name(0), addr(0));
     let params = Params::new(Config::lan()).expect("valid");
