@@ -1,10 +1,9 @@
-//! Addresses as people write them: `host`, `host:port`, `ip`, `[v6]`, `[v6]:port`, bare v6.
+//! Parses configured addresses: `host`, `host:port`, `ip`, `[v6]`, `[v6]:port` and bare IPv6.
 
-use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 
-/// A host and perhaps a port, as written (wire-protocol reference, section 6.14).
+/// A host with an optional port (wire-protocol reference, section 6.14).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Address {
     pub(crate) host: Host,
@@ -14,13 +13,12 @@ pub(crate) struct Address {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Host {
     Ip(IpAddr),
-    /// To be resolved.
+    /// A name to resolve.
     Name(String),
 }
 
 impl Address {
-    /// Parses a seed: an address that may have the name of the node and a slash in front. The
-    /// name is for transports that address nodes by name; over IP it does not matter.
+    /// Parses a seed: an address with an optional `name/` prefix, which is ignored over IP.
     pub(crate) fn parse_seed(text: &str) -> Result<Self, AddressError> {
         let seed: Self = match text.split_once('/') {
             Some(("", _)) => Err(AddressError::EmptyNodeName),
@@ -34,7 +32,7 @@ impl Address {
         }
     }
 
-    /// The socket address, if the host needs no resolving.
+    /// Returns the socket address if the host is an IP address.
     pub(crate) fn literal(&self, default_port: u16) -> Option<SocketAddr> {
         match self.host {
             Host::Ip(ip) => Some(SocketAddr::new(ip, self.port.unwrap_or(default_port))),
@@ -80,7 +78,7 @@ impl FromStr for Address {
 }
 
 fn parse_port(text: &str) -> Result<u16, AddressError> {
-    // `u16::from_str` would take a sign.
+    // `u16::from_str` accepts a sign.
     match text.parse() {
         Ok(port) if text.bytes().all(|b| b.is_ascii_digit()) => Ok(port),
         _ => Err(AddressError::Port {
@@ -90,46 +88,37 @@ fn parse_port(text: &str) -> Result<u16, AddressError> {
 }
 
 /// An error from parsing an address.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AddressError {
     /// The host is empty.
+    #[error("empty host")]
     EmptyHost,
     /// The node name before the slash is empty.
+    #[error("empty node name provided")]
     EmptyNodeName,
     /// A `[` without a `]`.
+    #[error("'[' without ']'")]
     OpenBracket,
     /// The text in brackets is not an IPv6 address.
+    #[error("the text in brackets is not an IPv6 address")]
     NotV6,
     /// The `]` is followed by something other than `:port`.
+    #[error("after ']' only a colon and a port may follow")]
     AfterBracket,
     /// The port is invalid.
+    #[error("invalid port '{text}': expected 0 to 65535")]
     Port {
         /// The invalid text.
         text: String,
     },
     /// A host name was given where an IP address is required.
+    #[error("not an IP address")]
     NotIp,
     /// A seed whose host contains a slash, comma or space.
+    #[error("expected one host or host:port, not a URL or a list")]
     NotHost,
 }
-
-impl fmt::Display for AddressError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::EmptyHost => f.write_str("empty host"),
-            Self::EmptyNodeName => f.write_str("empty node name provided"),
-            Self::OpenBracket => f.write_str("'[' without ']'"),
-            Self::NotV6 => f.write_str("the text in brackets is not an IPv6 address"),
-            Self::AfterBracket => f.write_str("after ']' only a colon and a port may follow"),
-            Self::Port { text } => write!(f, "invalid port '{text}': expected 0 to 65535"),
-            Self::NotIp => f.write_str("not an IP address"),
-            Self::NotHost => f.write_str("expected one host or host:port, not a URL or a list"),
-        }
-    }
-}
-
-impl std::error::Error for AddressError {}
 
 #[cfg(test)]
 mod tests {
@@ -171,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_seed_is_refused_with_the_reason() {
+    fn a_malformed_seed_is_refused_with_the_reason() {
         let port = |text: &str| AddressError::Port {
             text: text.to_owned(),
         };

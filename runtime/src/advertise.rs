@@ -1,15 +1,14 @@
-//! Which address a node tells others to reach it at (wire-protocol reference, section 6.15).
+//! Selects the address that a node advertises (wire-protocol reference, section 6.15).
 
 use std::net::{IpAddr, SocketAddr};
 
 use crate::error::BindError;
 
-/// The address to advertise for a socket bound to `bound`: the explicit one; else, if bound to
-/// every address of the machine, its first private one, or failing that a public one, or one that
-/// only this machine reaches; else the bound one.
+/// Returns the explicit address if there is one. For a wildcard bind, returns the host's first
+/// private address, or else a public or local one. Otherwise returns `bound`.
 ///
-/// `both` says that the socket reaches both families, also if it is bound to `0.0.0.0`. Then an
-/// address of the other family is better than one that others cannot reach.
+/// `both` is true for a dual-stack socket, for which a routable address of the other family beats
+/// an unroutable one.
 pub(crate) fn choose(
     explicit: Option<SocketAddr>,
     bound: SocketAddr,
@@ -40,11 +39,10 @@ pub(crate) fn choose(
 /// The worst rank of a routable address. Higher ranks are local to the machine or its link.
 const PUBLIC: u8 = 1;
 
-/// The lower, the better an address is to be reached at. Of equals the first one is taken.
+/// Ranks an address for advertising; lower is better, and the first wins a tie.
 ///
-/// The reference system knows only the first rank, and refuses to start without one. A machine
-/// with nothing but a public address should be told apart from one that is misconfigured by its
-/// operator, who sees the address at the start, not by an error.
+/// HashiCorp's Serf accepts only private addresses and refuses to start without one. A host with
+/// only a public address is not necessarily misconfigured, so this accepts it.
 fn rank(ip: IpAddr) -> u8 {
     match ip {
         _ if is_private(ip) => 0,
@@ -55,7 +53,7 @@ fn rank(ip: IpAddr) -> u8 {
     }
 }
 
-/// The addresses of the machine's interfaces that are up, in the order of the system.
+/// Returns the addresses of the interfaces that are up, in the system's order.
 pub(crate) fn interfaces() -> std::io::Result<Vec<IpAddr>> {
     let mut found = if_addrs::get_if_addrs()?;
     found.sort_by_key(|interface| interface.index);
@@ -63,7 +61,7 @@ pub(crate) fn interfaces() -> std::io::Result<Vec<IpAddr>> {
     Ok(up.map(|interface| interface.ip()).collect())
 }
 
-/// The blocks of RFC 6890 that are forwarded between networks but not globally reachable.
+/// Returns `true` for the blocks of RFC 6890 that are forwardable but not globally reachable.
 fn is_private(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => {

@@ -1,10 +1,10 @@
-//! The one place where time enters: the clock of a runtime as instants of the core.
+//! Converts a runtime's clock to the core's instants.
 
 use std::time::{Duration, Instant as SystemInstant, SystemTime};
 
 use serf_core::{Instant, Node};
 
-/// How often the system's wall clock is read, and by how much it must have jumped to be passed on.
+/// How often the wall clock is read, and the smallest jump that is reported to the node.
 const WALL_INTERVAL: Duration = Duration::from_millis(100);
 const WALL_TOLERANCE: Duration = Duration::from_millis(2);
 

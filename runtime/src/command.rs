@@ -1,6 +1,8 @@
 //! Commands from handles to the driver, and their replies.
 
 use std::collections::BTreeMap;
+use std::fmt;
+use std::panic::AssertUnwindSafe;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -9,8 +11,7 @@ use async_channel::{Receiver, Sender, WeakSender, bounded};
 use futures_lite::{StreamExt, future};
 use serf_core::keyring::Keyring;
 use serf_core::{
-    Coordinate, KeyOperation, LamportTime, Member, Name, NoAnswer, NodeState, Outcome, QueryKey,
-    QueryParams, Request, RespondError, StateBatch, StateScope, Tags,
+    Instant, KeyOperation, LamportTime, Node, Outcome, QueryParams, StateBatch, StateScope, Tags,
 };
 use std::net::SocketAddr;
 
@@ -35,19 +36,12 @@ pub(crate) enum Kind {
     /// An asynchronous command of the node, which ends with an outcome.
     Call(Call, Reply<Result<Outcome, CallError>>),
     UserEvent(UserEvent, Reply<Result<LamportTime, CallError>>),
-    Query(Question, Reply<Result<Answers, CallError>>),
-    Respond(QueryKey, Vec<u8>, Reply<Result<(), RespondError>>),
-    Decline(QueryKey, NoAnswer, Reply<Result<(), RespondError>>),
-    /// A reply to a request.
-    Reply(Request, Vec<u8>, Reply<Result<(), CallError>>),
-    Coordinate(String, Reply<Option<Coordinate>>),
-    SetBans(Vec<Name>, Reply<()>),
-    SetBansSince(BTreeMap<Name, Duration>, Reply<()>),
+    Query(Query, Reply<Result<Answers, CallError>>),
+    /// A call that needs only the node, and replies at once.
+    WithNode(NodeCall),
     /// With a reply, the seeds apply only while the caller waits for it.
     SetSeeds(SeedList, Option<Reply<()>>),
-    DialSeeds(Vec<SocketAddr>, Reply<()>),
-    Members(Reply<Vec<Member>>),
-    Local(Reply<Member>),
+
     Stats(Reply<Stats>),
     View(Reply<View>),
     WriteState(
@@ -57,7 +51,7 @@ pub(crate) enum Kind {
     ),
     StateDefaults(BTreeMap<String, String>, Reply<Result<(), CallError>>),
     RemoveState(String, Reply<Result<bool, CallError>>),
-    State(String, Reply<Option<Arc<NodeState>>>),
+
     States(Reply<States>),
     /// Takes this peer's latest reason for refusing a stream.
     Refusal(SocketAddr, Reply<Option<String>>),
@@ -65,12 +59,31 @@ pub(crate) enum Kind {
     Rejection(SocketAddr, Reply<Option<String>>),
     /// Replies after this delay.
     Pause(Duration, Reply<()>),
+
     /// The keyring was saved as of this change count, or failed with this error.
     KeyringSaved(u64, Option<String>),
     StoredKeys(Reply<Option<Arc<Mutex<StoredKeys>>>>),
     /// The keyring file was replaced and has these keys.
     KeyringLoaded(Keyring),
     Shutdown,
+}
+
+impl Kind {
+    /// Returns a command that runs `call` on the event loop, with the current time.
+    pub(crate) fn with_node(call: impl FnOnce(&mut Node, Instant) + Send + Sync + 'static) -> Self {
+        Self::WithNode(NodeCall(AssertUnwindSafe(Box::new(call))))
+    }
+}
+
+type BoxedCall = Box<dyn FnOnce(&mut Node, Instant) + Send + Sync>;
+
+/// The wrapper keeps [`Command`] unwind safe: a call runs once, so it has no state to observe after a panic.
+pub(crate) struct NodeCall(pub(crate) AssertUnwindSafe<BoxedCall>);
+
+impl fmt::Debug for NodeCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("NodeCall")
+    }
 }
 
 #[derive(Debug)]
@@ -95,7 +108,7 @@ pub(crate) enum Call {
 
 /// A query to be sent.
 #[derive(Debug)]
-pub(crate) struct Question {
+pub(crate) struct Query {
     pub(crate) name: String,
     pub(crate) payload: Vec<u8>,
     pub(crate) params: QueryParams,
@@ -127,44 +140,44 @@ impl<T> Reply<T> {
 
 /// The handle's half of the queue.
 #[derive(Debug, Clone)]
-pub(crate) struct Asker(Sender<Command>);
+pub(crate) struct CommandSender(Sender<Command>);
 
-impl Asker {
-    pub(crate) async fn ask<T>(&self, kind: impl FnOnce(Reply<T>) -> Kind) -> Result<T, Stopped> {
+impl CommandSender {
+    pub(crate) async fn invoke<T>(
+        &self,
+        kind: impl FnOnce(Reply<T>) -> Kind,
+    ) -> Result<T, Stopped> {
         self.submit(kind).await.recv().await.map_err(|_| Stopped)
     }
 
     /// Queues a command and returns the channel of its reply, which closes if the node stops.
     pub(crate) async fn submit<T>(&self, kind: impl FnOnce(Reply<T>) -> Kind) -> Receiver<T> {
         let (reply, answer) = bounded(1);
-        let _ = self.tell(kind(Reply(reply))).await;
+        let _ = self.send(kind(Reply(reply))).await;
         answer
     }
 
-    pub(crate) async fn tell(&self, kind: Kind) -> Result<(), Stopped> {
+    pub(crate) async fn send(&self, kind: Kind) -> Result<(), Stopped> {
         self.0.send(Command(kind)).await.map_err(|_| Stopped)
     }
 
-    pub(crate) fn downgrade(&self) -> WeakAsker {
-        WeakAsker(self.0.downgrade())
+    pub(crate) fn downgrade(&self) -> WeakCommandSender {
+        WeakCommandSender(self.0.downgrade())
     }
 }
 
 /// A sender for the node's own threads, which does not keep it running.
 #[derive(Debug, Clone)]
-pub(crate) struct WeakAsker(WeakSender<Command>);
+pub(crate) struct WeakCommandSender(WeakSender<Command>);
 
-impl WeakAsker {
-    pub(crate) async fn ask<T>(&self, kind: impl FnOnce(Reply<T>) -> Kind) -> Result<T, Stopped> {
-        let (reply, answer) = bounded(1);
-        Asker(self.0.upgrade().ok_or(Stopped)?)
-            .tell(kind(Reply(reply)))
-            .await?;
-        answer.recv().await.map_err(|_| Stopped)
+impl WeakCommandSender {
+    /// Returns `None` once the last handle is dropped.
+    pub(crate) fn upgrade(&self) -> Option<CommandSender> {
+        self.0.upgrade().map(CommandSender)
     }
 
     /// Blocks while the queue is full. Does nothing once the last handle is dropped.
-    pub(crate) fn tell_blocking(&self, kind: Kind) {
+    pub(crate) fn send_blocking(&self, kind: Kind) {
         if let Some(commands) = self.0.upgrade() {
             // Fails only if the node has stopped.
             let _ = commands.send_blocking(Command(kind));
@@ -191,17 +204,17 @@ impl Commands {
 }
 
 impl Drop for Commands {
-    /// Drops the waiting commands, too, whose callers would otherwise wait as long as there are
-    /// handles.
+    /// Also drops the queued commands, whose callers would otherwise wait until the last handle is
+    /// dropped.
     fn drop(&mut self) {
         self.0.close();
         while self.try_next().is_some() {}
     }
 }
 
-pub(crate) fn channel() -> (Asker, Commands) {
+pub(crate) fn channel() -> (CommandSender, Commands) {
     let (sender, receiver) = bounded(CAPACITY);
-    (Asker(sender), Commands(Box::pin(receiver)))
+    (CommandSender(sender), Commands(Box::pin(receiver)))
 }
 
 /// Returns the output of whichever future completes first.
@@ -216,24 +229,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_caller_whose_command_was_never_taken_hears_that_the_node_has_stopped() {
-        let (asker, commands) = channel();
+    fn a_queued_command_fails_when_the_node_stops() {
+        let (sender, commands) = channel();
         block_on(async {
-            let call = async { asker.ask(Kind::Members).await };
+            let call = async { sender.invoke(Kind::Stats).await };
             let stop = async {
                 future::yield_now().await;
                 drop(commands);
             };
             let (answer, ()) = future::zip(call, stop).await;
             assert_eq!(answer, Err(Stopped));
-            assert_eq!(asker.tell(Kind::Shutdown).await, Err(Stopped));
+            assert_eq!(sender.send(Kind::Shutdown).await, Err(Stopped));
         });
     }
 
     #[test]
     fn commands_end_with_the_last_handle() {
-        let (asker, mut commands) = channel();
-        drop(asker);
+        let (sender, mut commands) = channel();
+        drop(sender);
         assert!(block_on(commands.next()).is_none());
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serf_core::{Outcome, Request};
 
-use crate::command::{Call, Kind};
+use crate::command::Call;
 use crate::error::{CallError, RequestError, SendError};
 use crate::handle::Handle;
 use crate::sends::Message;
@@ -87,8 +87,9 @@ impl Handle {
     /// Fails if the payload is too large, the requester has failed or left, 512 replies to it are in flight,
     /// or the node has stopped.
     pub async fn reply(&self, request: &Request, payload: &[u8]) -> Result<(), CallError> {
-        let command = |reply| Kind::Reply(request.clone(), payload.to_owned(), reply);
-        self.shared.asker.ask(command).await?
+        let (request, payload) = (request.clone(), payload.to_owned());
+        let sent = self.with_node(move |node, now| node.reply(&request, Some(&payload), now));
+        Ok(sent.await?.map(drop)?)
     }
 
     async fn send_direct(

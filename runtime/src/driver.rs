@@ -20,7 +20,7 @@ use crate::admission::{Admission, Rejections};
 use crate::alarms::Alarms;
 use crate::backpressure::{Backpressure, Held};
 use crate::clock::{Clock, WallClock};
-use crate::command::{self, Call, Command, Kind, Reply};
+use crate::command::{Call, Command, Kind, Reply};
 use crate::end::{self, End, EndError, Ending};
 use crate::error::CallError;
 use crate::events::{Publisher, message_len};
@@ -249,42 +249,15 @@ impl Driver {
                 self.backpressure.push(Held::Event(event), reply);
                 self.backpressure.release(&mut self.node, self.now);
             }
-            Kind::Query(question, reply) => {
-                let command::Question {
-                    name,
-                    payload,
-                    params,
-                } = question;
-                let asked = self.node.query(&name, &payload, &params, self.now);
+            Kind::Query(query, reply) => {
+                let (name, payload) = (&query.name, &query.payload);
+                let asked = self.node.query(name, payload, &query.params, self.now);
                 let answers = asked.map(|query| self.queries.open(query));
                 reply.send(answers.map_err(CallError::Refused));
             }
-            Kind::Respond(query, payload, reply) => {
-                reply.send(self.node.respond(query, &payload, self.now));
-            }
-            Kind::Decline(query, why, reply) => {
-                reply.send(self.node.decline(query, why, self.now));
-            }
-            Kind::Reply(request, payload, reply) => {
-                let sent = self.node.reply(&request, Some(&payload), self.now);
-                reply.send(sent.map(drop).map_err(CallError::Refused));
-            }
-            Kind::Coordinate(member, reply) => reply.send(self.node.coordinate(&member)),
-            Kind::SetBansSince(bans, reply) => {
-                self.node.set_bans_since(&bans, self.now);
-                reply.send(());
-            }
-            Kind::SetBans(names, reply) => {
-                self.node.set_bans(&names, self.now);
-                reply.send(());
-            }
+            Kind::WithNode(call) => (call.0.0)(&mut self.node, self.now),
             Kind::SetSeeds(list, caller) => self.seeds.set(list, caller, &mut self.node),
-            Kind::DialSeeds(addrs, reply) => {
-                self.node.dial_seeds(&addrs, self.now);
-                reply.send(());
-            }
-            Kind::Members(reply) => reply.send(self.node.members().collect()),
-            Kind::Local(reply) => reply.send(self.node.local()),
+
             Kind::Stats(reply) => reply.send(self.stats()),
             Kind::View(reply) => reply.send(self.views.open(&self.node)),
             Kind::WriteState(scope, batch, reply) => {
@@ -304,11 +277,12 @@ impl Driver {
                 self.states.publish_own(&self.node);
                 reply.send(removed.map_err(CallError::Refused));
             }
-            Kind::State(member, reply) => reply.send(self.node.state(&member)),
+
             Kind::States(reply) => reply.send(self.states.open(&self.node)),
             Kind::Refusal(peer, reply) => reply.send(self.refusals.remove(&peer)),
             Kind::Rejection(seed, reply) => reply.send(self.rejections.of_seed(seed, &self.node)),
             Kind::Pause(pause, reply) => self.alarms.set(self.now, pause, reply),
+
             Kind::KeyringSaved(changes, failure) => {
                 let failure = failure.as_deref();
                 self.node.keyring_saved(changes, failure, self.now);

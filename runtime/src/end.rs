@@ -49,7 +49,7 @@ pub(crate) struct End {
 
 impl End {
     pub(crate) async fn wait(&self) -> Result<(), EndError> {
-        // Nothing is ever sent: this ends when the other side is dropped.
+        // The channel closes when the driver is dropped.
         let _ = self.gone.recv().await;
         let how = self.how.get().cloned();
         how.unwrap_or(Err(EndError::Interrupted))

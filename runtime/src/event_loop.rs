@@ -1,8 +1,8 @@
-//! The loop: one task that owns the UDP socket, the timer and the node.
+//! The event loop: one task that owns the UDP socket, the timer and the node.
 //!
-//! Datagrams are received and sent one by one. `recvmmsg` and `sendmmsg` would save some 15 % of what
-//! a datagram costs, but only while dozens wait, and at its normal load a node finds less than one each
-//! time that it wakes (`docs/figures.md`, "Nodes in a program").
+//! Datagrams are received and sent one at a time. `recvmmsg` and `sendmmsg` would save about 15 %
+//! per datagram, but only with dozens queued, and a normal wake-up finds less than one
+//! (`docs/figures.md`, "Nodes in a program").
 
 use std::fmt;
 use std::io;
@@ -19,19 +19,19 @@ use crate::sockets::sendable;
 use crate::streams::{Input, Streams};
 use crate::tasks::Counted;
 
-/// Datagrams taken per wake, so that a flood does not keep callers and timers waiting.
+/// Datagrams read per wake-up, so that a flood does not starve callers and timers.
 const BATCH: usize = 64;
 
-/// Datagrams taken before a tick that is due: about as many as a full socket holds.
+/// Datagrams read before a due tick: about the capacity of the socket buffer.
 const BATCH_WHEN_DUE: usize = 4096;
 
-/// Stream inputs and commands taken per wake, of each.
+/// Stream inputs, and commands, handled per wake-up.
 const TURNS: usize = 64;
 
 /// Inputs handled before the loop yields to other tasks.
 const SHARE: usize = 64;
 
-/// The largest datagram there is.
+/// The maximum size of a datagram.
 const MAX_DATAGRAM: usize = 65_536;
 
 /// The event loop that runs a [`Driver`] on a runtime.
@@ -58,7 +58,7 @@ pub(crate) struct Endpoint<R: Runtime> {
     pub(crate) bound: SocketAddr,
 }
 
-/// What ended a wait.
+/// The cause of a wake-up.
 enum Woken<S> {
     Socket(io::Result<()>),
     Timer,
@@ -120,11 +120,11 @@ impl<R: Runtime> EventLoop<R> {
             match woken {
                 Woken::Socket(Ok(())) => {}
                 Woken::Socket(Err(error)) => receive_failed(&mut self.driver, &error),
-                // If it fired early, it has to be armed again for the same deadline.
+                // A timer that fired early must be armed again for the same deadline.
                 Woken::Timer => armed = None,
                 Woken::Stream(Some(input)) => self.streams.handle(input, &mut self.driver),
                 Woken::Command(Some(first)) => command = Some(first),
-                // The last handle is gone. (The streams' own channel never closes.)
+                // The last handle was dropped. The streams' channel never closes.
                 Woken::Command(None) | Woken::Stream(None) => self.driver.stop(),
             }
             taken += 1 + self.receive();
@@ -200,7 +200,7 @@ impl<R: Runtime> EventLoop<R> {
         } = self;
         let mut taken = take(driver, received, BATCH, |buf| datagrams.try_receive(buf));
         if driver.due() {
-            // Before a timer fires, ask the socket itself.
+            // Bypass cached readiness before a timer fires.
             taken += take(driver, received, BATCH_WHEN_DUE, |buf| {
                 datagrams.receive_now(buf)
             });
@@ -217,7 +217,7 @@ impl<R: Runtime> fmt::Debug for EventLoop<R> {
     }
 }
 
-/// Hands up to `limit` datagrams to the node. Returns how many.
+/// Passes up to `limit` datagrams to the node, and returns their number.
 fn take(
     driver: &mut Driver,
     buf: &mut [u8],

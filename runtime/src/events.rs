@@ -5,16 +5,17 @@ mod queue;
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::mem;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
-use std::{fmt, mem};
 
 use serf_core::Event;
 
 pub use self::filter::EventFilter;
 use self::queue::Queue;
 pub(crate) use self::queue::message_len;
+use crate::threads::lock;
 
 /// An event subscription, returned by [`Handle::events`](crate::Handle::events) and
 /// [`Handle::subscribe`](crate::Handle::subscribe).
@@ -89,19 +90,12 @@ impl futures_core::Stream for Events {
 }
 
 /// The subscriber fell behind, and its oldest unread events were dropped.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the subscriber lagged and missed {missed} events")]
 pub struct Lagged {
     /// The number of dropped events.
     pub missed: u64,
 }
-
-impl fmt::Display for Lagged {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the subscriber lagged and missed {} events", self.missed)
-    }
-}
-
-impl std::error::Error for Lagged {}
 
 #[derive(Debug, Default)]
 struct Queues {
@@ -120,10 +114,6 @@ impl Queues {
 }
 
 type Shared = Arc<Mutex<Queues>>;
-
-fn lock(shared: &Shared) -> MutexGuard<'_, Queues> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// The handle's half.
 #[derive(Debug)]
@@ -256,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_subscriber_is_told_how_many_it_missed_and_a_fast_one_misses_none() {
+    fn a_slow_subscriber_gets_a_lag_count_and_a_fast_one_misses_none() {
         let (mut publisher, subscriptions) = channel(3);
         let (mut slow, mut fast) = (subscriptions.subscribe(), subscriptions.subscribe());
         block_on(async {

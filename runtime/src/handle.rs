@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serf_core::{
-    Coordinate, KeyOperation, KeyReport, LamportTime, Member, Name, NoAnswer, Outcome, QueryKey,
-    QueryParams, Tags,
+    Coordinate, Instant, KeyOperation, KeyReport, LamportTime, Member, Name, NoAnswer, Node,
+    Outcome, QueryKey, QueryParams, Tags,
 };
 
 use crate::adapter::Resolver;
-use crate::command::{Asker, Call, Kind, Question, UserEvent};
+use crate::command::{Call, CommandSender, Kind, Query, Reply, UserEvent};
 use crate::end::{End, EndError};
 use crate::error::{AnswerError, CallError, Stopped};
 use crate::events::{EventFilter, Events, Subscriptions};
@@ -40,7 +40,7 @@ pub(crate) struct Shared {
     pub(crate) advertise_addr: SocketAddr,
     /// True if the advertised address was selected automatically.
     pub(crate) advertise_chosen: bool,
-    pub(crate) asker: Asker,
+    pub(crate) sender: CommandSender,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) end: End,
     pub(crate) resolver: Resolver,
@@ -109,9 +109,7 @@ impl Handle {
     /// # Errors
     /// The node has stopped.
     pub async fn set_bans(&self, names: Vec<Name>) -> Result<(), Stopped> {
-        self.shared
-            .asker
-            .ask(|reply| Kind::SetBans(names, reply))
+        self.with_node(move |node, now| node.set_bans(&names, now))
             .await
     }
 
@@ -121,8 +119,8 @@ impl Handle {
     /// # Errors
     /// Fails if the node has stopped.
     pub async fn set_bans_since(&self, bans: BTreeMap<Name, Duration>) -> Result<(), Stopped> {
-        let set = |reply| Kind::SetBansSince(bans, reply);
-        self.shared.asker.ask(set).await
+        self.with_node(move |node, now| node.set_bans_since(&bans, now))
+            .await
     }
 
     /// Broadcasts a user event and returns its Lamport time, without waiting for delivery.
@@ -158,10 +156,7 @@ impl Handle {
             payload: payload.to_owned(),
             coalesce,
         };
-        self.shared
-            .asker
-            .ask(|reply| Kind::UserEvent(event, reply))
-            .await?
+        self.invoke(|reply| Kind::UserEvent(event, reply)).await?
     }
 
     /// Broadcasts several events in order, each given as name, payload and `coalesce`.
@@ -180,7 +175,7 @@ impl Handle {
                 coalesce,
             };
             let command = |reply| Kind::UserEvent(event, reply);
-            replies.push(self.shared.asker.submit(command).await);
+            replies.push(self.shared.sender.submit(command).await);
         }
         let mut results = Vec::with_capacity(replies.len());
         for reply in replies {
@@ -213,15 +208,12 @@ impl Handle {
         payload: &[u8],
         params: QueryParams,
     ) -> Result<Answers, CallError> {
-        let question = Question {
+        let query = Query {
             name: name.to_owned(),
             payload: payload.to_owned(),
             params,
         };
-        self.shared
-            .asker
-            .ask(|reply| Kind::Query(question, reply))
-            .await?
+        self.invoke(|reply| Kind::Query(query, reply)).await?
     }
 
     /// Responds to a query received as [`Event::Query`](serf_core::Event::Query).
@@ -244,8 +236,9 @@ impl Handle {
     /// stopped.
     pub async fn respond(&self, query: QueryKey, payload: &[u8]) -> Result<(), AnswerError> {
         let payload = payload.to_owned();
-        let answer = |reply| Kind::Respond(query, payload, reply);
-        Ok(self.shared.asker.ask(answer).await??)
+        Ok(self
+            .with_node(move |node, now| node.respond(query, &payload, now))
+            .await??)
     }
 
     /// Declines a query, so that the requester does not wait for this node.
@@ -253,8 +246,9 @@ impl Handle {
     /// # Errors
     /// Fails if the query was already answered or has expired, or the node has stopped.
     pub async fn decline(&self, query: QueryKey, why: NoAnswer) -> Result<(), AnswerError> {
-        let decline = |reply| Kind::Decline(query, why, reply);
-        Ok(self.shared.asker.ask(decline).await??)
+        Ok(self
+            .with_node(move |node, now| node.decline(query, why, now))
+            .await??)
     }
 
     /// Runs a keyring operation on every member, including this one, and waits for all responses or
@@ -282,8 +276,8 @@ impl Handle {
     /// Fails if the node has stopped.
     pub async fn coordinate(&self, member: &str) -> Result<Option<Coordinate>, Stopped> {
         let member = member.to_owned();
-        let ask = |reply| Kind::Coordinate(member, reply);
-        self.shared.asker.ask(ask).await
+        self.with_node(move |node, _| node.coordinate(&member))
+            .await
     }
 
     /// Replaces all of the node's tags and broadcasts the change.
@@ -340,7 +334,7 @@ impl Handle {
     /// # Errors
     /// Fails if the node has stopped.
     pub async fn view(&self) -> Result<View, Stopped> {
-        self.shared.asker.ask(Kind::View).await
+        self.invoke(Kind::View).await
     }
 
     /// Returns all known members of any status, including this node, in unspecified order.
@@ -356,7 +350,7 @@ impl Handle {
     /// # Errors
     /// Fails if the node has stopped.
     pub async fn members(&self) -> Result<Vec<Member>, Stopped> {
-        self.shared.asker.ask(Kind::Members).await
+        self.with_node(|node, _| node.members().collect()).await
     }
 
     /// Returns this node's own member record.
@@ -364,7 +358,7 @@ impl Handle {
     /// # Errors
     /// Fails if the node has stopped.
     pub async fn local(&self) -> Result<Member, Stopped> {
-        self.shared.asker.ask(Kind::Local).await
+        self.with_node(|node, _| node.local()).await
     }
 
     /// Returns the node's current statistics.
@@ -372,7 +366,7 @@ impl Handle {
     /// # Errors
     /// Fails if the node has stopped.
     pub async fn stats(&self) -> Result<Stats, Stopped> {
-        self.shared.asker.ask(Kind::Stats).await
+        self.invoke(Kind::Stats).await
     }
 
     /// Subscribes to all future events except requests. A slow subscriber does not block the node or other subscribers;
@@ -416,7 +410,7 @@ impl Handle {
     /// Stops the node without leaving, so peers see it fail. Its sockets are closed when this
     /// returns. Has no effect on a stopped node.
     pub async fn shutdown(&self) {
-        if self.shared.asker.tell(Kind::Shutdown).await.is_ok() {
+        if self.shared.sender.send(Kind::Shutdown).await.is_ok() {
             self.stopped().await;
         }
     }
@@ -435,11 +429,25 @@ impl Handle {
         self.shared.end.wait().await
     }
 
+    /// Sends a command and waits for its reply.
+    pub(crate) async fn invoke<T>(
+        &self,
+        kind: impl FnOnce(Reply<T>) -> Kind,
+    ) -> Result<T, Stopped> {
+        self.shared.sender.invoke(kind).await
+    }
+
+    /// Runs `call` on the event loop and returns its result.
+    pub(crate) async fn with_node<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Node, Instant) -> T + Send + Sync + 'static,
+    ) -> Result<T, Stopped> {
+        let command = |reply: Reply<T>| Kind::with_node(|node, now| reply.send(call(node, now)));
+        self.invoke(command).await
+    }
+
     pub(crate) async fn call(&self, call: Call) -> Result<Outcome, CallError> {
-        self.shared
-            .asker
-            .ask(|reply| Kind::Call(call, reply))
-            .await?
+        self.invoke(|reply| Kind::Call(call, reply)).await?
     }
 
     async fn spread(&self, call: Call) -> Result<Spread, CallError> {

@@ -95,9 +95,9 @@ impl Handle {
         replay: bool,
         mut again: impl FnMut(&JoinError) -> Option<Duration>,
     ) -> Result<Joined, JoinError> {
-        let (list, asker) = (self.seed_list(seeds, replay), &self.shared.asker);
+        let (list, sender) = (self.seed_list(seeds, replay), &self.shared.sender);
         let retrying = |caller| Kind::SetSeeds(list.clone(), Some(caller));
-        let _retrying = asker.submit(retrying).await;
+        let _retrying = sender.submit(retrying).await;
         loop {
             let error = match self.join_through(seeds, replay, true).await {
                 Ok(joined) => {
@@ -105,7 +105,7 @@ impl Handle {
                         span(self.name()).in_scope(|| warn!(%failure, "ignoring a malformed seed"));
                     }
                     // Fails only if the node has stopped since.
-                    let _ = asker.tell(Kind::SetSeeds(list, None)).await;
+                    let _ = sender.send(Kind::SetSeeds(list, None)).await;
                     return Ok(joined);
                 }
                 Err(stopped @ JoinError::Call(CallError::Stopped(_))) => return Err(stopped),
@@ -115,7 +115,7 @@ impl Handle {
                 return Err(error);
             };
             let wait = |reply| Kind::Pause(pause, reply);
-            asker.ask(wait).await?;
+            sender.invoke(wait).await?;
         }
     }
 
@@ -139,7 +139,7 @@ impl Handle {
     /// Fails if the node has stopped.
     pub async fn set_seeds<S: AsRef<str>>(&self, seeds: &[S], replay: bool) -> Result<(), Stopped> {
         let list = self.seed_list(seeds, replay);
-        self.shared.asker.tell(Kind::SetSeeds(list, None)).await
+        self.shared.sender.send(Kind::SetSeeds(list, None)).await
     }
 
     fn seed_list(&self, seeds: &[impl AsRef<str>], replay: bool) -> SeedList {
@@ -215,7 +215,7 @@ impl Handle {
         if admitted.is_some() && self.admitted().await? <= admitted {
             for addr in std::mem::take(&mut contacted) {
                 let rejection = |reply| Kind::Rejection(addr, reply);
-                match self.shared.asker.ask(rejection).await? {
+                match self.invoke(rejection).await? {
                     Some(reason) => fail(addr, SeedFailureReason::Rejected(reason)),
                     None => contacted.push(addr),
                 }
@@ -243,8 +243,8 @@ impl Handle {
     ) -> Result<SeedFailureReason, Stopped> {
         let refusal = match failure {
             StreamFailure::NotAdmitted => {
-                let ask = |reply| Kind::Refusal(peer, reply);
-                self.shared.asker.ask(ask).await?
+                let invoke = |reply| Kind::Refusal(peer, reply);
+                self.invoke(invoke).await?
             }
             _ => None,
         };

@@ -14,7 +14,7 @@
 //! - `handle`, `direct`, `join`, `command`, `query`, `events`, `view`, `state`, `end`, `options`, `error`,
 //!   `stats`: the application API
 //! - `backpressure`, `sends`, `alarms`: callers that wait for capacity, an acknowledgement or a timer
-//! - `watch`: the channel behind live views
+//! - `watch`, `threads`: the channel behind live views; background threads and locks
 //! - `metrics`: reports to the `metrics` facade, with the feature of that name
 //! - `persistence`, `recorder`, [`files`]: persistence of the snapshot, store, keyring and journal
 //! - `sockets`, `address`, `advertise`, `clock`: socket setup, address parsing and selection, and
@@ -54,6 +54,7 @@ mod state;
 mod stats;
 mod streams;
 mod tasks;
+mod threads;
 mod view;
 mod watch;
 

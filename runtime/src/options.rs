@@ -1,4 +1,4 @@
-//! What can be chosen about a node before it starts.
+//! The options for starting a node.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use crate::files::JournalLimits;
 /// The default gossip port.
 pub const DEFAULT_PORT: u16 = 7946;
 
-/// The most events that can be kept for a slow subscriber.
+/// The upper limit of [`Options::event_capacity`].
 const MAX_EVENT_CAPACITY: usize = 1 << 20;
 
 /// Options for starting a node. [`Options::new`] sets the defaults, and the adapter's `bind`
@@ -230,7 +230,7 @@ impl Options {
         self
     }
 
-    /// Checks everything that can be checked without touching the system.
+    /// Validates the options without any I/O.
     pub(crate) fn check(self) -> Result<Checked, BindError> {
         if !(1..=MAX_EVENT_CAPACITY).contains(&self.event_capacity) {
             return Err(BindError::EventCapacity {
@@ -242,25 +242,15 @@ impl Options {
             address: self.bind.clone(),
             reason,
         })?;
-        let advertise = self.advertise.map(parse_advertise).transpose()?;
+        let advertise = self.advertise.clone().map(parse_advertise).transpose()?;
         Ok(Checked {
             name: Name::new(&self.name)?,
             bind,
-            bind_text: self.bind,
             advertise,
-            params: Params::new(self.config)?,
-            tags: self.tags,
-            seed: self.seed,
-            keyring: self.keyring,
-            keyring_file: self.keyring_file,
-            snapshot: self.snapshot,
-            rejoin_after_leave: self.rejoin_after_leave,
-            label: self.label,
-            record: self.record,
+            params: Params::new(self.config.clone())?,
             versions: Versions::speaking(self.protocol)
                 .ok_or(BindError::Protocol(self.protocol))?,
-            event_capacity: self.event_capacity,
-            admission: self.admission,
+            given: self,
         })
     }
 }
@@ -278,34 +268,25 @@ fn parse_advertise(text: String) -> Result<Address, BindError> {
     })
 }
 
-/// Options that passed the checks.
+/// Validated options.
 #[derive(Debug)]
 pub(crate) struct Checked {
     pub(crate) name: Name,
     pub(crate) bind: Address,
-    /// As given, for error messages.
-    pub(crate) bind_text: String,
+
     /// Its host is an IP address.
     pub(crate) advertise: Option<Address>,
     pub(crate) params: Params,
-    pub(crate) tags: Tags,
-    pub(crate) seed: Option<[u8; 32]>,
-    pub(crate) keyring: Option<Keyring>,
-    pub(crate) keyring_file: Option<PathBuf>,
-    pub(crate) snapshot: Option<PathBuf>,
-    pub(crate) rejoin_after_leave: bool,
-    pub(crate) label: Label,
-    pub(crate) record: Option<(PathBuf, JournalLimits)>,
     pub(crate) versions: Versions,
-    pub(crate) event_capacity: usize,
-    pub(crate) admission: Option<Admission>,
+    /// All options, as they were given.
+    pub(crate) given: Options,
 }
 
 impl Checked {
     pub(crate) fn identity(&self, advertised: SocketAddr) -> Identity {
         Identity {
-            tags: self.tags.clone(),
-            label: self.label.clone(),
+            tags: self.given.tags.clone(),
+            label: self.given.label.clone(),
             versions: self.versions,
             ..Identity::new(self.name.clone(), advertised)
         }
@@ -328,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_value() {
+    fn an_invalid_option_is_named_with_its_value() {
         let ok = || Options::new("a");
         for (options, words) in [
             (Options::new(""), &["name"][..]),

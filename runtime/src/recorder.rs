@@ -1,4 +1,4 @@
-//! Keeps the journal of a node, which `serf-sim replay` reads.
+//! Records a node's journal for `serf-sim replay`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,14 +8,13 @@ use tracing::warn;
 
 use crate::files::{FileError, JournalLimits, JournalWriter, Lost, Writing};
 
-/// How much is collected before it is handed on.
+/// The bytes that are buffered before a write.
 const PIECE: usize = 16 * 1024;
 
-/// How long it is kept at most, if it is less: what a node that is killed takes with it.
+/// The longest time that data is buffered, which bounds what a crash loses.
 const DELAY: Duration = Duration::from_millis(250);
 
-/// Takes the journal from the node and hands it to the thread that writes it. Whatever goes wrong,
-/// the node goes on without.
+/// Moves journal data from the node to its writer. After an error, the node runs without recording.
 #[derive(Debug, Default)]
 pub(crate) struct Recorder(Option<Recording>);
 
@@ -24,11 +23,11 @@ struct Recording {
     writer: JournalWriter,
     file_bytes: u64,
     path: PathBuf,
-    /// Bytes that the file has so far.
+    /// The size of the current file.
     in_file: u64,
-    /// Bytes of the state that it began with.
-    beginning: u64,
-    handed_on: Instant,
+    /// The size of the current file's checkpoint.
+    checkpoint: u64,
+    flushed: Instant,
 }
 
 impl Recorder {
@@ -45,42 +44,42 @@ impl Recorder {
             file_bytes: limits.file_bytes,
             path,
             in_file: 0,
-            beginning: 0,
-            handed_on: Instant::ZERO,
+            checkpoint: 0,
+            flushed: Instant::ZERO,
         })))
     }
 
-    /// True if there is to be a journal.
+    /// Returns `true` if recording is enabled.
     pub(crate) fn records(&self) -> bool {
         self.0.is_some()
     }
 
-    /// The node has been drained.
+    /// Writes what is due, for a drained node.
     pub(crate) fn settled(&mut self, node: &mut Node, now: Instant) {
         if let Some(recording) = &mut self.0 {
             let len = node.journal_len();
-            // The beginning at once: without it nothing can be replayed.
-            let late = recording.in_file == 0 || now.since(recording.handed_on) >= DELAY;
-            if (len >= PIECE || late) && !recording.hand_on(node, now) {
+            // The first entry is written at once, because replay needs it.
+            let late = recording.in_file == 0 || now.since(recording.flushed) >= DELAY;
+            if (len >= PIECE || late) && !recording.flush(node, now) {
                 node.end_journal();
                 self.0 = None;
             }
         }
     }
 
-    /// Hands on what is left, and waits until it is on the disk.
+    /// Writes the remaining data, and waits until it is on disk.
     pub(crate) async fn close(&mut self, node: &mut Node, now: Instant) {
         if let Some(mut recording) = self.0.take() {
-            recording.hand_on(node, now);
+            recording.flush(node, now);
             recording.writer.close().await;
         }
     }
 }
 
 impl Recording {
-    /// False if the journal ends here.
-    fn hand_on(&mut self, node: &mut Node, now: Instant) -> bool {
-        self.handed_on = now;
+    /// Passes the buffered data to the writer. Returns `false` if recording must stop.
+    fn flush(&mut self, node: &mut Node, now: Instant) -> bool {
+        self.flushed = now;
         let path = self.path.display();
         let mut piece = Vec::new();
         if !node.take_journal(&mut piece) {
@@ -92,18 +91,18 @@ impl Recording {
         }
         self.in_file += piece.len() as u64;
         let mut written = self.writer.append(piece);
-        // A state that is larger than a file would otherwise be written again with every piece.
-        let full = self.file_bytes.max(2 * self.beginning);
+        // A checkpoint above the file limit would otherwise be rewritten with every write.
+        let full = self.file_bytes.max(2 * self.checkpoint);
         if written.is_ok() && self.in_file >= full {
-            let mut beginning = Vec::new();
-            if !(node.restart_journal() && node.take_journal(&mut beginning)) {
+            let mut checkpoint = Vec::new();
+            if !(node.restart_journal() && node.take_journal(&mut checkpoint)) {
                 warn!(%path, "recording stopped: the node's state is too large for a checkpoint");
                 return false;
             }
-            self.beginning = beginning.len() as u64;
-            self.in_file = self.beginning;
+            self.checkpoint = checkpoint.len() as u64;
+            self.in_file = self.checkpoint;
             written = self.writer.next_file();
-            written = written.and_then(|()| self.writer.append(beginning));
+            written = written.and_then(|()| self.writer.append(checkpoint));
         }
         match written {
             Ok(()) => true,
@@ -111,7 +110,7 @@ impl Recording {
                 warn!(%path, "recording stopped: the disk is too slow");
                 false
             }
-            // That has been said where it happened.
+            // The writer has logged the error.
             Err(Lost::Failed) => false,
         }
     }

@@ -2,7 +2,6 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serf_core::keyring::{Key, Keyring};
 
@@ -10,6 +9,7 @@ use crate::command::Kind;
 use crate::error::Stopped;
 use crate::files::{FileError, Writing, load_keyring, save_keyring};
 use crate::handle::Handle;
+use crate::threads::lock;
 
 /// Why [`Handle::reload_keyring`] failed. The node keeps its keys.
 #[derive(Debug, thiserror::Error)]
@@ -33,24 +33,24 @@ impl Handle {
     /// # Errors
     /// See [`ReloadError`].
     pub async fn reload_keyring(&self) -> Result<bool, ReloadError> {
-        let Some(stored) = self.shared.asker.ask(Kind::StoredKeys).await? else {
+        let Some(stored) = self.invoke(Kind::StoredKeys).await? else {
             return Ok(false);
         };
         if self.shared.machine.writing() == Writing::Inline {
             let Some(keys) = lock(&stored).load_if_changed()? else {
                 return Ok(false);
             };
-            self.shared.asker.tell(Kind::KeyringLoaded(keys)).await?;
+            self.shared.sender.send(Kind::KeyringLoaded(keys)).await?;
             return Ok(true);
         }
-        let asker = self.shared.asker.downgrade();
+        let sender = self.shared.sender.downgrade();
         // The thread hands over the keys, so that dropping this future cannot lose a change.
         let reload = move || {
             let mut stored = lock(&stored);
             let Some(keys) = stored.load_if_changed()? else {
                 return Ok(false);
             };
-            asker.tell_blocking(Kind::KeyringLoaded(keys));
+            sender.send_blocking(Kind::KeyringLoaded(keys));
             Ok(true)
         };
         blocking::unblock(reload).await
@@ -85,10 +85,6 @@ impl StoredKeys {
         let before = self.hash.replace(hash(&self.hasher, &keys));
         Ok((before != self.hash).then_some(keys))
     }
-}
-
-fn lock(stored: &Mutex<StoredKeys>) -> MutexGuard<'_, StoredKeys> {
-    stored.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn hash(hasher: &RandomState, keys: &Keyring) -> u64 {

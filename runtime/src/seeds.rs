@@ -7,7 +7,7 @@ use futures_lite::future::pending;
 use serf_core::{Node, Seeds};
 
 use crate::adapter::Resolver;
-use crate::command::{Kind, Reply, WeakAsker};
+use crate::command::{Kind, Reply, WeakCommandSender};
 
 /// The addresses that a node may join. One that has selected a loopback address to advertise is
 /// limited to those of its own host, because other hosts could not answer.
@@ -61,7 +61,7 @@ impl SeedConfig {
         }
     }
 
-    pub(crate) fn watcher(&mut self, node: WeakAsker, resolver: Resolver) -> SeedWatcher {
+    pub(crate) fn watcher(&mut self, node: WeakCommandSender, resolver: Resolver) -> SeedWatcher {
         let (sender, lookups) = async_channel::bounded(1);
         self.lookups = Some(sender);
         SeedWatcher {
@@ -92,7 +92,7 @@ impl SeedConfig {
 #[derive(Debug, Clone)]
 pub(crate) struct SeedWatcher {
     lookups: Receiver<SeedList>,
-    node: WeakAsker,
+    node: WeakCommandSender,
     resolver: Resolver,
 }
 
@@ -104,8 +104,11 @@ impl SeedWatcher {
             for lookup in names.into_iter().map(start).collect::<Vec<_>>() {
                 let mut found = lookup.await.unwrap_or_default();
                 found.retain(|addr| reach.includes(addr));
-                // Fails only if the node has stopped.
-                let _ = self.node.ask(|reply| Kind::DialSeeds(found, reply)).await;
+                if let Some(node) = self.node.upgrade() {
+                    let dial = Kind::with_node(move |node, now| node.dial_seeds(&found, now));
+                    // Fails only if the node has stopped.
+                    let _ = node.send(dial).await;
+                }
             }
         }
         pending().await

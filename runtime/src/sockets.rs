@@ -8,21 +8,21 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::error::BindError;
 
-/// The kernel buffer asked for: room for what arrives while the driver is not running.
+/// The requested size of the receive buffer, which absorbs input while the driver is not running.
 const RECEIVE_BUFFER: usize = 2 * 1024 * 1024;
 
-/// How often a port that is free for both protocols is looked for.
+/// Attempts to find a port that is free for both protocols.
 const PORT_TRIES: usize = 10;
 
-/// Connections that the kernel keeps until they are accepted.
+/// The length of the accept queue.
 const BACKLOG: i32 = 1024;
 
 /// A UDP socket and a TCP listener on the same address, both non-blocking.
 #[derive(Debug)]
 pub struct Sockets {
-    /// For gossip.
+    /// The socket for datagrams.
     pub udp: UdpSocket,
-    /// For state exchanges.
+    /// The listener for streams.
     pub tcp: TcpListener,
     /// The requested address of both sockets. For `0.0.0.0` they may be dual-stack IPv6 sockets.
     pub addr: SocketAddr,
@@ -46,14 +46,14 @@ impl Sockets {
 
     fn bind_once(wanted: SocketAddr) -> Result<Self, BindError> {
         if wanted.ip() == Ipv4Addr::UNSPECIFIED {
-            // Every address is meant, also those of IPv6 if the system has any.
+            // The wildcard includes IPv6 if the system supports it.
             let every = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), wanted.port());
             match Self::bind_at(every) {
                 Ok(sockets) => {
                     let addr = SocketAddr::new(wanted.ip(), sockets.addr.port());
                     return Ok(Self { addr, ..sockets });
                 }
-                // With another port both families may be had.
+                // Another port may be free in both families.
                 Err(error) if wanted.port() == 0 && is_in_use(&error) => return Err(error),
                 Err(_) => {}
             }
@@ -69,7 +69,7 @@ impl Sockets {
                 source,
             }
         };
-        // UDP first: it is what tells whether the address is taken, see `take`.
+        // Bind UDP first, because it detects whether the address is in use; see `bind_exclusive`.
         let udp = bind_udp(wanted).map_err(failed("UDP", wanted))?;
         let addr = udp.local_addr().map_err(failed("UDP", wanted))?;
         let tcp = bind_tcp(addr).map_err(failed("TCP", addr))?;
@@ -83,35 +83,33 @@ fn is_in_use(error: &BindError) -> bool {
 
 fn bind_tcp(addr: SocketAddr) -> io::Result<TcpListener> {
     let socket = open(addr, Type::STREAM, Protocol::TCP)?;
-    // A restarted node takes its port back although old connections linger. Elsewhere the option
-    // would let two processes share the port.
+    // Lets a restarted node bind while old connections linger. On other systems the option would
+    // let two processes share the port.
     #[cfg(unix)]
     socket.set_reuse_address(true)?;
-    take(&socket, addr, |socket| socket.listen(BACKLOG))?;
+    bind_exclusive(&socket, addr, |socket| socket.listen(BACKLOG))?;
     Ok(socket.into())
 }
 
 fn bind_udp(addr: SocketAddr) -> io::Result<UdpSocket> {
     let socket = open(addr, Type::DGRAM, Protocol::UDP)?;
-    // Some systems refuse a size that is too large, others cut it down.
+    // Some systems reject an excessive size, and others clamp it.
     let mut size = RECEIVE_BUFFER;
     while size > 0 && socket.set_recv_buffer_size(size).is_err() {
         size /= 2;
     }
     let got = socket.recv_buffer_size().unwrap_or(0);
     tracing::debug!(asked = RECEIVE_BUFFER, got, "UDP receive buffer");
-    take(&socket, addr, |_| Ok(()))?;
+    bind_exclusive(&socket, addr, |_| Ok(()))?;
     Ok(socket.into())
 }
 
-/// Binds the socket to an address that no other has.
+/// Binds the socket, unless another has exactly this address.
 ///
-/// One node may have every address of the machine (`0.0.0.0`) and further ones a single address
-/// each, at the same port: what arrives at a single address goes to the node that has it. Linux
-/// allows that only among sockets of one user that are marked as sharing the port. So a node that
-/// has every address is marked once it is bound, and one that wants a single address is marked
-/// while it binds, and not afterwards: a second one is refused the address, as it should be.
-fn take(
+/// One node may bind the wildcard while others bind single addresses on the same port. Linux allows
+/// that only with `SO_REUSEPORT` on both sockets. The wildcard socket sets it after binding. The
+/// others set it only while they bind, so a second bind of the same address still fails.
+fn bind_exclusive(
     socket: &Socket,
     addr: SocketAddr,
     open: impl Fn(&Socket) -> io::Result<()>,
@@ -162,7 +160,7 @@ pub fn sendable(to: SocketAddr, bound: SocketAddr) -> SocketAddr {
 #[must_use]
 pub fn canonical(addr: SocketAddr) -> SocketAddr {
     match addr.ip().to_canonical() {
-        // As it came, with its zone.
+        // Keeps the zone.
         IpAddr::V6(_) => addr,
         ip => SocketAddr::new(ip, addr.port()),
     }

@@ -61,7 +61,7 @@ pub struct Bound<R: Runtime> {
     pub seed: [u8; 32],
 }
 
-/// What a node runs on.
+/// The kind of host that a node runs on.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Machine {
     System,
@@ -85,13 +85,13 @@ impl Machine {
 }
 
 /// A node's machine and addresses.
-struct Place {
+struct Addresses {
     machine: Machine,
     bind_addr: SocketAddr,
     advertise_addr: SocketAddr,
 }
 
-impl Place {
+impl Addresses {
     fn choose(
         options: &Checked,
         machine: Machine,
@@ -122,8 +122,8 @@ pub async fn start<R: Runtime>(
     let options = options.check()?;
     let sockets = Sockets::bind(resolve_bind(&options, &resolver).await?)?;
     let dual_stack = sockets.udp.local_addr().is_ok_and(|addr| addr.is_ipv6());
-    let place = Place::choose(&options, Machine::System, sockets.addr, dual_stack)?;
-    let seed = match options.seed {
+    let addrs = Addresses::choose(&options, Machine::System, sockets.addr, dual_stack)?;
+    let seed = match options.given.seed {
         Some(seed) => seed,
         None => {
             let mut seed = [0; 32];
@@ -131,7 +131,7 @@ pub async fn start<R: Runtime>(
             seed
         }
     };
-    assemble(runtime, options, resolver, &place, seed, |runtime| {
+    assemble(runtime, options, resolver, &addrs, seed, |runtime| {
         register(runtime, sockets)
     })
 }
@@ -151,14 +151,14 @@ pub async fn start_simulated<R: Simulated>(
     let options = options.check()?;
     let addr = resolve_bind(&options, &resolver).await?;
     let bound = runtime.bind(addr).await?;
-    let place = Place::choose(&options, Machine::Simulated(bound.host), bound.addr, false)?;
-    let seed = options.seed.unwrap_or(bound.seed);
+    let addrs = Addresses::choose(&options, Machine::Simulated(bound.host), bound.addr, false)?;
+    let seed = options.given.seed.unwrap_or(bound.seed);
     let endpoint = Endpoint {
         datagrams: bound.datagrams,
         listener: bound.listener,
         bound: bound.addr,
     };
-    assemble(runtime, options, resolver, &place, seed, |_| Ok(endpoint))
+    assemble(runtime, options, resolver, &addrs, seed, |_| Ok(endpoint))
 }
 
 fn register<R: Runtime>(runtime: &R, sockets: Sockets) -> Result<Endpoint<R>, BindError> {
@@ -184,26 +184,27 @@ fn assemble<R: Runtime>(
     runtime: R,
     options: Checked,
     resolver: Resolver,
-    place: &Place,
+    addrs: &Addresses,
     seed: [u8; 32],
     endpoint: impl FnOnce(&R) -> Result<Endpoint<R>, BindError>,
 ) -> Result<Started<R>, BindError> {
     let _span = crate::driver::log::span(&options.name).entered();
-    let (clock, writing) = (runtime.clock(), place.machine.writing());
-    let identity = options.identity(place.advertise_addr);
+    let (clock, writing) = (runtime.clock(), addrs.machine.writing());
+    let identity = options.identity(addrs.advertise_addr);
+    let (name, params, options) = (options.name, options.params, options.given);
     let keys = match (options.keyring, &options.keyring_file) {
         (None, Some(path)) => Some(load_keyring(path)?),
         (keys, _) => keys,
     };
-    let (asker, commands) = command::channel();
+    let (sender, commands) = command::channel();
     let stored_keys = (options.keyring_file).map(|path| StoredKeys::new(path, keys.as_ref()));
     let recorder = Recorder::open(options.record, writing)?;
     let make = match recorder.records() {
         true => Node::recorded,
         false => Node::new,
     };
-    let mut node = make(identity, options.params, seed, clock.now()).map_err(BindError::Refused)?;
-    // The wall time tells runs apart even if their seed is fixed.
+    let mut node = make(identity, params, seed, clock.now()).map_err(BindError::Refused)?;
+    // The wall time distinguishes runs with a fixed seed.
     node = node.with_run_id(xxh3_64_with_seed(&seed, (clock.wall)().as_nanos() as u64) as u32);
     if options.admission.is_some() {
         node.enable_admission();
@@ -223,7 +224,7 @@ fn assemble<R: Runtime>(
         None => Persistence::default(),
     };
     persistence.keyring =
-        stored_keys.map(|keys| KeyringFile::new(keys, asker.downgrade(), writing));
+        stored_keys.map(|keys| KeyringFile::new(keys, sender.downgrade(), writing));
     let (publisher, subscriptions) = events::channel(options.event_capacity);
     let (mut driver, end) = Driver::new(node, clock, publisher, persistence, recorder);
     driver.admission = options.admission;
@@ -231,16 +232,16 @@ fn assemble<R: Runtime>(
         driver.rejoin();
     }
     let has_admission_rule = driver.admission.is_some();
-    let seeds = driver.seeds.watcher(asker.downgrade(), resolver.clone());
+    let seeds = driver.seeds.watcher(sender.downgrade(), resolver.clone());
     let endpoint = endpoint(&runtime)?;
     let event_loop = EventLoop::new(runtime, driver, commands, seeds, endpoint);
     let handle = Handle::new(Shared {
-        name: options.name,
-        machine: place.machine,
-        bind_addr: place.bind_addr,
-        advertise_addr: place.advertise_addr,
+        name,
+        machine: addrs.machine,
+        bind_addr: addrs.bind_addr,
+        advertise_addr: addrs.advertise_addr,
         advertise_chosen: options.advertise.is_none(),
-        asker,
+        sender,
         subscriptions,
         end,
         resolver,
@@ -265,7 +266,7 @@ async fn resolve_bind(options: &Checked, resolver: &Resolver) -> Result<SocketAd
         first.ok_or_else(|| io::Error::other("no addresses"))
     });
     first.map_err(|source| BindError::Unresolved {
-        address: options.bind_text.clone(),
+        address: options.given.bind.clone(),
         source,
     })
 }

@@ -19,28 +19,28 @@ use crate::driver::Driver;
 use crate::sockets::{canonical, stream_failure};
 use crate::tasks::Counted;
 
-/// Bytes read at once.
+/// The size of one read.
 const CHUNK: usize = 16 * 1024;
 
-/// Inputs that may wait for the loop; tasks beyond that wait, and then their peers do.
+/// The capacity of the input queue. When it is full, tasks stop reading.
 const INPUTS: usize = 16;
 
-/// Pause after a failure to accept: with no file descriptors left, it would fail again at once.
+/// The backoff after a failed accept, which would repeat at once without free file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// How long a closed stream waits for its peer to close, too. Closing with bytes unread would
-/// reset the connection, and the peer might lose what was written last.
+/// How long a closed stream waits for the peer to close. Closing with unread bytes resets the
+/// connection, and the peer could lose the last write.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// News from a task.
+/// A report from a task.
 pub(crate) enum Input<S> {
     Accepted(S, SocketAddr),
     AcceptFailed(io::Error),
-    Stream(StreamId, News),
+    Stream(StreamId, Report),
 }
 
-/// News about a stream: [`StreamInput`] with bytes of its own.
-pub(crate) enum News {
+/// An owned [`StreamInput`].
+pub(crate) enum Report {
     Opened,
     Data(Vec<u8>),
     Finished,
@@ -50,26 +50,26 @@ pub(crate) enum News {
 /// All streams of a node, and the task that accepts them.
 pub(crate) struct Streams<R: Runtime> {
     tasks: Tasks<R>,
-    /// Until [`listen`](Self::listen).
+    /// Taken by [`listen`](Self::listen).
     listener: Option<R::Listener>,
-    /// Those that the node has not closed. Ordered, because dropping one wakes its task.
+    /// The streams that the node has not closed. Ordered, because dropping one wakes its task.
     open: BTreeMap<StreamId, Open>,
     inputs: Pin<Box<Receiver<Input<R::Stream>>>>,
-    /// Tasks beyond which no more connections are taken. Those that write out their last bytes
-    /// no longer count for the node, but do here.
+    /// The number of tasks at which connections are refused. It includes closed streams that are
+    /// still flushing.
     max_tasks: usize,
     /// Bytes that the node may write to one stream.
     max_written: usize,
-    /// What the node gives each phase of an exchange.
+    /// The timeout of each phase of an exchange.
     phase: Duration,
 }
 
 struct Open {
-    /// Closed to say: write out what is left, then close.
+    /// Closing it makes the task flush and close the stream.
     writes: Sender<Vec<u8>>,
-    /// Sent to, to say: close at once.
+    /// Signals the task to close the stream without flushing.
     abort: Sender<()>,
-    /// Bytes handed over for writing so far. Bounds those that wait, too.
+    /// The total bytes queued for writing, which also bounds the backlog.
     written: usize,
 }
 
@@ -87,7 +87,7 @@ impl<R: Runtime> Streams<R> {
         }
     }
 
-    /// Starts to accept.
+    /// Starts accepting connections.
     pub(crate) fn listen(&mut self) {
         if let Some(listener) = self.listener.take() {
             self.tasks.spawn(Job::Accept(listener));
@@ -102,7 +102,7 @@ impl<R: Runtime> Streams<R> {
         self.inputs.try_recv().ok()
     }
 
-    /// Passes news on to the node, unless the stream was closed in the meantime.
+    /// Passes an input to the node, unless its stream has been closed.
     pub(crate) fn handle(&mut self, input: Input<R::Stream>, driver: &mut Driver) {
         match input {
             Input::Accepted(socket, from) => self.accepted(socket, from, driver),
@@ -110,11 +110,11 @@ impl<R: Runtime> Streams<R> {
                 driver.counters.accept_errors += 1;
                 debug!(%error, "accepting a connection failed");
             }
-            Input::Stream(id, news) if self.open.contains_key(&id) => match news {
-                News::Opened => driver.stream(id, StreamInput::Opened),
-                News::Data(bytes) => driver.stream(id, StreamInput::Data(&bytes)),
-                News::Finished => driver.stream(id, StreamInput::Finished),
-                News::Failed(failure) => {
+            Input::Stream(id, report) if self.open.contains_key(&id) => match report {
+                Report::Opened => driver.stream(id, StreamInput::Opened),
+                Report::Data(bytes) => driver.stream(id, StreamInput::Data(&bytes)),
+                Report::Finished => driver.stream(id, StreamInput::Finished),
+                Report::Failed(failure) => {
                     self.open.remove(&id);
                     driver.stream(id, StreamInput::Failed(failure));
                 }
@@ -146,7 +146,7 @@ impl<R: Runtime> Streams<R> {
             self.close(id, true);
             return;
         }
-        // If the task has ended, it has said why.
+        // A task that has ended has reported why.
         let _ = stream.writes.try_send(bytes.to_vec());
     }
 
@@ -167,7 +167,7 @@ impl<R: Runtime> Streams<R> {
     fn open(&mut self, id: StreamId, peer: Peer<R::Stream>) {
         let (writes, queue) = unbounded();
         let (abort, aborted) = bounded(1);
-        // The node counts the phases, but for the last of an accepted one: writing out its answer.
+        // The node times out each phase, except for writing the reply on an inbound stream.
         let phases = match peer {
             Peer::Dialled(_) => 3,
             Peer::Accepted(_) => 2,
@@ -188,14 +188,14 @@ impl<R: Runtime> Streams<R> {
     }
 }
 
-/// The tasks of a node: how many there are, and how they end.
+/// Spawns, counts and stops a node's tasks.
 struct Tasks<R: Runtime> {
     runtime: R,
     inputs: Sender<Input<R::Stream>>,
-    /// Dropped to end them all; each has a clone of the other end.
+    /// Dropping it stops all tasks, each of which holds a receiver.
     end: Sender<()>,
     ended: Receiver<()>,
-    /// Each has a clone, the last of it to go.
+    /// Each task holds a clone, which it drops last.
     alive: Sender<()>,
     gone: Receiver<()>,
 }
@@ -236,7 +236,7 @@ impl<R: Runtime> Tasks<R> {
             end, alive, gone, ..
         } = self;
         drop((end, alive));
-        // Nothing is ever sent: this ends when the last task has dropped its clone.
+        // The channel closes when the last task ends.
         let _ = gone.recv().await;
     }
 }
@@ -247,7 +247,7 @@ pub struct Task<R: Runtime> {
     context: Context<R>,
     ended: Receiver<()>,
     counted: Counted,
-    /// The last field, so that it is the last to go.
+    /// Declared last, so that it is dropped last.
     alive: Sender<()>,
 }
 
@@ -288,19 +288,19 @@ impl<R: Runtime> fmt::Debug for Task<R> {
     }
 }
 
-/// Ends when the other side is gone.
+/// Completes when the sender is dropped.
 async fn closed(end: Receiver<()>) {
     let _ = end.recv().await;
 }
 
-/// Ends when something is sent, and never if the other side just goes.
-async fn told(receiver: Receiver<()>) {
+/// Completes on a signal, and never if the sender is just dropped.
+async fn signalled(receiver: Receiver<()>) {
     if receiver.recv().await.is_err() {
         pending::<()>().await;
     }
 }
 
-/// What each task has at hand.
+/// The context that all tasks share.
 struct Context<R: Runtime> {
     runtime: R,
     inputs: Sender<Input<R::Stream>>,
@@ -308,7 +308,7 @@ struct Context<R: Runtime> {
 
 impl<R: Runtime> Context<R> {
     async fn report(&self, input: Input<R::Stream>) {
-        // The loop listens for as long as it lets the task run.
+        // The loop receives for as long as the task runs.
         let _ = self.inputs.send(input).await;
     }
 
@@ -318,7 +318,7 @@ impl<R: Runtime> Context<R> {
         timer.fired().await;
     }
 
-    /// The output of the future, or `None` if it takes longer.
+    /// Returns the future's output, or `None` on timeout.
     async fn within<T>(&self, duration: Duration, future: impl Future<Output = T>) -> Option<T> {
         let late = async {
             self.sleep(duration).await;
@@ -327,7 +327,7 @@ impl<R: Runtime> Context<R> {
         or(async { Some(future.await) }, late).await
     }
 
-    /// Accepts connections for as long as it is let.
+    /// Accepts connections until it is cancelled.
     async fn accept(&self, listener: &mut R::Listener) {
         loop {
             match listener.accept().await {
@@ -341,20 +341,7 @@ impl<R: Runtime> Context<R> {
     }
 }
 
-/// Where a task reports what happens on its stream.
-struct Reporter<S> {
-    id: StreamId,
-    inputs: Sender<Input<S>>,
-}
-
-impl<S> Reporter<S> {
-    async fn report(&self, news: News) {
-        // The loop listens for as long as it lets the task run.
-        let _ = self.inputs.send(Input::Stream(self.id, news)).await;
-    }
-}
-
-/// One stream, from the node's side.
+/// The task of one stream.
 struct Exchange<S> {
     id: StreamId,
     peer: Peer<S>,
@@ -377,20 +364,17 @@ impl<S: Stream> Exchange<S> {
             aborted,
             lifetime,
         } = self;
-        let reporter = Reporter {
-            id,
-            inputs: context.inputs.clone(),
-        };
+
         let exchange = async {
             let socket = match peer {
                 Peer::Accepted(socket) => socket,
                 Peer::Dialled(to) => {
                     let socket = context.runtime.connect(to).await?;
-                    reporter.report(News::Opened).await;
+                    context.report(Input::Stream(id, Report::Opened)).await;
                     socket
                 }
             };
-            copy(&socket, queue, context, &reporter).await
+            copy(&socket, queue, context, id).await
         };
         let exchange = async {
             let failure = match context.within(lifetime, exchange).await {
@@ -398,29 +382,31 @@ impl<S: Stream> Exchange<S> {
                 Some(Err(error)) => stream_failure(&error),
                 None => StreamFailure::TimedOut,
             };
-            reporter.report(News::Failed(failure)).await;
+            context
+                .report(Input::Stream(id, Report::Failed(failure)))
+                .await;
         };
-        or(told(aborted), exchange).await;
+        or(signalled(aborted), exchange).await;
     }
 }
 
-/// Copies in both directions until the queue is closed and written out.
+/// Copies in both directions until the queue is closed and flushed.
 async fn copy<R: Runtime>(
     socket: &R::Stream,
     queue: Receiver<Vec<u8>>,
     context: &Context<R>,
-    reporter: &Reporter<R::Stream>,
+    id: StreamId,
 ) -> io::Result<()> {
     let reading = async {
         loop {
             let mut chunk = vec![0; CHUNK];
             let len = socket.read(&mut chunk).await?;
             if len == 0 {
-                reporter.report(News::Finished).await;
+                context.report(Input::Stream(id, Report::Finished)).await;
                 return io::Result::Ok(());
             }
             chunk.truncate(len);
-            reporter.report(News::Data(chunk)).await;
+            context.report(Input::Stream(id, Report::Data(chunk))).await;
         }
     };
     let writing = async {

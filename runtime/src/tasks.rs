@@ -1,4 +1,4 @@
-//! Counting the tasks of nodes.
+//! Counts the tasks of all nodes.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -2,13 +2,14 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use async_broadcast::InactiveReceiver;
 use futures_lite::{Stream, StreamExt as _};
 
 use crate::error::Stopped;
+use crate::threads::lock;
 
 /// The driver's half.
 #[derive(Debug)]
@@ -97,8 +98,4 @@ impl<T> Stream for Snapshots<T> {
         self.started = true;
         Poll::Ready((!ended).then(|| self.receiver.get()))
     }
-}
-
-fn lock<T>(value: &Mutex<Arc<T>>) -> MutexGuard<'_, Arc<T>> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! Files that go back and forth between us and the reference system.
+//! Files are interchangeable with HashiCorp Serf's.
 
 #![cfg(target_os = "linux")]
 #![expect(clippy::unwrap_used, reason = "a test, in its helpers, too")]
@@ -17,7 +17,7 @@ use serf_runtime::files::{SnapshotWriter, load_keyring, load_tags, save_keyring,
 use serf_test_support::{fresh_ip, reference};
 use tempfile::TempDir;
 
-/// Longest wait for anything that is expected to happen.
+/// The timeout for an expected condition.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T, String>) -> T {
@@ -31,7 +31,7 @@ fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T, String>) -> T 
     }
 }
 
-/// A running agent of the reference system on an address of its own. Killed when dropped.
+/// A HashiCorp agent on its own address. It is killed on drop.
 struct Agent {
     child: Child,
     ip: Ipv4Addr,
@@ -78,7 +78,7 @@ impl Agent {
         });
     }
 
-    /// Runs a command against it and gives what it prints.
+    /// Runs a command against the agent and returns its output.
     fn run(&self, command: &str, args: &[&str]) -> String {
         let output = Command::new(reference())
             .args([command, "-rpc-addr", &format!("{}:7373", self.ip)])
@@ -89,7 +89,7 @@ impl Agent {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// Ends it with a signal and gives its log.
+    /// Stops the agent with a signal and returns its log.
     fn stop(mut self, signal: &str) -> String {
         let pid = self.child.id().to_string();
         let status = Command::new("kill").args(["-s", signal, &pid]).status();
@@ -121,12 +121,12 @@ fn open(path: &Path) -> Recovered {
 
 #[serf_test_macros::needs(reference)]
 #[test]
-fn we_take_over_a_snapshot_of_the_reference_and_it_takes_ours() {
+fn snapshots_are_interchangeable_with_hashicorp_serf() {
     let scratch = tempfile::tempdir().unwrap();
     let path = scratch.path().join("snapshot");
     let option = format!("-snapshot={}", path.display());
 
-    // It writes, we read.
+    // Read the agent's snapshot.
     let first = Agent::start("first", &[&option]);
     let peer = Agent::start("peer two", &["-join", &first.ip.to_string()]);
     first.wait_for("EventMemberJoin: peer two");
@@ -144,7 +144,7 @@ fn we_take_over_a_snapshot_of_the_reference_and_it_takes_ours() {
     assert_eq!(recovered.state.event_clock(), 2);
     assert!(!recovered.state.left());
 
-    // We write more of it, it reads.
+    // The agent reads what this crate appends.
     let (writer, _) = SnapshotWriter::open(&path, false).unwrap();
     let nowhere = "127.0.0.1:1".parse().unwrap();
     for record in Record::failure(name("first"), nowhere) {
@@ -160,7 +160,7 @@ fn we_take_over_a_snapshot_of_the_reference_and_it_takes_ours() {
     assert!(!log.contains("[WARN]"), "{log}");
     second.stop("INT");
 
-    // It has left. We see that, and that its clock went on from ours.
+    // The agent has left, and its clock continued from the appended value.
     let recovered = open(&path);
     assert_eq!(recovered.skipped, []);
     assert!(recovered.state.left());
@@ -206,7 +206,7 @@ fn keyring_and_tags_files_serve_both() {
     agent.run("keys", &["-remove", &old.to_base64()]);
     assert_eq!(load_keyring(&keyring_file).unwrap().keys(), [new]);
 
-    // What it wrote and what we write of that are the same bytes.
+    // Rewriting the agent's file yields the same bytes.
     let theirs = fs::read(&keyring_file).unwrap();
     save_keyring(&keyring_file, &load_keyring(&keyring_file).unwrap()).unwrap();
     assert_eq!(fs::read(&keyring_file).unwrap(), theirs);

@@ -4,13 +4,13 @@ use futures_lite::future::{block_on, poll_once};
 use serf_core::{Config, Identity, Name};
 
 use super::*;
-use crate::command::{Asker, Commands};
+use crate::command::{self, CommandSender, Commands};
 use crate::error::Stopped;
 use crate::events::{self, Events};
 
 struct Bench {
     driver: Driver,
-    asker: Asker,
+    sender: CommandSender,
     commands: Commands,
     events: Events,
     end: End,
@@ -33,10 +33,10 @@ fn bench() -> Bench {
         Persistence::default(),
         Recorder::default(),
     );
-    let (asker, commands) = command::channel();
+    let (sender, commands) = command::channel();
     Bench {
         driver,
-        asker,
+        sender,
         commands,
         events,
         end,
@@ -44,7 +44,7 @@ fn bench() -> Bench {
 }
 
 impl Bench {
-    /// One turn of a loop without sockets: the last thing that the driver asks for.
+    /// Runs one iteration without sockets, and returns the driver's last request.
     fn turn(&mut self) -> Io {
         self.driver.wake();
         self.driver.tick();
@@ -67,14 +67,15 @@ fn join(reply: Reply<Result<Outcome, CallError>>) -> Kind {
 }
 
 #[test]
-fn questions_are_answered_and_events_handed_out() {
+fn commands_are_answered_and_events_published() {
     let mut bench = bench();
     assert!(matches!(bench.turn(), Io::Wait(_)));
     let Some(Ok(Event::Member(own))) = block_on(bench.events.next()) else {
         panic!("the node itself joins");
     };
-    let asker = bench.asker.clone();
-    let mut asked = Box::pin(asker.ask(Kind::Local));
+    let sender = bench.sender.clone();
+    let local = |reply: Reply<_>| Kind::with_node(|node, _| reply.send(node.local()));
+    let mut asked = Box::pin(sender.invoke(local));
     assert!(block_on(poll_once(&mut asked)).is_none());
     let _ = bench.turn();
     assert_eq!(block_on(asked), Ok(own.member));
@@ -83,8 +84,8 @@ fn questions_are_answered_and_events_handed_out() {
 #[test]
 fn a_call_ends_with_its_own_outcome() {
     let mut bench = bench();
-    let asker = bench.asker.clone();
-    let mut joining = Box::pin(asker.ask(join));
+    let sender = bench.sender.clone();
+    let mut joining = Box::pin(sender.invoke(join));
     assert!(block_on(poll_once(&mut joining)).is_none());
     let command = bench.commands.try_next().unwrap();
     bench.driver.command(command);
@@ -103,8 +104,8 @@ fn a_call_ends_with_its_own_outcome() {
 #[test]
 fn the_node_stops_when_it_has_left() {
     let mut bench = bench();
-    let asker = bench.asker.clone();
-    let mut leaving = Box::pin(asker.ask(|reply| Kind::Call(Call::Leave, reply)));
+    let sender = bench.sender.clone();
+    let mut leaving = Box::pin(sender.invoke(|reply| Kind::Call(Call::Leave, reply)));
     assert!(block_on(poll_once(&mut leaving)).is_none());
     while bench.turn() != Io::Stop {}
     let outcome = block_on(leaving).unwrap().unwrap();
@@ -112,13 +113,13 @@ fn the_node_stops_when_it_has_left() {
 }
 
 #[test]
-fn shutdown_stops_at_once_and_whoever_waits_is_told() {
+fn shutdown_stops_at_once_and_fails_pending_calls() {
     let mut bench = bench();
-    let asker = bench.asker.clone();
-    let mut joining = Box::pin(asker.ask(join));
+    let sender = bench.sender.clone();
+    let mut joining = Box::pin(sender.invoke(join));
     assert!(block_on(poll_once(&mut joining)).is_none());
     let _ = bench.turn();
-    let mut shutdown = Box::pin(asker.tell(Kind::Shutdown));
+    let mut shutdown = Box::pin(sender.send(Kind::Shutdown));
     assert_eq!(block_on(poll_once(&mut shutdown)), Some(Ok(())));
     assert_eq!(bench.turn(), Io::Stop);
     assert!(!bench.end.is_over());

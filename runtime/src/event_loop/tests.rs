@@ -1,4 +1,4 @@
-//! The loop on a runtime without sockets, whose errors come as scripted.
+//! The event loop on a runtime without sockets that returns scripted errors.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -17,7 +17,7 @@ use crate::adapter::{Listener, Resolver, Started, Stream, Task, start};
 use crate::options::Options;
 use crate::{Config, Handle};
 
-/// Linux's EMSGSIZE and ENOBUFS, for which there are no kinds.
+/// Linux's EMSGSIZE and ENOBUFS, which have no `ErrorKind`.
 const TOO_LONG: i32 = 90;
 const NO_BUFFERS: i32 = 105;
 
@@ -25,7 +25,7 @@ fn os(code: i32) -> io::Error {
     io::Error::from_raw_os_error(code)
 }
 
-/// What the sockets of a [`Scripted`] runtime say; when it runs out, that they would block.
+/// The results of a [`Scripted`] runtime's sockets. After the last one they return `WouldBlock`.
 #[derive(Default)]
 struct Script {
     readable: VecDeque<io::Error>,
@@ -155,7 +155,7 @@ fn s_38_errors_of_the_socket_are_counted_and_the_loop_goes_on() {
         while !runtime.0.borrow().readable.is_empty() {
             handle.stats().await.unwrap();
         }
-        // Each of both kinds is one, and what would block is none.
+        // Each error counts once, and `WouldBlock` does not count.
         let errors = handle.stats().await.unwrap().sockets.receive_errors;
         assert_eq!(errors, 5);
         assert_eq!(handle.members().await.unwrap().len(), 1);
@@ -194,7 +194,7 @@ fn s_38_datagrams_that_the_system_refuses_are_lost_and_the_rest_is_sent() {
 }
 
 #[test]
-fn a_loop_that_is_dropped_midway_tells_its_handles() {
+fn dropping_the_loop_notifies_its_handles() {
     let runtime = Scripted::default();
     let (handle, running) = started(&runtime);
     let mut running = Box::pin(running);
@@ -221,13 +221,13 @@ fn a_loop_that_never_has_to_wait_lets_other_tasks_run() {
 }
 
 #[test]
-fn what_was_asked_for_is_begun_before_other_tasks_run() {
+fn commands_start_before_the_loop_yields() {
     let runtime = Scripted::default();
     let (handle, running) = started(&runtime);
     let mut running = Box::pin(running);
     assert!(block_on(poll_once(&mut running)).is_none());
     let before = runtime.0.borrow().spawned;
-    // So many commands that the loop steps aside after them; the last one dials.
+    // Enough commands to make the loop yield. The last one dials.
     let mut questions: Vec<_> = (1..SHARE).map(|_| Box::pin(handle.stats())).collect();
     for question in &mut questions {
         assert!(block_on(poll_once(question)).is_none());

@@ -4,12 +4,12 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
-use std::thread;
 
 use tracing::error;
 
 use super::replace::with_suffix;
 use super::{FileError, Subject, Writing};
+use crate::threads::spawn;
 
 const WHAT: &str = "journal";
 
@@ -87,18 +87,12 @@ impl JournalWriter {
             return Ok(Self(Sink::Inline(files)));
         }
         let (pieces, queue) = sync_channel(QUEUE);
-        let (running, ended) = async_channel::bounded(1);
-        let span = tracing::Span::current();
         let write = move || {
-            let _span = span.enter();
             if queue.iter().all(|piece| files.write(piece).is_ok()) {
                 files.close();
             }
-            drop(running);
         };
-        thread::Builder::new()
-            .name("serf-journal".to_owned())
-            .spawn(write)
+        let ended = spawn("serf-journal", write)
             .map_err(|error| subject.error("start a thread for", error))?;
         Ok(Self(Sink::Thread { pieces, ended }))
     }

@@ -28,7 +28,7 @@ pub(super) fn load(subject: Subject<'_>) -> Result<Vec<u8>, FileError> {
 }
 
 /// Like [`load`], but returns `None` if the file does not exist.
-pub(super) fn load_if_there(subject: Subject<'_>) -> Result<Option<Vec<u8>>, FileError> {
+pub(super) fn load_if_exists(subject: Subject<'_>) -> Result<Option<Vec<u8>>, FileError> {
     match load(subject) {
         Err(FileError {
             reason: FileErrorReason::Io(error),
@@ -119,7 +119,7 @@ pub(super) fn replace(
     let path = &target(path);
     let new = with_suffix(path, suffix);
     // A file from an earlier attempt may have other permissions.
-    remove_if_there(&new)?;
+    remove_if_exists(&new)?;
     let mut file = create(&new, mode)?;
     let written = write(&mut file)
         .and_then(|()| keep_permissions(path, &file))
@@ -145,7 +145,7 @@ fn create(path: &Path, mode: u32) -> io::Result<File> {
     options.open(path)
 }
 
-fn remove_if_there(path: &Path) -> io::Result<()> {
+fn remove_if_exists(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
 
-use super::replace::{load, load_if_there, save};
+use super::replace::{load, load_if_exists, save};
 use super::{FileError, Subject, json_text, parse};
 
 /// Reads a UTF-8 file, skipping a byte order mark. The text is zeroed on drop, so it may be secret.
@@ -29,7 +29,7 @@ pub fn load_json<T: DeserializeOwned>(
     path: &Path,
 ) -> Result<Option<T>, FileError> {
     let subject = Subject { what, path };
-    let value = load_if_there(subject)?.map(|bytes| parse(&bytes, "the JSON that was saved"));
+    let value = load_if_exists(subject)?.map(|bytes| parse(&bytes, "the JSON that was saved"));
     value
         .transpose()
         .map_err(|reason| subject.error("read", reason))

@@ -6,14 +6,14 @@ mod queue;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use serf_core::snapshot::{Record, Recovered, Replay};
 
 use self::log::{Log, Pace};
 use super::replace::{target, with_suffix};
 use super::{FileError, Subject, Writing};
+use crate::threads::{lock, spawn};
 
 const WHAT: &str = "snapshot";
 
@@ -59,11 +59,6 @@ pub struct SnapshotStatus {
 }
 
 type SharedStatus = Arc<Mutex<SnapshotStatus>>;
-
-fn lock(status: &SharedStatus) -> MutexGuard<'_, SnapshotStatus> {
-    // A panic cannot leave the status inconsistent.
-    status.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 impl SnapshotWriter {
     /// Opens or creates a snapshot and returns its contents.
@@ -128,7 +123,10 @@ impl SnapshotWriter {
         );
         let sink = match writing {
             Writing::Background => {
-                spawn(log).map_err(|error| subject.error("start a thread for", error))?
+                let (records, queue) = queue::bounded(QUEUE);
+                let ended = spawn("serf-snapshot", move || log.run(&queue));
+                let ended = ended.map_err(|error| subject.error("start a thread for", error))?;
+                Sink::Thread { records, ended }
             }
             Writing::Inline => Sink::Inline(Box::new(Mutex::new(log))),
         };
@@ -145,10 +143,7 @@ impl SnapshotWriter {
                     lock(&self.status).dropped += 1;
                 }
             }
-            Sink::Inline(log) => {
-                let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
-                log.write_through(&record);
-            }
+            Sink::Inline(log) => lock(log).write_through(&record),
         }
     }
 
@@ -181,19 +176,6 @@ impl SnapshotWriter {
     pub fn close_blocking(self) -> SnapshotStatus {
         futures_lite::future::block_on(self.close())
     }
-}
-
-fn spawn(log: Log) -> io::Result<Sink> {
-    let (records, queue) = queue::bounded(QUEUE);
-    let (running, ended) = async_channel::bounded(1);
-    let span = tracing::Span::current();
-    thread::Builder::new()
-        .name("serf-snapshot".to_owned())
-        .spawn(move || {
-            span.in_scope(|| log.run(&queue));
-            drop(running);
-        })?;
-    Ok(Sink::Thread { records, ended })
 }
 
 fn open_file(path: &Path) -> io::Result<File> {

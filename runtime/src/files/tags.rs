@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serf_core::Tags;
 
-use super::replace::{load_if_there, save};
+use super::replace::{load_if_exists, save};
 use super::{FileError, Subject, parse};
 
 const WHAT: &str = "tags file";
@@ -15,7 +15,7 @@ const WHAT: &str = "tags file";
 /// See [`FileErrorReason`](super::FileErrorReason).
 pub fn load_tags(path: &Path) -> Result<Option<Tags>, FileError> {
     let subject = Subject { what: WHAT, path };
-    let Some(text) = load_if_there(subject)? else {
+    let Some(text) = load_if_exists(subject)? else {
         return Ok(None);
     };
     // HashiCorp Serf writes `null` for tags that were never set.

@@ -1,4 +1,4 @@
-//! Keyring and tags files, byte by byte as the reference system writes them.
+//! Keyring and tags files match HashiCorp Serf's byte for byte.
 
 use std::fs;
 use std::path::PathBuf;
@@ -102,7 +102,7 @@ fn what_a_link_points_to_is_replaced_not_the_link() {
     assert_eq!(fs::read_to_string(&path).unwrap(), TAGS);
     assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
 
-    // Also where there is nothing yet.
+    // The file does not exist yet.
     let (new, link) = (dir.path().join("new"), dir.path().join("to-new"));
     std::os::unix::fs::symlink("new", &link).unwrap();
     save_tags(&link, &tags()).unwrap();
@@ -135,7 +135,7 @@ fn files_as_editors_save_them_are_read_and_others_name_the_cause() {
 }
 
 #[test]
-fn what_cannot_be_replaced_stays_and_the_error_names_it() {
+fn a_failed_replacement_keeps_the_file_and_names_it() {
     let dir = tempfile::tempdir().unwrap();
     let error = save_tags(dir.path(), &tags()).unwrap_err().to_string();
     let path = dir.path().display();
@@ -145,7 +145,7 @@ fn what_cannot_be_replaced_stays_and_the_error_names_it() {
 }
 
 #[test]
-fn mistakes_in_a_file_are_shown_with_their_place() {
+fn errors_in_a_file_are_reported_with_their_position() {
     for (content, expected) in [
         ("[]", "Keyring file contains no keys"),
         ("[\"QEFC\"]", "key 1: key size must be 16, 24 or 32 bytes"),

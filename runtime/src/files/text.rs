@@ -116,13 +116,13 @@ mod tests {
     }
 
     #[test]
-    fn the_mark_of_an_editor_is_no_part_of_the_text() {
+    fn a_byte_order_mark_is_stripped() {
         assert_eq!(json_text(b"\xef\xbb\xbf{}\r\n"), Ok("{}\r\n"));
         assert_eq!(json_text("{\"é\": 1}".as_bytes()), Ok("{\"é\": 1}"));
     }
 
     #[test]
-    fn what_is_not_utf_8_is_named() {
+    fn other_encodings_are_named() {
         let utf16 = |encode: fn(u16) -> [u8; 2], text: &str| -> Vec<u8> {
             text.encode_utf16().flat_map(encode).collect()
         };
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_put_into_json_is_named_with_its_line() {
+    fn common_json_mistakes_are_named_with_their_line() {
         let line = 2;
         for (text, expected) in [
             ("```json\n{}\n```", NotJson::Fence { line: 1 }),

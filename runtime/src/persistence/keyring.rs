@@ -1,17 +1,17 @@
 //! Saves the keyring when it changes. That is rare, so each save has its own thread.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
+use std::sync::{Arc, Mutex};
 
 use async_channel::{Receiver, Sender};
 use serf_core::Node;
 use serf_core::keyring::Keyring;
-use tracing::{Span, error};
+use tracing::error;
 
-use crate::command::{Kind, WeakAsker};
+use crate::command::{Kind, WeakCommandSender};
 use crate::files::{FileError, Writing};
 use crate::reload::StoredKeys;
+use crate::threads::{lock, spawn};
 
 /// The number of changes that a saved keyring includes, and the error if saving failed.
 pub(super) type KeyringSaved = (u64, Option<String>);
@@ -23,7 +23,7 @@ pub(crate) struct KeyringFile {
     /// Locked during a write, so that an older keyring never overwrites a newer one.
     pub(super) stored: Arc<Mutex<StoredKeys>>,
     /// Reports outcomes to the driver.
-    asker: WeakAsker,
+    commands: WeakCommandSender,
     /// The keyring to write next, and its number of changes.
     latest: Arc<Mutex<Option<(Keyring, u64)>>>,
     /// Each thread holds a sender, so that the receiver ends with the last one.
@@ -32,11 +32,11 @@ pub(crate) struct KeyringFile {
 }
 
 impl KeyringFile {
-    pub(crate) fn new(stored: StoredKeys, asker: WeakAsker, writing: Writing) -> Self {
+    pub(crate) fn new(stored: StoredKeys, commands: WeakCommandSender, writing: Writing) -> Self {
         Self {
             loaded: None,
             stored: Arc::new(Mutex::new(stored)),
-            asker,
+            commands,
             latest: Arc::default(),
             threads: async_channel::bounded(1),
             writing,
@@ -49,17 +49,13 @@ impl KeyringFile {
         if self.loaded == Some(node.keyring_changes()) {
             return None;
         }
-        *self.latest.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some((keys.clone(), node.keyring_changes()));
+        *lock(&self.latest) = Some((keys.clone(), node.keyring_changes()));
         let (latest, stored) = (Arc::clone(&self.latest), Arc::clone(&self.stored));
         let running = self.threads.0.clone();
         let save = move || {
-            let mut stored = stored.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut stored = lock(&stored);
             // `None` if an earlier thread has written these keys.
-            let (keys, changes) = latest
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .take()?;
+            let (keys, changes) = lock(&latest).take()?;
             let failure = stored.save(&keys).err().map(|error| {
                 error!(%error, "the keys changed, but not in the file");
                 // Scripts may match the prefix, which is HashiCorp Serf's.
@@ -72,15 +68,13 @@ impl KeyringFile {
         if self.writing == Writing::Inline {
             return save();
         }
-        let asker = self.asker.clone();
+        let commands = self.commands.clone();
         let save = move || {
             if let Some((changes, failure)) = save() {
-                asker.tell_blocking(Kind::KeyringSaved(changes, failure));
+                commands.send_blocking(Kind::KeyringSaved(changes, failure));
             }
         };
-        let thread = thread::Builder::new().name("serf-keyring".to_owned());
-        let span = Span::current();
-        if let Err(error) = thread.spawn(move || span.in_scope(save)) {
+        if let Err(error) = spawn("serf-keyring", save) {
             error!(%error, "cannot start a thread to save the keys");
         }
         None
@@ -116,10 +110,10 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("keyring.json");
         let keys = Keyring::new(Key::new(&[1; 32]).unwrap());
-        let (asker, _commands) = command::channel();
+        let (commands, _commands) = command::channel();
         let file = KeyringFile::new(
             StoredKeys::new(path.clone(), None),
-            asker.downgrade(),
+            commands.downgrade(),
             Writing::Background,
         );
         let node = node(&keys);
@@ -135,10 +129,10 @@ mod tests {
         let mut node = node(&Keyring::new(Key::new(&[1; 32]).unwrap()));
         let other = Keyring::new(Key::new(&[2; 32]).unwrap());
         node.set_keyring(other, Instant::ZERO);
-        let (asker, mut commands) = command::channel();
+        let (sender, mut commands) = command::channel();
         let file = KeyringFile::new(
             StoredKeys::new(path, None),
-            asker.downgrade(),
+            sender.downgrade(),
             Writing::Background,
         );
         file.save(&node);

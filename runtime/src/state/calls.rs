@@ -76,7 +76,7 @@ impl Handle {
         batch: StateBatch,
     ) -> Result<LamportTime, CallError> {
         let write = |reply| Kind::WriteState(scope, batch, reply);
-        self.shared.asker.ask(write).await?
+        self.invoke(write).await?
     }
 
     /// Replaces this node's defaults: local keys that [`States::newest`] returns only if the key was
@@ -89,7 +89,7 @@ impl Handle {
         defaults: BTreeMap<String, String>,
     ) -> Result<(), CallError> {
         let set = |reply| Kind::StateDefaults(defaults, reply);
-        self.shared.asker.ask(set).await?
+        self.invoke(set).await?
     }
 
     /// Removes a key from this node's state and returns whether it was present.
@@ -98,10 +98,7 @@ impl Handle {
     /// Fails if the node is leaving or has stopped.
     pub async fn remove_state(&self, key: impl Into<String>) -> Result<bool, CallError> {
         let key = key.into();
-        self.shared
-            .asker
-            .ask(|reply| Kind::RemoveState(key, reply))
-            .await?
+        self.invoke(|reply| Kind::RemoveState(key, reply)).await?
     }
 
     /// Returns the key-value state of a member or of this node, or `None` if it is unknown or has
@@ -111,10 +108,7 @@ impl Handle {
     /// Fails if the node has stopped.
     pub async fn state(&self, member: &str) -> Result<Option<Arc<NodeState>>, Stopped> {
         let member = member.to_owned();
-        self.shared
-            .asker
-            .ask(|reply| Kind::State(member, reply))
-            .await
+        self.with_node(move |node, _| node.state(&member)).await
     }
 
     /// Returns a live view of the members' and the cluster's keys, which is cheap to read repeatedly.
@@ -122,7 +116,7 @@ impl Handle {
     /// # Errors
     /// Fails if the node has stopped.
     pub async fn states(&self) -> Result<States, Stopped> {
-        self.shared.asker.ask(Kind::States).await
+        self.invoke(Kind::States).await
     }
 
     /// Watches the keys that start with `prefix` in every member's state. Yields the current values

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_taken_out_makes_room() {
+    fn receiving_frees_capacity() {
         let (sender, receiver) = bounded(2);
         assert!(sender.try_send(1) && sender.try_send(2));
         assert!(!sender.try_send(3));

@@ -1,6 +1,7 @@
 //! The writer with real files, and with a disk that is full.
 
 use std::path::Path;
+use std::thread;
 
 use serf_core::Name;
 use serf_core::snapshot::State;
@@ -37,7 +38,7 @@ fn names(state: &State) -> Vec<&str> {
 }
 
 #[test]
-fn what_is_appended_is_in_the_file_and_is_recovered() {
+fn appended_records_are_written_and_recovered() {
     let (_dir, path) = scratch();
     let (writer, recovered) = SnapshotWriter::open(&path, false).unwrap();
     assert_eq!(recovered.state, State::new(false));
@@ -78,7 +79,7 @@ fn an_idle_writer_brings_the_last_record_to_the_file() {
     let (_dir, path) = scratch();
     let (writer, _) = SnapshotWriter::open(&path, false).unwrap();
     writer.append(alive("a"));
-    // Ends by itself, or the test never does.
+    // The test hangs if this does not end.
     while fs::read_to_string(&path).unwrap().is_empty() {
         thread::yield_now();
     }
@@ -160,7 +161,7 @@ fn a_file_that_cannot_be_opened_is_named() {
     );
 }
 
-/// Carries out the records on a log whose appends fail as on a full disk.
+/// Applies the records to a log whose appends fail as on a full disk.
 #[cfg(target_os = "linux")]
 fn run_on_a_full_disk(path: &Path, records: &[Record]) -> SnapshotStatus {
     let full = OpenOptions::new().append(true).open("/dev/full").unwrap();

@@ -16,18 +16,19 @@ mod writer;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
-use std::{fs, io, thread};
+use std::{fs, io};
 
 use async_channel::Sender;
-use tracing::{Span, warn};
+use tracing::warn;
 
 pub use self::batch::{Batch, Entries};
 pub use self::checkpoint::{Checkpoint, Checkpoints};
 use self::disk::{LockedFile, set_aside};
 use self::log::Log;
-use self::writer::{Writer, lock};
+use self::writer::Writer;
 use super::replace::with_suffix;
 use super::{FileError, Subject, Writing};
+use crate::threads::{lock, spawn};
 
 const WHAT: &str = "store";
 
@@ -120,9 +121,7 @@ impl Store {
         writer.commit();
         if writing == Writing::Background {
             let writer = Arc::clone(&writer);
-            let thread = thread::Builder::new().name("serf-store".to_owned());
-            let span = Span::current();
-            let spawned = thread.spawn(move || span.in_scope(|| writer.run()));
+            let spawned = spawn("serf-store", move || writer.run());
             spawned.map_err(|error| subject.error("start a thread for", error))?;
         }
         let shared = Arc::new(Shared {

@@ -1,6 +1,7 @@
 //! The log under failures and power losses at every operation, and the store on real files.
 
 use std::sync::MutexGuard;
+use std::thread;
 
 use futures_lite::future::block_on;
 

@@ -1,7 +1,7 @@
 //! Collects batches, commits them together, and retries after a failure.
 
 use std::path::PathBuf;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use std::{io, mem};
 
@@ -12,6 +12,7 @@ use super::batch::{Batch, Entries};
 use super::log::Log;
 use super::{StoreStatus, WHAT};
 use crate::files::{FileError, Subject};
+use crate::threads::lock;
 
 /// How long a change waits for others to share its commit, unless a caller waits for it.
 const COMMIT_DELAY: Duration = Duration::from_millis(100);
@@ -50,10 +51,6 @@ impl State {
     fn is_urgent(&self) -> bool {
         self.closed || !self.waiters.is_empty()
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Writer {
