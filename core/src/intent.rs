@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_later_counts_and_of_one_time_the_one_to_stay() {
+    fn the_later_intent_wins_and_a_join_wins_a_tie() {
         let (at5, at6) = (LamportTime::new(5), LamportTime::new(6));
         assert!(Intent::NONE < Intent::leave(LamportTime::new(1)));
         assert!(Intent::leave(at5) < Intent::join(at5));

@@ -225,7 +225,7 @@ mod tests {
 
     /// Sizes of messages encoded by HashiCorp Serf.
     #[test]
-    fn sizes_are_those_of_the_reference_system() {
+    fn sizes_match_hashicorp_serf() {
         assert_eq!(user_event_len(&event(3, "deploy", b"v1.2.3")), 40);
         assert_eq!(user_event_len(&event(4, "ping", b"")), 32);
         let mut filters = Vec::new();
@@ -253,7 +253,7 @@ mod tests {
 
     /// Exact for the wire format that needs more bytes.
     #[test]
-    fn what_fits_is_what_a_packet_takes() {
+    fn the_size_check_agrees_with_the_packet_writer() {
         use crate::message::Message;
         use crate::message::SerfMessage;
         use crate::wire::memberlist::PacketWriter;

@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_are_a_set_that_keeps_what_it_does_not_know() {
+    fn unknown_flags_are_preserved() {
         let params = QueryParams {
             request_ack: true,
             ..QueryParams::default()

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_are_those_of_the_reference_system() {
+    fn the_encoding_matches_hashicorp_serf() {
         let long = "this-value-is-longer-than-thirty-one-bytes";
         let mut long_meta = vec![0xff, 0x81, 0xa1, b'k', 0xda, 0x00, 0x2a];
         long_meta.extend(long.as_bytes());
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_before_the_damage_remains() {
+    fn tags_before_a_malformed_entry_are_kept() {
         assert_eq!(decode(b"\xff\x82\xa1k\xa1v\xa1"), tags([("k", "v")]));
         assert_eq!(decode(b"\xff\x82\xa1k\xa1v\xa1x\x05"), tags([("k", "v")]));
         assert_eq!(
@@ -277,7 +277,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn tags_survive(tags in prop::collection::btree_map(".{0,40}", ".{0,300}", 0..20)) {
+        fn tags_round_trip(tags in prop::collection::btree_map(".{0,40}", ".{0,300}", 0..20)) {
             if let Ok(meta) = encode(&tags) {
                 prop_assert_eq!(decode(&meta), tags);
             }

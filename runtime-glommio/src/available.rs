@@ -8,13 +8,13 @@ use io_uring::{IoUring, Probe, opcode};
 use rlimit::Resource;
 use rustix::io::Errno;
 
-/// What glommio asks for before it opens a ring.
+/// The locked memory that glommio requires before it opens a ring.
 const MEMLOCK: u64 = 512 * 1024;
 
-/// What is plenty for the executors of a whole machine, where all together are limited.
+/// A per-user limit that suffices for all executors of a host.
 const MEMLOCK_OF_ALL: u64 = 64 * 1024 * 1024;
 
-/// The setting by which an administrator switches io_uring off.
+/// The sysctl that disables io_uring.
 const SWITCH: &str = "/proc/sys/kernel/io_uring_disabled";
 
 /// The reason glommio cannot run on this host. The message includes the remedy.
@@ -78,7 +78,7 @@ pub fn check() -> Result<(), Unavailable> {
     let mut probe = Probe::new();
     let probed = ring.submitter().register_probe(&mut probe);
     if probed.is_err() || !probe.is_supported(opcode::Recv::CODE) {
-        // They came together, with Linux 5.6, the probe among them.
+        // These operations and the probe were all added in Linux 5.6.
         return Err(lacks("the network operations of io_uring"));
     }
     let (limit, _) = Resource::MEMLOCK.get().map_err(Unavailable::Other)?;
@@ -100,7 +100,7 @@ pub fn executor(builder: LocalExecutorBuilder) -> Result<LocalExecutor, Unavaila
     builder.make().map_err(|error| explain(error.into()))
 }
 
-/// What an error on opening a ring means.
+/// Classifies an error from opening a ring.
 fn explain(error: io::Error) -> Unavailable {
     let setting = fs::read_to_string(SWITCH).unwrap_or_default();
     let setting = setting.trim();

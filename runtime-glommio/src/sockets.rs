@@ -21,10 +21,10 @@ use glommio::net::{TcpListener, TcpStream, UdpSocket};
 use rustix::net::{RecvFlags, SendFlags, recvfrom, sendto};
 use serf_runtime::adapter;
 
-/// How long an operation of the ring may take to end after it was told to.
+/// The timeout for an operation of the ring to end after it is interrupted.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// As far ahead as a timer that is not set.
+/// The deadline of a timer that is not set.
 const NEVER: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// An io_uring operation, which continues even if its caller stops waiting.
@@ -71,14 +71,14 @@ impl adapter::Runtime for Glommio {
     }
 
     async fn yield_now(&self) {
-        // Of the queue, not just the task: only between queues are the rings looked at.
+        // Yield the whole task queue, because the rings are polled only between queues.
         glommio::executor().yield_task_queue_now().await;
     }
 }
 
 pub(crate) struct Datagrams {
     ring: Rc<UdpSocket>,
-    /// The same socket, for what does not wait.
+    /// The same socket, for non-blocking calls.
     direct: std::net::UdpSocket,
     peek: Option<Operation<()>>,
 }
@@ -108,7 +108,7 @@ impl adapter::Datagrams for Datagrams {
         Ok(sendto(&self.direct, bytes, SendFlags::DONTWAIT, &to)?)
     }
 
-    /// Ends the peek with an empty datagram, as the kernel keeps the address until it has ended.
+    /// Ends the peek with an empty datagram, because the kernel holds the address until then.
     async fn close(mut self) {
         if self.peek.is_none() {
             return;
@@ -139,7 +139,7 @@ impl adapter::Listener for Listener {
             let accepted = accept.await;
             self.accept = None;
             let socket = accepted?;
-            // One that is gone already says nothing about the listener.
+            // An aborted connection is not an error of the listener.
             if let Ok(from) = socket.peer_addr()
                 && let Ok(stream) = Stream::new(socket)
             {
@@ -148,8 +148,8 @@ impl adapter::Listener for Listener {
         }
     }
 
-    /// Ends the accept, as the kernel keeps the address until it has ended, and a connection that
-    /// is accepted meanwhile is to be closed.
+    /// Ends the pending accept, because the kernel holds the address until then. Closes any
+    /// connection that it returns.
     async fn close(mut self) {
         if self.accept.is_none() {
             return;
@@ -199,7 +199,7 @@ async fn within<T>(patience: Duration, future: impl Future<Output = T>) {
     or(async { drop(future.await) }, give_up).await;
 }
 
-/// Where a socket that is bound to `own` reaches itself.
+/// Returns the address at which a socket bound to `own` reaches itself.
 fn reachable(own: SocketAddr) -> SocketAddr {
     let ip = match own.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),

@@ -1,4 +1,4 @@
-//! Threads that a seccomp filter keeps from io_uring, in the ways in which containers do.
+//! Threads on which a seccomp filter blocks io_uring, as in containers.
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used)]
 
@@ -15,7 +15,7 @@ use serf_glommio::Unavailable;
 /// The number of `io_uring_setup`, the same on every architecture.
 const IO_URING_SETUP: i64 = 425;
 
-/// What is said on a thread that is answered this when it asks for a ring.
+/// Returns the error message of a thread whose `io_uring_setup` fails this way.
 fn unavailable(errno: Errno) -> Unavailable {
     let refused = thread::spawn(move || {
         let filter = SeccompFilter::new(
@@ -71,7 +71,7 @@ fn a_kernel_without_io_uring_is_named_with_its_release() {
 }
 
 #[test]
-fn want_of_memory_is_taken_for_a_limit_on_locked_memory() {
+fn enomem_is_reported_as_a_locked_memory_limit() {
     let (limit, _) = Resource::MEMLOCK.get().unwrap();
     let error = unavailable(Errno::NOMEM);
     if limit < 64 << 20 {
@@ -83,7 +83,7 @@ fn want_of_memory_is_taken_for_a_limit_on_locked_memory() {
 }
 
 #[test]
-fn want_of_file_descriptors_is_passed_on() {
+fn a_lack_of_file_descriptors_is_returned_unchanged() {
     let error = unavailable(Errno::MFILE);
     let Unavailable::Other(source) = &error else {
         panic!("unexpected {error:?}");

@@ -10,7 +10,7 @@ use serf_runtime::adapter;
 use smol::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use smol::{Async, Executor};
 
-/// An executor of smol: the global one, or another.
+/// A smol executor: the global one, or the application's.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Smol(Option<Arc<Executor<'static>>>);
 

@@ -39,7 +39,7 @@ impl adapter::Runtime for Tokio {
         Timer(Box::pin(tokio::time::sleep(Duration::MAX)))
     }
 
-    /// tokio's own, which a test can pause.
+    /// Uses tokio's clock, which a test can pause.
     fn clock(&self) -> adapter::Clock {
         adapter::Clock::reading(|| tokio::time::Instant::now().into_std())
     }
@@ -56,8 +56,7 @@ impl adapter::Runtime for Tokio {
 #[derive(Debug)]
 pub(crate) struct Datagrams {
     pub(crate) socket: UdpSocket,
-    /// The same socket, to ask without tokio in between, which knows only what it saw when it
-    /// last looked at all sockets.
+    /// The same socket, for reads that bypass tokio's cached readiness.
     pub(crate) direct: std::net::UdpSocket,
 }
 

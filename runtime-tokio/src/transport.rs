@@ -69,7 +69,7 @@ pub async fn bind_over<T: Transport>(
     Ok((started.handle, started.events))
 }
 
-/// The current tokio runtime, but for what the transport does.
+/// The current tokio runtime, with sockets wrapped by the transport.
 #[derive(Clone)]
 pub(crate) struct Over<T>(T);
 
@@ -134,7 +134,7 @@ impl<T: Transport> adapter::Datagrams for Packets<T> {
     fn try_receive(&mut self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         let Datagrams { socket, direct } = &self.udp;
         let receive = || self.transport.receive(direct, buf);
-        // So that tokio knows when there is nothing any more.
+        // Lets tokio clear its readiness on `WouldBlock`.
         socket.try_io(Interest::READABLE, receive)
     }
 
@@ -174,7 +174,7 @@ pub(crate) struct Stream<T: Transport> {
     halves: OnceCell<Halves<T::Stream>>,
 }
 
-/// Both are used at the same time.
+/// Reads and writes run concurrently.
 struct Halves<S> {
     read: Mutex<ReadHalf<S>>,
     write: Mutex<WriteHalf<S>>,

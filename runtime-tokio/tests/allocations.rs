@@ -1,4 +1,4 @@
-//! At rest, probing and being probed costs the driver no memory.
+//! An idle driver sends and answers probes without allocating.
 #![cfg(target_os = "linux")]
 
 use std::time::Duration;
@@ -35,11 +35,11 @@ fn pings_and_acks_do_not_allocate() {
         nodes
     });
     let run = || runtime.block_on(async { tokio::time::sleep(Duration::from_millis(500)).await });
-    // Until the news of the join is spread and buffers have their size.
+    // Wait until the join has spread and the buffers have grown.
     while runtime.block_on(probes(&nodes)) < 200 {
         run();
     }
-    // Only what happens while nobody asks is measured, as questions do allocate.
+    // Measure only between commands, because commands allocate.
     let (mut made, mut allocations) = (0, 0);
     while made < 300 {
         let before = runtime.block_on(probes(&nodes));
@@ -47,6 +47,6 @@ fn pings_and_acks_do_not_allocate() {
         made += runtime.block_on(probes(&nodes)) - before;
     }
     println!("{allocations} allocations in {made} probes, pings and acks of both sides");
-    // On a machine so slow that acks are late, what follows from that may allocate.
+    // On a slow machine, late acks may cause allocations.
     assert!(allocations < made / 10, "{allocations} in {made} probes");
 }

@@ -1,10 +1,10 @@
-//! The same seed gives the same run, to the last bit.
+//! A seed determines a run bit for bit.
 
 use std::time::Duration;
 
 use serf_sim::{Cut, Failure, Latency, Op, TraceHash, World};
 
-/// A run in which everything happens that draws random numbers.
+/// A run that uses every source of randomness.
 fn run(seed: u64) -> Result<TraceHash, Failure> {
     let mut world = World::builder(seed)
         .nodes(60)
@@ -60,7 +60,7 @@ fn how_time_is_cut_up_does_not_matter() -> Result<(), Failure> {
 fn a_bystander_does_not_change_what_others_draw() -> Result<(), Failure> {
     let run = |nodes: usize| {
         let mut world = World::builder(6).nodes(nodes).loss(0.1).build();
-        // Nodes 0 to 9 form a cluster; any others keep to themselves.
+        // Nodes 0 to 9 form a cluster; any others stay isolated.
         for node in 1..10 {
             world.join(node, &[0]).expect("it runs");
         }

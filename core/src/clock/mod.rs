@@ -125,14 +125,14 @@ mod tests {
     }
 
     #[test]
-    fn it_starts_at_one_and_a_happening_gets_the_time_before_the_tick() {
+    fn the_clock_starts_at_one_and_a_tick_returns_the_time_before_it() {
         let mut clock = LamportClock::new();
         assert_eq!(clock.tick(), LamportTime(1));
         assert_eq!(clock.time(), LamportTime(2));
     }
 
     #[test]
-    fn it_moves_past_what_it_witnesses_and_never_back() {
+    fn the_clock_advances_past_a_witnessed_time_and_never_goes_back() {
         let mut clock = at(10);
         assert!(clock.witness(LamportTime(9)));
         assert_eq!(clock.time(), LamportTime(10));
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn it_stands_still_at_the_ceiling() {
+    fn the_clock_saturates_at_the_ceiling() {
         let mut clock = at(CEILING.0);
         assert_eq!(clock.time(), CEILING);
         clock.tick();
@@ -177,7 +177,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_comes_it_never_goes_back_and_never_leaps(
+        fn no_input_makes_the_clock_go_back_or_leap(
             start in 1..=CEILING.0,
             times in prop::collection::vec(any::<u64>(), 0..50),
         ) {

@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn it_reaches_back_so_many_times_before_the_clock() {
+    fn the_window_ends_at_the_clock() {
         let window = Window::new(4);
         assert_eq!(window.reach(t(1)), t(0));
         assert_eq!(window.reach(t(4)), t(0));

@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn each_entry_has_its_place() {
+    fn each_timer_is_listed_at_its_own_index() {
         for (place, timer) in Timer::ALL.into_iter().enumerate() {
             assert_eq!(timer as usize, place);
         }

@@ -25,7 +25,7 @@ fn no_draw() -> u64 {
 }
 
 #[test]
-fn distances_are_those_of_the_reference() {
+fn distances_match_hashicorp_serf() {
     let a = c([-0.5, 1.3, 2.4, 0.0, 0.0, 0.0, 0.0, 0.0], 1.5, 0.0, 1e-5);
     let b = c([1.2, -2.3, 3.4, 0.0, 0.0, 0.0, 0.0, 0.0], 1.5, 0.0, 1e-5);
     let negative = Coordinate {
@@ -50,7 +50,7 @@ fn distances_are_those_of_the_reference() {
 
 /// The results are bit-identical, because the operations and their order are the same.
 #[test]
-fn updates_move_the_coordinate_as_in_the_reference() {
+fn updates_match_hashicorp_serf() {
     let start = c([0.01, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0], 1.5, 0.0, 1e-5);
     let other = c(
         [0.0, 0.02, 0.0, 0.0, 0.0, 0.0, 0.0, -0.003],
@@ -285,7 +285,7 @@ fn a_forgotten_peer_loses_its_coordinate_and_its_round_trips() {
 }
 
 #[test]
-fn a_node_that_remembers_nobody_still_learns() {
+fn a_node_without_a_peer_cache_still_updates() {
     let mut client = CoordinateClient::new(0);
     let rtt = Duration::from_millis(20);
     client
@@ -313,7 +313,7 @@ fn any_number() -> impl Strategy<Value = f64> {
 
 proptest! {
     #[test]
-    fn a_node_stays_valid_whatever_its_peers_say(
+    fn a_coordinate_stays_valid_for_any_peer_input(
         updates in prop::collection::vec((0..3u32, any_valid(), 0..=10_000_000_000u64), 1..60),
         draw: u64,
     ) {
@@ -357,7 +357,7 @@ proptest! {
 
     /// Compares the table with a plain queue.
     #[test]
-    fn peers_make_room_in_the_order_in_which_they_came(
+    fn peers_are_evicted_first_in_first_out(
         max in 1..6u32,
         keys in prop::collection::vec(0..10u32, 0..80),
     ) {

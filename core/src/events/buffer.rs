@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_behind_the_clock_by_more_than_the_window_is_too_old() {
+    fn events_older_than_the_window_are_refused() {
         let mut buffer = EventBuffer::new(4);
         assert_eq!(insert(&mut buffer, 1, "a", b"", 5), Ok(()));
         assert_eq!(insert(&mut buffer, 1, "a", b"", 5), Err(Refused::Duplicate));
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn the_beginning_refuses_and_forgets_what_is_before_it() {
+    fn events_before_the_start_are_refused_and_dropped() {
         let mut buffer = EventBuffer::new(512);
         assert_eq!(insert(&mut buffer, 5, "a", b"", 6), Ok(()));
         assert_eq!(insert(&mut buffer, 7, "b", b"", 8), Ok(()));
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_beside_its_own_time_is_refused() {
+    fn an_event_is_refused_if_its_time_has_no_capacity_left() {
         let mut buffer = EventBuffer::new(512);
         let half = vec![0; MAX_BYTES / 2];
         assert_eq!(insert(&mut buffer, 5, "a", &half, 6), Ok(()));
@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_fits_pushes_nothing_out() {
+    fn an_oversized_event_evicts_nothing() {
         let mut buffer = EventBuffer::new(512);
         for time in [5, 6] {
             assert_eq!(insert(&mut buffer, time, "a", b"", time + 1), Ok(()));
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_floor_leaves_behind_without_an_event_is_missed() {
+    fn times_that_pass_the_floor_without_an_event_are_missed() {
         let mut buffer = in_touch(4);
         for time in [1, 3, 6, 7] {
             assert_eq!(insert(&mut buffer, time, "a", b"", time + 1), Ok(()));
@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_before_a_node_was_in_a_cluster_is_not_missed() {
+    fn times_before_the_first_join_are_not_missed() {
         let mut buffer = EventBuffer::new(4);
         assert_eq!(insert(&mut buffer, 20, "a", b"", 21), Ok(()));
         buffer.follow(t(30));
@@ -482,7 +482,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_restored_node_hears_before_it_is_in_touch_does_not_hide_what_the_others_had() {
+    fn early_gossip_to_a_restored_node_hides_no_missed_events() {
         for restored in [true, false] {
             let mut buffer = in_touch(4);
             if restored {
@@ -503,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restored_node_that_hears_everything_misses_nothing() {
+    fn a_restored_node_that_receives_all_events_misses_none() {
         for times in [1, 4] {
             let mut buffer = EventBuffer::new(times);
             buffer.restore(t(20));
@@ -555,7 +555,7 @@ mod tests {
         }
 
         #[test]
-        fn each_time_behind_the_floor_was_told_or_missed_and_none_was_both(
+        fn each_time_below_the_floor_is_either_delivered_or_missed(
             steps in prop::collection::vec((1..60_u64, 0..8_u8, prop::bool::ANY), 0..100),
         ) {
             let mut buffer = in_touch(8);

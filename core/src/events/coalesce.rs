@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_user_event_is_dropped_after_a_newer_one_was_handed_out() {
+    fn an_older_user_event_is_dropped_after_a_newer_one_was_delivered() {
         let second = Duration::from_secs(1);
         let mut coalescer = UserCoalescer::new(Periods {
             coalesce: second,
@@ -480,7 +480,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_handed_out_is_not_repeated_unless_it_is_an_update() {
+    fn a_delivered_event_is_not_repeated_unless_it_is_an_update() {
         let mut coalescer = MemberCoalescer::new(PERIODS);
         let mut handed_out = |kind| {
             let _ = coalescer.push(member_event("a", kind), at(0));
@@ -509,7 +509,7 @@ mod tests {
     }
 
     #[test]
-    fn events_wait_for_quiet_but_not_for_ever() {
+    fn events_wait_for_the_quiescent_period_up_to_the_maximum() {
         let mut coalescer = MemberCoalescer::new(PERIODS);
         assert_eq!(coalescer.deadline(), None);
         let _ = coalescer.push(member_event("a", Join), at(0));
@@ -542,7 +542,7 @@ mod tests {
     }
 
     #[test]
-    fn of_user_events_of_one_name_those_of_the_latest_time_count() {
+    fn only_the_latest_user_events_of_a_name_are_kept() {
         let mut coalescer = UserCoalescer::new(PERIODS);
         let b = user_event("b", 1, "1");
         let (early, late, same) = (
@@ -565,7 +565,7 @@ mod tests {
     }
 
     #[test]
-    fn user_events_that_forbid_it_do_not_wait() {
+    fn user_events_without_the_flag_are_not_delayed() {
         let mut coalescer = UserCoalescer::new(PERIODS);
         let mut event = user_event("a", 1, "");
         event.coalesce = false;
@@ -573,7 +573,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_is_bounded() {
+    fn pending_events_are_bounded() {
         let mut members = MemberCoalescer::new(PERIODS);
         let mut users = UserCoalescer::new(PERIODS);
         for n in 0..MAX_WAITING {

@@ -127,7 +127,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn what_is_written_is_read_again(
+    fn entries_round_trip(
         inputs in prop::collection::vec((any::<u64>(), input()), 0..20),
     ) {
         let journal = written(&inputs);
@@ -137,7 +137,7 @@ proptest! {
     }
 
     #[test]
-    fn a_journal_that_breaks_off_is_read_up_to_there(
+    fn a_truncated_journal_is_read_up_to_its_last_record(
         inputs in prop::collection::vec((any::<u64>(), input()), 1..6),
         cut: prop::sample::Index,
     ) {
@@ -156,7 +156,7 @@ proptest! {
     }
 
     #[test]
-    fn a_changed_bit_is_found_and_what_comes_before_it_is_read(
+    fn a_flipped_bit_is_detected_and_earlier_records_are_read(
         inputs in prop::collection::vec((any::<u64>(), input()), 1..6),
         place: prop::sample::Index,
         bit in 0..8u32,
@@ -195,7 +195,7 @@ fn read_after_start(journal: &[u8]) -> (Vec<(u64, Input<'_>)>, Option<Damage>) {
 }
 
 #[test]
-fn the_first_bytes_say_what_it_is_and_in_which_version() {
+fn the_header_identifies_the_format_and_its_version() {
     let mut journal = written(&[]);
     assert_eq!(&journal[..8], b"serfjnl\x01");
     journal[7] = 2;
@@ -207,7 +207,7 @@ fn the_first_bytes_say_what_it_is_and_in_which_version() {
 }
 
 #[test]
-fn a_node_writes_down_what_it_takes_in_before_it_does_and_a_clone_writes_nothing() {
+fn a_node_records_an_input_before_handling_it_and_a_clone_does_not() {
     let identity = Identity::new(Name::new("a").unwrap(), "10.0.0.1:7946".parse().unwrap());
     let params = Params::new(Config::lan()).unwrap();
     let now = Instant::from_millis(3);
@@ -242,7 +242,7 @@ fn a_node_writes_down_what_it_takes_in_before_it_does_and_a_clone_writes_nothing
 }
 
 #[test]
-fn a_journal_that_nobody_takes_ends_before_it_is_too_large() {
+fn recording_stops_when_pending_data_exceeds_the_limit() {
     let mut tape = Tape::begin(start());
     let bytes = vec![0; 1 << 20];
     for _ in 0..100 {

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_have_the_words_of_the_reference_and_change_nothing() {
+    fn errors_match_hashicorp_serf_and_change_nothing() {
         let mut ring = Keyring::new(key(1, 16));
         let before = ring.clone();
         for (result, text) in [
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn base64_is_read_as_the_reference_does() {
+    fn base64_is_parsed_like_hashicorp_serf() {
         let expected: Vec<u8> = (0x40..0x50).collect();
         // The second has trailing bits; the others are from files.
         for text in [

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_made_by_hand_is_like_one_that_announced_itself() {
+    fn a_constructed_member_equals_an_announced_one() {
         let plain = Member::new(member().name().clone(), member().addr());
         assert_eq!(plain.clone().with_tags(&Tags::new()), Ok(plain));
         assert!(member().profile().native);
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn members_and_events_are_read_back_as_they_were() {
+    fn members_and_events_round_trip_through_serde() {
         let event = Event::Member(MemberEvent {
             kind: MemberEventKind::Leave,
             member: Member {

@@ -113,7 +113,7 @@ mod tests {
     /// A chi-squared test of positions and successors, on which the choice of helpers and gossip
     /// targets depends.
     #[test]
-    fn first_places_and_successors_are_even() {
+    fn first_slots_and_successors_are_uniform() {
         const DRAWS: u32 = 40_000;
         for len in [3u32, 5, 12, 16, 40] {
             let mut rng = Rng::new([3; 32], Purpose::Probe);

@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn they_wait_for_five_minutes_after_the_last_news() {
+    fn intents_expire_five_minutes_after_their_last_update() {
         let mut intents = Intents::new(10);
         assert!(insert(&mut intents, "a", JOIN, 1, 0));
         assert!(insert(&mut intents, "b", JOIN, 1, 0));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_makes_room() {
+    fn the_oldest_intent_is_evicted() {
         let mut intents = Intents::new(2);
         assert!(insert(&mut intents, "b", JOIN, 1, 0));
         assert!(insert(&mut intents, "a", JOIN, 1, 1));

@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn responders_are_bounded_for_each_query_by_itself() {
+    fn responders_are_bounded_per_query() {
         let (flooded, other) = (key(5, 1), key(6, 2));
         let mut collectors = open(flooded);
         collectors
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn queries_under_way_are_bounded() {
+    fn queries_in_flight_are_bounded() {
         let mut collectors = Collectors::default();
         let mut open = |ltime| collectors.open(key(ltime, 0), at(1), false, BOUNDS);
         for ltime in 0..MAX_OPEN as u64 {

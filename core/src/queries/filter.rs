@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn without_filters_it_is_for_everybody() {
+    fn a_query_without_filters_matches_every_node() {
         assert!(passes_me(&[]));
     }
 
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_understood_does_not_pass() {
+    fn a_malformed_or_unknown_filter_matches_no_node() {
         // Empty, of an unknown kind, truncated, and not UTF-8.
         for filter in [
             &[0][..],
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_filters_are_for_nobody() {
+    fn too_many_filters_match_no_node() {
         assert!(passes_me(&tag("role", "web").repeat(MAX_FILTERS)));
         assert!(!passes_me(&tag("role", "web").repeat(MAX_FILTERS + 1)));
     }

@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_other_dialects_give_a_meaning_is_literal() {
+    fn metacharacters_of_other_dialects_are_literal() {
         for (pattern, text, expected) in [
             (r"^\Qa.b*\E+$", "a.b**", true),
             (r"^\Qa.b", "a.b", true),

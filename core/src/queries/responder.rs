@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_of_too_many_makes_room() {
+    fn the_oldest_query_is_evicted_at_the_limit() {
         let mut responder = Responder::default();
         for ltime in 1..=MAX_OPEN as u64 + 1 {
             responder.open(&query(ltime), at(0));

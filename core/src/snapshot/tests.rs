@@ -90,13 +90,13 @@ fn with_rejoin_after_leave_a_leave_forgets_nothing() {
 }
 
 #[test]
-fn whoever_comes_back_after_a_leave_has_not_left() {
+fn an_alive_record_cancels_a_leave() {
     let recovered = replay(format!("{RUNNING}{LEFT}alive: sn 127.0.0.1:1\n"), false);
     assert!(!recovered.state.left());
 }
 
 #[test]
-fn the_replay_case_of_the_reference_gives_its_results() {
+fn replay_matches_hashicorp_serf() {
     let recovered = replay(REPLAY, false);
     assert_eq!(members(recovered.state.alive()), ["node-c 127.0.0.1:7948"]);
     assert_eq!(clocks(&recovered.state), (0, 0, 0));
@@ -116,7 +116,7 @@ fn the_replay_case_of_the_reference_gives_its_results() {
 }
 
 #[test]
-fn a_compacted_snapshot_is_written_as_the_reference_does() {
+fn compaction_matches_hashicorp_serf() {
     let recovered = replay(COMPACTED, false);
     assert_eq!(recovered.skipped_count, 0);
     assert_eq!(written(recovered.state.records()), COMPACTED);
@@ -322,7 +322,7 @@ fn any_record() -> impl Strategy<Value = Record> {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(records in prop::collection::vec(any_record(), 0..30)) {
+    fn records_round_trip(records in prop::collection::vec(any_record(), 0..30)) {
         let file = written(records.clone());
         let read: Vec<Record> = file
             .lines()

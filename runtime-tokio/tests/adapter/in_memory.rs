@@ -16,7 +16,7 @@ use tokio::io::{
 };
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-/// Where something for each address goes, with the address of who sends it.
+/// The inbox of each address. Items carry their sender's address.
 type Ports<T> = Arc<Mutex<HashMap<SocketAddr, UnboundedSender<(T, SocketAddr)>>>>;
 
 /// The network as one node sees it.
@@ -44,7 +44,7 @@ struct Pipe {
 struct Timer(Pin<Box<tokio::time::Sleep>>);
 
 impl Memory {
-    /// Has what is sent to this node come in here from now on.
+    /// Connects this node to the network.
     fn listen<T>(&self, ports: &Ports<T>) -> UnboundedReceiver<(T, SocketAddr)> {
         let (port, received) = unbounded_channel();
         ports.lock().unwrap().insert(self.own, port);
@@ -53,7 +53,7 @@ impl Memory {
 
     fn send<T>(&self, ports: &Ports<T>, it: T, to: SocketAddr) -> io::Result<()> {
         let ports = ports.lock().unwrap();
-        // Who is not in the network cannot send either.
+        // A disconnected node cannot send either.
         let port = ports.get(&to).filter(|_| ports.contains_key(&self.own));
         let sent = port.map(|port| port.send((it, self.own)));
         sent.and_then(Result::ok)
@@ -104,7 +104,7 @@ impl adapter::Datagrams for Inbox {
             self.next = self.received.recv().await;
         }
         if self.next.is_none() {
-            // It is not in the network any more.
+            // The node was disconnected.
             std::future::pending::<()>().await;
         }
         Ok(())
@@ -120,7 +120,7 @@ impl adapter::Datagrams for Inbox {
 
     fn try_send(&mut self, bytes: &[u8], to: SocketAddr) -> io::Result<usize> {
         let Memory { datagrams, .. } = &self.network;
-        // A datagram to nobody is lost.
+        // A datagram to an unknown address is lost.
         let _ = self.network.send(datagrams, bytes.to_vec(), to);
         Ok(bytes.len())
     }
@@ -173,7 +173,7 @@ impl adapter::Timer for Timer {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nodes_find_and_miss_each_other_without_a_socket() {
+async fn nodes_join_and_detect_failures_without_a_socket() {
     let (datagrams, streams) = (Ports::default(), Ports::default());
     let mut nodes: Vec<Handle> = Vec::new();
     for n in 1..=5 {
@@ -198,7 +198,7 @@ async fn nodes_find_and_miss_each_other_without_a_socket() {
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(nodes[4].stats().await.unwrap().alive, 5);
 
-    // As if its cable were pulled.
+    // Disconnect the node.
     datagrams.lock().unwrap().remove(&nodes[0].bind_addr());
     streams.lock().unwrap().remove(&nodes[0].bind_addr());
     tokio::time::sleep(Duration::from_secs(60)).await;

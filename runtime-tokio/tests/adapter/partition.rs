@@ -1,4 +1,4 @@
-//! A network that a test can cut: real nodes, under tokio's paused clock, agree again after a partition.
+//! Real nodes under tokio's paused clock converge after a partition.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -9,7 +9,7 @@ use std::time::Duration;
 use serf_tokio::{Handle, Options, Transport};
 use tokio::net::TcpStream;
 
-/// What a node has of the network: nothing gets from one side to the other while it is cut.
+/// A node's transport, which drops traffic to the other side during a partition.
 #[derive(Clone)]
 struct Network {
     /// The third byte of its address.
@@ -55,7 +55,7 @@ async fn alive(nodes: &[Handle]) -> Vec<usize> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn halves_of_a_cluster_lose_each_other_and_agree_again() {
+async fn a_partition_is_detected_and_heals() {
     let cut = Arc::new(AtomicBool::new(false));
     let mut nodes: Vec<Handle> = Vec::new();
     for n in 0..6 {

@@ -1,4 +1,4 @@
-//! A thread that is kept busy must not turn into a suspicion of others.
+//! A blocked thread must not cause suspicions of peers.
 
 use std::time::Duration;
 
@@ -41,13 +41,13 @@ fn acks_that_came_during_a_stall_are_read_before_timers_fire() {
         let stats = async || a.stats().await.unwrap();
         let dialled = stats().await.sockets.streams_dialled;
         for _ in 0..5 {
-            // This task runs on as soon as the node has sent its next ping, and holds the thread
-            // until the answer waits in the socket and is overdue.
+            // This task resumes after the node's next ping, and blocks the thread until the ack is
+            // in the socket and overdue.
             let before = stats().await.counters.probes;
             while stats().await.counters.probes == before {}
             std::thread::sleep(Duration::from_millis(400));
-            // The question wakes the node before tokio has looked at the sockets again.
-            // Had it not looked by itself, it would try a stream, as after a lost datagram.
+            // The command wakes the node before tokio polls the sockets. Unless the node reads its
+            // socket directly, it falls back to a stream ping.
             let stats = stats().await;
             assert_eq!(stats.counters.failed_probes, 0);
             assert_eq!(stats.sockets.streams_dialled, dialled);

@@ -1,4 +1,4 @@
-//! A cluster whose streams run over TLS, with rustls: who has no certificate of the cluster cannot join.
+//! Streams over TLS with rustls: a node without the cluster's certificate cannot join.
 
 use std::io;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-/// The name that every member's certificate is for: members come and go, and their addresses with them.
+/// The name in every member's certificate, because addresses change.
 const CLUSTER: &str = "web.cluster";
 
-/// Both ends of a stream show a certificate, and check that of the other.
+/// Mutual TLS.
 #[derive(Clone)]
 struct Tls {
     connector: TlsConnector,
@@ -35,7 +35,7 @@ impl Transport for Tls {
     }
 }
 
-/// With a certificate that signs itself, and is all that is trusted. A larger cluster has an authority.
+/// Uses one self-signed certificate as the only trust root. A larger cluster would use a CA.
 #[allow(
     deprecated,
     reason = "ring builds in seconds; a program takes the provider that rustls advises"

@@ -36,7 +36,7 @@ const JOINING: Duration = Duration::from_secs(60);
 /// The least time between the last fault and the heal step, for commands in flight to complete.
 const BEFORE_HEALING: Duration = Duration::from_secs(10);
 
-/// How long a run goes on after the settling time: three full checks.
+/// How long a run continues after the settling time: three full checks.
 pub(super) const TAIL: Duration = Duration::from_secs(15);
 
 impl Scenario {

@@ -155,7 +155,7 @@ impl World {
         } else {
             Operation::Join
         };
-        // If this attempt fails, the node redials by itself.
+        // If this attempt fails, the node redials automatically.
         let _ = self.command(node, operation, |it, now| {
             it.set_seeds(seeds);
             it.join_any(&addrs, replay, now)

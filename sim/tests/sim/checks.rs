@@ -1,4 +1,4 @@
-//! Checks find what they look for, and tell how often they looked.
+//! Checks detect their violations, and count their judgements.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ fn expected(outcome: Result<(), Failure>) -> String {
     outcome.expect_err("something is wrong").expected
 }
 
-/// Whether a check accepts what it is shown of a node in a world.
+/// Returns whether a check accepts an observation of a node.
 fn accepts<'a>(check: &mut impl Check, world: &'a World) -> impl FnMut(usize, What<'a>) -> bool {
     move |node, what| {
         let at = world.now();
@@ -36,14 +36,14 @@ fn accepts<'a>(check: &mut impl Check, world: &'a World) -> impl FnMut(usize, Wh
     }
 }
 
-/// What a check says of events at node 1, one after the other, that a cluster really had.
+/// Returns a check's verdict on a sequence of real events, replayed at node 1.
 fn verdicts(mut check: impl Check, world: &World, events: &[Event]) -> Vec<bool> {
     let mut accepts = accepts(&mut check, world);
     let events = events.iter();
     events.map(|event| accepts(1, What::Event(event))).collect()
 }
 
-/// News about node 3 at its first incarnation and, after it has refuted, at its second.
+/// Events about node 3 at its first incarnation and, after a refutation, at its second.
 fn news(world: &World, kind: MemberEventKind) -> Event {
     let node = world.node(3).expect("it runs");
     Event::Member(MemberEvent {
@@ -95,7 +95,7 @@ fn a_member_that_was_never_started_is_wrong() -> Result<(), Failure> {
     Ok(())
 }
 
-/// Has node 4 send a user event, of which all are told.
+/// Sends a user event from node 4 to all nodes.
 fn tell_all(world: &mut World) -> Result<Event, Failure> {
     world.log_events();
     world.user_event(4, "deploy", b"7").expect("it runs");
@@ -227,7 +227,7 @@ fn events_have_to_reach_all_in_time_to_the_nanosecond() -> Result<(), Failure> {
 
 #[test]
 fn disagreement_past_the_bound_is_wrong() -> Result<(), Failure> {
-    // Suspicions that take ten minutes: until then the dead is held as alive.
+    // With a ten-minute suspicion timeout, the crashed node stays alive in all views.
     let config = Config {
         suspicion_mult: 600,
         suspicion_max_mult: 1,
@@ -245,7 +245,7 @@ fn disagreement_past_the_bound_is_wrong() -> Result<(), Failure> {
     Ok(())
 }
 
-/// Node 7 does not hear of the new tags of node 3.
+/// Node 7 misses the tag update of node 3.
 #[test]
 fn a_difference_that_nothing_evens_out_is_wrong() -> Result<(), Failure> {
     for (exchanges, held) in [(30 * SECOND, true), (Duration::ZERO, false)] {
@@ -276,7 +276,7 @@ fn a_false_failure_is_counted_or_wrong() -> Result<(), Failure> {
     let suffer = |builder: Builder| {
         let mut world = joined(builder)?;
         world.run_for(90 * SECOND)?;
-        // Node 7 is well, but most of what it says arrives a minute late.
+        // Node 7 is healthy, but most of its packets arrive a minute late.
         for node in (0..10).filter(|node| *node != 7) {
             let slow = serf_sim::Link {
                 latency: Latency::Constant(30 * SECOND),
@@ -311,7 +311,7 @@ fn traffic_past_the_budget_is_wrong() -> Result<(), Failure> {
 #[test]
 fn a_budget_is_for_seconds_of_the_clock_of_a_node() -> Result<(), Failure> {
     let run = |limit: u64, fast: bool| {
-        // So many probes that it does not matter who happens to be probed more often.
+        // Enough probes to average out the random choice of targets.
         let config = Config {
             probe_interval: SECOND / 20,
             probe_timeout: SECOND / 40,

@@ -1,4 +1,4 @@
-//! What a report tells is what happened.
+//! Reports match what happened.
 
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ fn a_false_failure_has_a_chain_of_its_own_and_is_seen_in_the_samples() {
 
 #[test]
 fn accusations_from_before_a_refutation_are_of_the_past() {
-    // Restarted nodes are accused by old news, answer it, and are cut off half a minute later.
+    // Restarted nodes refute stale accusations, and are partitioned half a minute later.
     let toml = "lasts = \"4m\"\ncluster = { nodes = 30, joined = true }\n\
                 [[fault]]\nat = \"20s\"\nfor = \"60s\"\ncrash.nodes = \"1..6\"\n\
                 [[fault]]\nat = \"110s\"\nfor = \"60s\"\npartition.side = \"0..10\"";

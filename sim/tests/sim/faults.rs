@@ -1,4 +1,4 @@
-//! Each fault really happens, is counted, and a cluster comes through it.
+//! Each fault takes effect and is counted, and the cluster recovers from it.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ fn converged(seed: u64, nodes: usize, link: Link) -> Result<World, Failure> {
     Ok(world)
 }
 
-/// A minute in a network of 20 nodes with this link; everybody has to be alive at its end.
+/// Runs 20 nodes on this link for a minute, after which all must be alive.
 fn a_minute_with(seed: u64, link: Link) -> Result<(World, Faults), Failure> {
     let mut world = converged(seed, 20, Link::lan())?;
     world.set_links(link);
@@ -241,7 +241,7 @@ fn distant_regions_form_one_cluster() -> Result<(), Failure> {
 
 #[test]
 fn another_node_does_not_change_what_happens_to_the_others() {
-    // Two nodes talk while a third, unknown to both, is there or is not.
+    // Two nodes exchange packets, with or without a third that neither knows.
     let run = |nodes| {
         let mut world = World::builder(11).nodes(nodes).loss(0.2).build();
         world.join(1, &[0]).expect("it runs");

@@ -1,4 +1,4 @@
-//! Who misses user events says so, and nobody else does.
+//! A node reports missed user events exactly if it missed some.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use serf_sim::{Failure, World};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A cluster in which events go round, sent by some nodes in turn, one after each pause.
+/// A cluster in which some nodes take turns to send an event after each pause.
 fn busy(
     seed: u64,
     (event_buffer, gossip_burst): (u64, u8),
@@ -49,8 +49,8 @@ fn busy(
     Ok(world)
 }
 
-/// Each event takes about a second to reach everybody. Buffers are shorter than there are events,
-/// but longer than those that are on their way at once.
+/// Each event takes about a second to spread. The buffers hold the events in flight, but not all
+/// events.
 #[test]
 fn where_nothing_is_lost_nobody_says_that_it_missed_anything() -> Result<(), Failure> {
     let worlds = [

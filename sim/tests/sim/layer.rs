@@ -1,4 +1,4 @@
-//! Stories of what Serf adds to the membership: events, queries, keys, leaves, restarts.
+//! Serf's additions to the membership: events, queries, keys, leaves and restarts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use serf_sim::{Cut, Failure, Ratio, State, World};
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A cluster whose nodes all know each other.
+/// Returns a converged cluster.
 fn converged(seed: u64, nodes: usize, loss: f64) -> Result<World, Failure> {
     let mut world = World::builder(seed).nodes(nodes).loss(loss).build();
     world.join_all_through(0);
@@ -21,7 +21,7 @@ fn converged(seed: u64, nodes: usize, loss: f64) -> Result<World, Failure> {
     Ok(world)
 }
 
-/// How often each node was told of the user events, by name.
+/// Counts each node's deliveries of user events, by name.
 fn heard(world: &World) -> BTreeMap<String, Vec<usize>> {
     let mut heard = BTreeMap::new();
     for logged in world.events() {
@@ -122,7 +122,7 @@ fn s_13_a_leave_that_reaches_nobody_ends_and_says_so() -> Result<(), Failure> {
     world.run_until(10 * SECOND, "the leave is over", |world| {
         world.state(5) == State::Left
     })?;
-    // It sent its word as often as it should; whether anybody heard is not for it to know.
+    // The retransmit limit was reached, which does not imply delivery.
     assert!(matches!(
         world.outcome(5, leave),
         Some(Outcome::Spread { packets: 1.., .. })
@@ -164,7 +164,7 @@ fn s_27_a_node_that_was_away_hears_what_it_missed_or_that_it_missed_something()
     let config = Config {
         // A history of 8 KiB.
         event_buffer: 2,
-        // Whoever is cut off stays a member, and is not dialled anew.
+        // The partitioned node stays a member, and is not redialled.
         suspicion_mult: 100,
         ..Config::lan()
     };
@@ -386,8 +386,8 @@ fn operate(world: &mut World, at: usize, operation: KeyOperation) -> Result<KeyR
     }
 }
 
-/// As an operator does it: again, until the report says that nobody was silent. A query is spread by
-/// gossip alone, which now and then misses somebody.
+/// Repeats the operation until no member is silent, as an operator would. Gossip occasionally
+/// misses a member.
 fn complete(world: &mut World, at: usize, operation: &KeyOperation) -> Result<KeyReport, Failure> {
     let mut report = KeyReport::default();
     for _ in 0..3 {
@@ -407,11 +407,11 @@ fn s_31_a_rotation_with_a_node_down_goes_on_and_the_node_is_helped_by_hand() -> 
     let mut world = encrypted(19, nodes)?;
     world.crash(7);
     world.run_for(2 * SECOND)?;
-    // Not noticed yet: it is named as the one that did not answer.
+    // The crash is not detected yet, so the member is listed as silent.
     let report = operate(&mut world, 0, KeyOperation::Install(key(2)))?;
     assert!(report.silent.contains(world.name(7)), "{report:?}");
     world.run_for(MINUTE)?;
-    // Failed by now: nobody waits for it.
+    // The member has failed, so the operation does not wait for it.
     for operation in [
         KeyOperation::Install(key(2)),
         KeyOperation::Use(key(2)),
@@ -419,7 +419,7 @@ fn s_31_a_rotation_with_a_node_down_goes_on_and_the_node_is_helped_by_hand() -> 
     ] {
         complete(&mut world, 3, &operation)?;
     }
-    // It comes back with the old key, is not heard, and says so.
+    // It returns with the old key, cannot decrypt, and reports that.
     world.log_events();
     world.restore(7);
     world.run_for(MINUTE)?;
@@ -442,18 +442,18 @@ fn s_31_a_partition_in_the_middle_of_a_rotation_leaves_one_cluster() -> Result<(
     let mut world = encrypted(20, nodes)?;
     let cut = world.cut(Cut::between(0..20, 20..nodes));
     world.run_for(MINUTE)?;
-    // The larger part installs and uses the new key, and keeps the old one, as the operator sees
-    // that a third of the cluster is missing.
+    // The majority installs and uses the new key. The operator keeps the old one, because a third
+    // of the cluster is missing.
     for operation in [KeyOperation::Install(key(2)), KeyOperation::Use(key(2))] {
         let report = complete(&mut world, 0, &operation)?;
         assert_eq!(report.expected, 20);
     }
     world.heal(cut);
-    // The others do not understand the new key, but everybody understands the old one.
+    // The minority lacks the new key, but all nodes have the old one.
     world.run_for(2 * MINUTE)?;
     let deaf = (20..nodes).filter(|node| world.node(*node).is_some_and(|it| it.cannot_decrypt()));
     println!("{} of 10 say that they understand nobody", deaf.count());
-    // The rotation is resumed from the part that was away: from there all can be reached.
+    // The rotation resumes from the minority, which can reach all nodes.
     let report = operate(&mut world, 25, KeyOperation::Install(key(2)))?;
     println!("{report:?}");
     for node in 20..nodes {

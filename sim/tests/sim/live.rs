@@ -1,4 +1,4 @@
-//! A world that somebody watches, and takes a hand in.
+//! Interactive worlds.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serf_sim::scenario::{Frame, Live, Scenario};
 
 const CALM: &str = "lasts = \"1m\"\ncluster = { nodes = 30, joined = true }";
 
-/// Goes on for this long, in steps as a page takes them.
+/// Advances by this time, in the steps that the page uses.
 fn run(live: &mut Live, milliseconds: u64) -> Vec<Frame> {
     let steps = 0..milliseconds / 50;
     let frames = steps.map(|_| live.run(Duration::from_millis(50)).unwrap());
@@ -50,7 +50,7 @@ fn an_event_and_a_death_are_seen_hop_by_hop() {
     let told: Vec<_> = hops.filter(|hop| hop.news == News::Event).collect();
     assert_eq!(told.len(), 30);
     assert_eq!((told[0].node, told[0].from), (3, None));
-    // Everybody else has it from somebody who had it before.
+    // Every other node received it from one that had it earlier.
     for (nth, hop) in told.iter().enumerate().skip(1) {
         let from = hop.from.unwrap();
         assert!(told[..nth].iter().any(|it| it.node == from), "{hop:?}");

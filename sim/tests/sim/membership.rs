@@ -1,4 +1,4 @@
-//! Stories of one cluster, told with its own clock: join, crash, partition, restart, leave, loss.
+//! Membership in virtual time: joins, crashes, partitions, restarts, leaves and loss.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serf_sim::{Cut, Failure, Latency, Op, State, Traffic, World};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A cluster whose nodes all know each other.
+/// Returns a converged cluster.
 fn converged(seed: u64, nodes: usize) -> Result<World, Failure> {
     let mut world = World::builder(seed).nodes(nodes).build();
     world.join_all_through(0);
@@ -116,7 +116,7 @@ fn a_restarted_node_is_alive_everywhere_again() -> Result<(), Failure> {
     let took = world.run_until_converged(Duration::from_secs(30))?;
     println!("a node that had failed was back everywhere {took:?} after its restart");
 
-    // Faster than anybody noticed: peers still hold the incarnation of its former life.
+    // The restart is not detected, so peers still hold the previous run's incarnation.
     world.restart(8);
     world.join(8, &[0]).expect("it runs");
     world.run_until_converged(Duration::from_secs(30))?;
@@ -307,7 +307,7 @@ fn settings_out_of_the_ordinary_are_kept() -> Result<(), Failure> {
     let params = Params::new(config).expect("within bounds");
     let mut world = World::builder(12).nodes(50).params(params).build();
     world.join_all_through(0);
-    // The check of packets sees to the budget.
+    // The packet check enforces the budget.
     world.run_until_converged(MINUTE)?;
     Ok(())
 }

@@ -8,7 +8,7 @@ use serf_sim::{Cut, Failure, World};
 
 const INSTANCES: usize = 5;
 
-/// One instance of the service under test. The first of those that it knows to be there owns the key.
+/// One instance of the service under test. The first live member in its view owns the key.
 struct Instance {
     name: Name,
     there: BTreeSet<Name>,
@@ -16,7 +16,7 @@ struct Instance {
 }
 
 impl Instance {
-    /// The same code hears the events of a real node.
+    /// The same code handles the events of a real node.
     fn hear(&mut self, event: &Event) {
         if let Event::Member(change) = event {
             let name = change.member.name().clone();
@@ -32,7 +32,7 @@ impl Instance {
     }
 }
 
-/// When two instances first own the key in the world of this seed, and which.
+/// Returns when two instances first own the key in this seed's world, and which ones.
 fn two_owners(seed: u64) -> Result<Option<(Instant, Vec<usize>)>, Failure> {
     let mut world = World::builder(seed).nodes(INSTANCES).joined().build();
     let there: BTreeSet<Name> = (0..INSTANCES).map(|it| world.name(it).clone()).collect();
@@ -43,13 +43,13 @@ fn two_owners(seed: u64) -> Result<Option<(Instant, Vec<usize>)>, Failure> {
     };
     let mut instances: Vec<Instance> = there.iter().map(instance).collect();
 
-    // The owner is cut off for about as long as it takes to notice.
+    // The owner is partitioned for about the detection time.
     world.cut_for(Cut::between([0], 1..INSTANCES), Duration::from_secs(6));
     let end = world.now() + Duration::from_secs(60);
     while let Some(heard) = world.next_event(end)? {
         instances[heard.node].hear(&heard.event);
         if instances[heard.node].should_own() && !instances[heard.node].owns {
-            // Whoever takes the key over tells all others to let go: as far as its requests get.
+            // A new owner asks all others to release the key, but reaches only its own side.
             for (other, instance) in instances.iter_mut().enumerate() {
                 instance.owns &= !world.reaches(heard.node, other);
             }

@@ -1,4 +1,4 @@
-//! What the journals of several nodes say together.
+//! Postmortems from the journals of several nodes.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serf_sim::postmortem::{Condition, Postmortem, Witness};
 use serf_sim::scenario::{Nodes, Trial};
 use serf_sim::{Cut, World};
 
-/// Ten nodes, of which these are recorded, after this was done to them.
+/// Runs ten nodes through these faults, and records the given ones.
 fn after(recorded: &[usize], what: impl FnOnce(&mut World)) -> Postmortem {
     let mut world = World::builder(3).loss(0.02).build();
     for node in 0..10 {
@@ -70,7 +70,7 @@ fn a_node_that_stood_still_says_so_itself_and_others_say_who_accused_it() {
 
 #[test]
 fn the_same_bytes_between_others_say_nothing_of_clocks() {
-    // Many send the same packet of gossip, each at a time of its own.
+    // Many nodes send the same gossip packet, at different times.
     let found = after(&[1, 2, 3, 7], |world| {
         for node in 10..30 {
             world.add();

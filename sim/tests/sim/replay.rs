@@ -1,4 +1,4 @@
-//! The journal of a simulated node, run again.
+//! Replaying the journal of a simulated node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ fn key(n: u8) -> Key {
     Key::new(&[n; 32]).unwrap()
 }
 
-/// A cluster in which about everything happens to node 1, which is recorded.
+/// Records node 1 of a cluster while it handles nearly every kind of input.
 fn eventful(seed: u64, wires: Wires, keys: Option<Keyring>) -> World {
     let params = Params::new(Config {
         wires,

@@ -1,4 +1,4 @@
-//! The built-in scenarios hold, and so do worlds that nobody described.
+//! The built-in scenarios and random ones pass.
 
 use serf_sim::scenario::{Scenario, Trial, builtins};
 

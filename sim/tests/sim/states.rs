@@ -1,4 +1,4 @@
-//! What nodes say beyond their tags reaches everybody, whatever the network does.
+//! Key-value state reaches every member despite network faults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use serf_sim::{Cut, Failure, World};
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// What `at` knows of the states of all: by member and key, with versions.
+/// Returns the copies that `at` holds: by member and key, with versions.
 fn known(world: &World, at: usize) -> BTreeMap<(String, String), (String, u64)> {
     let states = world.node(at).into_iter().flat_map(|node| node.states());
     let values = states.flat_map(|(member, state)| {
@@ -28,7 +28,7 @@ fn agree(world: &World) -> bool {
     world.running().all(|at| known(world, at) == first)
 }
 
-/// Some keys change, some go, and one node says more than fits in a packet.
+/// Sets and removes keys, with one value that is larger than a packet.
 fn change(world: &mut World, round: usize) {
     for node in (round % 3..world.len()).step_by(3) {
         let key = format!("key-{}", round % 5);

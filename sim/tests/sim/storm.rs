@@ -1,4 +1,4 @@
-//! Random faults, then a healthy network: whatever happened before, the nodes have to agree.
+//! Views converge after random faults.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use serf_sim::{Cut, Failure, Latency, Link, Op, Ratio, World};
 const SECOND: Duration = Duration::from_secs(1);
 const NODES: usize = 40;
 
-/// After the storm: a failed member is dialled within 30 seconds, and state exchanges are a minute
-/// apart at this size. A thousand storms took 69 seconds at most.
+/// The deadline after the faults. A failed member is redialled within 30 seconds, and push/pulls
+/// are a minute apart at this size. The slowest of a thousand runs took 69 seconds.
 const BOUND: Duration = Duration::from_secs(90);
 
 #[test]
@@ -56,8 +56,8 @@ fn storm(seed: u64) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Sixty random faults in the first minute and a half; every node that goes comes back in time,
-/// except those that leave. Node 0 is spared, so that there is somebody to come back to.
+/// Injects sixty random faults in the first 90 seconds. Every node returns, except those that
+/// leave. Node 0 stays up as a seed.
 fn plan(world: &mut World, seed: u64) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut below = |bound: u32| rng.next_u32() % bound;

@@ -1,4 +1,4 @@
-//! How an attempt to join ends, seen through what the network does to its stream.
+//! The outcomes of joins under stream faults.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serf_sim::{Cut, Failure, Latency, Link, Ratio, Traffic, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Has node 0 join through another and answers whom it reached, and why not the others.
+/// Joins node 0 through another node, and returns the contacted and the failed addresses.
 fn join(world: &mut World, seed: usize) -> Result<(usize, Vec<StreamFailure>), Failure> {
     let command = world.join(0, &[seed]).expect("node 0 runs");
     world.run_until(20 * SECOND, "the join ends", |world| {
@@ -87,7 +87,7 @@ fn a_crash_in_the_middle_breaks_the_stream() -> Result<(), Failure> {
     let latency = Latency::Constant(SECOND / 10);
     for (wires, failure) in [
         (Wires::Native, StreamFailure::Reset),
-        // One who breaks off may not have understood, and is asked in the other wire.
+        // A peer that resets may not support the format, and is redialled in the other.
         (Wires::Auto, StreamFailure::Refused),
     ] {
         let config = Config {

@@ -63,7 +63,7 @@ fn values(state: &NodeState) -> Vec<(String, String)> {
 proptest! {
     /// Changes come in any order, more than once or never, and what is fetched from each other repairs it.
     #[test]
-    fn all_end_up_with_what_the_owner_has(
+    fn all_copies_converge_to_the_owners_state(
         steps in prop::collection::vec((0..8_u8, 0..90_u8, any::<bool>(), 0..100_usize), 1..300)
     ) {
         let mut owner = NodeState::default().begin(0, 7, LamportTime::ZERO);

@@ -30,7 +30,7 @@ impl Cluster {
 }
 
 #[test]
-fn a_join_of_somebody_who_is_refused_is_declined_with_the_reason() {
+fn a_join_of_a_refused_node_is_declined_with_the_reason() {
     let mut cluster = Cluster::choosy(3, &[(0, 2)]);
     cluster.join_through(0, 1..3);
     cluster.run(10 * SECOND);
@@ -66,7 +66,7 @@ fn a_join_of_somebody_who_is_refused_is_declined_with_the_reason() {
 }
 
 #[test]
-fn those_who_are_admitted_are_members_at_once_also_when_clusters_merge() {
+fn admitted_nodes_are_members_at_once_even_when_clusters_merge() {
     let mut cluster = Cluster::choosy(5, &[(0, 4), (3, 4)]);
     cluster.join_through(0, 1..2);
     cluster.join_through(3, 2..3);
@@ -79,7 +79,7 @@ fn those_who_are_admitted_are_members_at_once_also_when_clusters_merge() {
 }
 
 #[test]
-fn whom_one_refuses_and_the_others_have_costs_no_exchanges_of_state() {
+fn a_member_that_one_node_refuses_causes_no_push_pulls() {
     let mut cluster = Cluster::choosy(5, &[(0, 4)]);
     cluster.join_through(1, 0..1);
     cluster.join_through(1, 2..5);
@@ -123,7 +123,7 @@ fn whom_one_refuses_and_the_others_have_costs_no_exchanges_of_state() {
 }
 
 #[test]
-fn somebody_who_is_refused_is_asked_of_again_when_it_says_something_else_or_after_a_minute() {
+fn a_refused_node_is_reconsidered_after_a_new_announcement_or_a_minute() {
     let mut cluster = Cluster::choosy(3, &[(0, 2)]);
     cluster.join_through(1, 0..1);
     cluster.join_through(1, 2..3);
@@ -144,7 +144,7 @@ fn somebody_who_is_refused_is_asked_of_again_when_it_says_something_else_or_afte
 }
 
 #[test]
-fn a_journal_repeats_who_was_admitted_and_what_was_sent_to_one_member() {
+fn a_journal_replays_admissions_and_direct_messages() {
     let mut cluster = Cluster::choosy(3, &[(0, 2)]);
     let (identity, params) = (Identity::new(name(0), addr(0)), Params::new(Config::lan()));
     let params = params.expect("valid settings");

@@ -32,7 +32,7 @@ fn asked(role: &str) -> (Cluster, Vec<(usize, QueryKey)>) {
 }
 
 #[test]
-fn a_query_is_over_as_soon_as_everybody_has_answered_or_said_that_there_is_no_answer() {
+fn a_query_ends_once_all_targets_have_responded_or_declined() {
     let (mut cluster, heard) = asked("web");
     assert_eq!(heard.iter().map(|(n, _)| *n).collect::<Vec<_>>(), [0, 1]);
     let [(_, one), (_, other)] = heard[..] else {
@@ -56,7 +56,7 @@ fn a_query_is_over_as_soon_as_everybody_has_answered_or_said_that_there_is_no_an
 }
 
 #[test]
-fn who_says_nothing_is_named_at_the_end() {
+fn silent_targets_are_listed_at_the_timeout() {
     let (mut cluster, heard) = asked("db|web");
     let (now, (_, first)) = (cluster.now, heard[0]);
     cluster.nodes[0].respond(first, b"", now).expect("in time");
@@ -69,7 +69,7 @@ fn who_says_nothing_is_named_at_the_end() {
 }
 
 #[test]
-fn whoever_answers_has_heard_the_query_also_if_its_ack_is_lost() {
+fn a_response_implies_a_lost_ack() {
     let mut cluster = Cluster::joined(3, Config::lan());
     let params = QueryParams {
         request_ack: true,

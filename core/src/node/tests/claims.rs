@@ -36,7 +36,7 @@ fn tags_that_do_not_fit_are_refused_with_their_size_and_change_nothing() {
 }
 
 #[test]
-fn a_second_claimant_of_a_name_is_reported_and_not_believed() {
+fn a_second_claimant_of_a_name_is_reported_and_not_accepted() {
     let mut cluster = Cluster::joined(2, Config::lan());
     let names = [name(0), name(1)];
     let now = cluster.now;
@@ -53,7 +53,7 @@ fn a_second_claimant_of_a_name_is_reported_and_not_believed() {
 }
 
 #[test]
-fn a_claimant_of_this_nodes_own_name_is_noticed_at_any_incarnation_and_asked_on_both_wires() {
+fn a_claimant_of_the_local_name_is_pinged_in_both_formats_at_any_incarnation() {
     let mut cluster = Cluster::joined(3, Config::lan());
     let now = cluster.now;
     // New tags raise its incarnation beyond that of the claimant, which is 1.
@@ -200,7 +200,7 @@ fn a_suspected_member_whose_name_is_claimed_elsewhere_has_the_shortest_time_what
 }
 
 #[test]
-fn accusations_against_strangers_add_nobody() {
+fn accusations_of_unknown_members_add_no_member() {
     let mut cluster = Cluster::joined(2, Config::lan());
     let (unknown, accuser) = (name(50), name(1));
     let now = cluster.now;
@@ -218,7 +218,7 @@ fn accusations_against_strangers_add_nobody() {
 }
 
 #[test]
-fn a_ping_meant_for_somebody_else_is_not_answered() {
+fn a_ping_for_another_name_is_not_answered() {
     let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
     let (target, source_name) = ("somebody-else".into(), "node-1".into());
     let ping = Ping {
@@ -280,7 +280,7 @@ fn s_29_forged_incarnations_near_the_maximum_are_refused_and_the_member_can_stil
 
 /// A flipped bit may reach only the accused, which refutes it.
 #[test]
-fn s_29_whatever_a_member_refutes_its_refutation_is_believed_by_all() {
+fn s_29_a_refutation_of_any_incarnation_is_accepted_by_all() {
     for leap in [1 << 22, 1 << 23, (1 << 23) + 1, 1 << 24, 1 << 25] {
         let mut cluster = Cluster::joined(2, Config::lan());
         let (accused, accuser) = (name(1), name(0));
@@ -300,7 +300,7 @@ fn s_29_whatever_a_member_refutes_its_refutation_is_believed_by_all() {
 }
 
 #[test]
-fn the_longest_gone_make_room_for_newcomers() {
+fn a_full_table_evicts_the_longest_departed_members() {
     const MOST: usize = 256;
     let config = Config {
         max_members: MOST as u32,
@@ -393,7 +393,7 @@ fn members_of_incompatible_versions_do_not_join() {
 }
 
 #[test]
-fn unfinished_messages_on_many_streams_are_given_up_beyond_four_of_the_largest() {
+fn incomplete_stream_messages_are_bounded_by_four_times_the_limit() {
     let config = Config {
         max_stream_message: 65_536,
         ..Config::lan()
@@ -420,7 +420,7 @@ fn unfinished_messages_on_many_streams_are_given_up_beyond_four_of_the_largest()
 /// The claimants also ping each other. Counting that as gossip would use up the query's
 /// transmissions in a small cluster.
 #[test]
-fn who_takes_the_name_of_a_member_is_outvoted_also_where_little_is_sent() {
+fn a_duplicate_name_is_outvoted_even_with_few_retransmissions() {
     let config = Config {
         retransmit_mult: 1,
         ..Config::local()

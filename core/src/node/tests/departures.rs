@@ -39,7 +39,7 @@ fn a_leave_of_a_lone_node_ends_without_waiting_for_an_answer() {
 }
 
 #[test]
-fn a_leave_that_reaches_nobody_ends_at_the_broadcast_timeout_and_says_so() {
+fn an_undelivered_leave_ends_incomplete_at_the_broadcast_timeout() {
     let mut cluster = Cluster::joined(
         2,
         Config {
@@ -71,7 +71,7 @@ fn a_stopped_node_ignores_everything_and_waits_for_nothing() {
 }
 
 #[test]
-fn a_departed_member_does_not_come_back_by_old_news() {
+fn a_stale_update_does_not_revive_a_departed_member() {
     let mut cluster = Cluster::joined(3, Config::lan());
     let now = cluster.now;
     cluster.nodes[2].leave(now).expect("leave is accepted");
@@ -132,7 +132,7 @@ fn a_failed_member_is_forgotten_after_the_reconnect_timeout() {
 }
 
 #[test]
-fn s_25_every_command_ends_also_if_a_later_one_takes_the_place_of_its_message() {
+fn s_25_a_command_completes_even_if_its_message_is_superseded() {
     let mut cluster = Cluster::joined(3, Config::lan());
     let now = cluster.now;
     for n in 0..5 {

@@ -30,7 +30,7 @@ impl Cluster {
 }
 
 #[test]
-fn who_holds_the_same_exchanges_nothing() {
+fn equal_nodes_exchange_nothing() {
     let mut cluster = Cluster::joined(5, Config::lan());
     for n in 0..5 {
         cluster.send(n, "news");
@@ -64,7 +64,7 @@ fn a_change_of_tags_that_gossip_missed_comes_with_one_of_the_next_probes() {
 
 /// For example, one node's member table is full.
 #[test]
-fn a_difference_that_no_exchange_evens_out_does_not_cause_one_after_the_other() {
+fn a_permanent_difference_does_not_cause_continuous_repair() {
     let mut cluster = Cluster::new(4, quiet());
     let full = Config {
         max_members: 3,
@@ -85,7 +85,7 @@ fn a_difference_that_no_exchange_evens_out_does_not_cause_one_after_the_other() 
 }
 
 #[test]
-fn only_those_who_understand_digests_get_them() {
+fn only_peers_that_support_checksums_receive_them() {
     for (wires, expected) in [(Wires::Auto, true), (Wires::Memberlist, false)] {
         let mut cluster = Cluster::new(2, quiet());
         cluster.nodes[1] = node(1, Config { wires, ..quiet() }, 1, cluster.now);

@@ -100,7 +100,7 @@ fn a_lost_message_is_sent_again() {
 }
 
 #[test]
-fn a_message_whose_acks_are_lost_is_told_once_and_ends_well_over_a_stream() {
+fn a_message_whose_acks_are_lost_is_delivered_once_and_confirmed_over_a_stream() {
     let mut cluster = Cluster::joined(2, Config::lan());
     cluster.deaf.insert((1, 0));
     cluster.send_to(0, 1, b"a");
@@ -112,7 +112,7 @@ fn a_message_whose_acks_are_lost_is_told_once_and_ends_well_over_a_stream() {
 }
 
 #[test]
-fn messages_that_come_again_and_in_any_order_are_told_once() {
+fn duplicated_and_reordered_messages_are_delivered_once() {
     let mut cluster = Cluster::joined(2, Config::lan());
     cluster.record = true;
     for payload in [b"a", b"b", b"c"] {
@@ -163,7 +163,7 @@ fn a_message_to_a_member_that_has_just_died_ends_with_the_reason() {
 }
 
 #[test]
-fn what_cannot_arrive_is_refused_with_the_reason() {
+fn an_undeliverable_message_is_refused_with_the_reason() {
     let mut cluster = Cluster::new(2, Config::lan());
     let wires = Wires::Memberlist;
     let foreign = Config {
@@ -192,7 +192,7 @@ fn what_cannot_arrive_is_refused_with_the_reason() {
 }
 
 #[test]
-fn what_is_under_way_is_bounded_and_given_up_when_the_node_stops() {
+fn messages_in_flight_are_bounded_and_fail_when_the_node_stops() {
     let mut cluster = Cluster::joined(2, Config::lan());
     let (now, sender) = (cluster.now, &mut cluster.nodes[0]);
     for n in 0..300 {
@@ -226,7 +226,7 @@ fn a_node_sends_messages_to_itself() {
 }
 
 #[test]
-fn a_receiver_without_room_delays_a_message_and_then_refuses_it() {
+fn a_full_receiver_delays_a_message_and_then_refuses_it() {
     let mut cluster = Cluster::joined(2, Config::lan());
     cluster.nodes[1].pause_messages(true);
     cluster.send_to(0, 1, b"a");

@@ -54,7 +54,7 @@ impl Cluster {
 /// Recently dead members get gossip too. Counting that would often leave too few transmissions for
 /// the survivors.
 #[test]
-fn after_a_mass_crash_an_event_still_reaches_the_one_who_is_left() {
+fn an_event_reaches_the_last_peer_after_a_mass_crash() {
     let mut cluster = Cluster::joined(8, Config::lan());
     cluster.down.extend(2..8);
     while cluster.nodes[0].alive_count() > 2 || cluster.nodes[1].alive_count() > 2 {
@@ -71,7 +71,7 @@ fn after_a_mass_crash_an_event_still_reaches_the_one_who_is_left() {
 
 /// The same holds for suspects, most of which are dead.
 #[test]
-fn right_after_a_mass_crash_an_event_reaches_the_one_who_is_left_as_well() {
+fn an_event_reaches_the_last_peer_right_after_a_mass_crash() {
     let config = Config {
         suspicion_mult: 200,
         ..Config::lan()
@@ -150,7 +150,7 @@ fn one_ack_in_a_gossip_interval_carries_news() {
 }
 
 #[test]
-fn an_event_reaches_everybody_once_the_sender_included() {
+fn an_event_reaches_each_member_once_including_the_sender() {
     let mut cluster = Cluster::joined(5, Config::lan());
     cluster.send(2, "deploy");
     cluster.run(60 * SECOND);
@@ -201,7 +201,7 @@ fn a_join_ignores_the_past_and_a_replaying_join_delivers_it() {
 }
 
 #[test]
-fn what_gossip_did_not_bring_the_next_state_exchange_does() {
+fn push_pull_delivers_events_that_gossip_missed() {
     let mut cluster = Cluster::joined(2, Config::lan());
     cluster.deaf.insert((0, 1));
     cluster.send(0, "whispered");
@@ -222,7 +222,7 @@ fn gaps(cluster: &Cluster) -> Vec<(LamportTime, LamportTime)> {
 }
 
 #[test]
-fn whoever_was_away_for_too_long_is_told_what_cannot_be_told_any_more() {
+fn events_beyond_the_history_are_reported_as_missed() {
     let config = Config {
         event_buffer: 8,
         stream_ping: false,
@@ -242,7 +242,7 @@ fn whoever_was_away_for_too_long_is_told_what_cannot_be_told_any_more() {
 }
 
 #[test]
-fn an_event_by_gossip_that_leaps_over_more_than_is_kept_says_so_too() {
+fn a_gossiped_event_beyond_the_window_reports_the_gap() {
     let config = Config {
         gossip_burst: 0,
         event_buffer: 8,
@@ -269,7 +269,7 @@ fn an_event_by_gossip_that_leaps_over_more_than_is_kept_says_so_too() {
 
 /// Peers may gossip to it before it has joined, if it was a member before.
 #[test]
-fn a_node_that_starts_anew_has_not_missed_what_was_before_even_if_gossip_reaches_it_first() {
+fn a_new_node_reports_no_earlier_events_even_if_gossip_arrives_first() {
     let config = Config {
         event_buffer: 8,
         ..Config::lan()
@@ -321,7 +321,7 @@ fn an_event_that_is_too_large_is_refused_with_its_size_and_the_limit() {
 
 /// The sender may have other limits. Once queued, it would be retried in every packet forever.
 #[test]
-fn what_is_too_large_for_a_packet_is_delivered_and_not_queued() {
+fn an_event_larger_than_a_packet_is_delivered_and_not_queued() {
     let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
     let (payload, requester) = ([7; 3000], name(1));
     let query = message::Query {
@@ -445,7 +445,7 @@ proptest! {
 
 /// Such a peer knows the newcomer before the newcomer has its reply.
 #[test]
-fn who_joins_without_the_past_is_not_told_it_by_a_peer_that_dials_first() {
+fn a_join_without_replay_skips_the_past_even_if_the_peer_dials_first() {
     let mut cluster = Cluster::joined(2, Config::lan());
     let now = cluster.now;
     cluster.nodes.push(node(2, Config::lan(), 1, now));

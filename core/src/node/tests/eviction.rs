@@ -37,7 +37,7 @@ fn alive(cluster: &Cluster) -> Vec<usize> {
 }
 
 #[test]
-fn a_member_that_is_gone_but_still_listens_gets_no_key() {
+fn a_departed_member_that_still_listens_gets_no_key() {
     for force_leave in [false, true] {
         for mut cluster in clusters() {
             for n in 0..3 {
@@ -140,7 +140,7 @@ fn another_member_can_take_over_the_address_of_a_banned_one() {
 }
 
 #[test]
-fn a_node_that_learns_of_a_ban_late_lets_nothing_in() {
+fn a_node_that_learns_of_a_ban_late_spreads_nothing_banned() {
     let start = Duration::from_secs(1_800_000_000);
     let mut cluster = Cluster::joined(4, Config::lan());
     for node in &mut cluster.nodes {

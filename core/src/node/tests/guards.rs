@@ -42,7 +42,7 @@ fn sent(node: &mut Node) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn a_node_that_goes_back_to_an_earlier_state_repeats_a_nonce_only_with_the_message() {
+fn a_rolled_back_node_repeats_a_nonce_only_with_the_same_message() {
     let mut cluster = Cluster::new(2, Config::lan());
     for n in 0..2 {
         let it = node(n, Config::lan(), 1, cluster.now);
@@ -72,7 +72,7 @@ fn a_node_that_goes_back_to_an_earlier_state_repeats_a_nonce_only_with_the_messa
 }
 
 #[test]
-fn operations_on_keys_never_travel_in_clear_where_there_are_keys() {
+fn key_operations_are_never_sent_in_plaintext() {
     let mut cluster = half_encrypted(3);
     cluster.record = true;
     for operation in [KeyOperation::Install(key(2)), KeyOperation::List] {
@@ -93,7 +93,7 @@ fn operations_on_keys_never_travel_in_clear_where_there_are_keys() {
 }
 
 #[test]
-fn a_stranger_without_a_key_neither_reads_nor_changes_keys() {
+fn an_unauthenticated_peer_neither_reads_nor_changes_keys() {
     let mut cluster = half_encrypted(2);
     let unknown = addr(7);
     let mut request = Vec::new();
@@ -128,7 +128,7 @@ fn a_stranger_without_a_key_neither_reads_nor_changes_keys() {
 }
 
 #[test]
-fn also_who_takes_what_is_in_clear_hears_that_a_key_is_missing() {
+fn a_node_that_accepts_plaintext_still_reports_a_missing_key() {
     let mut cluster = half_encrypted(2);
     let mut other = node(5, Config::lan(), 1, cluster.now).with_keyring(Keyring::new(key(3)));
     let now = cluster.now + SECOND;
@@ -147,7 +147,7 @@ fn also_who_takes_what_is_in_clear_hears_that_a_key_is_missing() {
 }
 
 #[test]
-fn what_was_asked_before_a_restart_is_not_answered_again() {
+fn queries_from_before_a_restart_are_not_answered_again() {
     let mut cluster = Cluster::new(3, Config::lan());
     let ring = || Keyring::new(key(1));
     for n in 0..3 {
@@ -198,7 +198,7 @@ fn what_was_asked_before_a_restart_is_not_answered_again() {
 }
 
 #[test]
-fn who_holds_all_streams_without_a_word_makes_room() {
+fn idle_streams_are_evicted_at_the_connection_limit() {
     let mut it = node(0, Config::lan(), 1, Instant::ZERO);
     let most = Config::lan().max_inbound_streams;
     let now = Instant::ZERO + SECOND;

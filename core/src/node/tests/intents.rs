@@ -92,7 +92,7 @@ fn a_prune_is_newer_than_the_time_that_a_legacy_peer_gives_the_leave() {
 }
 
 #[test]
-fn everybody_hears_of_a_join_and_when_it_was() {
+fn a_join_intent_reaches_every_member_with_its_time() {
     let cluster = Cluster::joined(3, Config::lan());
     for n in 0..3 {
         for member in 1..3 {
@@ -147,7 +147,7 @@ fn s_12_a_forced_leave_of_a_live_member_is_refuted_by_it() {
 }
 
 #[test]
-fn a_forced_leave_says_who_asked_for_it_where_that_was() {
+fn a_forced_leave_names_its_requester_on_that_node() {
     let mut cluster = Cluster::joined(3, Config::lan());
     cluster.down.insert(2);
     cluster.run(DETECTION);
@@ -234,7 +234,7 @@ fn s_29_a_poisoned_member_clock_is_refused_and_counted() {
 }
 
 #[test]
-fn intents_that_were_missed_come_with_the_next_state_exchange() {
+fn missed_intents_arrive_with_the_next_push_pull() {
     let mut cluster = Cluster::joined(3, Config::lan());
     cluster.down.insert(2);
     cluster.run(DETECTION);
@@ -247,7 +247,7 @@ fn intents_that_were_missed_come_with_the_next_state_exchange() {
 }
 
 #[test]
-fn forced_leaves_of_names_that_nobody_has_or_can_have() {
+fn forced_leaves_of_unknown_or_invalid_names() {
     let mut cluster = Cluster::joined(2, Config::lan());
     let now = cluster.now;
     assert!(cluster.nodes[0].force_leave("nobody", false, now).is_ok());
@@ -322,7 +322,7 @@ proptest! {
 }
 
 #[test]
-fn who_missed_its_forced_leave_hears_of_it_from_those_it_speaks_to() {
+fn a_member_learns_of_a_missed_forced_leave_from_its_peers() {
     let mut cluster = Cluster::joined(4, Config::lan());
     let others = [0, 1, 3];
     cluster.deaf.extend(others.map(|n| (n, 2)));
@@ -339,7 +339,7 @@ fn who_missed_its_forced_leave_hears_of_it_from_those_it_speaks_to() {
 }
 
 #[test]
-fn a_member_repeats_its_word_to_whoever_holds_an_older_one() {
+fn a_member_repeats_its_intent_when_a_peer_has_an_older_one() {
     let mut cluster = Cluster::joined(2, Config::lan());
     cluster.inject(1, leave("node-1", 60, false));
     cluster.run(30 * SECOND);

@@ -64,7 +64,7 @@ impl Cluster {
 }
 
 #[test]
-fn who_has_not_heard_a_query_is_asked_by_itself() {
+fn a_query_is_resent_directly_to_a_silent_member() {
     let mut cluster = cluster(&[1, 1, 1]);
     // Node 2 receives nothing while the query is gossiped.
     let unacknowledged = |cluster: &mut Cluster| {
@@ -170,7 +170,7 @@ fn a_key_operation_is_done_once_the_keys_are_saved_and_fails_if_they_are_not() {
 }
 
 #[test]
-fn no_nonce_is_used_twice_by_anybody_or_after_a_restart() {
+fn no_nonce_is_reused_across_nodes_or_restarts() {
     let mut cluster = cluster(&[1, 1, 1]);
     cluster.record = true;
     cluster.run(60 * SECOND);
@@ -189,7 +189,7 @@ fn no_nonce_is_used_twice_by_anybody_or_after_a_restart() {
 }
 
 #[test]
-fn nothing_but_the_size_of_a_message_shows() {
+fn encryption_reveals_only_the_size_of_a_message() {
     let mut cluster = cluster(&[1, 1]);
     let now = cluster.now;
     cluster.nodes[0]
@@ -215,7 +215,7 @@ fn nothing_but_the_size_of_a_message_shows() {
 }
 
 #[test]
-fn s_32_a_wrong_key_keeps_out_and_both_sides_are_told() {
+fn s_32_a_wrong_key_is_refused_and_reported_on_both_sides() {
     let mut cluster = cluster(&[1, 1, 9]);
     assert_eq!(cluster.alive(), [2, 2, 1]);
     let joined = cluster
@@ -246,7 +246,7 @@ fn a_node_without_keys_and_one_with_keys_refuse_each_other() {
 }
 
 #[test]
-fn s_31_a_member_that_missed_a_rotation_is_named_and_says_that_it_is_deaf() {
+fn s_31_a_member_that_missed_a_rotation_is_named_and_cannot_decrypt() {
     let mut cluster = cluster(&[1, 1, 1]);
     // Its responses are lost, and it is then partitioned too briefly to fail.
     cluster.deaf.extend([(0, 2), (1, 2)]);
@@ -304,7 +304,7 @@ fn a_key_request_that_cannot_be_read_changes_nothing() {
 }
 
 #[test]
-fn clusters_with_different_labels_do_not_hear_each_other() {
+fn clusters_with_different_labels_ignore_each_other() {
     use crate::wire::label::Label;
     let mut cluster = Cluster::new(3, Config::lan());
     for (n, label) in ["prod", "prod", "test"].iter().enumerate() {
@@ -343,7 +343,7 @@ fn contenders(count: usize) -> Cluster {
 }
 
 #[test]
-fn s_14_the_one_whom_most_do_not_know_by_the_name_stops() {
+fn s_14_the_claimant_that_loses_the_vote_stops() {
     let mut cluster = contenders(5);
     let now = cluster.now;
     cluster.nodes[4].join(&[addr(0)], now).expect("accepted");
@@ -366,7 +366,7 @@ fn s_14_the_one_whom_most_do_not_know_by_the_name_stops() {
 }
 
 #[test]
-fn s_14_where_nobody_else_votes_both_stay() {
+fn s_14_without_voters_both_claimants_stay() {
     let mut cluster = Cluster::new(2, Config::lan());
     let twin = Identity::new(name(0), addr(1));
     let params = Params::new(Config::lan()).expect("valid");
@@ -437,7 +437,7 @@ fn a_vote_can_be_switched_off() {
 }
 
 #[test]
-fn s_15_whoever_comes_back_at_a_new_address_is_not_stopped_by_a_vote() {
+fn s_15_a_node_that_has_moved_is_not_stopped_by_a_vote() {
     let mut cluster = contenders(5);
     // The first holder has crashed, and no node has noticed yet.
     cluster.down.insert(3);

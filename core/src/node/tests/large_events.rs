@@ -35,7 +35,7 @@ impl Cluster {
 }
 
 #[test]
-fn a_large_event_is_at_all_nodes_at_once_and_each_receives_it_once() {
+fn a_large_event_reaches_each_node_promptly_and_once() {
     let mut cluster = Cluster::joined(30, config(Wires::Auto));
     let traffic = |cluster: &Cluster, n: usize| {
         let counters = cluster.nodes[n].counters();
@@ -63,7 +63,7 @@ fn a_large_event_is_at_all_nodes_at_once_and_each_receives_it_once() {
 }
 
 #[test]
-fn a_large_event_of_a_node_that_vanishes_meanwhile_is_had_from_others() {
+fn a_large_event_of_a_crashed_sender_is_repaired_from_peers() {
     let mut cluster = Cluster::joined(10, config(Wires::Auto));
     cluster.send_large(0, 1);
     while (0..10).map(|n| cluster.had(n)).sum::<usize>() < 2 {
@@ -75,7 +75,7 @@ fn a_large_event_of_a_node_that_vanishes_meanwhile_is_had_from_others() {
 }
 
 #[test]
-fn who_was_away_has_a_large_event_soon_after() {
+fn a_returning_member_receives_a_missed_large_event() {
     let mut cluster = Cluster::joined(10, config(Wires::Auto));
     cluster.deaf.extend((0..10).flat_map(|n| [(n, 3), (3, n)]));
     cluster.send_large(0, 1);
@@ -87,7 +87,7 @@ fn who_was_away_has_a_large_event_soon_after() {
 }
 
 #[test]
-fn members_that_cannot_fetch_have_a_large_event_within_a_second_whoever_sends_it() {
+fn legacy_members_receive_a_large_event_within_a_second_from_any_sender() {
     let kinds = |n: usize| match n % 3 {
         0 => Wires::Memberlist,
         _ => Wires::Auto,
@@ -110,7 +110,7 @@ fn members_that_cannot_fetch_have_a_large_event_within_a_second_whoever_sends_it
 }
 
 #[test]
-fn a_burst_of_large_events_comes_whole() {
+fn a_burst_of_large_events_arrives_complete() {
     let mut cluster = Cluster::joined(5, config(Wires::Auto));
     (0..100).for_each(|content| cluster.send_large(0, content));
     cluster.run(5 * SECOND);

@@ -263,7 +263,7 @@ fn merged(entries: &[Said]) -> (Vec<(State, u32, Intent)>, Counters) {
 proptest! {
     /// SWIM guarantees this for announcements and deaths, but not for suspicions.
     #[test]
-    fn announcements_and_deaths_lead_to_the_same_belief_in_any_order(
+    fn alive_and_dead_messages_yield_the_same_view_in_any_order(
         (news, shuffled) in prop::collection::vec(settled(), 1..12)
             .prop_flat_map(|news| (Just(news.clone()), Just(news).prop_shuffle())),
     ) {
@@ -272,7 +272,7 @@ proptest! {
 
     /// Entries in the local table's order take the fast path; in another order all are decoded.
     #[test]
-    fn a_state_exchange_says_the_same_in_any_order(
+    fn a_push_pull_yields_the_same_view_in_any_order(
         (entries, shuffled) in entries()
             .prop_flat_map(|said| (Just(said.clone()), Just(said).prop_shuffle())),
     ) {
@@ -280,7 +280,7 @@ proptest! {
     }
 
     #[test]
-    fn hearing_the_same_again_changes_nothing(
+    fn duplicate_updates_change_nothing(
         news in prop::collection::vec(any_updates(), 1..12), repeats: prop::sample::Index,
     ) {
         let at = repeats.index(news.len());

@@ -57,7 +57,7 @@ const KINDS: [Wires; 6] = [
 ];
 
 #[test]
-fn a_cluster_of_both_kinds_agrees_and_each_pair_speaks_the_best_common_wire() {
+fn a_mixed_cluster_converges_and_each_pair_uses_the_best_common_format() {
     for kinds in [
         KINDS,
         [KINDS[1], KINDS[0], KINDS[1], KINDS[0], KINDS[1], KINDS[0]],
@@ -107,7 +107,7 @@ fn a_cluster_of_both_kinds_agrees_and_each_pair_speaks_the_best_common_wire() {
 
 /// HashiCorp's agents log an error whenever they are dialled in an unknown format.
 #[test]
-fn a_seed_is_dialled_again_on_the_wire_on_which_it_answered() {
+fn a_seed_is_redialled_in_the_format_of_its_answer() {
     let mut cluster = Cluster::of(&[Wires::Memberlist, Wires::Auto]);
     let mut alias = crate::Seeds::default();
     alias.addrs.push(SocketAddr::new(addr(0).ip(), 1));
@@ -118,7 +118,7 @@ fn a_seed_is_dialled_again_on_the_wire_on_which_it_answered() {
 }
 
 #[test]
-fn queries_are_answered_across_the_wires_directly_and_through_relays() {
+fn queries_are_answered_across_formats_directly_and_through_relays() {
     let mut cluster = Cluster::of(&KINDS);
     for requester in [0, 1] {
         let params = QueryParams {
@@ -232,7 +232,7 @@ fn a_false_suspicion_is_refuted_on_either_wire() {
 }
 
 #[test]
-fn whoever_does_not_take_the_native_wire_is_dialled_again() {
+fn a_peer_that_rejects_the_native_format_is_redialled() {
     let mut cluster = Cluster::of(&[Wires::Memberlist, Wires::Auto]);
     let counters = cluster.nodes[1].counters();
     assert_eq!(counters.redials, 1);
@@ -244,7 +244,7 @@ fn whoever_does_not_take_the_native_wire_is_dialled_again() {
 }
 
 #[test]
-fn a_cluster_of_ours_alone_never_speaks_memberlist() {
+fn a_native_cluster_never_uses_the_memberlist_format() {
     let mut cluster = Cluster::of(&[Wires::Auto; 5]);
     let now = cluster.now;
     cluster.nodes[3].leave(now).expect("a leave");
@@ -259,7 +259,7 @@ fn a_cluster_of_ours_alone_never_speaks_memberlist() {
 }
 
 #[test]
-fn a_forced_wire_is_spoken_alone() {
+fn a_forced_wire_format_is_used_exclusively() {
     for (kinds, count) in [
         ([Wires::Native, Wires::Auto], 2),
         ([Wires::Auto, Wires::Native], 2),
@@ -275,7 +275,7 @@ fn a_forced_wire_is_spoken_alone() {
 
 /// Nodes change their wire format one at a time, in both directions, and no member fails.
 #[test]
-fn a_cluster_is_moved_from_one_wire_to_the_other_one_node_at_a_time() {
+fn a_cluster_changes_its_wire_format_one_node_at_a_time() {
     let mut cluster = Cluster::of(&[Wires::Memberlist; 4]);
     for (run, wires) in [(2, Wires::Auto), (3, Wires::Memberlist)] {
         for n in 0..4 {
@@ -314,7 +314,7 @@ fn a_cluster_is_moved_from_one_wire_to_the_other_one_node_at_a_time() {
 /// An accepted message of any size reaches all members, in either format and with or without
 /// encryption. The sender gets an error for the others.
 #[test]
-fn s_35_what_is_said_reaches_all_whole_or_is_refused_with_its_size() {
+fn s_35_a_broadcast_arrives_whole_or_is_refused_with_its_size() {
     for sealed in [false, true] {
         let mut cluster = Cluster::of(&[]);
         for (n, wires) in KINDS.into_iter().enumerate().take(4) {
@@ -396,7 +396,7 @@ fn s_36_no_packet_is_larger_than_its_budget_on_either_wire() {
 }
 
 #[test]
-fn s_40_packets_of_long_ago_change_nothing() {
+fn s_40_replayed_old_packets_change_nothing() {
     let mut cluster = Cluster::of(&KINDS);
     cluster.record = true;
     let now = cluster.now;
@@ -443,7 +443,7 @@ fn s_40_packets_of_long_ago_change_nothing() {
 
 /// Data that only one kind of member has must not cause endless repair.
 #[test]
-fn s_46_members_of_other_versions_do_not_loop_in_state_exchanges() {
+fn s_46_members_of_other_versions_cause_no_push_pull_loop() {
     let mut cluster = Cluster::of(&KINDS);
     // A message of a future kind.
     let mut unknown = vec![];
@@ -494,7 +494,7 @@ fn s_46_members_of_other_versions_do_not_loop_in_state_exchanges() {
 /// An unknown peer may not support checksums, and without one a flipped bit would corrupt an update
 /// for the whole cluster.
 #[test]
-fn a_stranger_on_the_memberlist_wire_gets_an_answer_without_news() {
+fn an_unknown_memberlist_peer_gets_an_ack_without_gossip() {
     let mut cluster = Cluster::of(&[Wires::Auto, Wires::Memberlist]);
     let now = cluster.now;
     cluster.nodes[0]

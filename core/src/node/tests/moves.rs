@@ -48,7 +48,7 @@ fn s_15_the_replacement_of_a_machine_takes_part_within_seconds_of_joining() {
 }
 
 #[test]
-fn s_15_the_replacement_of_a_machine_that_nobody_misses_yet_takes_part_once_somebody_does() {
+fn s_15_the_replacement_of_an_undetected_failure_joins_after_detection() {
     let mut cluster = Cluster::joined(4, Config::lan());
     cluster.down.insert(2);
     let new = cluster.replace(2);
@@ -62,7 +62,7 @@ fn s_15_the_replacement_of_a_machine_that_nobody_misses_yet_takes_part_once_some
 
 /// Otherwise pending accusations of the old process would mark the new one as dead.
 #[test]
-fn whoever_is_gone_comes_back_at_another_address_by_a_newer_word_only() {
+fn a_departed_member_moves_only_with_a_higher_incarnation() {
     for from in [0, 2] {
         let mut lone = node(0, unverified(), 1, Instant::ZERO);
         let names: Vec<Name> = (0..3).map(name).collect();
@@ -130,7 +130,7 @@ fn a_name_may_be_kept_for_the_old_address_for_a_time() {
 
 /// For example, after all machines have restarted at new addresses.
 #[test]
-fn members_that_are_known_from_a_snapshot_may_be_anywhere() {
+fn restored_members_may_change_their_address() {
     let mut snapshot = State::new(false);
     snapshot.apply(&Record::Alive {
         name: name(1),
@@ -150,7 +150,7 @@ fn members_that_are_known_from_a_snapshot_may_be_anywhere() {
 
 /// Its seed may not have known the old process, so it has nothing to refute.
 #[test]
-fn whoever_pings_hears_that_it_is_held_for_gone_however_it_went() {
+fn a_ping_from_a_dead_or_left_member_is_answered_with_its_status() {
     for from in [0, 2] {
         let mut lone = node(0, unverified(), 1, Instant::ZERO);
         let names: Vec<Name> = (0..3).map(name).collect();

@@ -73,7 +73,7 @@ fn expected(nodes: impl IntoIterator<Item = usize>) -> Vec<(Name, Vec<u8>)> {
 }
 
 #[test]
-fn a_query_reaches_everybody_once_and_every_answer_comes_back() {
+fn a_query_reaches_each_member_once_and_every_response_arrives() {
     let mut cluster = Cluster::joined(5, Config::lan());
     let key = cluster.query(2, &QueryParams::default());
     cluster.run(SECOND);
@@ -97,7 +97,7 @@ fn a_query_reaches_everybody_once_and_every_answer_comes_back() {
 }
 
 #[test]
-fn only_those_that_pass_the_filters_are_asked_and_acks_come_from_them_at_once() {
+fn only_matching_members_receive_a_query_and_ack_at_once() {
     let mut cluster = Cluster::joined(4, Config::lan());
     for n in [1, 3] {
         let now = cluster.now;
@@ -178,7 +178,7 @@ fn an_answer_is_alone_in_its_packet() {
 }
 
 #[test]
-fn an_answer_gets_through_relays_where_the_direct_way_is_lossy() {
+fn relays_deliver_a_response_when_the_direct_path_is_lossy() {
     let mut cluster = Cluster::joined(5, Config::lan());
     let params = QueryParams {
         relay_factor: 2,
@@ -193,7 +193,7 @@ fn an_answer_gets_through_relays_where_the_direct_way_is_lossy() {
 }
 
 #[test]
-fn an_answer_that_is_too_large_only_for_its_relays_comes_the_direct_way() {
+fn a_response_too_large_to_relay_is_sent_directly() {
     let mut cluster = Cluster::joined(3, Config::lan());
     let params = QueryParams {
         relay_factor: 1,
@@ -210,7 +210,7 @@ fn an_answer_that_is_too_large_only_for_its_relays_comes_the_direct_way() {
 }
 
 #[test]
-fn an_answer_may_be_as_large_as_the_limit_says_on_either_wire_sealed_and_relayed() {
+fn a_response_at_the_size_limit_arrives_in_either_format_encrypted_and_relayed() {
     for wires in [Wires::Native, Wires::Memberlist] {
         let config = Config {
             query_response_size_limit: 9216,
@@ -310,7 +310,7 @@ fn s_29_a_query_from_the_far_future_is_dropped_and_moves_no_clock() {
 }
 
 #[test]
-fn an_asker_that_has_heard_enough_ends_its_query() {
+fn a_requester_can_end_its_query_early() {
     let mut cluster = Cluster::joined(2, Config::lan());
     let key = cluster.query(0, &QueryParams::default());
     cluster.run(SECOND);
@@ -376,7 +376,7 @@ fn sent(it: &mut Node) -> Vec<(SocketAddr, Vec<u8>)> {
 
 /// It may have moved. An unknown peer may not support memberlist's checksum.
 #[test]
-fn an_asker_that_nobody_knows_is_answered_on_the_native_wire_if_it_understands_that() {
+fn an_unknown_requester_that_supports_the_native_format_is_answered_in_it() {
     for (flags, native) in [
         (QueryFlags::ACK, false),
         (QueryFlags::ACK | QueryFlags::NATIVE, true),
@@ -423,7 +423,7 @@ fn wire(native: bool) -> Wire {
 }
 
 #[test]
-fn a_query_that_cannot_be_asked_is_refused_with_the_reason() {
+fn an_invalid_query_is_refused_with_the_reason() {
     let mut cluster = Cluster::joined(2, Config::lan());
     let now = cluster.now;
     let it = &mut cluster.nodes[0];
@@ -479,7 +479,7 @@ fn coordinates_can_be_switched_off() {
 
 proptest! {
     #[test]
-    fn what_is_accepted_stays_within_the_limits_and_arrives(
+    fn accepted_messages_stay_within_the_limits_and_arrive(
         name in "[a-z]{0,40}",
         payload in prop::collection::vec(any::<u8>(), 0..1400),
         filters in prop::collection::btree_map("[a-z]{1,8}", "[a-z]{0,60}", 0..18),

@@ -65,7 +65,7 @@ fn cluster(count: usize) -> Cluster {
 }
 
 #[test]
-fn a_snapshot_knows_the_members_and_the_clocks() {
+fn a_snapshot_contains_the_members_and_the_clocks() {
     let mut cluster = cluster(3);
     cluster.say(1, "deploy");
     cluster.run(2 * SECOND);
@@ -97,7 +97,7 @@ fn s_27_exactly_the_missed_events_come_after_a_restart() {
 }
 
 #[test]
-fn s_04_after_a_power_cut_those_that_stay_down_are_failed_and_nobody_is_alone() {
+fn s_04_after_a_power_loss_absent_members_fail_and_no_node_is_isolated() {
     let mut cluster = cluster(5);
     cluster.run(10 * SECOND);
     let snapshots: Vec<State> = (0..5).map(|n| cluster.snapshot(n)).collect();
@@ -120,7 +120,7 @@ fn s_04_after_a_power_cut_those_that_stay_down_are_failed_and_nobody_is_alone() 
 }
 
 #[test]
-fn a_node_that_was_renamed_does_not_find_back_to_itself() {
+fn a_renamed_node_does_not_rejoin_itself() {
     let mut snapshot = State::new(false);
     snapshot.apply(&Record::Alive {
         name: name(7),
@@ -159,7 +159,7 @@ fn s_34_stale_addresses_are_given_up_one_by_one() {
 }
 
 #[test]
-fn a_snapshot_with_impossible_clocks_is_taken_up_without_them() {
+fn implausible_clocks_in_a_snapshot_are_ignored() {
     let mut snapshot = State::new(false);
     snapshot.apply(&Record::Clock(u64::MAX));
     snapshot.apply(&Record::EventClock(1 << 63));
@@ -174,7 +174,7 @@ fn a_snapshot_with_impossible_clocks_is_taken_up_without_them() {
 }
 
 #[test]
-fn a_member_that_is_known_from_the_snapshot_alone_has_its_real_tags_as_soon_as_somebody_tells() {
+fn a_restored_member_gets_its_tags_from_the_first_update() {
     let mut cluster = cluster(3);
     let now = cluster.now;
     let all = tags(&[("dc", "west")]);

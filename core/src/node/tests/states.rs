@@ -45,7 +45,7 @@ fn pairs<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
 }
 
 #[test]
-fn a_change_goes_around_at_once() {
+fn a_change_is_broadcast_at_once() {
     let mut cluster = Cluster::joined(20, Config::lan());
     cluster.run(30 * SECOND);
     for (key, value) in [("max", "10"), ("min", "1"), ("max", "20")] {
@@ -65,7 +65,7 @@ fn a_change_goes_around_at_once() {
 }
 
 #[test]
-fn a_value_that_fits_in_no_packet_goes_around_at_once_too() {
+fn a_value_larger_than_a_packet_is_broadcast_at_once() {
     let mut cluster = Cluster::joined(20, Config::lan());
     cluster.run(30 * SECOND);
     cluster.set(3, "page", &"x".repeat(40_000));
@@ -74,7 +74,7 @@ fn a_value_that_fits_in_no_packet_goes_around_at_once_too() {
 }
 
 #[test]
-fn who_missed_a_change_or_joins_late_gets_it_with_one_of_the_next_probes() {
+fn a_missed_change_is_repaired_within_a_few_probes() {
     let mut cluster = Cluster::new(6, Config::lan());
     let join = |cluster: &mut Cluster, n: usize| {
         let now = cluster.now;
@@ -123,7 +123,7 @@ fn a_removed_key_does_not_come_back() {
 }
 
 #[test]
-fn a_node_that_has_lost_its_memory_replaces_what_others_remember() {
+fn a_node_restarted_without_state_replaces_its_earlier_state() {
     let mut cluster = Cluster::joined(5, Config::lan());
     cluster.set(2, "a", "before");
     cluster.set(2, "b", "before");
@@ -202,7 +202,7 @@ fn a_value_expires_everywhere_unless_it_is_set_again() {
 }
 
 #[test]
-fn without_any_state_nothing_is_said_of_it_and_nothing_to_those_who_do_not_understand() {
+fn state_is_not_advertised_when_empty_or_to_peers_without_support() {
     for (sets, wires) in [(false, Wires::Auto), (true, Wires::Memberlist)] {
         let mut cluster = Cluster::new(3, Config::lan());
         let other = Config {
@@ -233,7 +233,7 @@ fn without_any_state_nothing_is_said_of_it_and_nothing_to_those_who_do_not_under
 }
 
 #[test]
-fn what_does_not_fit_is_refused_here_and_turned_away_there_and_not_fetched_for_ever() {
+fn oversized_state_is_refused_on_both_ends_and_not_fetched_forever() {
     let mut cluster = Cluster::new(3, Config::lan());
     let small = Config {
         state_size_limit: 1_000,
@@ -286,7 +286,7 @@ fn what_does_not_fit_is_refused_here_and_turned_away_there_and_not_fetched_for_e
 }
 
 #[test]
-fn all_states_together_have_a_bound() {
+fn the_total_size_of_all_states_is_bounded() {
     let small = Config {
         state_total_limit: 2_000,
         ..Config::lan()
@@ -369,7 +369,7 @@ fn forged_changes_do_no_lasting_harm() {
 }
 
 #[test]
-fn states_are_read_as_they_were_taken() {
+fn a_state_snapshot_is_immutable() {
     let mut cluster = Cluster::joined(2, Config::lan());
     cluster.set(0, "a", "1");
     let before: alloc::sync::Arc<NodeState> = cluster.nodes[0].state(&name(0)).expect("set");
@@ -380,7 +380,7 @@ fn states_are_read_as_they_were_taken() {
 }
 
 #[test]
-fn departed_members_make_room_for_live_ones() {
+fn states_of_departed_members_are_evicted_for_live_ones() {
     let mut cluster = Cluster::joined(
         3,
         Config {

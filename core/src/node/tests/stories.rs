@@ -138,7 +138,7 @@ fn answer_to(frame: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn s_49_dialling_asking_and_the_answer_have_the_stream_timeout_each() {
+fn s_49_connect_request_and_response_each_get_the_stream_timeout() {
     let mut joining = Joining::new();
     joining.at(9_000, Some(StreamInput::Opened));
     let answer = answer_to(&joining.written);
@@ -150,7 +150,7 @@ fn s_49_dialling_asking_and_the_answer_have_the_stream_timeout_each() {
 }
 
 #[test]
-fn s_49_an_answer_that_drips_is_given_up_however_steadily_it_does() {
+fn s_49_a_trickling_response_times_out() {
     let mut joining = Joining::new();
     joining.at(9_000, Some(StreamInput::Opened));
     let answer = answer_to(&joining.written);
@@ -166,7 +166,7 @@ fn s_49_an_answer_that_drips_is_given_up_however_steadily_it_does() {
 }
 
 #[test]
-fn s_49_a_question_that_drips_is_given_up_however_steadily_it_does() {
+fn s_49_a_trickling_request_times_out() {
     let frame = {
         let mut joining = Joining::new();
         joining.at(0, Some(StreamInput::Opened));
@@ -296,7 +296,7 @@ fn an_accused_member_refutes_and_is_not_declared_failed() {
 }
 
 #[test]
-fn a_member_thought_dead_that_pings_is_told_so_and_comes_back() {
+fn a_dead_member_that_pings_is_notified_and_refutes() {
     let config = Config {
         push_pull_interval: Duration::ZERO,
         ..unverified()
@@ -345,7 +345,7 @@ fn a_restarted_member_learns_its_incarnation_at_the_join_and_is_alive_again() {
 }
 
 #[test]
-fn both_sides_of_a_split_that_declared_each_other_failed_find_together_by_themselves() {
+fn both_sides_of_a_partition_reunite_after_marking_each_other_failed() {
     // The partition drops only datagrams, so streams must not bridge it.
     let config = Config {
         stream_ping: false,
@@ -377,7 +377,7 @@ fn both_sides_of_a_split_that_declared_each_other_failed_find_together_by_themse
 }
 
 #[test]
-fn standing_still_for_long_does_not_make_everybody_else_fail() {
+fn a_long_stall_causes_no_false_positives() {
     let mut cluster = Cluster::joined(3, Config::lan());
     // Node 0 suspects node 1, which refutes. Node 0 stalls before it receives that, for longer than
     // any suspicion.

@@ -26,7 +26,7 @@ fn excluded(cluster: &Cluster) -> Vec<(&str, Exclusion)> {
 }
 
 #[test]
-fn one_member_that_nobody_understands_does_not_keep_the_others_apart() {
+fn one_incompatible_member_does_not_prevent_a_merge() {
     let odd = Versions {
         protocol_min: 7,
         protocol_max: 9,
@@ -50,7 +50,7 @@ fn one_member_that_nobody_understands_does_not_keep_the_others_apart() {
 }
 
 #[test]
-fn a_member_without_a_proper_name_is_left_out_and_the_application_told() {
+fn a_member_with_an_invalid_name_is_excluded_and_reported() {
     let mut cluster = Cluster::joined(2, Config::lan());
     let now = cluster.now;
     let news = announce(RawName::new(b"caf\xe9"), 7, Versions::CURRENT);

@@ -301,7 +301,7 @@ fn impossible_lengths_and_fields_are_malformed() {
 }
 
 #[test]
-fn errors_name_what_was_wrong() {
+fn errors_name_their_cause() {
     assert_eq!(
         StreamError::TooLarge { len: 5, cap: 4 }.to_string(),
         "a message of 5 bytes exceeds the limit of 4"
