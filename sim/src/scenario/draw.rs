@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 
-use super::effect;
 use super::fault::Fault;
 use super::network::{BurstLoss, Distances, Network, Times};
 use super::settings::{Profile, Settings};
 use super::{Cluster, Expect, Group, Nodes, Part, Scenario, Share, Span, Speaks, Standard};
+use super::{Work, Workload, effect};
 use crate::check::settling_time;
 use crate::engine::rng::{Domain, below, generator};
 
@@ -53,6 +53,39 @@ struct Draw {
     profile: Option<Profile>,
 }
 
+/// Appends an entry, and returns it to be completed.
+fn add<T>(list: &mut Vec<T>, entry: T) -> &mut T {
+    list.push(entry);
+    list.last_mut().expect("just pushed")
+}
+
+fn seconds(count: u64) -> Span {
+    Span(Duration::from_secs(count))
+}
+
+/// Returns a fault that has a start, but no kind yet.
+fn fault_at(at: Span) -> Fault {
+    Fault {
+        at,
+        ..Fault::default()
+    }
+}
+
+/// Returns work that has a schedule, but no kind yet.
+fn repeated(every: Span, from: Span, until: Span) -> Work {
+    Work {
+        from,
+        until: Some(until),
+        every,
+        ..Work::default()
+    }
+}
+
+fn workload(work: Work) -> Workload {
+    let options = Default::default();
+    Workload { work, options }
+}
+
 impl Draw {
     fn unattended(seed: u64) -> Self {
         Self {
@@ -84,6 +117,29 @@ impl Draw {
     fn span(&mut self, from: u64, to: u64) -> Span {
         let widest = self.below(to - from) + 1;
         Span(Duration::from_millis(from + self.below(widest)))
+    }
+
+    /// Returns a random latency of at least `least` milliseconds. Each distribution has its own maximum.
+    fn latency(&mut self, least: u64, [constant, uniform, median]: [u64; 3]) -> Times {
+        match self.below(3) {
+            0 => Times::Constant(self.span(least, constant)),
+            1 => Times::Uniform {
+                from: Span::default(),
+                to: self.span(least, uniform),
+            },
+            _ => Times::LogNormal {
+                median: self.span(least, median),
+                sigma: 0.1 + self.share(1.5).0,
+            },
+        }
+    }
+
+    fn burst_loss(&mut self) -> Option<BurstLoss> {
+        self.one_in(4).then(|| BurstLoss {
+            every: self.span(1_000, 20_000),
+            lasts: self.span(100, 5_000),
+            loss: Share(1.0),
+        })
     }
 
     fn share(&mut self, most: f64) -> Share {
@@ -136,9 +192,7 @@ impl Draw {
         let groups = self.groups();
         let mut faults = self.faults();
         let mut work = self.work();
-        let (at_once, one_by_one) = self.latecomers(early);
-        faults.extend(at_once);
-        work.extend(one_by_one);
+        self.latecomers(early, &mut faults, &mut work);
         if namesake {
             faults.push(self.namesake());
         }
@@ -262,29 +316,11 @@ impl Draw {
 
     fn network(&mut self) -> Network {
         let mut network = Network::default();
-        if self.one_in(2) {
-            network.latency = Some(match self.below(3) {
-                0 => Times::Constant(self.span(1, 400)),
-                1 => Times::Uniform {
-                    from: Span::default(),
-                    to: self.span(1, 2_000),
-                },
-                _ => Times::LogNormal {
-                    median: self.span(1, 200),
-                    sigma: 0.1 + self.share(1.5).0,
-                },
-            });
-        }
+        network.latency = self.one_in(2).then(|| self.latency(1, [400, 2_000, 200]));
         if self.one_in(2) {
             network.loss = self.share(0.5);
         }
-        if self.one_in(4) {
-            network.burst = Some(BurstLoss {
-                every: self.span(1_000, 20_000),
-                lasts: self.span(100, 5_000),
-                loss: Share(1.0),
-            });
-        }
+        network.burst = self.burst_loss();
         for share in [
             &mut network.duplicate,
             &mut network.reorder,

@@ -1,6 +1,6 @@
 //! The faults of a random scenario.
 
-use super::Draw;
+use super::{Draw, add, fault_at};
 use crate::scenario::fault::{
     Back, Crash, Drift, Fault, ForceLeave, Narrow, Partition, Slow, Stutter, Traffic, Whom,
 };
@@ -67,21 +67,17 @@ impl Draw {
 
     /// Returns a fault that has a start and a duration, but no kind yet.
     pub(super) fn period(&mut self) -> Fault {
-        Fault {
-            at: self.span(0, 90_000),
-            lasts: Some(self.span(500, 60_000)),
-            ..Fault::default()
-        }
+        let mut fault = fault_at(self.span(0, 90_000));
+        fault.lasts = Some(self.span(500, 60_000));
+        fault
     }
 
     /// Sometimes puts nodes behind NATs for a while.
     pub(super) fn translators(mut self, scenario: &mut Scenario) {
         self.nodes = scenario.cluster.nodes;
         if self.one_in(8) {
-            scenario.faults.push(Fault {
-                translate: Some(Whom { nodes: self.some() }),
-                ..self.period()
-            });
+            let nodes = self.some();
+            add(&mut scenario.faults, self.period()).translate = Some(Whom { nodes });
         }
     }
 
@@ -93,11 +89,8 @@ impl Draw {
             return;
         }
         let side = self.some();
-        let mut fault = Fault {
-            at: self.span(0, 60_000),
-            lasts: Some(self.span(40_000, 90_000)),
-            ..Fault::default()
-        };
+        let fault = add(&mut scenario.faults, fault_at(self.span(0, 60_000)));
+        fault.lasts = Some(self.span(40_000, 90_000));
         if self.one_in(2) {
             let refuse = self.one_in(2);
             if refuse {
@@ -122,7 +115,6 @@ impl Draw {
                 ..Links::new(side)
             });
         }
-        scenario.faults.push(fault);
     }
 
     fn partition(&mut self, side: Nodes) -> Partition {

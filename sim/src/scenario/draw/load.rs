@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::Draw;
-use crate::scenario::workload::{Message, Options, Writes};
+use super::{Draw, add, repeated, workload};
+use crate::scenario::workload::{Message, Writes};
 use crate::scenario::{
-    Event, Fault, Nodes, Profile, Query, Scenario, Span, Trial, Whom, Work, Workload, effect,
+    Event, Nodes, Profile, Query, Scenario, Span, Trial, Whom, Work, Workload, effect,
 };
 
 /// Operations times nodes in one stream of work. This keeps large clusters quick to simulate.
@@ -58,10 +58,8 @@ impl Trial {
 impl Draw {
     fn conditions(&mut self, scenario: &mut Scenario) {
         if self.nodes > 1 && self.one_in(6) {
-            scenario.faults.push(Fault {
-                power_off: Some(Whom { nodes: self.some() }),
-                ..self.period()
-            });
+            let nodes = self.some();
+            add(&mut scenario.faults, self.period()).power_off = Some(Whom { nodes });
         }
         if self.one_in(8) {
             // The UDP payload of a 1,280-byte IPv6 packet.
@@ -79,12 +77,7 @@ impl Draw {
         anchors.push(self.span(0, 90_000).0);
         let length = (every.0 * count.max(1) as u32).min(Duration::from_secs(90));
         let from = self.pick(&anchors).saturating_sub(length / 2);
-        Work {
-            from: Span(from),
-            until: Some(Span(from + length)),
-            every,
-            ..Work::default()
-        }
+        repeated(every, Span(from), Span(from + length))
     }
 
     fn senders(&mut self) -> Nodes {
@@ -102,11 +95,9 @@ impl Draw {
         count: usize,
         payloads: &[usize],
     ) -> Work {
+        let (nodes, payload) = (self.senders(), self.pick(payloads));
         Work {
-            event: Some(Event {
-                nodes: self.senders(),
-                payload: self.pick(payloads),
-            }),
+            event: Some(Event { nodes, payload }),
             ..self.schedule(scenario, every, count)
         }
     }
@@ -133,13 +124,8 @@ impl Draw {
         if self.one_in(6) {
             let every = self.span(100, 20_000);
             let burst = Some(2 + self.below(operations as u64 / 2 + 1) as usize);
-            workloads.push(Workload {
-                work: self.event_work(scenario, every, 2, &[2, 101]),
-                options: Options {
-                    burst,
-                    ..Options::default()
-                },
-            });
+            let work = self.event_work(scenario, every, 2, &[2, 101]);
+            add(&mut workloads, workload(work)).options.burst = burst;
         }
         if self.one_in(3) {
             let (every, burst) = (self.span(10, 3_000), self.pick(&[1, 1, 5]));
@@ -152,14 +138,9 @@ impl Draw {
                 batch: (burst == 1).then_some(2),
                 cluster: false,
             });
-            workloads.push(Workload {
-                work: self.schedule(scenario, every, operations / 3 / burst),
-                options: Options {
-                    state,
-                    burst: Some(burst),
-                    ..Options::default()
-                },
-            });
+            let work = self.schedule(scenario, every, operations / 3 / burst);
+            let options = &mut add(&mut workloads, workload(work)).options;
+            (options.state, options.burst) = (state, Some(burst));
         }
         if self.one_in(4) {
             let every = self.span(100, 10_000);
@@ -170,24 +151,14 @@ impl Draw {
                 relays: self.pick(&[0, 2]),
             });
             let target = self.below(self.nodes as u64) as usize;
-            let odd_turns = self
-                .one_in(4)
-                .then(|| ("turn".to_owned(), "[13579]$".to_owned()));
-            workloads.push(Workload {
-                work: Work {
-                    query,
-                    ..self.schedule(scenario, every, 12)
-                },
-                options: Options {
-                    burst: Some(self.pick(&[1, 3])),
-                    ack: !self.one_in(3),
-                    filter_nodes: self
-                        .one_in(2)
-                        .then(|| Nodes::range(target.saturating_sub(3), target + 1)),
-                    filter_tags: odd_turns.into_iter().collect(),
-                    ..Options::default()
-                },
-            });
+            let odd_turns = self.one_in(4).then(|| ("turn".into(), "[13579]$".into()));
+            let load = add(&mut workloads, workload(self.schedule(scenario, every, 12)));
+            load.work.query = query;
+            load.options.burst = Some(self.pick(&[1, 3]));
+            load.options.ack = !self.one_in(3);
+            let targets = Nodes::range(target.saturating_sub(3), target + 1);
+            load.options.filter_nodes = self.one_in(2).then_some(targets);
+            load.options.filter_tags.extend(odd_turns);
         }
         if self.one_in(4) {
             let every = self.span(10, 3_000);
@@ -198,13 +169,8 @@ impl Draw {
                 cluster: true,
                 ..Writes::default()
             });
-            workloads.push(Workload {
-                work: self.schedule(scenario, every, operations / 6),
-                options: Options {
-                    state,
-                    ..Options::default()
-                },
-            });
+            let work = self.schedule(scenario, every, operations / 6);
+            add(&mut workloads, workload(work)).options.state = state;
         }
         if self.one_in(4) {
             let every = self.span(10, 3_000);
@@ -212,14 +178,9 @@ impl Draw {
                 nodes: self.senders(),
                 payload: self.pick(&[0, 1_000, 2_000]),
             });
-            workloads.push(Workload {
-                work: self.schedule(scenario, every, 20),
-                options: Options {
-                    message,
-                    burst: Some(self.pick(&[1, 10])),
-                    ..Options::default()
-                },
-            });
+            let work = self.schedule(scenario, every, 20);
+            let options = &mut add(&mut workloads, workload(work)).options;
+            (options.message, options.burst) = (message, Some(self.pick(&[1, 10])));
         }
         workloads
     }

@@ -3,16 +3,14 @@
 
 use std::time::Duration;
 
-use super::Draw;
+use super::{Draw, add, fault_at, repeated, seconds, workload};
 use crate::check::settling_time;
 use crate::scenario::admission::Rule;
 use crate::scenario::deployment::Deployment;
 use crate::scenario::host_fault::{HostFault, HostFaultKind, WallClock};
 use crate::scenario::run::TAIL;
-use crate::scenario::workload::Options;
 use crate::scenario::{
-    Back, BurstLoss, Crash, Event, Fault, Join, Links, Nodes, Part, Restart, Scenario, Share, Span,
-    Times, Trial, Whom, Work, Workload,
+    Back, Crash, Event, Join, Links, Nodes, Part, Restart, Scenario, Span, Trial, Whom, Workload,
 };
 
 /// The most faults in a large cluster, where each costs time quadratic in its size.
@@ -40,7 +38,7 @@ impl Draw {
             stays || count <= LARGE_CLUSTER_FAULTS
         });
         for work in scenario.work.iter_mut().filter(|it| it.join.is_none()) {
-            work.every = work.every.max(Span(Duration::from_secs(3)));
+            work.every = work.every.max(seconds(3));
         }
     }
 
@@ -65,43 +63,21 @@ impl Draw {
         if self.one_in(2) {
             restart.tags = Some([("version".to_owned(), "2".to_owned())].into());
         }
-        scenario.faults.push(Fault {
-            at: self.span(0, 80_000),
-            restart: Some(restart),
-            ..Fault::default()
-        });
+        add(&mut scenario.faults, fault_at(self.span(0, 80_000))).restart = Some(restart);
     }
 
     pub(super) fn slow_links(&mut self, scenario: &mut Scenario) {
         if self.nodes < 2 || !self.one_in(8) {
             return;
         }
-        let latency = match self.below(3) {
-            0 => Times::Constant(self.span(5, 3_000)),
-            1 => Times::Uniform {
-                from: Span::default(),
-                to: self.span(5, 3_000),
-            },
-            _ => Times::LogNormal {
-                median: self.span(5, 500),
-                sigma: 0.1 + self.share(1.5).0,
-            },
-        };
-        let burst = self.one_in(4).then(|| BurstLoss {
-            every: self.span(1_000, 20_000),
-            lasts: self.span(100, 5_000),
-            loss: Share(1.0),
-        });
+        let (latency, burst) = (self.latency(5, [3_000, 3_000, 500]), self.burst_loss());
         let links = Links {
             one_way: self.one_in(3),
             latency: Some(latency),
             burst,
             ..Links::new(self.some())
         };
-        scenario.faults.push(Fault {
-            link: Some(links),
-            ..self.period()
-        });
+        add(&mut scenario.faults, self.period()).link = Some(links);
     }
 
     /// Gives some or all nodes an admission rule, and adds nodes that it refuses. Those try to join,
@@ -116,26 +92,17 @@ impl Draw {
         scenario.cluster.nodes += count;
         scenario.cluster.late += count;
         let (at, stay) = (self.span(0, 60_000), self.span(1_000, 80_000));
-        let join = Join {
+        add(&mut scenario.faults, fault_at(at)).join = Some(Join {
             nodes: refused.clone(),
             replay: self.one_in(2),
             through: None,
-        };
-        scenario.faults.push(Fault {
-            at,
-            join: Some(join),
-            ..Fault::default()
         });
-        let mut stop = Fault {
-            at: Span(at.0 + stay.0),
-            ..Fault::default()
-        };
+        let stop = add(&mut scenario.faults, fault_at(Span(at.0 + stay.0)));
         let (back, leaves) = (Back::default(), self.one_in(2));
         match refused.clone() {
             nodes if leaves => stop.leave = Some(Whom { nodes }),
             nodes => stop.crash = Some(Crash { nodes, back }),
         }
-        scenario.faults.push(stop);
         Some(Rule {
             nodes: nodes.unwrap_or(Nodes::All),
             refuse: Some(refused),
@@ -162,8 +129,8 @@ impl Draw {
             } else if options.message.is_some() {
                 kind.full_queue = Some(Whom { nodes: self.some() });
             } else if options.state.is_some() {
-                let seconds = self.pick(&[5, 70, 3_600, 30 * 86_400]);
-                let (offset, ahead) = (Span(Duration::from_secs(seconds)), !self.one_in(3));
+                let offset = seconds(self.pick(&[5, 70, 3_600, 30 * 86_400]));
+                let ahead = !self.one_in(3);
                 kind.wall_clock = Some(WallClock {
                     nodes: self.some(),
                     ahead: ahead.then_some(offset),
@@ -172,10 +139,8 @@ impl Draw {
             } else {
                 continue;
             }
-            let schedule = Fault {
-                at: Span(work.from.0 + self.span(0, 5_000).0),
-                ..self.period()
-            };
+            let (delay, mut schedule) = (self.span(0, 5_000), self.period());
+            schedule.at = Span(work.from.0 + delay.0);
             faults.push(HostFault { schedule, kind });
         }
         if self.nodes > 1 && self.one_in(6) {
@@ -193,21 +158,11 @@ impl Draw {
             return None;
         }
         scenario.config.user_event_size_limit = Some(9_216);
-        let (from, every) = (self.span(0, 90_000), Span(Duration::from_secs(1)));
+        let (from, every) = (self.span(0, 90_000), seconds(1));
         let (nodes, payload) = (Nodes::All, 9_000);
-        Some(Workload {
-            work: Work {
-                from,
-                until: Some(Span(from.0 + every.0)),
-                every,
-                event: Some(Event { nodes, payload }),
-                ..Work::default()
-            },
-            options: Options {
-                burst: Some(150),
-                ..Options::default()
-            },
-        })
+        let mut load = workload(repeated(every, from, Span(from.0 + every.0)));
+        (load.work.event, load.options.burst) = (Some(Event { nodes, payload }), Some(150));
+        Some(load)
     }
 }
 

@@ -1,13 +1,10 @@
 //! Switches fallbacks off and shrinks limits, so that a broken path cannot hide behind another.
 
-use std::time::Duration;
-
-use super::Draw;
-use crate::scenario::{Event, Network, Nodes, Settings, Share, Span, Trial, Work};
+use super::{Draw, add, repeated, seconds};
+use crate::scenario::{Event, Network, Nodes, Settings, Share, Span, Trial};
 
 impl Draw {
     pub(super) fn reduce_redundancy(mut self, trial: &mut Trial) {
-        let seconds = |count| Span(Duration::from_secs(count));
         let (nodes, config) = (trial.cluster.nodes, &mut trial.scenario.config);
         config.reconnect_timeout = self.maybe(5, &[seconds(20), seconds(70)]);
         config.tombstone_timeout = self.maybe(5, &[seconds(20), seconds(70)]);
@@ -45,14 +42,10 @@ impl Draw {
             .work
             .retain(|it| matches!(it.kind(), "event" | "query" | "tags"));
         let (nodes, payload) = (Nodes::All, 100);
-        scenario.work.push(Work {
-            until: Some(Span(Duration::from_secs(40))),
-            every: Span(Duration::from_secs(2)),
-            event: Some(Event { nodes, payload }),
-            ..Work::default()
-        });
-        scenario.expect.delivered_to_all_within = Some(Span(Duration::from_secs(20)));
-        scenario.expect.converged_within = Some(Span(Duration::from_secs(20)));
+        let work = repeated(seconds(2), Span::default(), seconds(40));
+        add(&mut scenario.work, work).event = Some(Event { nodes, payload });
+        scenario.expect.delivered_to_all_within = Some(seconds(20));
+        scenario.expect.converged_within = Some(seconds(20));
         trial.scenario.lasts = Span(trial.busy_until());
         trial.host_faults.clear();
         (trial.admission, trial.region_tags) = (None, false);
