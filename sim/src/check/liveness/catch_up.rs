@@ -56,7 +56,10 @@ impl CatchUp {
                     snapshot.filter(|it| it.alive().len() + it.failed().len() > 1)
                 {
                     self.resumed.insert(node);
-                    self.expect(ledger, seen, Some(snapshot.event_clock()));
+                    // A legacy member has no cursors. It resumes at its clock, which a join advances.
+                    let legacy = world.node(node).filter(|_| !world.uses_tree(node));
+                    let clock = legacy.map(|it| it.event_time().before(1).get());
+                    self.expect(ledger, seen, clock.max(Some(snapshot.event_clock())));
                 }
             }
             What::Done(Operation::JoinReplaying) if is_fresh => self.expect(ledger, seen, None),
