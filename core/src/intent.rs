@@ -62,7 +62,7 @@ impl Intent {
 }
 
 /// An owned intent, as it is gossiped.
-#[derive(Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct QueuedIntent {
     pub(crate) name: Name,
     pub(crate) intent: Intent,

@@ -109,6 +109,7 @@
 extern crate alloc;
 
 mod action;
+mod batch;
 mod broadcast;
 mod clock;
 mod config;

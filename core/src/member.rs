@@ -43,8 +43,8 @@ pub struct Profile {
     pub(crate) extended: bool,
     /// True if it supports the broadcast tree and delta repair. All others are legacy members.
     pub(crate) tree: bool,
-    /// True if it supports requests, and direct messages on links.
-    pub(crate) calls: bool,
+    /// True if it supports batches, requests, and direct messages on links.
+    pub(crate) batches: bool,
     /// The hash of its name.
     pub(crate) id: u64,
     /// Its position on the ring.
@@ -62,7 +62,7 @@ impl Profile {
             native: understands_native(meta),
             extended: understands_native(meta) && advertises(meta, EXTENSIONS),
             tree: understands_native(meta) && advertises(meta, TREE),
-            calls: understands_native(meta) && advertises(meta, TREE) && advertises(meta, CALLS),
+            batches: understands_native(meta) && advertises(meta, TREE) && advertises(meta, CALLS),
             id: name_hash((&name).into()),
             position: ring_position(addr, meta),
             meta_hash: (xxh3_64(meta) >> 51) as u16,

@@ -14,8 +14,8 @@ use crate::member::versions::{VersionRange, Versions};
 use crate::name::Name;
 pub use crate::name::RawName;
 pub(crate) use broadcast::{
-    ChainedEvent, Fragment, HopItem, Payload, RepairMessage, RepairStep, Sender, SyncExtension,
-    Topic, trailing,
+    Batch, ChainedEvent, Fragment, HopItem, Payload, RepairMessage, RepairStep, Sender,
+    SyncExtension, Topic, trailing,
 };
 pub use broadcast::{Checksums, Hop, HopAck};
 pub use kv::{StateChange, StateDelta, StateDigest, StateVersion};
@@ -63,8 +63,8 @@ pub enum Message<'a> {
     IndirectDial(IndirectPing<'a>),
     /// Confirms that a member refuses connections. Native wire format only.
     Refused(Nack),
-    /// The named sender has more membership updates than fit in its packets. Native wire format
-    /// only.
+    /// The named sender has more membership updates than fit in its packets. Older releases send
+    /// it, and it is ignored.
     BatchOffer(RawName<'a>),
     /// Payloads of the broadcast tree or of repair. Native wire format only.
     Hop(Hop<'a>),
@@ -254,7 +254,7 @@ pub enum StreamMessage<'a> {
     Serf(SerfMessage<'a>),
     /// Rejects the stream, with a human-readable reason.
     Refusal(&'a str),
-    /// Requests the membership updates that are absent from a Bloom filter. Superseded by repair
+    /// Requests the membership updates that are absent from a Bloom filter. Superseded by batches
     /// over [`Message::Hop`].
     BatchRequest(&'a [u8]),
     /// The response to [`BatchRequest`](Self::BatchRequest): membership updates, as a packet of any

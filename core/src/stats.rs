@@ -184,7 +184,7 @@ counters! {
     failed_probes,
     /// Of the failed probes, those in which the member's machine refused connections, also to others.
     refused_probes,
-    /// Batches of membership updates received during bursts.
+    /// Batches of membership updates received.
     batches,
     /// Probes that succeeded only indirectly.
     probes_saved_by_helpers,

@@ -37,7 +37,11 @@ pub(super) fn split(payload: &Payload<'_>, limit: usize) -> Vec<Vec<u8>> {
         bytes,
     };
     let fragments = (0..).zip(chunks).map(fragment);
-    fragments.map(|it| Payload::Fragment(it).encode()).collect()
+    let wrap = match payload.is_batch() {
+        true => Payload::BatchFragment,
+        false => Payload::Fragment,
+    };
+    fragments.map(|it| wrap(it).encode()).collect()
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -39,6 +39,9 @@ const MAX_ATTEMPTS: u8 = 8;
 /// The same for a copy that bypasses a relay. If the fault is local, there is one for every member.
 const MAX_BYPASS_ATTEMPTS: u8 = 4;
 
+/// The size of a subtree that may be left to repair when there are no links to spare.
+const FEW_MEMBERS: u32 = 64;
+
 /// Probe intervals after which an item is dropped.
 pub(super) const LIFETIME_PROBES: u32 = 5;
 
@@ -67,7 +70,8 @@ pub(crate) struct Item {
     pub(super) delta: Option<Topic>,
     pub(super) created: Instant,
     attempts: u8,
-    max_attempts: u8,
+    /// Whether it bypasses a relay.
+    pub(super) is_detour: bool,
 }
 
 impl Item {
@@ -81,8 +85,14 @@ impl Item {
             delta: None,
             created,
             attempts: 0,
-            max_attempts: MAX_ATTEMPTS,
+            is_detour: false,
         }
+    }
+
+    /// Returns true for a copy that bypasses a relay and covers few members. Behind a partition there is
+    /// one for every unreachable member.
+    pub(super) const fn is_expendable(&self) -> bool {
+        self.is_detour && self.members < FEW_MEMBERS
     }
 
     /// Relieves the peer at `position` of forwarding this item, and returns that duty.
@@ -97,7 +107,7 @@ impl Item {
         (self.span, self.members) = (0, 0);
         let copy = Self {
             attempts: 0,
-            max_attempts: MAX_BYPASS_ATTEMPTS,
+            is_detour: true,
             ..self.clone()
         };
         Some((copy, sector))
@@ -263,7 +273,11 @@ impl Link {
             if item.attempts >= SILENT_TIMEOUTS {
                 reclaimed.extend(item.reclaim(position));
             }
-            if item.attempts < item.max_attempts {
+            let limit = match item.is_detour {
+                true => MAX_BYPASS_ATTEMPTS,
+                false => MAX_ATTEMPTS,
+            };
+            if item.attempts < limit {
                 self.queued_bytes += item.size;
                 self.queue.push_front(item);
             } else {

@@ -98,7 +98,7 @@ impl Links {
     /// Queues an item for a peer, or counts a drop.
     pub(super) fn push(&mut self, peer: Peer, item: Item, cx: &mut Cx) {
         let full = self.by_peer.len() >= MAX_LINKS && !self.by_peer.contains_key(&peer.id);
-        if full && !self.evict_idle() {
+        if full && !self.evict(&item, cx) {
             cx.counters.link_drops += 1;
             return;
         }
@@ -182,13 +182,21 @@ impl Links {
             .retain(|_, (_, sent)| recent(*sent, LIFETIME_PROBES));
     }
 
-    fn evict_idle(&mut self) -> bool {
-        let idle = self
-            .by_peer
-            .values()
-            .filter_map(|it| Some((it.idle_since()?, it.peer.id)));
-        let oldest = idle.min();
-        oldest.is_some_and(|(_, peer)| self.by_peer.remove(&peer).is_some())
+    /// Makes room for an item: drops the oldest idle link, or else one to a silent peer.
+    fn evict(&mut self, item: &Item, cx: &mut Cx) -> bool {
+        if item.is_expendable() && self.active.len() >= self.by_peer.len() {
+            return false;
+        }
+        let links = || self.by_peer.values();
+        let idle = links().filter_map(|it| Some((it.idle_since()?, it.peer.id)));
+        let silent = || links().find(|it| it.is_silent()).map(|it| it.peer.id);
+        let peer = idle.min().map(|(_, peer)| peer).or_else(silent);
+        let Some(link) = peer.and_then(|peer| self.by_peer.remove(&peer)) else {
+            return false;
+        };
+        self.active.remove(&link.peer.id);
+        cx.counters.link_drops += link.items().count() as u64;
+        true
     }
 
     pub(super) fn is_consistent(&self) -> bool {

@@ -33,6 +33,7 @@ use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
 use crate::error::CommandError;
 use crate::limits::{MAX_COMMANDS, gossip_len};
+use crate::member::Slot;
 use crate::membership::Members;
 use crate::message::{Fragment, Hop, HopAck, HopItem, Message, Payload, RepairStep, Topic};
 use crate::stats::QueueStats;
@@ -83,10 +84,7 @@ impl Broadcast {
             return;
         }
         let ring = self.ring.view(members.table());
-        let everyone = Sector {
-            after: members.own(cx).profile.position,
-            span: u64::MAX,
-        };
+        let everyone = everyone(members, cx);
         for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {
             let mut item = item(&piece, cx);
             item.command = command;
@@ -101,6 +99,32 @@ impl Broadcast {
             });
             self.finish_commands(cx.now, cx);
         }
+    }
+
+    /// Sends a payload to all other members, except for the sorted slots in `excluded`.
+    pub(crate) fn send_except(
+        &mut self,
+        payload: &Payload<'_>,
+        excluded: &[Slot],
+        members: &Members,
+        cx: &mut Cx,
+    ) {
+        let mut ring = self.ring.without(excluded, members.table());
+        for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {
+            let (item, ring) = (item(&piece, cx), ring.view(members.table()));
+            tree::cover(everyone(members, cx), &item, ring, &mut self.links, cx);
+        }
+    }
+
+    /// Returns true if a peer has stopped acknowledging.
+    pub(crate) fn is_silent(&self, peer: PeerId) -> bool {
+        self.links.get(peer).is_some_and(Link::is_silent)
+    }
+
+    /// Returns true if something is queued for a peer, or in flight to it.
+    pub(crate) fn is_sending(&self, peer: PeerId) -> bool {
+        let link = self.links.get(peer);
+        link.is_some_and(|link| link.idle_since().is_none())
     }
 
     /// Sends a payload to one peer that supports the tree.
@@ -134,7 +158,6 @@ impl Broadcast {
     /// Forwards and acknowledges a hop. Returns its encoded payloads for local delivery.
     pub(crate) fn on_hop<'a>(
         &mut self,
-
         hop: &Hop<'a>,
         members: &Members,
         cx: &mut Cx,
@@ -167,7 +190,10 @@ impl Broadcast {
     /// Forwards an item to its sector, and returns how many members that covers.
     fn relay(&mut self, received: &HopItem<'_>, own: u64, members: &Members, cx: &mut Cx) -> usize {
         let HopItem { span, payload, .. } = *received;
-        if span == 0 || payload.len() > largest_piece(cx) {
+        // Each batch changes the ring, and a leaf should not sort it again just to find no children.
+        let is_leaf =
+            received.members == 0 && Payload::decode(payload).is_some_and(|it| it.is_batch());
+        if span == 0 || is_leaf || payload.len() > largest_piece(cx) {
             return 0;
         }
         let ring = self.ring.view(members.table());
@@ -314,6 +340,13 @@ impl Broadcast {
     /// Returns `true` if each link's byte count matches its queue.
     pub(crate) fn is_consistent(&self) -> bool {
         self.links.is_consistent()
+    }
+}
+
+fn everyone(members: &Members, cx: &Cx) -> Sector {
+    Sector {
+        after: members.own(cx).profile.position,
+        span: u64::MAX,
     }
 }
 

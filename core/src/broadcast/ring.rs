@@ -41,6 +41,16 @@ impl Ring {
         let slots = &self.slots;
         RingView { slots, table }
     }
+
+    /// Returns the ring of `table` without some slots, which must be sorted.
+    pub(crate) fn without(&mut self, excluded: &[Slot], table: &Table) -> Self {
+        self.view(table);
+        let mut ring = self.clone();
+        if !excluded.is_empty() {
+            Arc::make_mut(&mut ring.slots).retain(|slot| excluded.binary_search(slot).is_err());
+        }
+        ring
+    }
 }
 
 /// An up-to-date [`Ring`]. Indexes wrap around.
@@ -165,12 +175,7 @@ mod tests {
                     Versions::CURRENT,
                     &meta,
                 );
-                table.insert(Record::new(
-                    Arc::new(profile),
-                    1,
-                    State::Alive,
-                    Instant::ZERO,
-                ));
+                table.insert(Record::new(Arc::new(profile), 1, State::Alive));
             }
             let mut ring = Ring::default();
             let ring = ring.view(&table);

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::congestion::TIMEOUT_MARGIN;
-use super::link::Item;
+use super::link::{Item, Link};
 use super::links::Links;
 use super::ring::{RingView, Sector};
 use crate::context::Cx;
@@ -51,10 +51,15 @@ pub(super) fn cover(
         if relay_delay(child, links, cx).is_some() {
             (copy.span, copy.members) = (rest.span, members.len() as u32 - 1);
         } else {
-            children.extend(cover(rest, item, ring, links, cx));
+            copy.is_detour = true;
+            children.extend(cover(rest, &copy, ring, links, cx));
         }
-        children.push(child.profile.id);
-        links.push(Peer::member(&child.profile, cx), copy, cx);
+        // A silent suspect is probably dead, and has repair if it is not.
+        let is_silent = || links.get(child.profile.id).is_some_and(Link::is_silent);
+        if child.state() == State::Alive || !is_silent() {
+            children.push(child.profile.id);
+            links.push(Peer::member(&child.profile, cx), copy, cx);
+        }
     }
     children
 }

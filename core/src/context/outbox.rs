@@ -60,8 +60,6 @@ pub(crate) enum Output {
     /// `counts` is false if this does not count as a transmission.
     Gossip {
         to: Dest,
-        /// Whether to offer a batch of further updates.
-        offer: bool,
         accused: Option<Slot>,
         counts: bool,
     },

@@ -1,14 +1,10 @@
 //! The far end of a link.
 
-use core::net::SocketAddr;
-
 use serde::{Deserialize, Serialize};
 
 use super::Cx;
 use super::dest::Dest;
-use crate::member::{Name, Profile, name_hash};
-use crate::message::RawName;
-use crate::wire::Wire;
+use crate::member::{Name, Profile};
 
 /// The hash of a peer's name.
 pub(crate) type PeerId = u64;
@@ -33,13 +29,12 @@ impl Peer {
         }
     }
 
-    /// Returns a peer that is not in the member table.
-    pub(crate) fn unknown(name: RawName<'_>, addr: SocketAddr) -> Self {
+    /// Returns the far end of a link for gossip messages. A member of the tree has a second link for them.
+    pub(crate) fn legacy(profile: &Profile, cx: &Cx) -> Self {
         Self {
-            id: name_hash(name),
-            dest: Dest::unknown(addr, Wire::Native),
-            position: 0,
-            legacy: None,
+            id: profile.id ^ u64::from(profile.tree),
+            legacy: Some(profile.name.clone()),
+            ..Self::member(profile, cx)
         }
     }
 }

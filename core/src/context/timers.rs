@@ -27,6 +27,8 @@ pub(crate) enum Timer {
     Stream,
     /// Send a round of gossip. Stopped while the queues are empty.
     Gossip,
+    /// Send a report or a batch of membership updates.
+    Batch,
     /// Exchange full state with a random member.
     PushPull,
     /// Dial more seeds of a join, or complete it.
@@ -71,6 +73,7 @@ impl Timer {
         Self::HelperProbe,
         Self::Stream,
         Self::Gossip,
+        Self::Batch,
         Self::PushPull,
         Self::Join,
         Self::Redial,

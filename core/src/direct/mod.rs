@@ -111,7 +111,7 @@ impl Direct {
             let status = record.status();
             return Err(CommandError::MemberGone { name, status });
         }
-        let linked = profile.calls && members.own(cx).profile.calls;
+        let linked = profile.batches && members.own(cx).profile.batches;
         let is_local = name == cx.name;
         if !(is_local || linked || kind == DirectKind::Message && cx.dest(profile).extended) {
             return Err(CommandError::NoMessages { name });

@@ -78,7 +78,7 @@ impl Gossip {
     pub(crate) fn next_sent(&mut self, members: &Members, cx: &mut Cx) -> Option<Sent> {
         loop {
             let subject = match self.updates.finished() {
-                Some(slot) => Subject::Update(slot),
+                Some(slot) => Subject::Update(*slot),
                 None => Subject::Intent(self.queues.intents.finished()?.clone()),
             };
             let waits = |it: &Awaited| it.subject == subject;
@@ -131,7 +131,7 @@ impl Gossip {
     /// In how many packets something was told so far; `None` if that is over.
     fn packets(&self, subject: &Subject) -> Option<u32> {
         match subject {
-            Subject::Update(slot) => self.updates.transmissions(*slot),
+            Subject::Update(slot) => self.updates.transmissions(slot),
             Subject::Intent(name) => self.queues.intents.transmissions(name),
         }
     }

@@ -5,7 +5,7 @@
 
 use super::broadcasts::{Broadcast, Broadcasts, Offer};
 use super::queues::Queues;
-use super::{Gossip, retransmit_limit};
+use super::{Gossip, Update, retransmit_limit};
 use crate::context::Cx;
 use crate::context::query::QueuedQuery;
 use crate::member::Name;
@@ -48,14 +48,13 @@ impl Gossip {
         members: &Members,
         counts: bool,
         exposed: bool,
-
         cx: &Cx,
     ) {
         let limit = counts.then(|| retransmit_limit(members, cx));
         if !self.queues.is_empty() {
             self.fill_with_messages(writer, limit, exposed);
         }
-        self.updates.fill(limit, |subject, by| {
+        self.updates.fill(limit, |&Update { subject, by }| {
             if writer.remaining() < SHORTEST {
                 return Offer::Full;
             }

@@ -1,28 +1,21 @@
-//! Telling everybody: what is still to be told, when the next packets go out, and to whom (SWIM,
-//! section 4.1; wire-protocol reference, sections 6.10 and 6.11).
+//! Gossip: the queued messages, when the next packets are sent, and to which peers (SWIM, section
+//! 4.1; wire-protocol reference, sections 6.10 and 6.11).
 //!
-//! There are two kinds of news: updates about members, which say what is believed of them when the
-//! packet is written, and messages of Serf's layer. Each is sent as often as the size of the cluster
-//! asks, then it is forgotten.
+//! Member updates are read from the table when a packet is written. Each update or message is sent a
+//! number of times that grows with the logarithm of the cluster's size.
 //!
-//! - `pace`: how soon a round of gossip follows another
-//! - `queues`: the messages of Serf's layer
+//! - `broadcasts`, `tiers`: a queue, and its order
+//! - `queues`: the queues of intents, queries and events
+//! - `pace`: the time between rounds
 //! - `fill`: filling the free space of packets
-//! - `storm`: passing on news of members, which is fetched when there is much of it
-//! - `told`: commands that wait until everybody has been told
+//! - `awaited`: commands that wait for their message to be sent
 
 mod awaited;
-mod bloom;
 mod broadcasts;
-mod burst;
 mod fill;
 mod pace;
 mod queues;
-mod recent;
-mod row;
 mod tiers;
-mod updates;
-mod waiting;
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -31,12 +24,10 @@ use serde::{Deserialize, Serialize};
 
 use self::awaited::Awaited;
 pub(crate) use self::awaited::{Sent, Subject};
-use self::burst::Burst;
-pub(crate) use self::burst::batches_suffice;
+use self::broadcasts::{Broadcast, Broadcasts};
 pub(crate) use self::fill::accusation;
 use self::pace::Pace;
 use self::queues::Queues;
-use self::updates::Updates;
 use crate::clock::LamportTime;
 use crate::context::Cx;
 use crate::context::outbox::Output;
@@ -50,7 +41,22 @@ use crate::rng::{Purpose, Rng};
 use crate::stats::QueueReport;
 use crate::time::Instant;
 
-/// What this node has to tell.
+/// A queued update about a member.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct Update {
+    subject: Slot,
+    by: Accuser,
+}
+
+impl Broadcast for Update {
+    type Subject = Slot;
+
+    fn subject(&self) -> Option<&Slot> {
+        Some(&self.subject)
+    }
+}
+
+/// The gossip queues and their schedule.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(crate) struct Gossip {
@@ -58,9 +64,8 @@ pub(crate) struct Gossip {
     has_updates: bool,
     /// Acks before then are not filled up.
     next_filled_ack: Instant,
-    storm: Burst,
     /// About members.
-    updates: Updates,
+    updates: Broadcasts<Update>,
     queues: Queues,
     /// Commands that wait until something has been told.
     awaited: Vec<Awaited>,
@@ -74,19 +79,23 @@ impl Gossip {
         Self {
             has_updates: false,
             next_filled_ack: Instant::ZERO,
-            updates: Updates::new(),
+            updates: Broadcasts::new(usize::MAX),
             queues: Queues::default(),
             awaited: Vec::new(),
             pace: Pace::new(phase),
-            storm: Burst::default(),
             rng: Rng::new(seed, Purpose::Gossip),
         }
     }
 
     /// Has what is believed of a member from now on told in packets, on the word of `by`.
     pub(crate) fn broadcast(&mut self, subject: Slot, by: Accuser, cx: &mut Cx) {
-        self.updates.push(subject, by, cx.now);
+        self.updates.push(Update { subject, by }, cx.now);
         self.arm(cx);
+    }
+
+    /// Drops all updates about members.
+    pub(crate) fn clear_updates(&mut self) {
+        self.updates = Broadcasts::new(usize::MAX);
     }
 
     /// There is something new: sees to it that it is passed on.
@@ -99,18 +108,14 @@ impl Gossip {
         }
     }
 
-    /// One round of gossip: the same number of random members each get what there is to tell.
-    /// The freshly dead are included, and all of them if `healing`, so that one that is not dead after
-    /// all can refute; to that end it is told first of all, as is one that is suspected (Lifeguard,
-    /// section IV.C, extended from probes to gossip). Otherwise half a cluster that comes back would
-    /// have to find what is said of itself among what is said of the rest. What these two get does not
-    /// count as told: after a mass crash those alive would never hear it. (It does where nobody else is
-    /// alive, or there would be no end.)
+    /// Sends a round of gossip to random members. Returns `false` if nothing is queued.
     ///
-    /// False if there was nothing to tell.
-    pub(crate) fn gossip(&mut self, members: &Members, healing: bool, cx: &mut Cx) -> bool {
+    /// Suspects and recently failed members are included, and first get the update about themselves, so
+    /// that they can refute it (Lifeguard, section IV.C). Packets to them do not count as
+    /// transmissions unless no other member is alive: after a mass failure they would use them all up.
+    pub(crate) fn gossip(&mut self, members: &Members, cx: &mut Cx) -> bool {
         self.updates.shrink_if_idle();
-        if self.updates.is_empty() && self.queues.is_empty() && self.storm.offers == 0 {
+        if self.updates.is_empty() && self.queues.is_empty() {
             self.has_updates = false;
             self.queues.shrink_if_idle();
             return false;
@@ -124,20 +129,14 @@ impl Gossip {
             };
             let eligible = match record.state() {
                 State::Alive | State::Suspect => slot != cx.me,
-                State::Dead => healing || !record.gone_for(dead_time, now),
+                State::Dead => !members.table().gone_for(slot, dead_time, now),
                 State::Left => false,
             };
             if eligible {
                 let counts = alone || record.state() == State::Alive;
                 let accused = cx.params.lifeguard.buddy && record.state() != State::Alive;
-                let mut to = cx.dest(&record.profile);
-                // After a mass failure, much of the gossip goes to members that will never read it.
-                to.piggyback &= counts || healing || !self.was_pulling(members, cx);
-                let offer = self.storm.offers > 0 && to.tree;
-                self.storm.offers = self.storm.offers.saturating_sub(counts.into());
                 let gossip = Output::Gossip {
-                    to,
-                    offer,
+                    to: cx.dest(&record.profile),
                     accused: accused.then_some(slot),
                     counts,
                 };
@@ -162,7 +161,7 @@ impl Gossip {
     /// thousands it takes more rounds than a second has, and an event each second would find none saved up.
     fn cost_of_round(&self, members: &Members, cx: &Cx) -> Duration {
         let pieces = self.updates.len() + self.queues.len().iter().sum::<usize>();
-        if pieces != 1 || self.storm.offers > 0 {
+        if pieces != 1 {
             return cx.params.gossip_interval;
         }
         let copies = retransmit_limit(members, cx);
@@ -177,17 +176,17 @@ impl Gossip {
 
     /// On whose word a member is told of.
     pub(crate) fn accuser_of(&self, subject: Slot) -> Option<Accuser> {
-        self.updates.by(subject)
+        self.updates.get(&subject).map(|it| it.by)
     }
 
     /// Nothing is told of a member any more, who is forgotten.
     pub(crate) fn forget(&mut self, subject: Slot) {
-        self.updates.remove(subject);
+        self.updates.remove(&subject);
     }
 
     /// On whose word each is told; whoever changes one says the same on another's.
     pub(crate) fn accusers_mut(&mut self) -> impl Iterator<Item = &mut Accuser> {
-        self.updates.accusers_mut()
+        self.updates.iter_mut().map(|it| &mut it.by)
     }
 
     /// How many intents, queries and events wait to be told.
@@ -207,6 +206,7 @@ impl Gossip {
 
     /// Makes the indexes anew, which are not saved.
     pub(crate) fn reindex(&mut self) {
+        self.updates.reindex();
         self.queues.reindex();
     }
 }

@@ -1,7 +1,5 @@
 //! What Serf's layer has to tell: intents, queries and user events.
 
-use alloc::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 
 use super::Gossip;
@@ -17,7 +15,7 @@ use crate::user_event::UserEvent;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Queues {
-    pub(super) intents: Broadcasts<Arc<QueuedIntent>>,
+    pub(super) intents: Broadcasts<QueuedIntent>,
     pub(super) queries: Broadcasts<QueuedQuery>,
     /// Queries that operate on keys. They never go out in clear where there are keys.
     pub(super) keys: Broadcasts<QueuedQuery>,
@@ -82,7 +80,7 @@ impl Queues {
 
 impl Gossip {
     /// Has everybody told that a member stays, or leaves.
-    pub(crate) fn queue_intent(&mut self, queued: Arc<QueuedIntent>, cx: &mut Cx) {
+    pub(crate) fn queue_intent(&mut self, queued: QueuedIntent, cx: &mut Cx) {
         self.queues.intents.push(queued, cx.now);
         self.arm(cx);
     }
@@ -109,7 +107,7 @@ impl Gossip {
     }
 }
 
-impl Broadcast for Arc<QueuedIntent> {
+impl Broadcast for QueuedIntent {
     type Subject = Name;
 
     fn subject(&self) -> Option<&Name> {
@@ -118,7 +116,7 @@ impl Broadcast for Arc<QueuedIntent> {
 }
 
 impl QueuedIntent {
-    pub(super) fn message(&self) -> SerfMessage<'_> {
+    pub(crate) fn message(&self) -> SerfMessage<'_> {
         self.intent.message((&self.name).into(), self.prune)
     }
 }

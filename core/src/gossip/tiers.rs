@@ -1,25 +1,18 @@
-//! The order in which broadcasts are told: those told least often first, and of these the newest
-//! first (wire-protocol reference, section 6.11).
+//! The order of transmission: the least sent first, and among those the newest (wire-protocol
+//! reference, section 6.11).
 //!
-//! Each tier is a row of numbers, the newest last. What leaves it from the middle stays in the row until
-//! that is walked or too long; the place noted with a broadcast says which number is the true
-//! one. So a packet is filled from one piece of memory. (A list through the broadcasts would take
-//! less of it, but each step would wait for the one before to come from memory.)
+//! Each tier is a row of indexes, the newest last. An index that is removed from the middle stays in
+//! the row until it is compacted. The place stored with a message tells which index is current.
 
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
-
-use super::row::Row;
 
 /// Where a broadcast is held.
 pub(super) type Index = u32;
 
 /// In one fill, this many broadcasts in a row may turn out not to fit before it stops looking.
 const MAX_MISSES: u32 = 8;
-
-/// More than the highest retransmit limit takes: 36 for each of the 8 digits of the most members.
-pub(super) const TIER_BITS: u32 = 9;
 
 /// What became of a broadcast that was offered to a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +29,6 @@ pub(crate) enum Offer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Place {
     pub(super) position: u32,
-    /// In [`TIER_BITS`].
     pub(super) tier: u16,
 }
 
@@ -44,7 +36,7 @@ impl Place {
     /// In no tier.
     pub(super) const NONE: Self = Self {
         position: u32::MAX,
-        tier: (1 << TIER_BITS) - 1,
+        tier: u16::MAX,
     };
 
     const fn new(tier: usize, position: usize) -> Self {
@@ -69,7 +61,7 @@ pub(super) trait Placed {
 /// Those that were sent equally often.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Tier {
-    row: Row,
+    row: Vec<Index>,
     /// No number before this place is a true one.
     start: usize,
     /// How many are.
@@ -125,10 +117,10 @@ impl Tiers {
     pub(super) fn last(&mut self, all: &impl Placed) -> Option<Index> {
         let number = self.tiers.iter().rposition(|tier| tier.len > 0)?;
         let Tier { row, start, .. } = &mut self.tiers[number];
-        while !is_true(all, row.at(*start), number, *start) {
+        while !is_true(all, row[*start], number, *start) {
             *start += 1;
         }
-        Some(row.at(*start))
+        Some(row[*start])
     }
 
     /// Offers broadcasts to a packet, in order. Each that is packed counts as sent once more, unless
@@ -151,7 +143,7 @@ impl Tiers {
             let before = taken.len();
             let mut end = tier.row.len();
             while end > tier.start {
-                let (index, at) = (tier.row.at(end - 1), end - 1);
+                let (index, at) = (tier.row[end - 1], end - 1);
                 // What is not true any more goes with what is packed.
                 if is_true(all, index, number, at) {
                     match offer(all, index) {
@@ -207,9 +199,9 @@ impl Tier {
     fn compact(&mut self, all: &mut impl Placed, number: usize) {
         let mut kept = 0;
         for at in self.start..self.row.len() {
-            let index = self.row.at(at);
+            let index = self.row[at];
             if is_true(all, index, number, at) {
-                self.row.set(kept, index);
+                self.row[kept] = index;
                 all.set_place(index, Place::new(number, kept));
                 kept += 1;
             }

@@ -33,8 +33,9 @@ const MAX_WITH_BACKUP: usize = 3;
 /// In larger tables, followers are looked up at most once per gossip interval.
 const SMALL_TABLE: usize = 128;
 
+/// With `BATCHES`, it serves membership updates to the members that lack batches.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Gateway {
+pub(crate) struct Gateway<const BATCHES: bool = false> {
     followers: Vec<Arc<Profile>>,
     /// The epoch of the member table from which they were taken.
     epoch: u64,
@@ -42,6 +43,15 @@ pub(crate) struct Gateway {
 }
 
 impl Gateway {
+    /// Arranges a push/pull with the followers, for an event that no packet can take. Several such
+    /// events in a row share one.
+    pub(crate) fn schedule_sync(cx: &mut Cx) {
+        cx.timers
+            .set_earlier(Timer::LargeEvent, cx.now + cx.params.gossip_interval);
+    }
+}
+
+impl<const BATCHES: bool> Gateway<BATCHES> {
     /// Sends a message to this node's followers.
     #[inline]
     pub(crate) fn forward(
@@ -51,14 +61,14 @@ impl Gateway {
         members: &Members,
         cx: &mut Cx,
     ) {
-        if !cx.tree || members.table().legacy() == 0 || self.followers(members, cx).is_empty() {
+        if !cx.tree || members.table().unbatched() == 0 || self.followers(members, cx).is_empty() {
             return;
         }
         let message = match *message {
             Message::Serf(SerfMessage::UserEvent(it))
                 if !user_event_fits(&it, cx.packet_capacity) =>
             {
-                return Self::schedule_sync(cx);
+                return Gateway::schedule_sync(cx);
             }
             // Without changes, the message asks its receiver to fetch them.
             Message::State(it) if !can_gossip(&it, cx) => Message::State(StateDelta {
@@ -76,16 +86,9 @@ impl Gateway {
             .take((copies as usize * 2 / 3).max(MIN_FOLLOWERS))
         {
             if follower.extended || !matches!(message, Message::State(_)) {
-                broadcast.send_legacy(Peer::member(follower, cx), &message, cx);
+                broadcast.send_legacy(Peer::legacy(follower, cx), &message, cx);
             }
         }
-    }
-
-    /// Arranges a push/pull with the followers, for an event that no packet can take. Several such
-    /// events in a row share one.
-    pub(crate) fn schedule_sync(cx: &mut Cx) {
-        cx.timers
-            .set_earlier(Timer::LargeEvent, cx.now + cx.params.gossip_interval);
     }
 
     /// Handles [`Timer::LargeEvent`].
@@ -103,13 +106,13 @@ impl Gateway {
         {
             self.epoch = table.epoch();
             self.next_lookup = cx.now + cx.params.gossip_interval;
-            self.followers = look_up(members, cx);
+            self.followers = look_up(|it| if BATCHES { it.batches } else { it.tree }, members, cx);
         }
         &self.followers
     }
 }
 
-fn look_up(members: &Members, cx: &Cx) -> Vec<Arc<Profile>> {
+fn look_up(is_gateway: fn(&Profile) -> bool, members: &Members, cx: &Cx) -> Vec<Arc<Profile>> {
     let own = members.own(cx).profile.id;
     let live = members
         .table()
@@ -123,13 +126,13 @@ fn look_up(members: &Members, cx: &Cx) -> Vec<Arc<Profile>> {
         next.truncate(MAX_FOLLOWERS);
     }
     next.sort_by_key(|(distance, _)| *distance);
-    let own_count = next.iter().take_while(|(_, it)| !it.tree).count();
+    let own_count = next.iter().take_while(|(_, it)| !is_gateway(it)).count();
     let mut next = next.into_iter().map(|(_, profile)| Arc::clone(profile));
     let mut followers: Vec<_> = next.by_ref().take(own_count).collect();
     let next_gateway = next.next();
     if cx.tree {
         let backups = MAX_WITH_BACKUP.saturating_sub(own_count);
-        followers.extend(next.take_while(|it| !it.tree).take(backups));
+        followers.extend(next.take_while(|it| !is_gateway(it)).take(backups));
     } else {
         // A node outside the tree hands its large events to one inside.
         followers.extend(next_gateway);

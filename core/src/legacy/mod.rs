@@ -35,6 +35,7 @@ pub(crate) struct Legacy {
     /// The digest that precedes the ping in the packet being read.
     pub(crate) digest: Option<Digest>,
     pub(crate) gateway: Gateway,
+    pub(crate) updates: Gateway<true>,
     last_sync: Option<Instant>,
     next_state_fetch: Instant,
 }

@@ -58,7 +58,7 @@ impl Admission {
             let record = &mut refused.record;
             if alive.incarnation > record.incarnation {
                 record.incarnation = alive.incarnation;
-                record.set_state(State::Alive, cx.now);
+                record.set_state(State::Alive);
             }
             if pool::matches(&record.profile, alive) && cx.now.since(refused.at) < REFUSED_FOR {
                 cx.counters.refused_members += 1;
@@ -75,7 +75,7 @@ impl Admission {
             return;
         }
         let profile = Arc::new(pool::profile(name.clone(), alive));
-        let record = Record::new(profile, alive.incarnation, State::Alive, cx.now);
+        let record = Record::new(profile, alive.incarnation, State::Alive);
         let newcomer = Event::Newcomer(record.to_member(cx.params.wires));
         // If the outbox is full, the next announcement asks again.
         if cx.outbox.push(Output::Event(Box::new(newcomer))) {
@@ -106,12 +106,12 @@ impl Admission {
     }
 
     /// Applies a dead message to a refused member.
-    pub(crate) fn on_dead(&mut self, dead: &Accusation<'_>, now: Instant) {
+    pub(crate) fn on_dead(&mut self, dead: &Accusation<'_>) {
         let name = core::str::from_utf8(dead.name.as_bytes());
         if let Some(refused) = name.ok().and_then(|name| self.refused.get_mut(name))
             && dead.incarnation >= refused.record.incarnation
         {
-            refused.record.set_state(State::Dead, now);
+            refused.record.set_state(State::Dead);
         }
     }
 

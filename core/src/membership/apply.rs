@@ -1,14 +1,13 @@
-//! Applies alive, suspect and dead messages (wire-protocol reference, sections 6.2 to 6.6).
+//! Applies announcements (wire-protocol reference, section 6.2).
 
 use core::net::SocketAddr;
 
-use super::suspicion::accuser::Accuser;
 use super::table::record::{Record, State};
 use super::{Change, Members, Transition};
 use crate::context::Cx;
-use crate::event::{Cause, Event, Exclusion};
+use crate::event::{Cause, Exclusion};
 use crate::member::{Name, Slot, Status, Versions};
-use crate::message::{Accusation, Alive};
+use crate::message::Alive;
 use crate::tags::META_LIMIT;
 use crate::wire::run_id;
 
@@ -18,7 +17,7 @@ const MAX_LEAP: u32 = 1 << 24;
 
 /// The same limit for accusations. It is lower, so that the refutation is plausible to nodes that
 /// missed the accusation.
-const MAX_ACCUSED_LEAP: u32 = MAX_LEAP / 2;
+pub(super) const MAX_ACCUSED_LEAP: u32 = MAX_LEAP / 2;
 
 /// What an announcement adds to the local view.
 pub(crate) enum Novelty {
@@ -82,7 +81,8 @@ impl Members {
             return Change::None;
         };
         let before = record.state();
-        let flapping = before == State::Dead && !record.gone_for(cx.params.flap_timeout, cx.now);
+        let flapping =
+            before == State::Dead && !self.table.gone_for(slot, cx.params.flap_timeout, cx.now);
         cx.counters.flaps += u64::from(flapping);
         let updated = moved || record.profile.meta() != alive.meta;
         let cause = match (run_id(record.profile.meta()), run_id(alive.meta)) {
@@ -120,7 +120,7 @@ impl Members {
     /// Adds a valid newcomer. The table must not be full.
     pub(crate) fn add(&mut self, name: &Name, alive: &Alive<'_>, cx: &mut Cx) -> Change {
         let profile = self.intern(name, alive);
-        let record = Record::new(profile, alive.incarnation, State::Alive, cx.now);
+        let record = Record::new(profile, alive.incarnation, State::Alive);
         let slot = self.table.insert(record);
         // Its intent may have arrived first.
         if let Some(intent) = self.intents.take(name) {
@@ -159,7 +159,7 @@ impl Members {
     }
 
     /// Announces this node with an incarnation above `said`.
-    fn refute(&mut self, said: u32, accuser: Option<Name>, cx: &mut Cx) -> Change {
+    pub(super) fn refute(&mut self, said: u32, accuser: Option<Name>, cx: &mut Cx) -> Change {
         let known = self.table.get(cx.me).map_or(0, |own| own.incarnation);
         let incarnation = known.max(said).saturating_add(1);
         self.transition(cx.me, Transition::Alive { incarnation }, cx);
@@ -196,203 +196,14 @@ impl Members {
         };
         match record.status() {
             Status::Alive | Status::Leaving => false,
-            Status::Failed => record.gone_for(cx.params.dead_reclaim, cx.now),
+            Status::Failed => self.table.gone_for(slot, cx.params.dead_reclaim, cx.now),
             Status::Left => true,
-        }
-    }
-
-    /// Applies a suspect message.
-    pub(crate) fn on_suspect(&mut self, suspect: &Accusation<'_>, cx: &mut Cx) -> Change {
-        let Some((slot, state, known)) = self.accused(suspect, cx) else {
-            return Change::None;
-        };
-        if slot == cx.me {
-            return self.on_accused(suspect, cx);
-        }
-        if !state.is_live() {
-            return Change::None;
-        }
-        let same = state == State::Suspect && suspect.incarnation == known;
-        let record = self.table.get(slot);
-        // The most frequent case: a copy of a fully confirmed suspicion.
-        if same && record.is_some_and(Record::is_confirmed) {
-            return Change::None;
-        }
-        // The higher incarnation came from another address. The suspect at this address has not
-        // refuted, so its timer keeps running.
-        let claimed = record.is_some_and(Record::is_claimed);
-        if claimed && state == State::Suspect && !same {
-            return Change::None;
-        }
-        let Some(by) = self.unknown_names.accuser(suspect.from, &self.table) else {
-            cx.counters.dropped_unknown_member += 1;
-            return Change::None;
-        };
-        match same {
-            true => self.confirm(slot, by, cx),
-            false => self.suspect(slot, suspect.incarnation, by, cx),
-        }
-    }
-
-    /// Returns the accused member with its state and incarnation. Returns `None` if it is unknown,
-    /// or the accusation is stale or implausible.
-    fn accused(&self, accusation: &Accusation<'_>, cx: &mut Cx) -> Option<(Slot, State, u32)> {
-        let Some(slot) = self.table.find(accusation.name) else {
-            cx.counters.dropped_unknown_member += 1;
-            return None;
-        };
-        let record = self.table.get(slot)?;
-        let (state, known) = (record.state(), record.incarnation);
-        let current = accusation.incarnation >= known
-            && !leaps(accusation.incarnation, known, MAX_ACCUSED_LEAP, cx);
-        current.then_some((slot, state, known))
-    }
-
-    /// Handles a failed local probe.
-    pub(crate) fn on_failed_probe(&mut self, silent: Silent, cx: &mut Cx) -> Change {
-        let Silent { slot, refused } = silent;
-        let Some(record) = self.table.get(slot) else {
-            return Change::None;
-        };
-        let (incarnation, by) = (record.incarnation, Accuser::member(cx.me));
-        let change = match record.state() {
-            State::Alive => self.suspect(slot, incarnation, by, cx),
-            State::Suspect => self.confirm(slot, by, cx),
-            State::Dead | State::Left => return Change::None,
-        };
-        if refused
-            && self.report_dead(slot, cx)
-            && let Some(suspicion) = self.suspicions.get(slot).cloned()
-        {
-            return self.fail(slot, &suspicion, cx);
-        }
-        change
-    }
-
-    /// Starts a suspicion of a live member.
-    fn suspect(&mut self, slot: Slot, incarnation: u32, by: Accuser, cx: &mut Cx) -> Change {
-        self.transition(slot, Transition::Suspect { incarnation, by }, cx);
-        Change::Suspected { slot, by }
-    }
-
-    /// Adds a confirmation, which shortens the suspicion.
-    fn confirm(&mut self, slot: Slot, by: Accuser, cx: &mut Cx) -> Change {
-        let changed = self.suspicions.confirm(slot, by, &cx.params, cx.now);
-        let Some(last) = changed else {
-            return Change::None;
-        };
-        if last {
-            self.table.set_confirmed(slot, true);
-        }
-        self.watch_suspicions(cx);
-        Change::Confirmed { slot, by }
-    }
-
-    /// Handles a peer's report that a member is dead. It has had time to refute there, so it gets
-    /// the minimum timeout here.
-    pub(crate) fn on_reported_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> Change {
-        let change = self.on_suspect(dead, cx);
-        let slot = self.table.find(dead.name);
-        let meant = |slot: &Slot| {
-            let record = self.table.get(*slot);
-            record.is_some_and(|record| record.incarnation == dead.incarnation)
-        };
-        if let Some(slot) = slot.filter(meant) {
-            self.hasten_suspicion(slot, cx);
-        }
-        change
-    }
-
-    /// Shortens a running suspicion to the minimum timeout.
-    fn hasten_suspicion(&mut self, slot: Slot, cx: &mut Cx) {
-        let record = self.table.get(slot);
-        if record.is_some_and(|record| record.state() == State::Suspect && !record.is_confirmed()) {
-            self.suspicions
-                .update(slot, |it| it.hasten(&cx.params, cx.now));
-            self.table.set_confirmed(slot, true);
-            self.watch_suspicions(cx);
-        }
-    }
-
-    /// Handles a dead message. In the member's own name it is a departure. Otherwise it makes a
-    /// live member a suspect, unless this node has already verified the failure.
-    pub(crate) fn on_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> Change {
-        let Some((slot, state, known)) = self.accused(dead, cx) else {
-            return Change::None;
-        };
-        if slot == cx.me {
-            return self.on_accused(dead, cx);
-        }
-        let left = dead.from == dead.name;
-        let changed = match state {
-            State::Alive | State::Suspect => true,
-            State::Dead => left || dead.incarnation > known,
-            State::Left => dead.incarnation > known,
-        };
-        if !changed {
-            return Change::None;
-        }
-        if state.is_live() && !left && cx.params.lifeguard.suspicion {
-            let change = self.on_reported_dead(dead, cx);
-            if !self.report_dead(slot, cx) {
-                return change;
-            }
-        }
-        let by = self.unknown_names.accuser(dead.from, &self.table);
-        let name = by.and_then(|by| self.name_of(by));
-        let (Some(by), Some(name)) = (by, name) else {
-            cx.counters.dropped_unknown_member += 1;
-            return Change::None;
-        };
-        let (state, cause) = match left {
-            true => (State::Left, Cause::Departed),
-            false => (State::Dead, Cause::Declared { by: name.clone() }),
-        };
-        self.mark_departed(slot, state, dead.incarnation, by, cause, cx)
-    }
-
-    pub(super) fn mark_departed(
-        &mut self,
-        slot: Slot,
-        state: State,
-        incarnation: u32,
-        by: Accuser,
-        cause: Cause,
-        cx: &mut Cx,
-    ) -> Change {
-        let Some(record) = self.table.get(slot) else {
-            return Change::None;
-        };
-        let before = record.status();
-        self.transition(slot, Transition::Gone { state, incarnation }, cx);
-        Change::Gone {
-            slot,
-            by,
-            before,
-            cause,
-        }
-    }
-
-    /// Handles an accusation of this node.
-    fn on_accused(&mut self, accusation: &Accusation<'_>, cx: &mut Cx) -> Change {
-        if !cx.is_running() {
-            return Change::None;
-        }
-        let accuser = Name::try_from(accusation.from).ok();
-        self.refute(accusation.incarnation, accuser, cx)
-    }
-
-    /// Emits a suspicion event.
-    pub(crate) fn report_suspect(&self, slot: Slot, by: Accuser, cx: &mut Cx) {
-        if let (Some(by), Some(record)) = (self.name_of(by), self.table.get(slot)) {
-            let (by, member) = (by.clone(), record.to_member(cx.params.wires));
-            cx.event(Event::Suspected { member, by });
         }
     }
 }
 
 /// Returns `true`, and counts it, if `incarnation` is more than `most` ahead of `known`.
-fn leaps(incarnation: u32, known: u32, most: u32, cx: &mut Cx) -> bool {
+pub(super) fn leaps(incarnation: u32, known: u32, most: u32, cx: &mut Cx) -> bool {
     let leaps = incarnation > known.saturating_add(most);
     cx.counters.dropped_implausible += u64::from(leaps);
     leaps
@@ -401,12 +212,4 @@ fn leaps(incarnation: u32, known: u32, most: u32, cx: &mut Cx) -> bool {
 /// Compares two addresses, treating IPv4-mapped addresses as IPv4.
 pub(crate) fn same_endpoint(a: SocketAddr, b: SocketAddr) -> bool {
     a == b || (a.port() == b.port() && a.ip().to_canonical() == b.ip().to_canonical())
-}
-
-/// A member that did not answer a probe.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Silent {
-    pub(crate) slot: Slot,
-    /// Whether its host refused connections, which shows that the process is gone.
-    pub(crate) refused: bool,
 }

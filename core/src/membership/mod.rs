@@ -1,22 +1,23 @@
 //! The local view of the cluster's members, including this node.
 //!
 //! Updates about a member are ordered by (incarnation, state), with alive < suspect < dead < left.
-//! A dead message about a live member takes effect only once this node has verified it. Only an
+//! A dead message about a live member takes effect only once it has been verified. Only an
 //! announcement with a higher incarnation revives a member.
 //!
 //! Every change passes through [`Members::transition`] and is returned as a [`Change`].
 //!
 //! - `table`: storage
-//! - `apply`: alive, suspect and dead messages, and refutation
+//! - `apply`: announcements, and refutation
+//! - `accusations`: suspect and dead messages
 //! - `suspicion`: timers and verification of suspects
 //! - `intents`, `pending_intents`: joins and leaves
 //! - `admission`, `bans`, `excluded`: nodes that may not be members
 //! - `reap`: removing departed members
 //! - `restored`: members that are known only from a snapshot
 //! - `delta`: the table as a data set for repair
-//! - `lookup`, `order`, `scaling`, `prefetch`: destinations, random orders, size-dependent limits
-//!   and cache warming
+//! - `lookup`, `order`, `scaling`: destinations, random orders and size-dependent limits
 
+pub(crate) mod accusations;
 pub(crate) mod admission;
 pub(crate) mod apply;
 pub(crate) mod bans;
@@ -26,7 +27,6 @@ mod intents;
 pub(crate) mod lookup;
 pub(crate) mod order;
 mod pending_intents;
-mod prefetch;
 mod reap;
 mod restored;
 pub(crate) mod scaling;
@@ -47,18 +47,16 @@ use self::excluded::Excluded;
 pub(crate) use self::intents::IntentOutcome;
 use self::order::Order;
 use self::pending_intents::Intents;
-use self::scaling::Scale;
 use self::suspicion::accuser::{Accuser, UnknownAccusers};
 use self::suspicion::set::Suspicions;
 use self::suspicion::verify::Pings;
-use self::suspicion::{Stage, Suspicion};
 use self::table::Table;
 use self::table::pool::{self, ProfilePool};
 use self::table::record::{Record, State};
 use crate::context::Cx;
 use crate::context::timers::Timer;
 use crate::event::Cause;
-use crate::intent::{Intent, QueuedIntent};
+use crate::intent::Intent;
 use crate::member::{Name, Profile, Slot, Status};
 use crate::message::{Alive, RawName};
 use crate::time::Instant;
@@ -93,8 +91,8 @@ pub(crate) struct Members {
 enum Transition {
     /// It is alive.
     Alive { incarnation: u32 },
-    /// It is suspected by `by`.
-    Suspect { incarnation: u32, by: Accuser },
+    /// It is a suspect.
+    Suspect { incarnation: u32 },
     /// It is dead, or has left.
     Gone { state: State, incarnation: u32 },
     /// It has a new intent.
@@ -190,11 +188,11 @@ impl Members {
         &self,
         key: u64,
         cx: &Cx,
-        eligible: impl Fn(&Record) -> bool,
+        eligible: impl Fn(Slot, &Record) -> bool,
     ) -> Option<&Record> {
         let mut order = Order::new(key, self.table.slots());
-        let slot =
-            order.find(|&slot| slot != cx.me && self.table.get(slot).is_some_and(&eligible))?;
+        let slot = order
+            .find(|&slot| slot != cx.me && self.get(slot).is_some_and(|it| eligible(slot, it)))?;
         self.table.get(slot)
     }
 
@@ -206,14 +204,6 @@ impl Members {
     /// Interns future profiles in `pool`.
     pub(crate) fn share(&mut self, pool: ProfilePool) {
         self.pool = Some(pool);
-    }
-
-    /// Interns an intent in the pool, if there is one.
-    pub(crate) fn shared(&self, queued: QueuedIntent) -> Arc<QueuedIntent> {
-        match &self.pool {
-            Some(pool) => pool.share(queued),
-            None => Arc::new(queued),
-        }
     }
 
     fn intern(&self, name: &Name, alive: &Alive<'_>) -> Arc<Profile> {
@@ -252,13 +242,11 @@ impl Members {
                     self.table.set_intent(slot, intent, cx.now);
                 }
             }
-            Transition::Suspect { incarnation, by } => {
+            Transition::Suspect { incarnation } => {
                 self.suspicions.remove(slot);
                 self.table
                     .set_state(slot, State::Suspect, incarnation, cx.now);
-                let suspicion = self.suspicion(by, cx);
-                self.table.set_confirmed(slot, suspicion.is_confirmed());
-                self.suspicions.insert(slot, suspicion);
+                self.table.set_confirmed(slot, false);
             }
             Transition::Gone { state, incarnation } => {
                 self.suspicions.remove(slot);
@@ -267,27 +255,6 @@ impl Members {
             Transition::Intent(intent) => self.table.set_intent(slot, intent, cx.now),
         }
         self.watch_suspicions(cx);
-    }
-
-    /// Creates a [suspicion](crate::membership::suspicion) that starts now.
-    fn suspicion(&self, by: Accuser, cx: &Cx) -> Suspicion {
-        let members = self.table.live();
-        // Confirmations do not shorten a fixed timeout. Two show that the suspicion has spread.
-        let limit = if cx.params.suspicion_max_mult == 0 {
-            2
-        } else {
-            u32::MAX
-        };
-        let wanted = cx.params.suspicion_mult.saturating_sub(2).min(limit);
-        // In a small cluster, confirmations cannot be expected.
-        let others = members.saturating_sub(2);
-        let enough = cx.params.lifeguard.suspicion && others >= wanted as usize;
-        let wanted = if enough { wanted } else { 0 };
-        let mut suspicion = Suspicion::new(by, wanted, Scale::of(members), &cx.params, cx.now);
-        if !self.has_few_suspects() {
-            suspicion.enter(Stage::Waiting, suspicion.last_round(&cx.params).max(cx.now));
-        }
-        suspicion
     }
 
     /// Arms the timer for the earliest suspicion.
@@ -323,13 +290,13 @@ impl Members {
 
     /// Releases unknown accusers once no update refers to them.
     pub(crate) fn rest(&mut self) {
-        if self.suspicions.is_empty() {
+        if self.suspicions.len() == 0 {
             self.unknown_names.clear();
         }
     }
 
     #[cfg(test)]
-    pub(crate) fn suspicion_of(&self, slot: Slot) -> Option<&Suspicion> {
+    pub(crate) fn suspicion_of(&self, slot: Slot) -> Option<&suspicion::Suspicion> {
         self.suspicions.get(slot)
     }
 }
@@ -349,7 +316,7 @@ mod tests {
             let name = Name::new(name).expect("a valid name");
             let addr = SocketAddr::from(([10, 0, 0, host], 7946));
             let profile = Arc::new(Profile::new(name, addr, Versions::CURRENT, &[]));
-            members.insert(Record::new(profile, 1, State::Alive, cx.now));
+            members.insert(Record::new(profile, 1, State::Alive));
         }
         let said = |incarnation| Accusation {
             incarnation,

@@ -29,7 +29,7 @@ impl Members {
                 Status::Left => cx.params.tombstone_timeout,
                 _ => cx.params.reconnect_timeout,
             };
-            slot != cx.me && record.gone_for(limit, cx.now)
+            slot != cx.me && self.table.gone_for(slot, limit, cx.now)
         });
         members.map(|(slot, _)| slot).collect()
     }
@@ -47,7 +47,7 @@ impl Members {
         let others = self.table.iter().filter(|&(slot, _)| slot != cx.me);
         let gone = others.filter(|(_, record)| !record.state().is_live());
         let mut gone: Vec<_> = gone
-            .map(|(slot, record)| (Reverse(record.age(cx.now)), slot))
+            .map(|(slot, _)| (Reverse(self.table.age(slot, cx.now)), slot))
             .collect();
         gone.sort_unstable();
         gone.truncate((most / FORGOTTEN_AT_ONCE).max(1));

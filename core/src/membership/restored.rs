@@ -39,8 +39,9 @@ impl Members {
         }
         // Every announcement has a higher incarnation than zero.
         let profile = Profile::new(name.clone(), addr, Versions::CURRENT, &NO_TAGS);
-        let record = Record::new(Arc::new(profile), 0, State::Dead, cx.now);
+        let record = Record::new(Arc::new(profile), 0, State::Dead);
         let slot = self.table.insert(record);
+        self.table.reset_age(slot, cx.now);
         self.unconfirmed.insert(slot);
     }
 

@@ -84,11 +84,29 @@ pub(crate) enum Payload<'a> {
     Direct(Direct<'a>, DirectKind),
     /// The receiver's application has taken the message with this id.
     Receipt(#[serde(with = "postcard::fixint::le")] u64),
+    Batch(Batch<'a>),
+    BatchFragment(Fragment<'a>),
+}
+
+/// Membership updates, from the root to all members or from one member to the root.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Batch<'a> {
+    #[serde(borrow)]
+    pub(crate) from: RawName<'a>,
+    /// `None` in a report. Otherwise it keeps relays from dropping an equal batch as a duplicate.
+    pub(crate) seq: Option<u8>,
+    #[serde(serialize_with = "crate::wire::native::field::bytes")]
+    pub(crate) updates: &'a [u8],
 }
 
 impl<'a> Payload<'a> {
     pub(crate) fn encode(&self) -> Vec<u8> {
         crate::wire::native::encode(self)
+    }
+
+    /// Returns `true` for a batch or a piece of one.
+    pub(crate) const fn is_batch(&self) -> bool {
+        matches!(self, Self::Batch(_) | Self::BatchFragment(_))
     }
 
     pub(crate) fn decode(bytes: &'a [u8]) -> Option<Self> {
@@ -146,8 +164,6 @@ pub(crate) enum Topic {
     /// Recent events that were gossiped, and so have no origin.
     GossipedEvents,
     ClusterKeys,
-    /// The membership updates of the last seconds, during a burst of them.
-    Updates,
 }
 
 impl Topic {

@@ -3,32 +3,28 @@
 use alloc::vec::Vec;
 
 use super::Node;
+use super::updates::Source;
 use crate::action::StreamFailure;
 use crate::clock::LamportTime;
 use crate::context::outbox::Output;
 use crate::context::query::QueuedQuery;
 use crate::event::{Cause, Event, MemberEventKind};
-use crate::gossip::accusation;
 use crate::kv::StateUpdate;
 use crate::legacy::Gateway;
 use crate::limits::user_event_fits;
-use crate::member::{Name, Slot, Status};
-use crate::membership::suspicion::accuser::Accuser;
+use crate::member::{Slot, Status};
 use crate::membership::table::record::State;
 use crate::membership::{Change, Novelty};
-use crate::message::{self, Accusation, Alive, Message, Payload, SerfMessage, StateDelta};
+use crate::message::{self, Alive, Message, Payload, SerfMessage, StateDelta};
 use crate::transport::exchange::Closed;
 use crate::transport::streams::Role;
 
 impl Node {
-    /// Gossips a change, reports it to the application and schedules any repair.
-    pub(super) fn changed(&mut self, change: Change) {
-        if matches!(change, Change::None) {
-            return;
-        }
-        let me = Accuser::member(self.cx.me);
+    /// Passes a change on to peers, and reports it to the application.
+    pub(super) fn changed(&mut self, change: Change, source: Source) {
+        self.spread(&change, source);
         match change {
-            Change::None => {}
+            Change::None | Change::Confirmed { .. } => {}
             Change::Alive {
                 slot,
                 before,
@@ -36,20 +32,16 @@ impl Node {
                 cause,
             } => self.on_announced(slot, before, updated, cause),
             Change::Suspected { slot, by } => {
-                self.rebroadcast(slot, by, by == me);
-                self.on_suspected(slot, by);
+                self.cx.counters.suspicions += 1;
+                self.members.report_suspect(slot, by, &mut self.cx);
             }
-            Change::Confirmed { slot, by } => self.rebroadcast(slot, by, by == me),
             Change::Gone {
                 slot,
-                by,
                 before,
                 cause,
+                ..
             } => {
                 self.cx.counters.burials += 1;
-                // A suspicion expires on all nodes at about the same time, first on the accusers.
-                let accused = matches!(&cause, Cause::SuspicionExpired { accusers } if accusers.contains(&self.cx.name));
-                self.rebroadcast(slot, by, accused);
                 self.report_gone(slot, before, cause);
             }
             Change::Claimed { slot, claimant } => self.on_claimed(slot, claimant),
@@ -70,7 +62,6 @@ impl Node {
                 }
             }
             Change::RefutedHere { accuser } => {
-                self.gossip.broadcast(self.cx.me, me, &mut self.cx);
                 self.cx.counters.refutations += 1;
                 let own = self.members.get(self.cx.me);
                 let incarnation = own.map_or(0, |own| own.incarnation);
@@ -83,39 +74,13 @@ impl Node {
         }
     }
 
-    fn rebroadcast(&mut self, slot: Slot, by: Accuser, urgent: bool) {
-        let Self { cx, members, .. } = self;
-        self.gossip.rebroadcast(slot, by, urgent, members, cx);
-        // Legacy members cannot pull batches.
-        if members.table().legacy() > 0
-            && self.gossip.is_pulling(members, cx)
-            && let Some(record) = members.get(slot)
-        {
-            let by = || members.name_of(by).unwrap_or(&members.own(cx).profile.name);
-            let update = accusation(record, by).unwrap_or(Message::Alive(record.alive()));
-            self.legacy
-                .gateway
-                .forward(&update, &mut self.broadcast, members, cx);
-        }
-    }
-
-    /// Handles a new suspicion, except for gossiping it.
-    pub(super) fn on_suspected(&mut self, slot: Slot, by: Accuser) {
-        self.cx.counters.suspicions += 1;
-        self.members.report_suspect(slot, by, &mut self.cx);
-    }
-
     /// Handles an accepted announcement.
     fn on_announced(&mut self, slot: Slot, before: Option<State>, updated: bool, cause: Cause) {
         let came = before.is_none_or(|before| !before.is_live());
-        let live = self.members.table().live();
         self.cx.counters.announcements += 1;
-        // A refutation is urgent: overloaded peers may not pull it in time.
-        self.rebroadcast(slot, Accuser::member(slot), before == Some(State::Suspect));
-        if before == Some(State::Dead) {
-            self.push_pull.count_return(live, &self.cx);
-        }
         if came {
+            let id = self.members.get(slot).map_or(0, |it| it.profile.id);
+            self.batcher.on_arrival(id, slot);
             self.report(slot, MemberEventKind::Join, cause);
         } else if updated {
             self.report(slot, MemberEventKind::Update, cause);
@@ -195,7 +160,10 @@ impl Node {
             self.states.forget_member(slot);
             self.report(slot, MemberEventKind::Reap, cause.clone());
         }
-        let accusers = self.gossip.accusers_mut();
+        let accusers = self
+            .gossip
+            .accusers_mut()
+            .chain(self.batcher.accusers_mut());
         self.members.forget(slots, accusers, &mut self.cx);
     }
 
@@ -210,57 +178,6 @@ impl Node {
         if let Some(stream) = self.detector.take_stream() {
             self.transport.streams.abandon(stream, &mut self.cx);
         }
-    }
-
-    #[inline(always)]
-    pub(super) fn on_alive(&mut self, alive: &Alive<'_>) {
-        match self.members.classify(alive, &self.cx) {
-            Novelty::Stale => {}
-            Novelty::Member(slot) => {
-                let change = self.members.on_alive(slot, alive, &mut self.cx);
-                self.changed(change);
-            }
-            Novelty::Newcomer => self.on_newcomer(alive),
-        }
-    }
-
-    #[inline(never)]
-    fn on_newcomer(&mut self, alive: &Alive<'_>) {
-        if let Some(name) = self.members.admissible(alive, &mut self.cx)
-            && !self.bans.blocks_name(alive.name, alive.addr, &mut self.cx)
-            && self.is_admitted(&name, alive)
-            && self.make_room()
-        {
-            let change = self.members.add(&name, alive, &mut self.cx);
-            self.changed(change);
-        }
-    }
-
-    /// Returns `true` if a newcomer may be added, and `false` if it awaits admission.
-    fn is_admitted(&mut self, name: &Name, alive: &Alive<'_>) -> bool {
-        match &mut self.admission {
-            None => true,
-            Some(admission) => {
-                admission.ask(name, alive, &mut self.cx);
-                false
-            }
-        }
-    }
-
-    pub(super) fn on_suspect(&mut self, suspect: &Accusation<'_>) {
-        let change = self.members.on_suspect(suspect, &mut self.cx);
-        self.changed(change);
-    }
-
-    pub(super) fn on_dead(&mut self, dead: &Accusation<'_>) {
-        if let Some(admission) = &mut self.admission {
-            admission.on_dead(dead, self.cx.now);
-        }
-        let change = self.members.on_dead(dead, &mut self.cx);
-        if matches!(change, Change::RefutedHere { .. }) {
-            self.push_pull.on_declared_dead(&mut self.cx);
-        }
-        self.changed(change);
     }
 
     /// Delivers an event without an origin, and gossips it on.
@@ -283,11 +200,11 @@ impl Node {
         }
     }
 
-    /// Applies a tag update from the tree. It is gossiped only if it also changes the member's state.
+    /// Applies a tag update from the tree. It is passed on only if it also changes the member's state.
     pub(super) fn on_tags(&mut self, alive: &Alive<'_>) {
         let slot = match self.members.classify(alive, &self.cx) {
             Novelty::Member(slot) => slot,
-            Novelty::Newcomer => return self.on_newcomer(alive),
+            Novelty::Newcomer => return self.on_newcomer(alive, Source::Tree),
             Novelty::Stale => return,
         };
         match self.members.on_alive(slot, alive, &mut self.cx) {
@@ -302,7 +219,7 @@ impl Node {
                     self.report(slot, MemberEventKind::Update, cause);
                 }
             }
-            change => self.changed(change),
+            change => self.changed(change, Source::Tree),
         }
         self.forward_to_legacy(&Message::Alive(*alive));
     }

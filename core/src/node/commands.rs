@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Node;
+use super::updates::Source;
 use crate::action::CommandId;
 use crate::clock::LamportTime;
 use crate::error::CommandError;
@@ -402,7 +403,15 @@ impl Node {
             && self.make_room()
         {
             let change = self.members.add(&record.profile.name, &alive, &mut self.cx);
-            self.changed(change);
+            // All nodes admit the member at about the same time, and only the root passes it on.
+            let source = match self
+                .batcher
+                .is_first_root(&self.members, &self.broadcast, &self.cx)
+            {
+                true => Source::Local,
+                false => Source::Tree,
+            };
+            self.changed(change, source);
         }
         if all_decided {
             self.states.apply_deferred(&self.members, &mut self.cx);
@@ -433,7 +442,7 @@ impl Node {
         let banned = self.bans.replace(names, &self.members, &self.cx);
         for record in banned.iter().filter_map(|&slot| self.members.get(slot)) {
             let mut left = record.clone();
-            left.set_state(State::Left, self.cx.now);
+            left.set_state(State::Left);
             if left.status() != record.status() {
                 self.cx
                     .member_event(&left, MemberEventKind::Leave, Cause::Banned);

@@ -10,7 +10,9 @@ use core::mem;
 use serde::{Deserialize, Serialize};
 
 use super::Node;
+use super::updates::Source;
 use crate::action::{CommandId, Outcome, StreamFailure};
+use crate::batch::Kind;
 use crate::context::Phase;
 use crate::context::timers::Timer;
 use crate::error::CommandError;
@@ -173,8 +175,14 @@ impl Node {
         }
     }
 
-    /// Handles a gossiped intent.
-    pub(super) fn on_intent(&mut self, name: RawName<'_>, intent: Intent, prune: bool) {
+    /// Handles an intent from gossip or a batch.
+    pub(super) fn on_intent(
+        &mut self,
+        name: RawName<'_>,
+        intent: Intent,
+        prune: bool,
+        source: Source,
+    ) {
         if !self.member_clock.witness(intent.ltime()) {
             self.cx.counters.dropped_implausible += 1;
             return;
@@ -194,8 +202,7 @@ impl Node {
             intent,
             prune,
         };
-        self.gossip
-            .rebroadcast_intent(slot, queued, &self.members, &mut self.cx);
+        self.spread_intent(slot, queued, source);
         if prune && intent.is_leave() {
             self.prune(&name);
         }
@@ -231,7 +238,7 @@ impl Node {
         match self.members.on_intent(slot, intent, cause, &mut self.cx) {
             IntentOutcome::Old => false,
             IntentOutcome::Changed(change) => {
-                self.changed(change);
+                self.changed(change, Source::Local);
                 true
             }
             IntentOutcome::Unheard(later) => {
@@ -250,7 +257,13 @@ impl Node {
     pub(super) fn announce_join(&mut self) {
         let intent = Intent::join(self.member_clock.tick());
         self.members.set_own_intent(intent, &mut self.cx);
-        self.queue_intent(self.cx.name.clone(), intent, false);
+        match self.uses_batches() {
+            // With the announcement, which the root may not have yet.
+            true => self
+                .batcher
+                .push(self.cx.me, Kind::Profile, false, &mut self.cx),
+            false => self.queue_intent(self.cx.name.clone(), intent, false),
+        }
     }
 
     /// Broadcasts this node's leave intent.
@@ -288,11 +301,11 @@ impl Node {
     }
 
     fn queue_intent(&mut self, name: Name, intent: Intent, prune: bool) {
-        let queued = self.members.shared(QueuedIntent {
+        let queued = QueuedIntent {
             name,
             intent,
             prune,
-        });
+        };
         self.gossip.queue_intent(queued, &mut self.cx);
     }
 

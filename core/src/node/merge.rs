@@ -1,31 +1,29 @@
-//! Merging a push/pull (wire-protocol reference, section 6.5) or a batch of membership updates (see
-//! `gossip/burst`).
+//! Merging a push/pull (wire-protocol reference, section 6.5).
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Node;
 use super::clocks::Arrival;
+use super::updates::Source;
 use crate::action::StreamFailure;
+use crate::batch::Kind;
 use crate::clock::LamportTime;
 use crate::event::Cause;
 use crate::events::Past;
-use crate::gossip::batches_suffice;
 use crate::intent::Intent;
 use crate::limits::user_event_fits;
 use crate::member::Slot;
-use crate::membership::Change;
 use crate::membership::lookup::sync_entries;
 use crate::membership::table::record::{Record, State};
-use crate::message::{Accusation, Message, SerfMessage, StateEntry, Sync, SyncEntry, SyncState};
-use crate::wire::native::{self, MessageError};
-use crate::wire::{Wire, memberlist};
+use crate::message::{Accusation, StateEntry, Sync, SyncEntry, SyncState};
+use crate::wire::{Wire, memberlist, native};
 
 /// The minimum size of a push/pull entry in either wire format, in bytes.
 const SHORTEST_ENTRY: usize = 16;
 
-/// The number of messages whose members are prefetched together.
-const PREFETCH_BATCH: usize = 64;
+/// The number of accusations above which a peer may be from the other side of a partition.
+const MANY_ACCUSED: usize = 32;
 
 /// A member that the peer lists as suspect or dead.
 #[derive(Debug)]
@@ -33,15 +31,6 @@ struct Accused<'a> {
     /// The accusation, with this node as the accuser.
     accusation: Accusation<'a>,
     dead: bool,
-}
-
-/// The differences between a peer's view and the local view.
-#[derive(Debug, Default)]
-struct Differences<'a> {
-    /// Members that are suspect or dead at the peer and alive here.
-    accused: Vec<Accused<'a>>,
-    /// The number of members that are alive at the peer and dead here.
-    returned: usize,
 }
 
 impl Node {
@@ -83,6 +72,7 @@ impl Node {
         {
             admission.unlist_refused();
         }
+        let (was_large, queued) = (self.uses_batches(), self.batcher.len());
         let compatible = match wire {
             Wire::Native => {
                 let count = |node: &mut Self, _| node.cx.counters.dropped_malformed += 1;
@@ -101,8 +91,14 @@ impl Node {
         if !compatible {
             return Err(StreamFailure::Incompatible);
         }
-        if newcomer {
-            self.gossip.on_arrival(&self.members, &self.cx);
+        // The large cluster that this node has entered already knows its own members.
+        if dialled && !was_large && self.uses_batches() {
+            self.batcher.truncate(queued, &self.cx);
+            self.gossip.clear_updates();
+            self.batcher
+                .push(self.cx.me, Kind::Profile, false, &mut self.cx);
+        } else {
+            self.batcher.on_merged(queued);
         }
         let forgotten = self.members.take_unconfirmed(sync.count as usize);
         self.forget(&forgotten, &Cause::Expired);
@@ -149,7 +145,7 @@ impl Node {
         count: impl Fn(&mut Self, E),
     ) -> bool {
         let own_name = self.cx.name.clone();
-        let mut differences = Differences::default();
+        let (mut accusations, mut has_returned) = (Vec::new(), false);
         // New members are rebroadcast: when many join at once, most nodes learn of them this way.
         let mut near = 0;
         let (mut strange, mut on_decrypted) = (false, false);
@@ -186,7 +182,7 @@ impl Node {
                     self.members.recall(slot, &alive, &mut self.cx);
                 }
                 let dead = state == Some(State::Dead);
-                differences.returned += usize::from(dead && entry.state == SyncState::Alive);
+                has_returned |= dead && entry.state == SyncState::Alive;
                 if self.is_stale(slot, &entry) {
                     self.members.dispute_tags(slot, &alive, &mut self.cx);
                     continue;
@@ -198,7 +194,7 @@ impl Node {
                 from,
             };
             match entry.state {
-                SyncState::Alive => self.on_alive(&alive),
+                SyncState::Alive => self.on_alive(&alive, Source::Local),
                 // The peer's suspicion may have the same accuser, so it is no confirmation.
                 SyncState::Suspect
                     if state == Some(State::Suspect) && incarnation == Some(alive.incarnation) => {}
@@ -207,18 +203,18 @@ impl Node {
                     // would be ignored.
                     let unheard_of = matches!(incarnation, None | Some(0));
                     if unheard_of && entry.state == SyncState::Suspect {
-                        self.on_alive(&alive);
+                        self.on_alive(&alive, Source::Local);
                     }
                     let accused = Accused {
                         accusation: accusation((&own_name).into()),
                         dead: entry.state == SyncState::Dead,
                     };
                     match state == Some(State::Alive) && known != Some(self.cx.me) {
-                        true => differences.accused.push(accused),
+                        true => accusations.push(accused),
                         false => self.on_accused_by_peer(&accused),
                     }
                 }
-                SyncState::Left => self.on_dead(&accusation(alive.name)),
+                SyncState::Left => self.on_dead(&accusation(alive.name), Source::Local),
             }
             if entry.intent != Intent::NONE
                 && let Some(slot) = self.members.table().find(alive.name)
@@ -230,7 +226,7 @@ impl Node {
                 self.on_exchanged_intent(slot, entry.intent);
             }
         }
-        self.settle_differences(&differences);
+        self.settle(&accusations, has_returned);
         on_decrypted || !strange
     }
 
@@ -246,16 +242,22 @@ impl Node {
             })
     }
 
-    /// Suspects the members that the peer accuses, unless the differences indicate a partition.
-    fn settle_differences(&mut self, differences: &Differences<'_>) {
-        let Differences { accused, returned } = differences;
-        let live = self.members.table().live();
-        let (repair, cx) = (&mut self.push_pull, &self.cx);
-        if repair.indicates_partition(accused.len(), *returned, live, cx) {
-            return;
-        }
-        for accused in accused {
-            self.on_accused_by_peer(accused);
+    /// Applies the peer's accusations of members that are alive here. `has_returned` is true if the
+    /// peer also lists a member as alive that is dead here.
+    fn settle(&mut self, accusations: &[Accused<'_>], has_returned: bool) {
+        let uses_batches = self.uses_batches();
+        // After a partition each side lists the other as dead. Those members only have to refute.
+        let is_partition = uses_batches && has_returned && accusations.len() > MANY_ACCUSED;
+        for accused in accusations {
+            let Accusation {
+                name, incarnation, ..
+            } = accused.accusation;
+            if is_partition || uses_batches && accused.dead {
+                self.notify(name, incarnation);
+            }
+            if !is_partition {
+                self.on_accused_by_peer(accused);
+            }
         }
     }
 
@@ -263,25 +265,17 @@ impl Node {
     fn on_accused_by_peer(&mut self, accused: &Accused<'_>) {
         let Accused { accusation, dead } = accused;
         if !dead {
-            return match self.members.on_suspect(accusation, &mut self.cx) {
-                // Gossiping it in this node's name would add one update for each node that merges.
-                Change::Suspected { slot, by }
-                    if batches_suffice(&self.members, &self.cx)
-                        && self.gossip.has_much(&self.members, &self.cx) =>
-                {
-                    self.on_suspected(slot, by)
-                }
-                change => self.changed(change),
-            };
+            return self.on_suspect(accusation);
         }
         if self.members.table().find(accusation.name) == Some(self.cx.me) {
-            return self.on_dead(accusation);
+            return self.on_dead(accusation, Source::Local);
         }
         if let Some(admission) = &mut self.admission {
-            admission.on_dead(accusation, self.cx.now);
+            admission.on_dead(accusation);
         }
         let change = self.members.on_reported_dead(accusation, &mut self.cx);
-        self.changed(change);
+        // In a large cluster the member gets a notice, and no other node has to suspect it.
+        self.changed(change, Source::Tree);
     }
 
     /// Merges the clocks and events of a push/pull. Missed events are delivered and not
@@ -331,49 +325,6 @@ impl Node {
                 Ok(StateEntry::Member(member)) => self.on_member_time(&member),
                 Err(_) => self.cx.counters.dropped_malformed += 1,
             }
-        }
-    }
-
-    /// Applies a pulled batch of updates like gossip.
-    pub(super) fn on_batch(&mut self, packet: &[u8]) {
-        // An empty batch has no header.
-        let Ok(messages) = native::read_packet(packet) else {
-            return self.gossip.on_batch(0, &self.members, &mut self.cx);
-        };
-        self.cx.counters.batches += 1;
-        let mut messages = messages.peekable();
-        let mut some = Vec::with_capacity(PREFETCH_BATCH);
-        while messages.peek().is_some() {
-            some.clear();
-            for message in messages.by_ref().take(PREFETCH_BATCH) {
-                match message {
-                    Ok(message) => some.push(message),
-                    Err(MessageError::Unknown { .. }) => self.cx.counters.skipped_unknown += 1,
-                    Err(MessageError::Malformed) => self.cx.counters.dropped_malformed += 1,
-                }
-            }
-            self.gossip
-                .on_batch(some.len(), &self.members, &mut self.cx);
-            self.members.prefetch(&some);
-            some.iter().for_each(|message| self.on_fetched(message));
-        }
-    }
-
-    fn on_fetched(&mut self, message: &Message<'_>) {
-        let before = self.gossip.passed_on();
-        match message {
-            Message::Alive(alive) => self.on_alive(alive),
-            Message::Suspect(suspect) => self.on_suspect(suspect),
-            Message::Dead(dead) => self.on_dead(dead),
-            Message::Serf(intent @ (SerfMessage::JoinIntent(_) | SerfMessage::LeaveIntent(_))) => {
-                self.on_serf_message(Wire::Native, intent);
-            }
-            _ => self.cx.counters.skipped_unknown += 1,
-        }
-        // The member's announcement may come later in the batch.
-        let early = |dead: &Accusation<'_>| self.members.table().find(dead.name).is_none();
-        if self.gossip.passed_on() == before && !matches!(message, Message::Dead(it) if early(it)) {
-            self.gossip.pass_over(message, &self.cx);
         }
     }
 }

@@ -9,9 +9,10 @@
 //! - `receive`, `tick`: dispatching messages and timers
 //! - `commands`, `view`: the application's commands and accessors
 //! - `join`, `lifecycle`: joining and rejoining; leaving
+//! - `updates`: applying membership updates, and passing them on
 //! - `changed`: the consequences of a change
 //! - `replication`: dispatching broadcast payloads, and the steps of a repair
-//! - `merge`, `clocks`: merging a push/pull or a batch of updates
+//! - `merge`, `clocks`: merging a push/pull
 //! - `output`, `packet`: encoding actions and datagrams
 //! - `replay`: applying journals
 //! - `invariants`: what the simulator verifies inside a node
@@ -34,6 +35,7 @@ mod replication;
 #[cfg(test)]
 mod tests;
 mod tick;
+mod updates;
 mod view;
 
 use alloc::boxed::Box;
@@ -46,6 +48,7 @@ use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
 use self::lifecycle::Leave;
+use crate::batch::Batcher;
 use crate::broadcast::Broadcast;
 use crate::clock::LamportClock;
 use crate::config::{Identity, Params};
@@ -116,6 +119,7 @@ pub struct Node {
     joins: Joins,
     redial: Redial,
     direct: Direct,
+    batcher: Batcher,
     leave: Option<Leave>,
 }
 
@@ -192,7 +196,7 @@ impl Node {
 
         let mut setup = Rng::new(seed, Purpose::Setup);
         let mut members = Members::new(Table::new(setup.next_u64()));
-        let me = members.insert(Record::new(profile, 1, State::Alive, now));
+        let me = members.insert(Record::new(profile, 1, State::Alive));
         let mut phase_in = |interval: Duration| {
             now + Duration::from_nanos(setup.below(nanos(interval).saturating_add(1)))
         };
@@ -234,6 +238,7 @@ impl Node {
             joins: Joins::default(),
             redial,
             direct,
+            batcher: Batcher::default(),
             admission: None,
             bans: Bans::default(),
             leave: None,
@@ -288,7 +293,7 @@ impl Node {
         let room = self.members.table().len() < self.cx.params.max_members as usize;
         if room && self.members.table().find(name.into()).is_none() {
             let profile = Profile::new(name.clone(), *addr, member.versions, &meta);
-            let record = Record::new(Arc::new(profile), 1, State::Alive, self.cx.now);
+            let record = Record::new(Arc::new(profile), 1, State::Alive);
             self.members.insert(record);
             self.events.buffer.follow(self.events.clock.time());
         }

@@ -156,7 +156,6 @@ impl Node {
             }
             Output::Gossip {
                 to,
-                offer,
                 accused,
                 counts,
             } => {
@@ -166,8 +165,7 @@ impl Node {
                 let by = by.as_ref().unwrap_or(&name);
                 let accused = accused.and_then(|slot| self.members.table().get(slot).cloned());
                 let accusation = accused.as_ref().and_then(|it| accusation(it, || by));
-                let offer = offer.then_some(Message::BatchOffer(source_name));
-                sent(self.pack(|it| it.filled_packet(to, buf, None, accusation, &[offer], fill)))
+                sent(self.pack(|it| it.filled_packet(to, buf, None, accusation, &[], fill)))
             }
             Output::Question { to, query } => {
                 let message = Message::Serf(query.message());

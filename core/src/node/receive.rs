@@ -6,6 +6,7 @@ use core::mem;
 use core::net::SocketAddr;
 
 use super::Node;
+use super::updates::Source;
 use crate::action::{StreamFailure, StreamId, StreamInput};
 use crate::context::dest::{Dest, given_or};
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
@@ -150,14 +151,14 @@ impl Node {
             Message::Ack(ack) => self.on_ack(wire, ack),
             Message::IndirectPing(ping) => self.on_indirect_ping(from, wire, ping),
             Message::Nack(nack) => self.detector.on_nack(nack.seq, &mut self.cx),
-            Message::Alive(alive) => self.on_alive(alive),
+            Message::Alive(alive) => self.on_alive(alive, Source::Local),
             Message::Suspect(accusation) => {
                 self.on_suspect(accusation);
                 self.detector
                     .reply_to_accuser(accusation, from, wire, &self.members, &mut self.cx);
             }
             Message::Dead(accusation) => {
-                self.on_dead(accusation);
+                self.on_dead(accusation, Source::Local);
                 self.detector
                     .reply_to_accuser(accusation, from, wire, &self.members, &mut self.cx);
             }
@@ -167,7 +168,7 @@ impl Node {
                 self.broadcast.on_ack(*ack, &self.members, &mut self.cx);
                 self.flush_state();
             }
-            Message::Recipient(_) => {}
+            Message::Recipient(_) | Message::BatchOffer(_) => {}
             Message::Checksums(checksums) => self.repair.received = Some(*checksums),
             Message::Digest(digest) => self.legacy.digest = Some(*digest),
             // Older releases send small messages as datagrams. This node does not, so it awaits no ack.
@@ -202,7 +203,6 @@ impl Node {
                     .on_indirect_dial(from, wire, dial, &self.members, &mut self.cx)
             }
             Message::Refused(refused) => self.detector.on_refused(refused.seq, from),
-            Message::BatchOffer(holder) => self.on_batch_offer(*holder, from),
         }
     }
 
@@ -211,10 +211,15 @@ impl Node {
         let streams = &mut self.transport.streams;
         match message {
             SerfMessage::LeaveIntent(leave) => {
-                self.on_intent(leave.node, Intent::leave(leave.ltime), leave.prune);
+                self.on_intent(
+                    leave.node,
+                    Intent::leave(leave.ltime),
+                    leave.prune,
+                    Source::Local,
+                );
             }
             SerfMessage::JoinIntent(join) => {
-                self.on_intent(join.node, Intent::join(join.ltime), false);
+                self.on_intent(join.node, Intent::join(join.ltime), false, Source::Local);
             }
             SerfMessage::UserEvent(event) => self.on_user_event(event),
             SerfMessage::Query(query) => {

@@ -4,7 +4,6 @@
 //! For repair, each topic provides a checksum, its entries, a delta and a way to apply one.
 
 use alloc::vec::Vec;
-use core::net::SocketAddr;
 
 use super::Node;
 use crate::context::peer::Peer;
@@ -13,7 +12,7 @@ use crate::keyring::report::KeyOperation;
 use crate::membership::MemberItem;
 use crate::membership::table::record::{Record, State};
 use crate::message::{
-    Checksums, Hop, Message, Payload, RawName, RepairMessage, RepairStep, SerfMessage, StateDelta,
+    Checksums, Hop, Message, Payload, RepairMessage, RepairStep, SerfMessage, StateDelta,
     SyncExtension, Topic,
 };
 use crate::repair::reconcile::{Delta, Entry, Request, summarize};
@@ -28,17 +27,17 @@ impl Node {
     pub(super) fn on_hop(&mut self, hop: &Hop<'_>) {
         for bytes in self.broadcast.on_hop(hop, &self.members, &mut self.cx) {
             match Payload::decode(bytes) {
-                Some(Payload::Fragment(fragment)) => {
+                Some(Payload::Fragment(fragment) | Payload::BatchFragment(fragment)) => {
                     if let Some(whole) = self.broadcast.reassemble(&fragment, &self.cx) {
-                        self.on_payload(hop.source, Payload::decode(&whole));
+                        self.on_payload(Payload::decode(&whole));
                     }
                 }
-                payload => self.on_payload(hop.source, payload),
+                payload => self.on_payload(payload),
             }
         }
     }
 
-    fn on_payload(&mut self, from: SocketAddr, payload: Option<Payload<'_>>) {
+    fn on_payload(&mut self, payload: Option<Payload<'_>>) {
         let Self {
             cx,
             members,
@@ -71,11 +70,14 @@ impl Node {
                     self.flush_state();
                 }
             }
+            Some(Payload::Batch(batch)) => self.on_batch(&batch),
             Some(Payload::Tags(alive)) => self.on_tags(&alive),
-            Some(Payload::Repair(message)) => self.on_repair(from, &message),
+            Some(Payload::Repair(message)) => self.on_repair(&message),
             Some(Payload::Direct(message, kind)) => self.on_linked_message(&message, kind),
             Some(Payload::Receipt(id)) => self.direct.on_result(id, Ok(()), cx),
-            Some(Payload::Fragment(_)) | None => cx.counters.skipped_unknown += 1,
+            Some(Payload::Fragment(_) | Payload::BatchFragment(_)) | None => {
+                cx.counters.skipped_unknown += 1
+            }
         }
     }
 
@@ -93,8 +95,7 @@ impl Node {
             return None;
         }
         let mut own = self.checksums();
-        // During a burst of updates all tables differ, and `Topic::Updates` is cheaper.
-        if !self.cx.is_running() || self.gossip.is_in_burst(&self.members, &self.cx) {
+        if !self.cx.is_running() || self.batcher.is_unsettled(&self.cx) {
             own.topics[Topic::Members as usize] = 0;
         }
         Some(own)
@@ -136,22 +137,6 @@ impl Node {
         }
     }
 
-    /// Handles a peer's notice that it has more membership updates than gossip can carry.
-    pub(super) fn on_batch_offer(&mut self, name: RawName<'_>, from: SocketAddr) {
-        if self.repair.may_request(Topic::Updates, &self.cx)
-            && let Some(peer) = self.updates_peer(name, from)
-        {
-            let known = self.gossip.known(&self.cx);
-            let budget = self.repair.begin(Topic::Updates, known.len(), &self.cx);
-            self.send_repair(
-                &peer,
-                Topic::Updates,
-                RepairStep::Request { budget },
-                &known,
-            );
-        }
-    }
-
     /// Asks a random peer for the gaps that retransmission has not closed, and gives up old ones.
     pub(super) fn repair_gaps(&mut self) {
         let (age, now) = (gap_delay(&self.cx), self.cx.now);
@@ -164,7 +149,7 @@ impl Node {
             if gaps.is_empty() || self.repair.is_awaiting(topic, &self.cx) {
                 continue;
             }
-            let able = |it: &Record| it.state() == State::Alive && it.profile.tree;
+            let able = |_, it: &Record| it.state() == State::Alive && it.profile.tree;
             let peer = self.members.random(self.push_pull.draw(), &self.cx, able);
             if let Some(peer) = self.repair_peer(peer) {
                 self.send_request(&peer, topic, Request::listing(gaps), 0);
@@ -175,15 +160,11 @@ impl Node {
         }
     }
 
-    fn on_repair(&mut self, from: SocketAddr, message: &RepairMessage<'_>) {
+    fn on_repair(&mut self, message: &RepairMessage<'_>) {
         let RepairMessage {
             topic, step, body, ..
         } = *message;
-        let peer = match topic {
-            Topic::Updates => self.updates_peer(message.from, from),
-            _ => self.repair_peer(self.members.named(message.from)),
-        };
-        let Some(peer) = peer else {
+        let Some(peer) = self.repair_peer(self.members.named(message.from)) else {
             self.cx.counters.dropped_unknown_member += 1;
             return;
         };
@@ -248,7 +229,7 @@ impl Node {
             Topic::Members => self.member_clock.time().get(),
             Topic::Events => self.events.log.floor().get(),
             Topic::GossipedEvents => self.events.gossiped.floor().get(),
-            Topic::State | Topic::ClusterKeys | Topic::Updates => 0,
+            Topic::State | Topic::ClusterKeys => 0,
         };
         let body = request.encode();
         let budget = self.repair.begin(topic, spent + body.len(), &self.cx);
@@ -272,14 +253,6 @@ impl Node {
         let profile = &member?.profile;
         let able = self.cx.tree && profile.tree && profile.name != self.cx.name;
         able.then(|| Peer::member(profile, &self.cx))
-    }
-
-    /// When many nodes join at once, they fetch updates from peers that they do not know yet.
-    fn updates_peer(&self, name: RawName<'_>, from: SocketAddr) -> Option<Peer> {
-        match self.members.named(name).filter(|it| it.incarnation > 0) {
-            None => self.cx.tree.then(|| Peer::unknown(name, from)),
-            known => self.repair_peer(known),
-        }
     }
 
     /// Returns a hash of the live members and the member clock.
@@ -329,7 +302,6 @@ impl Node {
             Topic::State => self.states.entries(&self.members),
             Topic::GossipedEvents => self.events.gossiped.entries(),
             Topic::ClusterKeys => self.states.cluster_entries(),
-            Topic::Updates => Vec::new(),
         }
     }
 
@@ -354,7 +326,6 @@ impl Node {
             Topic::State => self.states.delta(&request()?, members, cx.now, &mut out),
             Topic::GossipedEvents => events.gossiped.delta(&request()?, &mut out),
             Topic::ClusterKeys => self.states.cluster_delta(&request()?, &mut out),
-            Topic::Updates => out.list = self.gossip.batch(body, budget, members, cx)?,
         }
         Some(out)
     }
@@ -370,7 +341,12 @@ impl Node {
                     }
                 });
                 let entries: Vec<Result<_, ()>> = entries.map(Ok).collect();
+                let queued = self.batcher.len();
                 self.merge_entries(entries.into_iter(), |_, _| false, |_, ()| ());
+                // A node that lacked this much has missed batches. Otherwise the root may lack it too.
+                if delta.len() > self.cx.packet_capacity {
+                    self.batcher.truncate(queued, &self.cx);
+                }
             }
             Topic::Events => {
                 self.events.apply_log(delta, Past::default(), &mut self.cx);
@@ -387,7 +363,6 @@ impl Node {
                     .apply_cluster(delta, None, &self.members, &mut self.cx);
                 self.flush_state();
             }
-            Topic::Updates => self.on_batch(delta),
         }
     }
 }

@@ -4,6 +4,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Node;
+use super::updates::Source;
 use crate::action::{StreamFailure, StreamId};
 use crate::context::Phase;
 use crate::context::timers::Timer;
@@ -61,6 +62,10 @@ impl Node {
             Timer::Nack => self.detector.send_nacks(cx),
             Timer::HelperProbe => self.detector.expire_helping(cx),
             Timer::Stream => self.expire_streams(),
+            Timer::Batch => {
+                let (broadcast, gossip) = (&mut self.broadcast, &mut self.gossip);
+                self.batcher.on_timer(members, broadcast, gossip, cx);
+            }
             Timer::PushPull => self.push_pull(),
             Timer::Join => self.advance_joins(true),
             Timer::Redial => self.redial.on_timer(members, streams, cx),
@@ -95,7 +100,7 @@ impl Node {
     /// Marks suspects as dead if they have not refuted in time.
     fn expire_suspicions(&mut self) {
         while let Some(change) = self.members.expire_suspicion(&mut self.cx) {
-            self.changed(change);
+            self.changed(change, Source::Local);
         }
     }
 
@@ -118,13 +123,12 @@ impl Node {
         self.close_probe_stream();
         if let Some(silent) = self.detector.end_probe(&self.members, &mut self.cx) {
             let change = self.members.on_failed_probe(silent, &mut self.cx);
-            self.changed(change);
+            self.changed(change, Source::Local);
         }
     }
 
     fn gossip(&mut self) {
-        let healing = self.push_pull.is_healing(&self.cx);
-        if !self.gossip.gossip(&self.members, healing, &mut self.cx) {
+        if !self.gossip.gossip(&self.members, &mut self.cx) {
             self.members.rest();
         }
     }
@@ -152,7 +156,9 @@ impl Node {
         let at = self.cx.now + self.cx.params.reap_interval;
         self.cx.timers.set(Timer::Reap, at);
         self.queries.responder.expire(self.cx.now);
-        self.gossip.expire_recent(&self.cx);
+        if !self.gossip.has_updates() {
+            self.members.rest();
+        }
         self.broadcast.reap(&self.cx);
         let expired = self.members.expired(&self.cx);
         self.forget(&expired, &Cause::Expired);

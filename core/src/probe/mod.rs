@@ -38,7 +38,7 @@ use crate::context::timers::Timer;
 use crate::event::Event;
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
-use crate::membership::apply::Silent;
+use crate::membership::accusations::Silent;
 use crate::membership::order::Order;
 use crate::membership::table::record::State;
 use crate::rng::{Purpose, Rng};
@@ -427,7 +427,7 @@ mod tests {
             let name = Name::new(name).expect("a valid name");
             let addr = SocketAddr::from(([10, 0, 0, host], 7946));
             let profile = Arc::new(Profile::new(name, addr, Versions::CURRENT, &[]));
-            members.insert(Record::new(profile, 1, State::Alive, cx.now));
+            members.insert(Record::new(profile, 1, State::Alive));
         }
         members
     }

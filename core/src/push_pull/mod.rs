@@ -5,10 +5,8 @@
 //! - `join`: joins in flight
 //! - `redial`: lost seeds and failed members
 //! - `identify`: whether a dialled node is still the lost member
-//! - `healing`: recovery after a partition
 //! - `write`: encoding this node's state
 
-mod healing;
 pub(crate) mod identify;
 pub(crate) mod join;
 pub(crate) mod redial;
@@ -19,7 +17,6 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use self::healing::Healing;
 use crate::config::Params;
 use crate::context::Cx;
 use crate::context::timers::Timer;
@@ -36,7 +33,8 @@ use crate::wire::Wire;
 pub(crate) struct PushPull {
     /// The delay before the latest of the early push/pulls that follow a join.
     early: Duration,
-    healing: Healing,
+    /// Until then, being declared dead brings no push/pull forward.
+    next_recovery: Instant,
     next_namesake: Instant,
     rng: Rng,
 }
@@ -45,7 +43,7 @@ impl PushPull {
     pub(crate) fn new(params: &Params, seed: [u8; 32]) -> Self {
         Self {
             early: params.push_pull_interval,
-            healing: Healing::default(),
+            next_recovery: Instant::ZERO,
             next_namesake: Instant::ZERO,
             rng: Rng::new(seed, Purpose::Sync),
         }
@@ -66,8 +64,8 @@ impl PushPull {
         }
         let key = self.rng.next_u64();
         // A suspect that lasts this long answers pings, but has forgotten this node and cannot refute.
-        let able = |record: &Record| match record.state() {
-            State::Suspect => record.age(cx.now) >= cx.params.push_pull_interval,
+        let able = |slot, record: &Record| match record.state() {
+            State::Suspect => members.table().age(slot, cx.now) >= cx.params.push_pull_interval,
             state => state == State::Alive,
         };
         let partner = members.random(key, cx, able)?;
@@ -82,6 +80,15 @@ impl PushPull {
     pub(crate) fn exchange_soon(&mut self, cx: &mut Cx) {
         if let Some(wait) = self.exchange_once_soon(cx) {
             self.early = wait;
+        }
+    }
+
+    /// Brings the next push/pull forward, because this node was declared dead and its own view is
+    /// probably wrong too. Among members that compare no checksums, the regular one is minutes away.
+    pub(crate) fn on_declared_dead(&mut self, cx: &mut Cx) {
+        if self.next_recovery <= cx.now {
+            self.next_recovery = cx.now + cx.params.gossip_to_dead;
+            self.exchange_once_soon(cx);
         }
     }
 

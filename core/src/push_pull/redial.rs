@@ -191,12 +191,13 @@ impl Redial {
         if members.table().count(State::Dead) == 0 {
             return;
         }
-        let records = members.table().iter().map(|(_, record)| record);
-        let mut failed: Vec<_> = records.filter(|it| is_candidate(it, cx)).collect();
-        failed.sort_by_key(|record| record.age(cx.now));
-        for (rank, record) in failed.into_iter().enumerate() {
+        let table = members.table();
+        let failed = table.iter().filter(|it| is_candidate(it.1, cx));
+        let mut failed: Vec<_> = failed.map(|it| (table.age(it.0, cx.now), it.1)).collect();
+        failed.sort_by_key(|(age, _)| *age);
+        for (rank, (age, record)) in failed.into_iter().enumerate() {
             // One more turn for every two intervals, up to one dial per interval.
-            let age = nanos(record.age(cx.now)) / nanos(cx.params.reconnect_interval) / 2;
+            let age = nanos(age) / nanos(cx.params.reconnect_interval) / 2;
             let backoff = age.min(u64::from(TURNS_PER_INTERVAL) - 1);
             let period = 1 + backoff.max((rank / GROUP_SIZE) as u64);
             if (u64::from(self.turn) + rank as u64).is_multiple_of(period) {
@@ -224,7 +225,7 @@ impl Redial {
     /// version needs the dial, because it does not dial its probers.
     #[cold]
     pub(crate) fn on_idle_member(&mut self, record: &Record, cx: &Cx) {
-        if !record.profile.calls {
+        if !record.profile.batches {
             let role = identify::role(Purpose::Periodic, record, cx);
             self.one_sided = Some((role, record.profile.addr));
         }

@@ -71,7 +71,7 @@ pub(crate) struct Repair {
     /// The checksums that precede the ping or ack in the packet being read.
     pub(crate) received: Option<Checksums>,
     agreed_until: Instant,
-    topics: [Schedule; Topic::Updates as usize + 1],
+    topics: [Schedule; Topic::COMPARED.len()],
     serving_until: Instant,
 }
 
@@ -97,7 +97,7 @@ impl Repair {
         cx: &Cx,
     ) -> impl Iterator<Item = Topic> + use<> {
         let members = own.topics[Topic::Members as usize];
-        // During a burst, when there is no checksum, batches do the work of a push/pull.
+        // While batches arrive there is no checksum, and they do the work of a push/pull.
         if members == 0 || members == theirs.topics[Topic::Members as usize] {
             self.agreed_until = cx.now + cx.params.probe_interval * AGREEMENT_PROBES;
         }
@@ -126,7 +126,7 @@ impl Repair {
         cx.now < self.topics[topic as usize].awaited_until
     }
 
-    /// Returns true if a peer's summary or offer may be answered with a request.
+    /// Returns true if a peer's summary may be answered with a request.
     pub(crate) fn may_request(&self, topic: Topic, cx: &Cx) -> bool {
         !self.is_awaiting(topic, cx) && cx.now >= self.topics[topic as usize].paused_until
     }
@@ -136,14 +136,9 @@ impl Repair {
         let schedule = &mut self.topics[topic as usize];
         schedule.awaited_until = cx.now + cx.params.probe_timeout;
         schedule.spent = bytes as u32;
-        if topic == Topic::Updates {
-            schedule.paused_until = cx
-                .now
-                .max(schedule.paused_until + cx.params.gossip_interval);
-        }
         match topic {
             // Mass failures are only recognised as a partition if they are merged at once.
-            Topic::Members | Topic::Updates => MAX_BUDGET,
+            Topic::Members => MAX_BUDGET,
             // Taking it means that a timeout starts over with the smallest budget.
             _ => core::mem::take(&mut schedule.budget).clamp(MIN_BUDGET, MAX_BUDGET),
         }

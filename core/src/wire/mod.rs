@@ -136,7 +136,7 @@ pub(crate) const EXTENSIONS: u8 = 0xd1;
 /// Advertises the broadcast tree and delta repair: kinds from 30 on.
 pub(crate) const TREE: u8 = 0xd2;
 
-/// Advertises direct messages on links, and requests.
+/// Advertises batches of membership updates, direct messages on links, and requests.
 pub(crate) const CALLS: u8 = 0xd3;
 
 /// The bytes of a run id. Each holds seven bits, so that none can be taken for a capability.

@@ -9,7 +9,6 @@
 #[cfg(test)]
 mod tests;
 
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hash::{BuildHasher, Hash};
 
@@ -18,7 +17,6 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use super::tiers::Offer;
 use super::tiers::{Index, Place, Placed, Tiers};
-use super::waiting::Waiting;
 use crate::membership::table::index;
 use crate::stats::QueueStats;
 use crate::time::Instant;
@@ -40,21 +38,17 @@ pub(crate) trait Broadcast {
 struct Entry<M> {
     /// None if the place is free.
     message: Option<M>,
-    waiting: Waiting,
+    place: Place,
+    queued: Instant,
 }
-
-const _: () = assert!(
-    size_of::<Entry<Arc<()>>>() <= 16,
-    "there are 4,096 intents at every node while many join"
-);
 
 impl<M> Placed for Vec<Entry<M>> {
     fn place(&self, index: Index) -> Place {
-        self[index as usize].waiting.place()
+        self[index as usize].place
     }
 
     fn set_place(&mut self, index: Index, place: Place) {
-        self[index as usize].waiting.set_place(place);
+        self[index as usize].place = place;
     }
 }
 
@@ -130,11 +124,11 @@ impl<M: Broadcast> Broadcasts<M> {
                 index
             }
         };
-        let mut entry = Entry {
+        let entry = Entry {
             message: Some(message),
-            waiting: Waiting::NONE,
+            place: Place::NONE,
+            queued: now,
         };
-        entry.waiting.begin(now);
         match self.entries.get_mut(index as usize) {
             Some(place) => *place = entry,
             None => self.entries.push(entry),
@@ -145,7 +139,26 @@ impl<M: Broadcast> Broadcasts<M> {
     /// How often the others have been told of `subject` so far; `None` if that is over.
     pub(crate) fn transmissions(&self, subject: &M::Subject) -> Option<u32> {
         let index = self.find(subject)?;
-        Some(self.entries[index as usize].waiting.place().transmits())
+        Some(self.entries[index as usize].place.transmits())
+    }
+
+    /// Returns the message about a subject.
+    pub(crate) fn get(&self, subject: &M::Subject) -> Option<&M> {
+        self.entries[self.find(subject)? as usize].message.as_ref()
+    }
+
+    /// Drops the message about a subject.
+    pub(crate) fn remove(&mut self, subject: &M::Subject) {
+        if let Some(index) = self.find(subject) {
+            self.tiers.remove(&mut self.entries, index);
+            self.release(index);
+        }
+    }
+
+    /// Returns all messages. Their subjects must not be changed.
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut M> {
+        let entries = self.entries.iter_mut();
+        entries.filter_map(|entry| entry.message.as_mut())
     }
 
     pub(crate) const fn len(&self) -> usize {
@@ -165,7 +178,7 @@ impl<M: Broadcast> Broadcasts<M> {
     /// How the queue is doing. Looks at every message.
     pub(crate) fn stats(&self, now: Instant) -> QueueStats {
         let waiting = self.entries.iter().filter(|entry| entry.message.is_some());
-        let ages = waiting.map(|entry| entry.waiting.age(now));
+        let ages = waiting.map(|entry| now.since(entry.queued));
         QueueStats {
             depth: self.len,
             age: ages.max().unwrap_or_default(),

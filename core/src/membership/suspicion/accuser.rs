@@ -114,12 +114,7 @@ mod tests {
         let mut table = Table::new(7);
         let addr = "10.0.0.1:7946".parse().expect("a valid address");
         let profile = Profile::new(name("member"), addr, Versions::CURRENT, &[]);
-        table.insert(Record::new(
-            Arc::new(profile),
-            1,
-            State::Alive,
-            Instant::ZERO,
-        ));
+        table.insert(Record::new(Arc::new(profile), 1, State::Alive));
         let mut unknown_names = UnknownAccusers::default();
         for n in 0..MAX_UNKNOWN {
             let text = format!("stranger-{n}");

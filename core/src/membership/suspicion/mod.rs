@@ -2,10 +2,9 @@
 
 pub(crate) mod accuser;
 pub(crate) mod set;
-mod tournament;
 pub(crate) mod verify;
 
-use alloc::boxed::Box;
+use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -16,13 +15,7 @@ use super::scaling::{Scale, suspicion_timeouts};
 use crate::config::Config;
 use crate::time::{Instant, nanos};
 
-/// As many accusers as the default settings ask for are kept in place.
-const FEW: usize = 3;
-
-/// One member's time to refute. The more members confirm the suspicion on their own account, the
-/// shorter it gets.
-///
-/// After a partition a node has one of these for every other member, so it is kept small.
+/// A member's time to refute. Independent confirmations shorten it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Suspicion {
     deadline: Instant,
@@ -31,42 +24,14 @@ pub(crate) struct Suspicion {
     wake: Instant,
     /// The member refuses connections, or another node has declared it dead.
     reported_dead: bool,
+    /// This node is one of the observers, which repeat their pings.
+    is_observed: bool,
     /// The size of the cluster when it began.
     scale: Scale,
     /// How many independent confirmations bring the timeout down to the shortest.
     wanted: u16,
     /// The first accuser, then those who confirmed. At most `wanted + 1`.
-    accusers: Accusers,
-}
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-enum Accusers {
-    Few([Option<Accuser>; FEW]),
-    #[expect(clippy::box_collection, reason = "rare, and keeps the enum small")]
-    Many(Box<Vec<Option<Accuser>>>),
-}
-
-impl Accusers {
-    fn slots(&self) -> &[Option<Accuser>] {
-        match self {
-            Self::Few(few) => few,
-            Self::Many(many) => many,
-        }
-    }
-
-    fn slots_mut(&mut self) -> &mut [Option<Accuser>] {
-        match self {
-            Self::Few(few) => few,
-            Self::Many(many) => many,
-        }
-    }
-
-    fn push(&mut self, accuser: Accuser) {
-        match self.slots_mut().iter_mut().find(|slot| slot.is_none()) {
-            Some(slot) => *slot = Some(accuser),
-            None => *self = Self::Many(Box::new([self.slots(), &[Some(accuser)]].concat())),
-        }
-    }
+    accusers: Vec<Accuser>,
 }
 
 /// How far this node is in verifying a suspicion with a round of pings.
@@ -88,14 +53,8 @@ pub(crate) enum Stage {
     Unsampled,
 }
 
-const _: () = assert!(
-    size_of::<Suspicion>() <= 40,
-    "one for each pair of members after a partition"
-);
-
 impl Suspicion {
-    /// A suspicion raised by `accuser`. With no confirmations wanted (a tiny cluster, or Lifeguard
-    /// off) it runs for the shortest time.
+    /// Starts a suspicion. If no confirmations are `wanted`, it has the minimum timeout.
     pub(crate) fn new(
         accuser: Accuser,
         wanted: u32,
@@ -108,47 +67,48 @@ impl Suspicion {
             stage: Stage::New,
             wake: now + early_round_delay(config),
             reported_dead: false,
+            is_observed: false,
             deadline: now + timeout(0, wanted, suspicion_timeouts(config, scale)),
             scale,
             wanted,
-            accusers: Accusers::Few([Some(accuser), None, None]),
+            accusers: vec![accuser],
         };
         suspicion.wake_for_last_round(config, now);
         suspicion
     }
 
-    /// Takes note that `accuser` suspects, too. True if that is news that others should hear; it
-    /// ends earlier then, though not before `now`: an end that was over already would look as if this
-    /// node had slept through it.
+    /// Adds a confirmation. Returns `false` if it is a duplicate, or no more are wanted.
     pub(crate) fn confirm(&mut self, accuser: Accuser, config: &Config, now: Instant) -> bool {
-        if self.is_confirmed() || self.accusers().any(|known| known == accuser) {
+        if self.is_confirmed() || self.accusers.contains(&accuser) {
             return false;
         }
-        let bounds = suspicion_timeouts(config, self.scale);
-        let before = timeout(self.confirmations(), self.wanted, bounds);
+        let before = self.timeout(config);
         self.accusers.push(accuser);
-        let after = timeout(self.confirmations(), self.wanted, bounds);
-        let earlier = self.deadline - before.saturating_sub(after);
-        self.deadline = earlier.max(now.min(self.deadline));
-        self.wake_for_last_round(config, now);
+        self.shorten(before.saturating_sub(self.timeout(config)), config, now);
         true
     }
 
-    /// Leaves it no more than the shortest time since it began, as if all had confirmed it; though, like a
-    /// confirmation, it does not end it before `now`.
+    /// Reduces the timeout to the minimum.
     pub(crate) fn hasten(&mut self, config: &Config, now: Instant) {
-        let bounds = suspicion_timeouts(config, self.scale);
-        let total = timeout(self.confirmations(), self.wanted, bounds);
-        let earlier = self.deadline - total.saturating_sub(bounds.0);
-        self.deadline = earlier.max(now.min(self.deadline));
-        self.wake_for_last_round(config, now);
+        let before = self.timeout(config);
         self.wanted = self.confirmations();
+        self.shorten(before.saturating_sub(self.timeout(config)), config, now);
+    }
+
+    /// Brings the deadline forward, but not to before `now`, which would look like a stall.
+    fn shorten(&mut self, by: Duration, config: &Config, now: Instant) {
+        self.deadline = (self.deadline - by).max(now.min(self.deadline));
+        self.wake_for_last_round(config, now);
+    }
+
+    fn timeout(&self, config: &Config) -> Duration {
+        let bounds = suspicion_timeouts(config, self.scale);
+        timeout(self.confirmations(), self.wanted, bounds)
     }
 
     /// Grants at least the shortest timeout from `now`, because the member has answered a ping.
     pub(crate) fn restart(&mut self, config: &Config, now: Instant) {
-        let bounds = suspicion_timeouts(config, self.scale);
-        self.deadline = now + timeout(self.confirmations(), self.wanted, bounds);
+        self.deadline = now + self.timeout(config);
         self.reported_dead = false;
         self.enter(Stage::New, now + early_round_delay(config));
         self.wake_for_last_round(config, now);
@@ -191,28 +151,24 @@ impl Suspicion {
         }
     }
 
-    /// True if no more confirmations make it any shorter.
+    /// Returns `true` if more confirmations would not shorten it.
     pub(crate) fn is_confirmed(&self) -> bool {
         self.confirmations() >= self.wanted
     }
 
     fn confirmations(&self) -> u16 {
-        self.accusers().count() as u16 - 1
+        self.accusers.len() as u16 - 1
     }
 
-    /// When it ends, unless confirmed or refuted before.
+    /// Returns when it ends, unless it is confirmed or refuted first.
     pub(crate) const fn deadline(&self) -> Instant {
         self.deadline
     }
 
-    /// Adds time in which this node could not have heard a refutation.
+    /// Adds time in which this node could not have received a refutation.
     pub(crate) fn postpone(&mut self, by: Duration, config: &Config, now: Instant) {
         // A suspicion that began with the input read after the stall has lost no time.
-        let full = timeout(
-            self.confirmations(),
-            self.wanted,
-            suspicion_timeouts(config, self.scale),
-        );
+        let full = self.timeout(config);
         let early_round = (self.wake + by).min(now + early_round_delay(config));
         let by = by.min((now + full).since(self.deadline));
         self.deadline = self.deadline + by;
@@ -221,14 +177,14 @@ impl Suspicion {
         self.wake_for_last_round(config, now);
     }
 
-    /// Who raised it, and who confirmed.
+    /// Returns the first accuser and those that confirmed.
     pub(crate) fn accusers(&self) -> impl Iterator<Item = Accuser> {
-        self.accusers.slots().iter().flatten().copied()
+        self.accusers.iter().copied()
     }
 
-    /// The same, to know them by other numbers.
+    /// Returns the accusers, so that they can be renumbered.
     pub(crate) fn accusers_mut(&mut self) -> impl Iterator<Item = &mut Accuser> {
-        self.accusers.slots_mut().iter_mut().flatten()
+        self.accusers.iter_mut()
     }
 }
 
@@ -244,8 +200,7 @@ fn early_round_delay(config: &Config) -> Duration {
     delay.max(config.probe_timeout)
 }
 
-/// How long a suspicion runs in all with so many confirmations. `bounds` are the shortest and the
-/// longest time.
+/// Returns the timeout for a number of confirmations. `bounds` are its minimum and maximum.
 fn timeout(confirmations: u16, wanted: u16, bounds: (Duration, Duration)) -> Duration {
     let (min, max) = bounds;
     if wanted < 1 {
@@ -265,8 +220,6 @@ fn timeout(confirmations: u16, wanted: u16, bounds: (Duration, Duration)) -> Dur
 
 #[cfg(test)]
 mod tests {
-    use alloc::vec;
-
     use proptest::prelude::*;
 
     use super::*;

@@ -1,19 +1,21 @@
-//! Verification: a node pings a suspect itself before it marks it as failed.
+//! Verification: a suspect is pinged before it is marked as failed.
 //!
 //! Reports from other nodes can be stale, or come from behind a firewall, so they decide only when
-//! a suspicion ends. A round of pings decides how it ends. `docs/failure-detection.md` has the
-//! resulting guarantee.
+//! a suspicion ends. A round of pings decides how it ends. If the suspicion came in a batch, a few
+//! observers ping for the whole cluster. `docs/failure-detection.md` has the resulting guarantee.
 
 use alloc::collections::VecDeque;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::accuser::Accuser;
-use super::{Stage, Suspicion, round_time};
+use super::{Stage, Suspicion, early_round_delay, round_time};
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::event::Cause;
 use crate::member::Slot;
+use crate::membership::scaling::Scale;
 use crate::membership::table::record::{Record, State};
 use crate::membership::{Change, Members};
 use crate::time::Instant;
@@ -28,6 +30,19 @@ const FEW_SUSPECTS: usize = 32;
 /// A failure is still isolated with one other suspect per this many members: a large cluster
 /// always has some.
 const MEMBERS_PER_UNRELATED_SUSPECT: usize = 200;
+
+/// The mean number of members that observe a suspect. If most of the cluster can reach it, none of
+/// them can in fewer than one case in 3,000.
+const OBSERVERS: u128 = 16;
+
+/// Why a node times a suspicion.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// It has evidence about a member that has been a suspect for this long.
+    Judge(Duration),
+    /// It pings the suspect until the root's verdict arrives.
+    Observer,
+}
 
 /// The verification pings in flight.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -61,6 +76,51 @@ impl Pings {
 }
 
 impl Members {
+    /// Starts the timer of a suspect.
+    pub(crate) fn time_suspicion(&mut self, slot: Slot, by: Accuser, role: Role, cx: &mut Cx) {
+        let members = self.table.live();
+        // Confirmations do not shorten a fixed timeout. Two show that the suspicion has spread.
+        let limit = match cx.params.suspicion_max_mult {
+            0 => 2,
+            _ => u32::MAX,
+        };
+        let wanted = cx.params.suspicion_mult.saturating_sub(2).min(limit);
+        // In a small cluster, confirmations cannot be expected.
+        let others = members.saturating_sub(2);
+        let enough = cx.params.lifeguard.suspicion && others >= wanted as usize;
+        let wanted = if enough { wanted } else { 0 };
+        let mut suspicion = Suspicion::new(by, wanted, Scale::of(members), &cx.params, cx.now);
+        match role {
+            Role::Observer => suspicion.is_observed = true,
+            Role::Judge(age) => suspicion.shorten(age, &cx.params, cx.now),
+        }
+        if role != Role::Observer && !self.has_few_suspects() {
+            suspicion.enter(Stage::Waiting, suspicion.last_round(&cx.params).max(cx.now));
+        }
+        self.table.set_confirmed(slot, suspicion.is_confirmed());
+        self.suspicions.insert(slot, suspicion);
+        self.watch_suspicions(cx);
+    }
+
+    /// Returns `true` if this node is an observer of a member. They are chosen by hash, because
+    /// neighbours on the ring often fail together.
+    pub(crate) fn is_observer_of(&self, slot: Slot, cx: &Cx) -> bool {
+        let id = |slot| self.get(slot).map_or(0, |it| it.profile.id);
+        let draw = (id(cx.me) ^ id(slot).rotate_left(32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        (u128::from(draw) * self.table.live() as u128) >> 64 < OBSERVERS
+    }
+
+    /// Returns `true` if a member has been a suspect for long enough that its observers have pinged
+    /// it. A verdict from the far side of a partition arrives without that warning.
+    pub(crate) fn was_observed(&self, slot: Slot, cx: &Cx) -> bool {
+        let shortest = cx.params.probe_interval * cx.params.suspicion_mult;
+        let warning = early_round_delay(&cx.params).min(shortest / 2);
+        let record = self.get(slot);
+        record.is_some_and(|it| {
+            it.state() == State::Suspect && self.table.age(slot, cx.now) >= warning
+        })
+    }
+
     /// Advances the suspicions that are due, until one ends in a failure. Returns `None` when no
     /// more are due.
     pub(crate) fn expire_suspicion(&mut self, cx: &mut Cx) -> Option<Change> {
@@ -125,10 +185,12 @@ impl Members {
         let unshared = !suspicion.is_confirmed() && suspicion.accusers().any(|by| by == me);
         if cx.now < last_round {
             let reported = suspicion.is_reported_dead();
-            let useful = unshared || isolated && (reported || suspicion.stage() == Stage::New);
+            let repeats = unshared || suspicion.is_observed;
+            let useful = repeats || isolated && (reported || suspicion.stage() == Stage::New);
             if !useful || !self.can_spare_ping(cx) {
                 // The failure becomes isolated if the other suspects refute.
-                let wake = if few && reported { end } else { last_round };
+                let retries = few && reported || suspicion.is_observed;
+                let wake = if retries { end } else { last_round };
                 return (Stage::Waiting, wake.min(last_round));
             }
         } else if self.pings.in_flight(cx) >= MAX_PINGS {
@@ -143,13 +205,13 @@ impl Members {
         (Stage::Pinged { isolated }, cx.now + cx.params.probe_timeout)
     }
 
-    pub(crate) fn has_few_suspects(&self) -> bool {
+    fn has_few_suspects(&self) -> bool {
         self.table.count(State::Suspect) <= FEW_SUSPECTS
     }
 
     /// Half of the limit is reserved for suspicions that are about to end.
     fn can_spare_ping(&mut self, cx: &Cx) -> bool {
-        self.has_few_suspects() && self.pings.in_flight(cx) < MAX_PINGS / 2
+        self.suspicions.len() <= FEW_SUSPECTS && self.pings.in_flight(cx) < MAX_PINGS / 2
     }
 
     /// Whether the suspect is the only member in trouble. Several at once point to the network,
@@ -157,11 +219,11 @@ impl Members {
     fn is_isolated(&self, slot: Slot, cx: &Cx) -> bool {
         let others = self.suspicions.members().filter(|&other| other != slot);
         // A younger suspicion may have its refutation in flight.
-        let lasting = others
-            .filter_map(|other| self.table.get(other))
-            .filter(|record| record.age(cx.now) >= cx.params.probe_timeout);
+        let lasting =
+            others.filter(|&other| self.table.age(other, cx.now) >= cx.params.probe_timeout);
+        let untimed = self.table.count(State::Suspect) - self.suspicions.len();
         self.has_few_suspects()
-            && lasting.count() <= self.table.live() / MEMBERS_PER_UNRELATED_SUSPECT
+            && lasting.count() + untimed <= self.table.live() / MEMBERS_PER_UNRELATED_SUSPECT
     }
 
     fn ping(&mut self, suspect: Slot, suspicion: &Suspicion, cx: &mut Cx) {

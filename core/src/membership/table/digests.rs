@@ -20,6 +20,8 @@ pub(super) struct Digests {
     pub(super) meta: u64,
     /// See [`super::Table::legacy`].
     pub(super) legacy: u32,
+    /// See [`super::Table::unbatched`].
+    pub(super) unbatched: u32,
     /// For one record, a nonzero number that changes with its place on the ring. For the table, see
     /// [`super::Table::epoch`].
     pub(super) epoch: u64,
@@ -56,6 +58,7 @@ impl Digests {
             },
             meta: record.meta_share(),
             legacy: u32::from(record.state().is_live() && !record.profile.tree),
+            unbatched: u32::from(record.state().is_live() && !record.profile.batches),
             epoch: u64::from(record.state().is_live()) * record.profile.position.max(1),
             ring: match record.state().is_live() && record.profile.tree {
                 true => FixedState::with_seed(0).hash_one((slot, record.profile.position)),
@@ -70,7 +73,8 @@ impl Digests {
         self.meta = self.meta.wrapping_sub(before.meta).wrapping_add(after.meta);
         self.ring = self.ring.wrapping_sub(before.ring).wrapping_add(after.ring);
         self.legacy = self.legacy - before.legacy + after.legacy;
-        let place = |it: Self| (it.epoch, it.legacy);
+        self.unbatched = self.unbatched - before.unbatched + after.unbatched;
+        let place = |it: Self| (it.epoch, it.legacy, it.unbatched);
         self.epoch += u64::from(place(before) != place(after));
     }
 }

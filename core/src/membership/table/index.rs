@@ -38,12 +38,6 @@ impl Index {
         Some(self.cells[at] & NUMBER)
     }
 
-    /// Prefetches the home cell of a hash.
-    #[inline]
-    pub(crate) fn prefetch(&self, hash: u64) {
-        core::hint::black_box(self.cells.get(home(&self.cells, hash)).copied());
-    }
-
     /// Inserts a new number. `rehash` returns the hashes of existing ones.
     pub(crate) fn insert(&mut self, hash: u64, number: Number, rehash: impl Fn(Number) -> u64) {
         assert!(number < GONE & NUMBER, "more than there can be");

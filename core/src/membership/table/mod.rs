@@ -3,22 +3,22 @@
 //! A cluster of n nodes holds n² records, so the memory per member limits the size of a simulation.
 //!
 //! - A `Record` is the mutable part, at most 24 bytes: a pointer to the profile, the latest intent,
-//!   the incarnation, the state and the time of the last change. That time has steps of 0.27 s and
-//!   wraps after 52 days, so no timeout may exceed 30 days.
-//! - A `Profile` is a member's immutable announcement. A `ProfilePool` interns profiles and intents
+//!   the incarnation and the state. Local times are kept apart, in `ages`.
+//! - A `Profile` is a member's immutable announcement. A `ProfilePool` interns profiles and pages
 //!   for the nodes of one process.
-//! - Records are stored in copy-on-write pages, which clones of a node share. A member keeps its
+//! - Records are stored in copy-on-write pages, which forks of a table share while they are equal. A member keeps its
 //!   slot, and freed slots are reused, so the order of slots depends only on the order of arrival.
 //! - The `Index` maps names to slots. Its hash is keyed per node, because names come from the
 //!   network. It takes 5 or 6 bytes per member and one memory access, where hashbrown takes 8 and
 //!   two.
 //! - No probe order is stored. Targets come from `Order`, a keyed permutation of the slots.
 
+mod ages;
 mod census;
 mod digests;
 pub(crate) mod index;
+mod page;
 pub(crate) mod pool;
-mod prefetch;
 pub(crate) mod record;
 #[cfg(test)]
 mod tests;
@@ -26,14 +26,16 @@ mod tests;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hash::{BuildHasher, Hasher};
-use core::{array, mem};
+use core::{iter, mem};
 
 use foldhash::quality::FixedState;
 use serde::{Deserialize, Serialize};
 
+use self::ages::Changes;
 use self::census::Census;
 use self::digests::Digests;
 use self::index::Index;
+use self::page::{PAGE, Page};
 use self::pool::ProfilePool;
 use self::record::{Record, State};
 use crate::intent::Intent;
@@ -41,14 +43,11 @@ use crate::member::{Profile, Slot, Versions};
 use crate::message::RawName;
 use crate::time::Instant;
 
-/// Records per page. With 63 instead of 64, a page and its [`Arc`] header fit the allocator's size
-/// class of 1,536 bytes.
-const PAGE: usize = 63;
-
 /// The distance between the first slots of two pages.
 const STEP: usize = 64;
 
-type Page = [Option<Record>; PAGE];
+/// Smaller tables are not worth interning.
+const MIN_POOLED: usize = 256;
 
 /// A slab of records with an index by name.
 ///
@@ -57,7 +56,6 @@ type Page = [Option<Record>; PAGE];
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C)]
 pub(crate) struct Table {
-    #[serde(with = "pages")]
     pages: Vec<Arc<Page>>,
     /// Slots by name. Hashes are keyed per node: names come from the network, and a peer must
     /// not be able to choose names that collide.
@@ -75,6 +73,7 @@ pub(crate) struct Table {
     /// Slots ever used.
     slots: u32,
     free: Vec<Slot>,
+    changes: Changes,
     census: Census,
     digests: Digests,
     /// Interns the pages and rings of a fork.
@@ -94,6 +93,7 @@ impl Table {
             slots: 0,
             counts: [0; 4],
             leaving: 0,
+            changes: Changes::default(),
             census: Census::default(),
             digests: Digests::default(),
         }
@@ -143,12 +143,7 @@ impl Table {
 
     pub(crate) fn get(&self, slot: Slot) -> Option<&Record> {
         let page = self.pages.get(slot as usize / STEP)?;
-        page.get(slot as usize % STEP)?.as_ref()
-    }
-
-    fn get_mut(&mut self, slot: Slot) -> Option<&mut Record> {
-        let page = self.pages.get_mut(slot as usize / STEP)?;
-        Arc::make_mut(page).get_mut(slot as usize % STEP)?.as_mut()
+        page.records.get(slot as usize % STEP)?.as_ref()
     }
 
     /// Reserves index capacity for `more` members.
@@ -171,13 +166,10 @@ impl Table {
         });
         let page = slot as usize / STEP;
         if page == self.pages.len() {
-            self.pages.push(Arc::new(array::from_fn(|_| None)));
+            self.pages.push(Arc::new(Page::new(iter::empty())));
         }
-        self.add_to_counts(Class::of(&record));
-        self.digests
-            .replace(Digests::default(), Digests::of(slot, &record));
         let key = hash(&self.hasher, (&record.profile.name).into());
-        Arc::make_mut(&mut self.pages[page])[slot as usize % STEP] = Some(record);
+        self.write(slot, Some(record));
         let (pages, hasher) = (&self.pages, &self.hasher);
         self.index.insert(key, slot, rehash(pages, hasher));
         slot
@@ -185,30 +177,46 @@ impl Table {
 
     /// Removes a member, freeing its slot.
     pub(crate) fn remove(&mut self, slot: Slot) -> Option<Record> {
-        let page = self.pages.get_mut(slot as usize / STEP)?;
-        let record = Arc::make_mut(page).get_mut(slot as usize % STEP)?.take()?;
+        let record = self.get(slot)?.clone();
         let key = hash(&self.hasher, (&record.profile.name).into());
         self.index.remove(key, slot);
-        self.remove_from_counts(Class::of(&record));
-        self.digests
-            .replace(Digests::of(slot, &record), Digests::default());
+        self.write(slot, None);
+        self.changes.remove(slot);
         self.free.push(slot);
         Some(record)
     }
 
     /// Sets a member's state and incarnation, and records the time if the state changes.
     pub(crate) fn set_state(&mut self, slot: Slot, state: State, incarnation: u32, now: Instant) {
-        if self
-            .get(slot)
-            .is_some_and(|it| (it.state(), it.incarnation) != (state, incarnation))
-        {
-            self.update(slot, |record| {
-                record.incarnation = incarnation;
-                if record.state() != state {
-                    record.set_state(state, now);
-                }
-            });
+        let Some(mut record) = self.get(slot).cloned() else {
+            return;
+        };
+        if record.state() != state {
+            record.set_state(state);
+            match state {
+                State::Alive => self.changes.remove(slot),
+                _ => self.reset_age(slot, now),
+            }
         }
+        record.incarnation = incarnation;
+        self.write(slot, Some(record));
+    }
+
+    /// Sets a member's intent, and records the time if its status changes.
+    pub(crate) fn set_intent(&mut self, slot: Slot, intent: Intent, now: Instant) {
+        let record = self.get(slot).filter(|it| it.intent != intent);
+        let Some(mut record) = record.cloned() else {
+            return;
+        };
+        let (before, state) = (record.status(), record.state());
+        record.intent = intent;
+        if record.status() != before {
+            record.set_state(state);
+            if state != State::Alive {
+                self.reset_age(slot, now);
+            }
+        }
+        self.write(slot, Some(record));
     }
 
     /// Replaces a member's profile. The name must be the same.
@@ -220,38 +228,30 @@ impl Table {
         });
     }
 
-    /// Sets a member's intent, and records the time if its status changes.
-    pub(crate) fn set_intent(&mut self, slot: Slot, intent: Intent, now: Instant) {
-        self.update(slot, |record| {
-            let before = record.status();
-            record.intent = intent;
-            if record.status() != before {
-                record.set_state(record.state(), now);
-            }
-        });
+    fn update(&mut self, slot: Slot, change: impl FnOnce(&mut Record)) {
+        if let Some(mut record) = self.get(slot).cloned() {
+            change(&mut record);
+            self.write(slot, Some(record));
+        }
     }
 
-    /// Changes a record, and keeps the counts and digests consistent with it.
-    fn update(&mut self, slot: Slot, change: impl FnOnce(&mut Record)) {
-        let Some(record) = self.get_mut(slot) else {
-            return;
-        };
-        let before = (Class::of(record), Digests::of(slot, record));
-        change(record);
-        let after = (Class::of(record), Digests::of(slot, record));
-        self.digests.replace(before.1, after.1);
-        if before.0 != after.0 {
-            self.add_to_counts(after.0);
-            self.remove_from_counts(before.0);
+    /// Replaces a record, and keeps the counts and digests consistent with it.
+    fn write(&mut self, slot: Slot, record: Option<Record>) {
+        let (old, new) = (self.get(slot), record.as_ref());
+        let [before, after] = [old, new].map(|it| it.map(Class::of));
+        let [old, new] = [old, new].map(|it| it.map(|it| Digests::of(slot, it)));
+        self.digests
+            .replace(old.unwrap_or_default(), new.unwrap_or_default());
+        if before != after {
+            after.into_iter().for_each(|it| self.add_to_counts(it));
+            before
+                .into_iter()
+                .for_each(|it| self.remove_from_counts(it));
         }
-        // Other records hold local times, so their pages differ between nodes.
+        let slots = self.slots as usize;
+        let pool = self.pool.as_ref().filter(|_| slots >= MIN_POOLED);
         let page = &mut self.pages[slot as usize / STEP];
-        if let Some(pool) = &self.pool
-            && after.0.state == State::Alive
-            && page.iter().flatten().all(|it| it.state() == State::Alive)
-        {
-            pool.share_page(page);
-        }
+        Page::write(page, slot as usize % STEP, record, pool.zip(Some(slots)));
     }
 
     fn add_to_counts(&mut self, class: Class) {
@@ -272,18 +272,15 @@ impl Table {
         if self
             .get(slot)
             .is_some_and(|it| it.is_confirmed() != confirmed)
-            && let Some(record) = self.get_mut(slot)
         {
-            record.set_confirmed(confirmed);
+            self.update(slot, |record| record.set_confirmed(confirmed));
         }
     }
 
     /// Notes that another address claims the name of a member, until the member's status changes.
     pub(crate) fn claim(&mut self, slot: Slot) {
-        if self.get(slot).is_some_and(|it| !it.is_claimed())
-            && let Some(record) = self.get_mut(slot)
-        {
-            record.claim();
+        if self.get(slot).is_some_and(|it| !it.is_claimed()) {
+            self.update(slot, Record::claim);
         }
     }
 
@@ -291,7 +288,7 @@ impl Table {
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Slot, &Record)> {
         let pages = (0..).step_by(STEP).zip(&self.pages);
         pages.flat_map(|(first, page)| {
-            let slots = (first..).zip(page.iter());
+            let slots = (first..).zip(&page.records);
             slots.filter_map(|(slot, record)| Some((slot, record.as_ref()?)))
         })
     }
@@ -357,6 +354,11 @@ impl Table {
         self.digests.legacy as usize
     }
 
+    /// Returns how many live members do not support batches. That includes all legacy members.
+    pub(crate) fn unbatched(&self) -> usize {
+        self.digests.unbatched as usize
+    }
+
     /// Returns a number that grows whenever the live members, their positions or their capabilities change.
     pub(crate) fn epoch(&self) -> u64 {
         self.digests.epoch
@@ -385,39 +387,10 @@ impl Class {
     }
 }
 
-/// Pages are serialised as one list of slots.
-mod pages {
-    use serde::ser::SerializeSeq as _;
-    use serde::{Deserializer, Serializer};
-
-    use super::*;
-
-    pub(super) fn serialize<S: Serializer>(
-        pages: &[Arc<Page>],
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        let mut slots = serializer.serialize_seq(Some(pages.len() * PAGE))?;
-        for slot in pages.iter().flat_map(|page| page.iter()) {
-            slots.serialize_element(slot)?;
-        }
-        slots.end()
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<Vec<Arc<Page>>, D::Error> {
-        let mut slots = Vec::<Option<Record>>::deserialize(deserializer)?.into_iter();
-        let pages = 0..slots.len().div_ceil(PAGE);
-        Ok(pages
-            .map(|_| Arc::new(array::from_fn(|_| slots.next().flatten())))
-            .collect())
-    }
-}
-
 /// Returns the name hash of an occupied slot.
 fn rehash(pages: &[Arc<Page>], hasher: &FixedState) -> impl Fn(Slot) -> u64 {
     |slot| {
-        let record = pages[slot as usize / STEP][slot as usize % STEP].as_ref();
+        let record = pages[slot as usize / STEP].records[slot as usize % STEP].as_ref();
         record.map_or(0, |record| hash(hasher, (&record.profile.name).into()))
     }
 }

@@ -9,13 +9,11 @@ use foldhash::quality::FixedState;
 use hashbrown::HashTable;
 use spin::Mutex;
 
-use super::Page;
-use super::record::Record;
-use crate::intent::QueuedIntent;
+use super::page::Page;
 use crate::member::{Name, Profile, Slot};
 use crate::message::Alive;
 
-/// Interns member profiles, member tables and queued updates for the nodes of one process.
+/// Interns member profiles and member tables for the nodes of one process.
 ///
 /// Without a pool, each node of a simulation stores every member's name, address and tags. Sharing
 /// a pool does not affect behaviour. Clones refer to the same pool, and unused entries are freed
@@ -26,7 +24,6 @@ pub struct ProfilePool(Arc<Sets>);
 #[derive(Debug, Default)]
 struct Sets {
     profiles: Mutex<Set<Profile>>,
-    queued: Mutex<Set<QueuedIntent>>,
     pages: Mutex<Set<Page>>,
     rings: Mutex<BTreeMap<u64, Arc<Vec<Slot>>>>,
 }
@@ -50,22 +47,17 @@ impl ProfilePool {
         })
     }
 
-    /// Returns the pooled copy of an intent, creating it if necessary.
-    pub(crate) fn share(&self, queued: QueuedIntent) -> Arc<QueuedIntent> {
-        let key = hash(&queued);
-        let mut pool = self.0.queued.lock();
-        let found = pool.find(key, |other| *other == queued);
-        found.unwrap_or_else(|| pool.insert(key, Arc::new(queued), hash))
+    /// Returns the pooled page with this hash.
+    pub(super) fn page(&self, hash: u64) -> Option<Arc<Page>> {
+        self.0.pages.lock().find(hash, |page| page.hash == hash)
     }
 
-    /// Replaces a page by the pooled one with the same records.
-    pub(super) fn share_page(&self, page: &mut Arc<Page>) {
-        let records = |page: &Page| page.each_ref().map(|it| it.as_ref().map(Record::identity));
-        let rehash = |page: &Page| hash(&records(page));
-        let (own, mut pool) = (records(page), self.0.pages.lock());
-        let key = hash(&own);
-        let found = pool.find(key, |other| records(other) == own);
-        *page = found.unwrap_or_else(|| pool.insert(key, Arc::clone(page), rehash));
+    /// Adds a page of a table with this many `members`.
+    pub(super) fn add_page(&self, page: &Arc<Page>, members: usize) {
+        let mut pool = self.0.pages.lock();
+        // All nodes pass through the same pages while they apply a batch, so those must outlast it.
+        pool.sweep_at = pool.sweep_at.max(4 * members);
+        pool.insert(page.hash, Arc::clone(page), |page| page.hash);
     }
 
     /// Returns the pooled ring with this digest, sorting it if necessary.

@@ -2,14 +2,12 @@
 
 use alloc::sync::Arc;
 use core::mem::size_of;
-use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::intent::Intent;
 use crate::member::{Member, Profile, Status};
 use crate::message::{Alive, SyncState};
-use crate::time::{Instant, nanos};
 use crate::wire::Wires;
 
 /// A member's state in the gossip protocol. At equal incarnations the greater state wins,
@@ -37,7 +35,7 @@ pub(crate) struct Record {
     /// The latest join or leave intent.
     pub(crate) intent: Intent,
     pub(crate) incarnation: u32,
-    /// State in bits 0 and 1, [`CONFIRMED`], [`CLAIMED`], time of the last change of status above bit 8.
+    /// State in bits 0 and 1, [`CONFIRMED`] and [`CLAIMED`].
     packed: u32,
 }
 
@@ -55,27 +53,20 @@ const STATE_MASK: u32 = 0b11;
 const CONFIRMED: u32 = 0b100;
 /// Set if another address has claimed its name since its status last changed.
 const CLAIMED: u32 = 0b1000;
-const CHANGED_SHIFT: u32 = 8;
-const CHANGED_MASK: u32 = u32::MAX >> CHANGED_SHIFT;
-
-/// The time of the last change is kept in steps of 2^28 ns (0.27 s). 24 bits of them wrap after
-/// 52 days; no limit that is compared with an age may exceed 30 days (see `Params::new`).
-const CHANGED_STEP_BITS: u32 = 28;
-
-const fn steps(now: Instant) -> u32 {
-    (now.as_nanos() >> CHANGED_STEP_BITS) as u32 & CHANGED_MASK
-}
 
 impl Record {
-    pub(crate) fn new(profile: Arc<Profile>, incarnation: u32, state: State, now: Instant) -> Self {
-        let mut record = Self {
+    pub(crate) const fn new(profile: Arc<Profile>, incarnation: u32, state: State) -> Self {
+        Self {
             profile,
             intent: Intent::NONE,
             incarnation,
-            packed: 0,
-        };
-        record.set_state(state, now);
-        record
+            packed: state as u32,
+        }
+    }
+
+    /// Changes the state and clears the flags. In a table, only the table calls this.
+    pub(crate) const fn set_state(&mut self, state: State) {
+        self.packed = state as u32;
     }
 
     pub(crate) const fn state(&self) -> State {
@@ -85,13 +76,6 @@ impl Record {
             2 => State::Dead,
             _ => State::Left,
         }
-    }
-
-    /// Changes the state and notes the time. Only the table calls this, as it counts states.
-    pub(crate) fn set_state(&mut self, state: State, now: Instant) {
-        // Without a local time, the records of alive members are equal on all nodes.
-        let changed = if state == State::Alive { 0 } else { steps(now) };
-        self.packed = state as u32 | (changed << CHANGED_SHIFT);
     }
 
     /// Returns `true` if the member's suspicion has all its confirmations.
@@ -110,18 +94,6 @@ impl Record {
 
     pub(super) fn claim(&mut self) {
         self.packed |= CLAIMED;
-    }
-
-    /// Returns the time since the last change of status, in steps of 0.27 s and up to 52 days. It is
-    /// unspecified in the state `Alive`.
-    pub(crate) const fn age(&self, now: Instant) -> Duration {
-        let steps = steps(now).wrapping_sub(self.packed >> CHANGED_SHIFT) & CHANGED_MASK;
-        Duration::from_nanos((steps as u64) << CHANGED_STEP_BITS)
-    }
-
-    /// True if it has been dead or left for at least `limit`.
-    pub(crate) fn gone_for(&self, limit: Duration, now: Instant) -> bool {
-        !self.state().is_live() && nanos(self.age(now)) >= nanos(limit)
     }
 
     /// Returns the status that operators see. A dead member has left if it has a leave intent, and

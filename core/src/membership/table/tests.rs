@@ -18,7 +18,7 @@ fn record_at(name: &str, state: State, host: u8) -> Record {
     let name = Name::new(name).expect("test names are valid");
     let addr = SocketAddr::from(([10, 0, 0, host], 7946));
     let profile = Profile::new(name, addr, Versions::CURRENT, &[]);
-    Record::new(Arc::new(profile), 1, state, Instant::ZERO)
+    Record::new(Arc::new(profile), 1, state)
 }
 
 fn state(n: u8) -> State {
@@ -107,16 +107,16 @@ fn a_clone_shares_pages_until_one_side_writes() {
 }
 
 #[test]
-fn forks_share_memory_again_once_their_views_agree() {
+fn forks_share_memory_while_their_views_agree() {
     let (mut table, pool) = (Table::new(7), ProfilePool::new());
-    for n in 0..200 {
+    for n in 0..MIN_POOLED {
         table.insert(record(&format!("member-{n}"), State::Alive));
     }
     let mut forks = [table.fork(Some(&pool)), table.fork(Some(&pool))];
     for (fork, millis) in forks.iter_mut().zip([1_000, 9_000]) {
         fork.set_state(70, State::Dead, 1, Instant::from_millis(millis));
     }
-    assert!(!Arc::ptr_eq(&forks[0].pages[1], &forks[1].pages[1]));
+    assert!(Arc::ptr_eq(&forks[0].pages[1], &forks[1].pages[1]));
     assert!(Arc::ptr_eq(&forks[0].ring(), &forks[1].ring()));
     for (fork, millis) in forks.iter_mut().zip([20_000, 30_000]) {
         fork.set_state(70, State::Alive, 2, Instant::from_millis(millis));
@@ -147,10 +147,7 @@ fn ages_are_right_across_the_wrap_of_the_stored_time() {
     let mut table = Table::new(7);
     let slot = table.insert(record("a", State::Alive));
     table.set_state(slot, State::Dead, 1, start);
-    let age = table
-        .get(slot)
-        .expect("just added")
-        .age(start + Duration::from_secs(86_400));
+    let age = table.age(slot, start + Duration::from_secs(86_400));
     assert!(
         age.abs_diff(Duration::from_secs(86_400)) < Duration::from_millis(300),
         "{age:?}"

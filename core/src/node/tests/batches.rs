@@ -1,165 +1,176 @@
-//! Pulling membership updates during a burst.
+//! Membership updates in a cluster that is large enough for batches.
 
 use super::*;
 use crate::Wires;
-use crate::tags::announce;
-use crate::wire::native;
+use crate::batch::codec::{Encoder, Suffix, Update, fingerprint};
+use crate::message::{Accusation, Batch};
+use crate::wire::CALLS;
 
-/// Returns a node with 500 members that has just received this many new announcements.
-fn told_of(news: usize) -> Node {
-    member_told_of(0, news)
-}
+const NODES: usize = 100;
 
-/// Like the above, with the name that offers carry.
-fn holder_of(news: usize) -> Node {
-    member_told_of(HOLDER, news)
-}
-
-const HOLDER: usize = 700;
-
-fn member_told_of(own: usize, news: usize) -> Node {
-    let config = Config {
-        // No other mechanism opens streams.
-        stream_ping: false,
-        push_pull_interval: 3_600 * SECOND,
-        reconnect_interval: Duration::ZERO,
-        ..Config::lan()
-    };
-    let mut node = node(own, config, 1, Instant::ZERO);
-    let meta = announce(&Tags::new(), Versions::CURRENT, Wires::Auto).expect("it is short");
-    for n in 1..500 {
-        let addr = SocketAddr::from(([10, 1, (n / 256) as u8, (n % 256) as u8], 7946));
-        let member = Identity::new(name(n), addr);
-        let known = node.insert_member(&member, Wires::Auto);
-        known.expect("it can be reached");
-        if n <= news {
-            let alive = Message::Alive(Alive {
-                incarnation: 2,
-                name: (&member.name).into(),
-                addr,
-                versions: Versions::CURRENT,
-                meta: &meta,
-            });
-            node.handle_datagram(addr, &packet(&alive), Instant::ZERO);
-        }
+/// Returns a converged cluster, in which `prepare` has changed each node before it was introduced.
+fn cluster_with(prepare: impl Fn(usize, &mut Node)) -> Cluster {
+    let mut cluster = Cluster::new(NODES, Config::lan());
+    for (n, node) in cluster.nodes.iter_mut().enumerate() {
+        prepare(n, node);
     }
-    node
-}
-
-/// Drains a node, and returns each action with its bytes.
-fn actions(node: &mut Node) -> Vec<(Action, Vec<u8>)> {
-    let next = || {
-        let mut buf = Vec::new();
-        let action = node.poll_action(&mut buf);
-        (!matches!(action, Action::Wait(_))).then_some((action, buf))
-    };
-    core::iter::from_fn(next).collect()
-}
-
-/// Returns `true` if the node's next gossip round offers a batch.
-fn offers(node: &mut Node) -> bool {
-    node.handle_tick(Instant::from_millis(1));
-    actions(node).iter().any(|(_, bytes)| {
-        let mut messages = native::read_packet(bytes).into_iter().flatten();
-        messages.any(|it| matches!(it, Ok(Message::BatchOffer(_))))
-    })
-}
-
-/// Returns the datagrams that a node wants to send.
-fn datagrams(node: &mut Node) -> Vec<Vec<u8>> {
-    let sent = actions(node)
-        .into_iter()
-        .filter(|(it, _)| matches!(it, Action::SendDatagram { .. }));
-    sent.map(|(_, bytes)| bytes).collect()
-}
-
-/// Returns true if a node answers an offer with a request.
-fn offer(node: &mut Node, now: Instant) -> bool {
-    let before = node.counters().repair_bytes_sent;
-    let offer = packet(&Message::BatchOffer((&name(HOLDER)).into()));
-    node.handle_datagram(addr(9), &offer, now);
-    node.counters().repair_bytes_sent > before
-}
-
-/// Passes one node's offer to another, and returns the length of the batch if it is pulled.
-fn fetch(node: &mut Node, holder: &mut Node, millis: u64) -> Option<usize> {
-    let now = Instant::from_millis(millis);
-    let before = holder.counters().repair_bytes_sent;
-    offer(node, now).then_some(())?;
-    while let requests @ [_, ..] = &datagrams(node)[..] {
-        for request in requests {
-            holder.handle_datagram(addr(0), request, now);
+    let records: Vec<_> = cluster
+        .nodes
+        .iter()
+        .map(Node::own_record)
+        .cloned()
+        .collect();
+    for (n, node) in cluster.nodes.iter_mut().enumerate() {
+        for record in records.iter().filter(|it| it.profile.name != name(n)) {
+            node.members.insert(record.clone());
         }
-        for reply in datagrams(holder) {
-            node.handle_datagram(addr(9), &reply, now);
-        }
+        node.events.buffer.follow(node.events.clock.time());
     }
-    Some((holder.counters().repair_bytes_sent - before) as usize)
+    cluster.run(2 * SECOND);
+    cluster
 }
 
-fn renewed(node: &Node) -> usize {
-    node.members().filter(|it| it.incarnation() == 2).count()
+fn cluster() -> Cluster {
+    cluster_with(|_, _| ())
 }
 
-/// The length of an empty batch.
-const EMPTY: Option<usize> = Some(0);
+/// Returns the nodes in the order in which they are tried as roots.
+fn roots(cluster: &Cluster) -> Vec<usize> {
+    let mut nodes: Vec<_> = (0..NODES).collect();
+    nodes.sort_by_key(|n| cluster.nodes[*n].own_record().profile.id);
+    nodes
+}
+
+/// Has `member` refute a suspicion, and returns how many nodes know that after `time`.
+fn refute(cluster: &mut Cluster, member: usize, time: Duration) -> usize {
+    let accused = name(member);
+    cluster.nodes[member].on_suspect(&Accusation {
+        incarnation: 1,
+        name: (&accused).into(),
+        from: "stranger".into(),
+    });
+    cluster.run(time);
+    let knows = |node: &&Node| node.member(&accused).unwrap().incarnation() == 2;
+    cluster.nodes.iter().filter(knows).count()
+}
+
+fn total(cluster: &Cluster, counter: fn(&crate::Counters) -> u64) -> u64 {
+    cluster.nodes.iter().map(|it| counter(it.counters())).sum()
+}
+
+/// Passes a root's batch with one update about node 7 to a node.
+fn receive(node: &mut Node, update: Update<'_>) {
+    let mut encoder = Encoder::default();
+    encoder.push(b"node-7", update);
+    node.on_batch(&Batch {
+        from: "node-1".into(),
+        seq: Some(0),
+        updates: &encoder.bytes,
+    });
+}
 
 #[test]
-fn only_what_is_too_much_for_packets_is_offered() {
-    assert!(offers(&mut told_of(300)));
-    assert!(!offers(&mut told_of(30)));
+fn each_node_receives_an_update_once_and_does_not_gossip_it() {
+    let mut cluster = cluster();
+    let (member, rounds) = (roots(&cluster)[50], total(&cluster, |it| it.gossip_rounds));
+    assert_eq!(refute(&mut cluster, member, SECOND / 50), NODES);
+    assert_eq!(total(&cluster, |it| it.batches), NODES as u64 - 1);
+    assert_eq!(total(&cluster, |it| it.gossip_rounds), rounds);
 }
 
 #[test]
-fn news_is_fetched_once_and_offered_in_turn_instead_of_told() {
-    let (mut holder, mut node) = (holder_of(300), told_of(0));
-    assert!(fetch(&mut node, &mut holder, 0) > EMPTY);
-    assert_eq!(renewed(&node), 300);
-    assert_eq!(node.queued_broadcasts(), 1, "its own announcement");
-    assert!(offers(&mut node));
-    assert_eq!(fetch(&mut node, &mut holder, 200), EMPTY);
+fn a_report_goes_to_the_next_root_if_the_first_ones_are_down() {
+    let mut cluster = cluster();
+    let roots = roots(&cluster);
+    cluster.down.extend(&roots[..3]);
+    assert_eq!(refute(&mut cluster, roots[50], SECOND * 4 / 5), NODES - 3);
 }
 
 #[test]
-fn what_is_no_news_is_not_fetched_again_either() {
-    let (mut holder, known) = (holder_of(300), told_of(300));
-    let twin = known.twin(&name(400), [1; 32], Instant::ZERO);
-    let mut node = twin.expect("it is a member");
-    assert!(fetch(&mut node, &mut holder, 0) > EMPTY);
-    assert_eq!(fetch(&mut node, &mut holder, 200), EMPTY);
+fn a_node_that_reaches_no_root_gossips() {
+    let mut cluster = cluster();
+    let roots = roots(&cluster);
+    let (member, deaf) = (roots[50], &roots[..32]);
+    cluster.deaf.extend(deaf.iter().map(|root| (member, *root)));
+    let rounds = cluster.nodes[member].counters().gossip_rounds;
+    // Without pings, whose checksums would start a repair.
+    for node in &mut cluster.nodes {
+        node.cx.timers.stop(crate::context::timers::Timer::Probe);
+    }
+    assert_eq!(refute(&mut cluster, member, 5 * SECOND), NODES);
+    assert!(cluster.nodes[member].counters().gossip_rounds > rounds);
 }
 
 #[test]
-fn old_news_is_not_to_be_had() {
-    assert_eq!(fetch(&mut told_of(0), &mut holder_of(300), 5_000), EMPTY);
-}
-
-#[test]
-fn gossip_carries_all_updates_only_if_many_members_cannot_pull() {
-    for (legacy, queued) in [(1, 1), (50, 1 + 300)] {
-        let mut node = told_of(0);
-        for n in 0..legacy {
-            let theirs = Identity::new(name(600 + n), addr(7 + n));
-            node.insert_member(&theirs, Wires::Memberlist).unwrap();
+fn only_a_few_members_ping_a_suspect_and_all_accept_the_verdict() {
+    for rank in [0, 50] {
+        let mut cluster = cluster();
+        let member = roots(&cluster)[rank];
+        cluster.down.insert(member);
+        cluster.run(15 * SECOND);
+        for node in (0..NODES).filter(|it| *it != member) {
+            assert_eq!(cluster.kinds(node, member), [MemberEventKind::Failed]);
         }
-        fetch(&mut node, &mut holder_of(300), 0);
-        assert_eq!(node.queued_broadcasts(), queued);
+        let pingers = total(&cluster, |it| it.verification_pings.min(1));
+        assert!((4..NODES as u64 / 3).contains(&pingers), "{pingers}");
     }
 }
 
 #[test]
-fn a_flood_of_offers_causes_one_fetch_in_an_interval_and_one_at_a_time() {
-    let (mut holder, mut node) = (holder_of(0), told_of(0));
-    let taken = (0..2_000).filter_map(|millis| fetch(&mut node, &mut holder, millis));
-    assert_eq!(taken.count(), 10);
-    let taken = (2_000..2_400).filter(|&at| offer(&mut node, Instant::from_millis(at)));
-    assert_eq!(taken.count(), 1);
+fn a_verdict_counts_only_for_the_same_profile_and_after_a_suspicion_that_has_lasted() {
+    for (wait, run, status) in [
+        (0, "node-7", Status::Alive),
+        (3, "node-8", Status::Alive),
+        (3, "node-7", Status::Failed),
+    ] {
+        let mut cluster = cluster();
+        let (node, by) = (&mut cluster.nodes[0], Suffix::new(b"node-2", b"node-7"));
+        receive(node, Update::Suspect(1, by));
+        node.cx.advance(cluster.now + wait * SECOND);
+        let profile = fingerprint(&node.member(run).unwrap().profile);
+        receive(node, Update::Dead(1, profile));
+        assert_eq!(cluster.status(0, 7), Some(status));
+    }
 }
 
 #[test]
-fn a_holder_that_does_not_answer_is_given_up_while_others_still_offer() {
-    let (mut holder, mut node) = (holder_of(300), told_of(0));
-    assert!(offer(&mut node, Instant::ZERO));
-    assert!(!offer(&mut node, Instant::from_millis(499)));
-    assert!(fetch(&mut node, &mut holder, 500) > EMPTY);
+fn a_refutation_is_ignored_by_a_node_with_another_profile() {
+    let mut cluster = cluster();
+    let [other, own] = [8, 7].map(|n| fingerprint(&cluster.nodes[n].own_record().profile));
+    for (profile, incarnation) in [(other, 1), (own, 5)] {
+        receive(&mut cluster.nodes[0], Update::Refutation(5, profile));
+        let member = cluster.nodes[0].member("node-7").unwrap();
+        assert_eq!(member.incarnation(), incarnation);
+    }
+}
+
+#[test]
+fn a_notice_makes_only_its_member_react() {
+    let mut cluster = cluster();
+    for node in [0, 7] {
+        receive(&mut cluster.nodes[node], Update::Notice(1));
+    }
+    let views = [0, 7].map(|n| cluster.nodes[n].member("node-7").unwrap());
+    assert_eq!(
+        views.map(|it| (it.suspected(), it.incarnation())),
+        [(false, 1), (false, 2)]
+    );
+}
+
+#[test]
+fn members_without_batches_get_updates_from_gateways_or_else_by_gossip() {
+    for (count, uses_batches) in [(3, true), (20, false)] {
+        let mut cluster = cluster_with(|n, node| {
+            let own = node.own_record().profile.clone();
+            let without_batches = own.meta().strip_suffix(&[CALLS]).unwrap();
+            let memberlist = crate::tags::announce(&Tags::new(), own.versions, Wires::Memberlist);
+            let meta = [without_batches, &memberlist.unwrap()][n % 2].to_vec();
+            if n < count {
+                let profile = crate::Profile::new(name(n), addr(n), own.versions, &meta);
+                node.members.set_own_profile(profile, &node.cx);
+            }
+        });
+        assert_eq!(cluster.nodes[50].uses_batches(), uses_batches);
+        assert_eq!(refute(&mut cluster, 50, SECOND / 5), NODES);
+    }
 }

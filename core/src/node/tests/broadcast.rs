@@ -204,7 +204,7 @@ fn arbitrary_payloads_do_not_stop_a_node() {
         let range = [3, 12, 256][rng.below(3) as usize];
         let mut payload: Vec<u8> = (0..rng.below(70)).map(|_| rng.below(range) as u8).collect();
         if round % 2 == 0 {
-            let topic = *Topic::COMPARED.get(round % 5).unwrap_or(&Topic::Updates);
+            let topic = Topic::COMPARED[round % 5];
             let (from, step) = ((&sender).into(), steps[round % 3]);
             payload = Payload::Repair(RepairMessage {
                 from,
@@ -213,6 +213,10 @@ fn arbitrary_payloads_do_not_stop_a_node() {
                 body: &payload,
             })
             .encode();
+        } else if round % 4 == 1 {
+            let (from, seq) = ((&sender).into(), (round % 8 == 1).then_some(0));
+            let updates = &[b"\0\x06node-2", &payload[..]].concat();
+            payload = Payload::Batch(crate::message::Batch { from, seq, updates }).encode();
         }
         let (span, members) = (rng.next_u64() >> rng.below(64), rng.next_u32());
         let mut items = Vec::new();

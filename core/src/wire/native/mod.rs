@@ -61,15 +61,10 @@
 //! | 34 | recipient | hash of the receiver's name (u16); precedes gossip that has no ping or ack |
 //!
 //! Kinds from 30 on go only to members that advertise the broadcast tree. They supersede kinds 16, 20
-//! to 24, 27 and 29.
+//! to 24 and 27 to 29. `batch/codec.rs` defines the membership updates in a hop.
 //!
 //! Kinds from 16 on go only to members that [advertise support](crate::member::Profile) for them.
 //! Each item of a list has a length prefix, so later versions can append fields to an item.
-//!
-//! A **Bloom filter** is a salt followed by *n* words of eight bytes each. With *x* = hash × salt
-//! modulo 2⁶⁴, a hash sets three bits in word (*x* >> 32) × *n* >> 32. Their positions are the
-//! six-bit fields of *x* that start at bits 14, 20 and 26. `node/dissemination/storm.rs` defines
-//! the hash of an update.
 //!
 //! Pings and acks are also sent over streams. Metadata has the same encoding as in HashiCorp's
 //! Serf: 0xff and a MessagePack map of strings, at most 512 bytes. The bytes after the map

@@ -1,0 +1,122 @@
+//! The encoding of a batch: a list of updates, each with the name of its member.
+//!
+//! Each name is written as the length of the prefix that it shares with the previous one, and the
+//! rest. Names in a cluster are similar, so a sorted batch takes about eight bytes per verdict.
+
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::intent::Intent;
+use crate::member::Profile;
+use crate::message::{Alive, RawName};
+
+/// An update about one member. The order of the variants is part of the wire format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Update<'a> {
+    /// An announcement, without its name.
+    Alive(#[serde(borrow)] Alive<'a>),
+    /// An announcement that changes only the incarnation. It has the [`fingerprint`] of the profile.
+    Refutation(u32, [u8; 2]),
+    /// A suspicion with its accuser, whose name is relative to the member's.
+    Suspect(u32, Suffix<'a>),
+    /// A verdict on the member with this [`fingerprint`].
+    Dead(u32, [u8; 2]),
+    Left(u32),
+    /// A peer lists the member as dead. Only the member reacts, with a refutation.
+    Notice(u32),
+    Intent(Intent),
+}
+
+/// A name, relative to another one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Suffix<'a> {
+    shared: u8,
+    #[serde(borrow)]
+    rest: RawName<'a>,
+}
+
+impl<'a> Suffix<'a> {
+    pub(crate) fn new(name: &'a [u8], base: &[u8]) -> Self {
+        let shared = name.iter().zip(base).take(u8::MAX.into());
+        let shared = shared.take_while(|(one, other)| one == other).count();
+        Self {
+            shared: shared as u8,
+            rest: RawName::new(&name[shared..]),
+        }
+    }
+
+    /// Turns `base` into the name.
+    pub(crate) fn apply_to(self, base: &mut Vec<u8>) {
+        base.truncate(self.shared.into());
+        base.extend_from_slice(self.rest.as_bytes());
+    }
+}
+
+/// Returns a hash of a member's address and metadata. A node with another profile has missed an
+/// update, or knows another run of the member.
+pub(crate) fn fingerprint(profile: &Profile) -> [u8; 2] {
+    let position = (profile.position.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 48) as u16;
+    (position ^ profile.meta_hash).to_le_bytes()
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Encoder<'a> {
+    pub(crate) bytes: Vec<u8>,
+    previous: &'a [u8],
+}
+
+impl<'a> Encoder<'a> {
+    pub(crate) fn push(&mut self, name: &'a [u8], update: Update<'_>) {
+        let entry = (Suffix::new(name, self.previous), update);
+        let bytes = postcard::to_extend(&entry, core::mem::take(&mut self.bytes));
+        self.bytes = bytes.expect("writing to a vector cannot fail");
+        self.previous = name;
+    }
+}
+
+/// Reads the next update from `bytes`, and its member into `name`, which must hold the previous one.
+/// Returns `None` at the end, and leaves malformed input in `bytes`.
+#[inline]
+pub(crate) fn decode<'a>(bytes: &mut &'a [u8], name: &mut Vec<u8>) -> Option<Update<'a>> {
+    let ((suffix, update), rest) = postcard::take_from_bytes::<(Suffix<'_>, _)>(bytes).ok()?;
+    *bytes = rest;
+    suffix.apply_to(name);
+    Some(update)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn the_bytes_of_a_batch_are_fixed() {
+        let mut encoder = Encoder::default();
+        encoder.push(b"web-10", Update::Left(3));
+        encoder.push(
+            b"web-12",
+            Update::Suspect(1, Suffix::new(b"web-7", b"web-12")),
+        );
+        encoder.push(b"web-12", Update::Refutation(2, [8, 9]));
+        let expected = b"\0\x06web-10\x04\x03\x05\x012\x02\x01\x04\x017\x06\0\x01\x02\x08\x09";
+        assert_eq!(encoder.bytes, expected);
+    }
+
+    proptest! {
+        #[test]
+        fn names_and_updates_are_read_back(list in prop::collection::vec(("[ab]{0,300}", 0..999_u32), 0..20)) {
+            let mut encoder = Encoder::default();
+            for (name, incarnation) in &list {
+                encoder.push(name.as_bytes(), Update::Left(*incarnation));
+            }
+            let (mut bytes, mut read) = (&encoder.bytes[..], Vec::new());
+            for (name, incarnation) in &list {
+                prop_assert_eq!(decode(&mut bytes, &mut read), Some(Update::Left(*incarnation)));
+                prop_assert_eq!(&read, name.as_bytes());
+            }
+            prop_assert!(bytes.is_empty());
+        }
+    }
+}

@@ -1,0 +1,338 @@
+//! Spreads membership updates in batches, in clusters that are too large to gossip them.
+//!
+//! ```text
+//! prober ---report--->+
+//! seed ----report---->+ root ---batch, down the tree---> all members
+//! suspect --report--->+
+//! ```
+//!
+//! A node that learns something first reports it to the root. The root applies the reports, so it
+//! also times the suspicions, and broadcasts what has changed. Every node therefore receives each
+//! update once. Repair recovers a lost report or batch.
+//!
+//! - `roots`: the choice of the root
+//! - `codec`: the encoding of reports and batches
+
+pub(crate) mod codec;
+mod roots;
+
+use alloc::vec::Vec;
+use core::mem;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use self::codec::{Encoder, Suffix, Update, fingerprint};
+use self::roots::Roots;
+use crate::broadcast::Broadcast;
+use crate::context::Cx;
+use crate::context::peer::{Peer, PeerId};
+use crate::context::timers::Timer;
+use crate::gossip::Gossip;
+use crate::intent::Intent;
+use crate::member::Slot;
+use crate::membership::Members;
+use crate::membership::suspicion::accuser::Accuser;
+use crate::membership::table::record::State;
+use crate::message::{Alive, Batch, Payload, RawName};
+use crate::time::Instant;
+
+/// Up to this many live members, one gossip packet holds an update about each.
+const SMALL_CLUSTER: usize = 32;
+
+/// Gateways can serve one member without batches in this many.
+const MEMBERS_PER_UNBATCHED: usize = 16;
+
+/// A batch ends after this many bytes. The rest follows in the next one.
+const MAX_BATCH: usize = 256 << 10;
+
+/// The new members to which a root sends a batch directly. If there are more, they use repair.
+const MAX_ARRIVALS: usize = 256;
+
+/// A batch costs a packet per member, so the longest hold grows with the cluster: by one gossip interval
+/// for this many members, up to [`MAX_HOLD`] intervals.
+const MEMBERS_PER_INTERVAL: usize = 2_000;
+const MAX_HOLD: usize = 5;
+
+/// Gossip intervals without member repair after a large batch. More batches usually follow.
+const SETTLING_INTERVALS: u32 = 2;
+
+/// Returns `true` if this node spreads updates in batches, and `false` if it gossips them.
+#[inline]
+pub(crate) fn is_enabled(members: &Members, cx: &Cx) -> bool {
+    let table = members.table();
+    table.live() > SMALL_CLUSTER
+        && table.unbatched() * MEMBERS_PER_UNBATCHED <= table.live()
+        && cx.tree
+        && cx.params.lifeguard.suspicion
+        && cx.params.gossip_burst > 0
+        && !cx.params.push_pull_interval.is_zero()
+}
+
+/// What has changed about a member. The content is read from the table when the batch is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Kind {
+    /// It is new, or its profile has changed.
+    Profile,
+    /// Its state or incarnation has changed, according to this accuser.
+    State(Accuser),
+    /// This accuser confirms the suspicion. Only the root needs to know.
+    Confirmation(Accuser),
+    /// A peer lists it as dead.
+    Notice,
+    Intent,
+    /// It has become live, so most nodes cannot route the batch through it yet.
+    Arrival,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Batcher {
+    /// Until then, member checksums may differ only because updates are in flight.
+    unsettled_until: Instant,
+    pending: Vec<(Slot, Kind)>,
+    /// Whether a report has arrived since the last batch.
+    is_root: bool,
+    roots: Roots,
+    unacked: Option<Unacked>,
+    /// The pause after the last batch. It doubles while updates keep arriving.
+    hold: Duration,
+    last_sent: Instant,
+    held_until: Instant,
+}
+
+/// The reports that the root may not have received.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Unacked {
+    root: PeerId,
+    updates: Vec<(Slot, Kind)>,
+    deadline: Instant,
+}
+
+impl Batcher {
+    /// Queues an update. An isolated one is sent at once. Joins and leaves, which are not `urgent`, may
+    /// be held for longer than suspicions and their outcome.
+    pub(crate) fn push(&mut self, slot: Slot, kind: Kind, urgent: bool, cx: &mut Cx) {
+        self.pending.push((slot, kind));
+        if urgent || self.pending.len() > MAX_ARRIVALS {
+            let at = self.last_sent + cx.params.gossip_interval;
+            self.held_until = self.held_until.min(at);
+        }
+        cx.timers
+            .set_earlier(Timer::Batch, self.held_until.max(cx.now));
+    }
+
+    /// Returns the number of queued updates.
+    pub(crate) const fn len(&self) -> usize {
+        self.pending.len()
+    }
+
+    /// Drops the updates after the first `len`, because the cluster already has them. Notices and
+    /// this node's own updates stay.
+    pub(crate) fn truncate(&mut self, len: usize, cx: &Cx) {
+        let mut index = 0..;
+        self.pending.retain(|&(slot, kind)| {
+            index.next() < Some(len) || slot == cx.me || kind == Kind::Notice
+        });
+    }
+
+    /// Makes this node the next root if a push/pull has queued many arrivals after the first `len`
+    /// updates. Two clusters are merging, and the root may be a member of the other one.
+    pub(crate) fn on_merged(&mut self, len: usize) {
+        let arrivals = self.pending[len..]
+            .iter()
+            .filter(|it| it.1 == Kind::Arrival);
+        self.is_root |= arrivals.count() > SMALL_CLUSTER;
+    }
+
+    /// Returns `true` while member checksums are not worth comparing.
+    #[inline]
+    pub(crate) fn is_unsettled(&self, cx: &Cx) -> bool {
+        cx.now < self.unsettled_until || !self.pending.is_empty()
+    }
+
+    /// Records that a report or a batch with this many updates was applied.
+    pub(crate) fn on_received(&mut self, is_report: bool, updates: usize, cx: &Cx) {
+        self.is_root |= is_report && !self.pending.is_empty();
+        let settling = match updates > SMALL_CLUSTER {
+            true => cx.params.gossip_interval * SETTLING_INTERVALS,
+            false => cx.params.gossip_interval / 4,
+        };
+        self.unsettled_until = self.unsettled_until.max(cx.now + settling);
+    }
+
+    /// Returns `true` if this node would not report an update, but broadcast it.
+    pub(crate) fn is_first_root(&mut self, members: &Members, tree: &Broadcast, cx: &Cx) -> bool {
+        let root = self.roots.choose(members, tree);
+        root.is_some_and(|(slot, _)| slot == cx.me)
+    }
+
+    /// Considers the member with this name hash as a root.
+    pub(crate) fn on_arrival(&mut self, id: u64, slot: Slot) {
+        self.roots.on_arrival(id, slot);
+    }
+
+    /// Returns the accusers of queued updates, so that they can be renumbered.
+    pub(crate) fn accusers_mut(&mut self) -> impl Iterator<Item = &mut Accuser> {
+        let unacked = self.unacked.iter_mut().flat_map(|it| &mut it.updates);
+        let all = self.pending.iter_mut().chain(unacked);
+        all.filter_map(|(_, kind)| match kind {
+            Kind::State(by) | Kind::Confirmation(by) => Some(by),
+            _ => None,
+        })
+    }
+
+    /// Handles [`Timer::Batch`].
+    pub(crate) fn on_timer(
+        &mut self,
+        members: &Members,
+        broadcast: &mut Broadcast,
+        gossip: &mut Gossip,
+        cx: &mut Cx,
+    ) {
+        if let Some(unacked) = self.unacked.take() {
+            if broadcast.is_silent(unacked.root) {
+                self.pending.splice(..0, unacked.updates);
+                (self.hold, self.held_until) = (Duration::ZERO, cx.now);
+            } else if broadcast.is_sending(unacked.root) && cx.now < unacked.deadline {
+                self.unacked = Some(unacked);
+            }
+        }
+        if !self.pending.is_empty() && self.held_until <= cx.now {
+            self.flush(members, broadcast, gossip, cx);
+        }
+        if !self.pending.is_empty() {
+            cx.timers.set_earlier(Timer::Batch, self.held_until);
+        }
+        if self.unacked.is_some() {
+            let at = cx.now + shortest_hold(cx);
+            cx.timers.set_earlier(Timer::Batch, at);
+        }
+    }
+
+    fn flush(&mut self, members: &Members, tree: &mut Broadcast, gossip: &mut Gossip, cx: &mut Cx) {
+        let intervals = (members.table().live() / MEMBERS_PER_INTERVAL).clamp(1, MAX_HOLD);
+        let longest = cx.params.gossip_interval * intervals as u32;
+        self.hold = match cx.now < self.held_until + longest {
+            true => (self.hold * 2).clamp(shortest_hold(cx), longest),
+            false => shortest_hold(cx),
+        };
+        (self.last_sent, self.held_until) = (cx.now, cx.now + self.hold);
+        self.on_received(false, self.pending.len(), cx);
+
+        let root = match self.is_root {
+            true => Some((cx.me, &*members.own(cx).profile)),
+            false => self.roots.choose(members, tree),
+        };
+        let Some((root, profile)) = root else {
+            for (slot, kind) in mem::take(&mut self.pending) {
+                if let Kind::State(by) | Kind::Confirmation(by) = kind {
+                    gossip.broadcast(slot, by, cx);
+                }
+            }
+            return;
+        };
+        let is_report = root != cx.me;
+        let arrivals = self.pending.iter().filter(|it| it.1 == Kind::Arrival);
+        let mut arrivals: Vec<_> = arrivals.map(|it| it.0).collect();
+        arrivals.sort_unstable();
+        arrivals.dedup();
+        let (updates, count) = encode(&mut self.pending, is_report, members, cx);
+        let rest = self.pending.split_off(count);
+        let sent = mem::replace(&mut self.pending, rest);
+        self.is_root &= !self.pending.is_empty();
+        if updates.is_empty() {
+            return;
+        }
+        let (name, seq) = (cx.name.clone(), cx.take_seq());
+        let payload = Payload::Batch(Batch {
+            from: (&name).into(),
+            seq: (!is_report).then_some(seq as u8),
+            updates: &updates,
+        });
+        if !is_report {
+            tree.send_except(&payload, &arrivals, members, cx);
+            // Members that join together learn of each other from this batch.
+            let is_new = |slot: &&Slot| sent.contains(&(**slot, Kind::Profile));
+            if sent.iter().any(|it| it.0 != sent[0].0) && arrivals.len() <= MAX_ARRIVALS {
+                let new = arrivals
+                    .iter()
+                    .filter(is_new)
+                    .filter_map(|it| members.get(*it));
+                for record in new.filter(|it| it.profile.batches) {
+                    tree.send(&Peer::member(&record.profile, cx), &payload, cx);
+                }
+            }
+            return;
+        }
+        tree.send(&Peer::member(profile, cx), &payload, cx);
+        let unacked = self.unacked.get_or_insert_with(|| Unacked {
+            root: profile.id,
+            updates: Vec::new(),
+            deadline: cx.now + cx.params.probe_interval * 2,
+        });
+        unacked.root = profile.id;
+        unacked.updates.extend(sent);
+    }
+}
+
+fn shortest_hold(cx: &Cx) -> Duration {
+    cx.params.gossip_interval / 8
+}
+
+/// Sorts and encodes updates. Returns the bytes, and how many of the updates they cover.
+fn encode(
+    pending: &mut [(Slot, Kind)],
+    is_report: bool,
+    members: &Members,
+    cx: &Cx,
+) -> (Vec<u8>, usize) {
+    let name = |slot| members.get(slot).map(|it| it.profile.name.as_bytes());
+    // Numbered names sort by their number, which is usually the order of the table.
+    pending.sort_by_cached_key(|it| name(it.0).map(|name| (name.len(), name)));
+    let (mut out, mut count) = (Encoder::default(), 0);
+    for changes in pending.chunk_by(|one, other| one.0 == other.0) {
+        if out.bytes.len() >= MAX_BATCH {
+            break;
+        }
+        count += changes.len();
+        let Some(record) = members.get(changes[0].0) else {
+            continue;
+        };
+        let (name, incarnation) = (record.profile.name.as_bytes(), record.incarnation);
+        let has = |kind| changes.iter().any(|it| it.1 == kind);
+        let by = changes.iter().find_map(|it| match it.1 {
+            Kind::State(by) => Some(by),
+            Kind::Confirmation(by) if is_report => Some(by),
+            _ => None,
+        });
+        let is_alive = record.state() == State::Alive;
+        // The root may not know the profile, or the member.
+        let in_full = has(Kind::Profile) || is_report && is_alive && by.is_some();
+        if in_full && record.state().is_live() {
+            let alive = Alive {
+                name: RawName::new(&[]),
+                ..record.alive()
+            };
+            out.push(name, Update::Alive(alive));
+        }
+        if (has(Kind::Intent) || has(Kind::Profile)) && record.intent != Intent::NONE {
+            out.push(name, Update::Intent(record.intent));
+        }
+        let update = match (record.state(), by) {
+            (State::Alive | State::Suspect, None) if has(Kind::Notice) => {
+                Update::Notice(incarnation)
+            }
+            (_, None) => continue,
+            (State::Alive, _) if in_full => continue,
+            (State::Alive, _) => Update::Refutation(incarnation, fingerprint(&record.profile)),
+            (State::Suspect, Some(by)) => {
+                let by = members.name_of(by).unwrap_or(&cx.name);
+                Update::Suspect(incarnation, Suffix::new(by.as_bytes(), name))
+            }
+            (State::Dead, _) => Update::Dead(incarnation, fingerprint(&record.profile)),
+            (State::Left, _) => Update::Left(incarnation),
+        };
+        out.push(name, update);
+    }
+    (out.bytes, count)
+}

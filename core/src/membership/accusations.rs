@@ -1,0 +1,247 @@
+//! Applies suspect and dead messages (wire-protocol reference, sections 6.3 to 6.6).
+
+use core::time::Duration;
+
+use super::apply::{MAX_ACCUSED_LEAP, leaps};
+use super::suspicion::Suspicion;
+use super::suspicion::accuser::Accuser;
+use super::suspicion::verify::Role;
+use super::table::record::{Record, State};
+use super::{Change, Members, Transition};
+use crate::context::Cx;
+use crate::event::{Cause, Event};
+use crate::member::{Name, Slot};
+use crate::message::Accusation;
+
+/// A member that did not answer a probe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Silent {
+    pub(crate) slot: Slot,
+    /// Whether its host refused connections, which shows that the process is gone.
+    pub(crate) refused: bool,
+}
+
+impl Members {
+    /// Applies a suspect message.
+    pub(crate) fn on_suspect(&mut self, suspect: &Accusation<'_>, cx: &mut Cx) -> Change {
+        let Some((slot, state, known)) = self.accused(suspect, cx) else {
+            return Change::None;
+        };
+        if slot == cx.me {
+            return self.on_accused(suspect, cx);
+        }
+        if !state.is_live() {
+            return Change::None;
+        }
+        let same = state == State::Suspect && suspect.incarnation == known;
+        let record = self.table.get(slot);
+        // The most frequent case: a copy of a fully confirmed suspicion.
+        if same && record.is_some_and(Record::is_confirmed) {
+            return Change::None;
+        }
+        // The higher incarnation came from another address. The suspect at this address has not
+        // refuted, so its timer keeps running.
+        let claimed = record.is_some_and(Record::is_claimed);
+        if claimed && state == State::Suspect && !same {
+            return Change::None;
+        }
+        let Some(by) = self.unknown_names.accuser(suspect.from, &self.table) else {
+            cx.counters.dropped_unknown_member += 1;
+            return Change::None;
+        };
+        match same {
+            true => self.confirm(slot, by, cx),
+            false => self.suspect(slot, suspect.incarnation, by, cx),
+        }
+    }
+
+    /// Applies a suspicion from a batch. The root times it, and only a few observers ping the suspect.
+    pub(crate) fn on_batched_suspect(&mut self, suspect: &Accusation<'_>, cx: &mut Cx) -> Change {
+        let Some((slot, state, known)) = self.accused(suspect, cx) else {
+            return Change::None;
+        };
+        if slot == cx.me {
+            return self.on_accused(suspect, cx);
+        }
+        let incarnation = suspect.incarnation;
+        let claimed = || self.table.get(slot).is_some_and(Record::is_claimed);
+        if !(state == State::Alive || state == State::Suspect && incarnation > known && !claimed())
+        {
+            return Change::None;
+        }
+        let by = self.unknown_names.accuser(suspect.from, &self.table);
+        let by = by.unwrap_or(Accuser::member(cx.me));
+        self.transition(slot, Transition::Suspect { incarnation }, cx);
+        if self.is_observer_of(slot, cx) {
+            self.time_suspicion(slot, by, Role::Observer, cx);
+        }
+        Change::Suspected { slot, by }
+    }
+
+    /// Returns the accused member with its state and incarnation. Returns `None` if it is unknown,
+    /// or the accusation is stale or implausible.
+    fn accused(&self, accusation: &Accusation<'_>, cx: &mut Cx) -> Option<(Slot, State, u32)> {
+        let Some(slot) = self.table.find(accusation.name) else {
+            cx.counters.dropped_unknown_member += 1;
+            return None;
+        };
+        let record = self.table.get(slot)?;
+        let (state, known) = (record.state(), record.incarnation);
+        let current = accusation.incarnation >= known
+            && !leaps(accusation.incarnation, known, MAX_ACCUSED_LEAP, cx);
+        current.then_some((slot, state, known))
+    }
+
+    /// Handles a failed local probe.
+    pub(crate) fn on_failed_probe(&mut self, silent: Silent, cx: &mut Cx) -> Change {
+        let Silent { slot, refused } = silent;
+        let Some(record) = self.table.get(slot) else {
+            return Change::None;
+        };
+        let (incarnation, by) = (record.incarnation, Accuser::member(cx.me));
+        let change = match record.state() {
+            State::Alive => self.suspect(slot, incarnation, by, cx),
+            State::Suspect => self.confirm(slot, by, cx),
+            State::Dead | State::Left => return Change::None,
+        };
+        if refused
+            && self.report_dead(slot, cx)
+            && let Some(suspicion) = self.suspicions.get(slot).cloned()
+        {
+            return self.fail(slot, &suspicion, cx);
+        }
+        change
+    }
+
+    /// Starts a suspicion of a live member.
+    fn suspect(&mut self, slot: Slot, incarnation: u32, by: Accuser, cx: &mut Cx) -> Change {
+        self.transition(slot, Transition::Suspect { incarnation }, cx);
+        self.time_suspicion(slot, by, Role::Judge(Duration::ZERO), cx);
+        Change::Suspected { slot, by }
+    }
+
+    /// Adds a confirmation, which shortens the suspicion.
+    fn confirm(&mut self, slot: Slot, by: Accuser, cx: &mut Cx) -> Change {
+        let confirm = |it: &mut Suspicion| (it.confirm(by, &cx.params, cx.now), it.is_confirmed());
+        match self.suspicions.update(slot, confirm) {
+            Some((false, _)) => return Change::None,
+            Some((true, is_last)) => self.table.set_confirmed(slot, is_last),
+            // The suspicion came in a batch, and has no timer here yet.
+            None => {
+                let age = self.table.age(slot, cx.now);
+                self.time_suspicion(slot, by, Role::Judge(age), cx);
+            }
+        }
+        self.watch_suspicions(cx);
+        Change::Confirmed { slot, by }
+    }
+
+    /// Handles a peer's report that a member is dead. It has had time to refute there, so it gets
+    /// the minimum timeout here.
+    pub(crate) fn on_reported_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> Change {
+        let change = self.on_suspect(dead, cx);
+        let slot = self.table.find(dead.name);
+        let meant = |slot: &Slot| {
+            let record = self.table.get(*slot);
+            record.is_some_and(|record| record.incarnation == dead.incarnation)
+        };
+        if let Some(slot) = slot.filter(meant) {
+            self.hasten_suspicion(slot, cx);
+        }
+        change
+    }
+
+    /// Shortens a running suspicion to the minimum timeout.
+    pub(super) fn hasten_suspicion(&mut self, slot: Slot, cx: &mut Cx) {
+        let record = self.table.get(slot);
+        if record.is_some_and(|record| record.state() == State::Suspect && !record.is_confirmed()) {
+            self.suspicions
+                .update(slot, |it| it.hasten(&cx.params, cx.now));
+            self.table.set_confirmed(slot, true);
+            self.watch_suspicions(cx);
+        }
+    }
+
+    /// Handles a dead message. In the member's own name it is a departure. Otherwise it makes a
+    /// live member a suspect, unless the failure is verified: by this node, or by the observers if
+    /// the message `is_verdict` of a root.
+    pub(crate) fn on_dead(
+        &mut self,
+        dead: &Accusation<'_>,
+        is_verdict: bool,
+        cx: &mut Cx,
+    ) -> Change {
+        let Some((slot, state, known)) = self.accused(dead, cx) else {
+            return Change::None;
+        };
+        if slot == cx.me {
+            return self.on_accused(dead, cx);
+        }
+        let left = dead.from == dead.name;
+        let changed = match state {
+            State::Alive | State::Suspect => true,
+            State::Dead => left || dead.incarnation > known,
+            State::Left => dead.incarnation > known,
+        };
+        if !changed {
+            return Change::None;
+        }
+        let verified = is_verdict && dead.incarnation == known && self.was_observed(slot, cx);
+        if state.is_live() && !left && !verified && cx.params.lifeguard.suspicion {
+            let change = self.on_reported_dead(dead, cx);
+            if !self.report_dead(slot, cx) {
+                return change;
+            }
+        }
+        let by = self.unknown_names.accuser(dead.from, &self.table);
+        let name = by.and_then(|by| self.name_of(by));
+        let (Some(by), Some(name)) = (by, name) else {
+            cx.counters.dropped_unknown_member += 1;
+            return Change::None;
+        };
+        let (state, cause) = match left {
+            true => (State::Left, Cause::Departed),
+            false => (State::Dead, Cause::Declared { by: name.clone() }),
+        };
+        self.mark_departed(slot, state, dead.incarnation, by, cause, cx)
+    }
+
+    pub(super) fn mark_departed(
+        &mut self,
+        slot: Slot,
+        state: State,
+        incarnation: u32,
+        by: Accuser,
+        cause: Cause,
+        cx: &mut Cx,
+    ) -> Change {
+        let Some(record) = self.table.get(slot) else {
+            return Change::None;
+        };
+        let before = record.status();
+        self.transition(slot, Transition::Gone { state, incarnation }, cx);
+        Change::Gone {
+            slot,
+            by,
+            before,
+            cause,
+        }
+    }
+
+    /// Handles an accusation of this node.
+    fn on_accused(&mut self, accusation: &Accusation<'_>, cx: &mut Cx) -> Change {
+        if !cx.is_running() {
+            return Change::None;
+        }
+        let accuser = Name::try_from(accusation.from).ok();
+        self.refute(accusation.incarnation, accuser, cx)
+    }
+
+    /// Emits a suspicion event.
+    pub(crate) fn report_suspect(&self, slot: Slot, by: Accuser, cx: &mut Cx) {
+        if let (Some(by), Some(record)) = (self.name_of(by), self.table.get(slot)) {
+            let (by, member) = (by.clone(), record.to_member(cx.params.wires));
+            cx.event(Event::Suspected { member, by });
+        }
+    }
+}

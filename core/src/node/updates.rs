@@ -1,0 +1,240 @@
+//! Membership updates: applies those that arrive, and passes on those that are new.
+
+use alloc::vec::Vec;
+
+use super::Node;
+use crate::batch::codec::{self, Update, fingerprint};
+use crate::batch::{self, Kind};
+use crate::gossip::accusation;
+use crate::intent::QueuedIntent;
+use crate::member::{Name, Slot};
+use crate::membership::suspicion::accuser::Accuser;
+use crate::membership::table::record::{Record, State};
+use crate::membership::{Change, Novelty};
+use crate::message::{Accusation, Alive, Batch, Message, RawName};
+
+/// Where an update comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    /// This node or one peer. The rest of the cluster may lack it.
+    Local,
+    /// A broadcast over the tree.
+    Tree,
+}
+
+impl Node {
+    #[inline(always)]
+    pub(super) fn on_alive(&mut self, alive: &Alive<'_>, source: Source) {
+        match self.members.classify(alive, &self.cx) {
+            Novelty::Stale => {}
+            Novelty::Member(slot) => {
+                let change = self.members.on_alive(slot, alive, &mut self.cx);
+                self.changed(change, source);
+            }
+            Novelty::Newcomer => self.on_newcomer(alive, source),
+        }
+    }
+
+    #[inline(never)]
+    pub(super) fn on_newcomer(&mut self, alive: &Alive<'_>, source: Source) {
+        if let Some(name) = self.members.admissible(alive, &mut self.cx)
+            && !self.bans.blocks_name(alive.name, alive.addr, &mut self.cx)
+            && self.is_admitted(&name, alive)
+            && self.make_room()
+        {
+            let change = self.members.add(&name, alive, &mut self.cx);
+            self.changed(change, source);
+        }
+    }
+
+    /// Returns `true` if a newcomer may be added, and `false` if it awaits admission.
+    fn is_admitted(&mut self, name: &Name, alive: &Alive<'_>) -> bool {
+        match &mut self.admission {
+            None => true,
+            Some(admission) => {
+                admission.ask(name, alive, &mut self.cx);
+                false
+            }
+        }
+    }
+
+    pub(super) fn on_suspect(&mut self, suspect: &Accusation<'_>) {
+        let change = self.members.on_suspect(suspect, &mut self.cx);
+        self.changed(change, Source::Local);
+    }
+
+    pub(super) fn on_dead(&mut self, dead: &Accusation<'_>, source: Source) {
+        self.apply_dead(dead, false, source);
+    }
+
+    fn apply_dead(&mut self, dead: &Accusation<'_>, is_verdict: bool, source: Source) {
+        if let Some(admission) = &mut self.admission {
+            admission.on_dead(dead);
+        }
+        let change = self.members.on_dead(dead, is_verdict, &mut self.cx);
+        if matches!(change, Change::RefutedHere { .. }) {
+            self.push_pull.on_declared_dead(&mut self.cx);
+        }
+        self.changed(change, source);
+    }
+
+    /// Applies a report or a batch.
+    pub(super) fn on_batch(&mut self, batch: &Batch<'_>) {
+        let is_report = batch.seq.is_none();
+        let source = if is_report {
+            Source::Local
+        } else {
+            Source::Tree
+        };
+        let (mut bytes, mut count) = (batch.updates, 0);
+        let (mut name, mut accuser) = (Vec::new(), Vec::new());
+        while let Some(update) = codec::decode(&mut bytes, &mut name) {
+            count += 1;
+            let mut from = batch.from;
+            if let Update::Suspect(_, by) = update {
+                accuser.clone_from(&name);
+                by.apply_to(&mut accuser);
+                from = RawName::new(&accuser);
+            }
+            self.on_update(RawName::new(&name), update, from, source);
+        }
+        self.cx.counters.batches += u64::from(!is_report);
+        self.cx.counters.dropped_malformed += u64::from(!bytes.is_empty());
+        self.batcher.on_received(is_report, count, &self.cx);
+    }
+
+    fn on_update(
+        &mut self,
+        name: RawName<'_>,
+        update: Update<'_>,
+        by: RawName<'_>,
+        source: Source,
+    ) {
+        let accusation = |incarnation, from| Accusation {
+            incarnation,
+            name,
+            from,
+        };
+        match update {
+            Update::Alive(alive) => self.on_alive(&Alive { name, ..alive }, source),
+            Update::Refutation(incarnation, profile) => {
+                if let Some(slot) = self.members.table().find(name)
+                    && let Some(record) = self.members.get(slot)
+                    && (record.incarnation < incarnation && fingerprint(&record.profile) == profile)
+                {
+                    let record = record.clone();
+                    let alive = Alive {
+                        incarnation,
+                        ..record.alive()
+                    };
+                    let change = self.members.on_alive(slot, &alive, &mut self.cx);
+                    self.changed(change, source);
+                }
+            }
+            Update::Suspect(number, _) if source == Source::Local => {
+                self.on_suspect(&accusation(number, by));
+            }
+            Update::Suspect(number, _) => {
+                let suspect = accusation(number, by);
+                let change = self.members.on_batched_suspect(&suspect, &mut self.cx);
+                self.changed(change, source);
+            }
+            Update::Dead(number, profile) => {
+                let is_meant = |it: &Record| fingerprint(&it.profile) == profile;
+                let is_verdict =
+                    source == Source::Tree && self.members.named(name).is_some_and(is_meant);
+                self.apply_dead(&accusation(number, by), is_verdict, source);
+            }
+            Update::Left(number) => self.on_dead(&accusation(number, name), source),
+            Update::Notice(number) if name == self.cx.name => {
+                self.on_suspect(&accusation(number, by));
+            }
+            Update::Notice(number) if source == Source::Local => self.notify(name, number),
+            Update::Notice(_) => {}
+            Update::Intent(intent) => self.on_intent(name, intent, false, source),
+        }
+    }
+
+    /// Has a live member refute that a peer lists it as dead.
+    pub(super) fn notify(&mut self, name: RawName<'_>, incarnation: u32) {
+        if let Some(slot) = self.members.table().find(name)
+            && let Some(record) = self.members.get(slot)
+            && record.incarnation <= incarnation
+        {
+            self.batcher.push(slot, Kind::Notice, true, &mut self.cx);
+        }
+    }
+
+    pub(super) fn uses_batches(&self) -> bool {
+        batch::is_enabled(&self.members, &self.cx)
+    }
+
+    /// Passes a change of a member's state on, by gossip or in a batch.
+    pub(super) fn spread(&mut self, change: &Change, source: Source) {
+        let me = Accuser::member(self.cx.me);
+        let (slot, by, source) = match *change {
+            Change::Alive { slot, .. } => (slot, Accuser::member(slot), source),
+            Change::Suspected { slot, by }
+            | Change::Confirmed { slot, by }
+            | Change::Gone { slot, by, .. } => (slot, by, source),
+            Change::RefutedHere { .. } => (self.cx.me, me, Source::Local),
+            Change::None | Change::Claimed { .. } | Change::Intent { .. } => return,
+        };
+        if !self.uses_batches() {
+            return self.gossip.broadcast(slot, by, &mut self.cx);
+        }
+        let is_confirmation = matches!(change, Change::Confirmed { .. });
+        if source == Source::Local {
+            let urgent = match *change {
+                Change::Alive { before, .. } => !matches!(before, None | Some(State::Left)),
+                Change::Gone { .. } => by != Accuser::member(slot),
+                _ => true,
+            };
+            let mut push = |kind| self.batcher.push(slot, kind, urgent, &mut self.cx);
+            match is_confirmation {
+                true => push(Kind::Confirmation(by)),
+                false => push(Kind::State(by)),
+            }
+            if let Change::Alive {
+                before, updated, ..
+            } = *change
+            {
+                // Some nodes never knew, or have reaped, a member that is gone here.
+                if updated || before.is_none_or(|it| it == State::Left) {
+                    push(Kind::Profile);
+                }
+                if before.is_none_or(|it| !it.is_live()) {
+                    push(Kind::Arrival);
+                }
+            }
+        }
+        let Self { cx, members, .. } = self;
+        if members.table().unbatched() > 0
+            && !is_confirmation
+            && let Some(record) = members.get(slot)
+        {
+            let by = || members.name_of(by).unwrap_or(&members.own(cx).profile.name);
+            let update = accusation(record, by).unwrap_or(Message::Alive(record.alive()));
+            self.legacy
+                .updates
+                .forward(&update, &mut self.broadcast, members, cx);
+        }
+    }
+
+    /// Passes an intent on. `slot` is `None` if its member is unknown.
+    pub(super) fn spread_intent(&mut self, slot: Option<Slot>, it: QueuedIntent, source: Source) {
+        // Batches are written from the table, which has neither unknown members nor prunes. The join
+        // intent of an unknown member follows with its announcement.
+        let is_unlisted = it.prune || slot.is_none() && it.intent.is_leave();
+        if !self.uses_batches() || is_unlisted && source == Source::Local {
+            return self.gossip.queue_intent(it, &mut self.cx);
+        }
+        if let (Some(slot), Source::Local) = (slot, source) {
+            self.batcher.push(slot, Kind::Intent, false, &mut self.cx);
+        }
+        let (message, members) = (Message::Serf(it.message()), &self.members);
+        self.legacy
+            .updates
+            .forward(&message, &mut self.broadcast, members, &mut self.cx);
+    }
+}
