@@ -52,6 +52,8 @@ impl Suspicions {
                 self.judged_in_full += 1;
                 timeout(params, size, accusers.len().saturating_sub(1))
             }
+            // A root has timed the suspicion, which reached this node later.
+            Cause::Declared { .. } if world.len() > FEW_SUSPECTS => Duration::ZERO,
             _ if params.refusal_timeout.is_zero() => timeout(params, 1, 0),
             _ if size > FEW_SUSPECTS => Duration::ZERO,
             _ => timeout(params, 1, 0).min(params.refusal_timeout),
