@@ -135,7 +135,6 @@ mod tests {
     use core::net::{IpAddr, SocketAddr};
 
     use super::*;
-    use crate::Instant;
     use crate::Tags;
     use crate::Wires;
     use crate::member::Name;

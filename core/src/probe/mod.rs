@@ -421,7 +421,7 @@ mod tests {
     use crate::membership::table::record::Record;
 
     /// Returns a table with `me` and one peer.
-    fn two(cx: &Cx) -> Members {
+    fn two() -> Members {
         let mut members = Members::new(Table::new(7));
         for (name, host) in [("me", 1), ("other", 2)] {
             let name = Name::new(name).expect("a valid name");
@@ -436,7 +436,7 @@ mod tests {
     fn who_answers_in_time_is_well_and_who_does_not_has_failed() {
         for answers in [true, false] {
             let mut cx = Cx::alone(Config::lan());
-            let members = two(&cx);
+            let members = two();
             let mut detector = Detector::new(&cx.params, [1; 32]);
             detector.begin_probe(&members, &mut cx);
             assert!(detector.probes(1));

@@ -106,7 +106,6 @@ mod tests {
     use crate::member::Versions;
     use crate::membership::table::record::Record;
     use crate::membership::table::record::State;
-    use crate::time::Instant;
 
     #[test]
     fn members_and_strangers_keep_their_names_and_strangers_are_bounded() {

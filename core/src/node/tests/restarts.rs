@@ -370,7 +370,7 @@ fn a_node_that_meets_the_cluster_by_gossip_skips_no_event_since_its_start() {
     cluster.join_seeds(2, &[0]);
     cluster.events.clear();
     let seed = cluster.nodes[0].own_record().clone();
-    cluster.nodes[2].on_alive(&seed.alive());
+    cluster.nodes[2].on_alive(&seed.alive(), crate::node::updates::Source::Local);
     cluster.deaf.extend([(0, 2), (1, 2)]);
     cluster.run(SECOND);
     cluster.say(0, "later");
