@@ -315,8 +315,10 @@ impl Draw {
     }
 
     fn network(&mut self) -> Network {
-        let mut network = Network::default();
-        network.latency = self.one_in(2).then(|| self.latency(1, [400, 2_000, 200]));
+        let mut network = Network {
+            latency: self.one_in(2).then(|| self.latency(1, [400, 2_000, 200])),
+            ..Network::default()
+        };
         if self.one_in(2) {
             network.loss = self.share(0.5);
         }
