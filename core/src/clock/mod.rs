@@ -65,6 +65,12 @@ pub(crate) struct LamportClock {
     time: LamportTime,
 }
 
+impl Default for LamportClock {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl LamportClock {
     /// Creates a clock at 1. Time 0 stands for a member without a known intent.
     pub(crate) const fn new() -> Self {

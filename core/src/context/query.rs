@@ -19,7 +19,9 @@ pub(crate) struct QueuedQuery {
     key: QueryKey,
     source: SocketAddr,
     source_name: Option<Name>,
-    filters: KeptFilters,
+    /// In the wire format in which they arrived.
+    filters: Arc<[u8]>,
+    native_filters: bool,
     flags: QueryFlags,
     relay_factor: u8,
     timeout: Duration,
@@ -27,38 +29,15 @@ pub(crate) struct QueuedQuery {
     payload: Secret,
 }
 
-/// Filters in the wire format in which they arrived.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-enum KeptFilters {
-    Native(Arc<[u8]>),
-    Memberlist(Arc<[u8]>),
-}
-
-impl From<Filters<'_>> for KeptFilters {
-    fn from(filters: Filters<'_>) -> Self {
-        match filters {
-            Filters::Native(bytes) => Self::Native(bytes.into()),
-            Filters::Memberlist(bytes) => Self::Memberlist(bytes.into()),
-        }
-    }
-}
-
-impl KeptFilters {
-    fn borrow(&self) -> Filters<'_> {
-        match self {
-            Self::Native(bytes) => Filters::Native(bytes),
-            Self::Memberlist(bytes) => Filters::Memberlist(bytes),
-        }
-    }
-}
-
 impl QueuedQuery {
     pub(crate) fn new(query: &message::Query<'_>) -> Self {
+        let (Filters::Native(filters) | Filters::Memberlist(filters)) = query.filters;
         Self {
             key: query.key(),
             source: query.source,
             source_name: Name::try_from(query.source_name).ok(),
-            filters: KeptFilters::from(query.filters),
+            filters: filters.into(),
+            native_filters: matches!(query.filters, Filters::Native(_)),
             flags: query.flags,
             relay_factor: query.relay_factor,
             timeout: query.timeout,
@@ -77,7 +56,10 @@ impl QueuedQuery {
             id: self.key.id,
             source: self.source,
             source_name: self.source_name.as_ref().map_or("".into(), RawName::from),
-            filters: self.filters.borrow(),
+            filters: match self.native_filters {
+                true => Filters::Native(&self.filters),
+                false => Filters::Memberlist(&self.filters),
+            },
             flags: self.flags,
             relay_factor: self.relay_factor,
             timeout: self.timeout,

@@ -25,7 +25,7 @@ pub(crate) struct CoordinateClient {
     /// The residuals of the last measurements, in seconds; initially zero.
     residuals: [f64; WINDOW],
     next_residual: u8,
-    peers: Peers,
+    pub(super) peers: Peers,
     resets: u32,
 }
 
@@ -42,19 +42,9 @@ impl CoordinateClient {
         }
     }
 
-    /// Rebuilds the index, which is not saved.
-    pub(crate) fn reindex(&mut self) {
-        self.peers.reindex();
-    }
-
     /// This node's coordinate. Always valid.
     pub(crate) fn coordinate(&self) -> &Coordinate {
         &self.own
-    }
-
-    /// Returns a peer's last coordinate, rounded to `f32`, if it is stored.
-    pub(crate) fn peer(&self, peer: u32) -> Option<Coordinate> {
-        self.peers.coordinate(peer)
     }
 
     /// Returns how often the coordinate became invalid and was reset.
@@ -91,11 +81,6 @@ impl CoordinateClient {
             self.resets = self.resets.saturating_add(1);
         }
         Ok(())
-    }
-
-    /// Forgets a peer that is no longer a member.
-    pub(crate) fn forget(&mut self, peer: u32) {
-        self.peers.forget(peer);
     }
 
     /// Vivaldi itself: a spring between the two nodes that is as long as the round trip.

@@ -44,7 +44,7 @@ impl Coordinates {
     /// Rebuilds the index, which is not saved.
     pub(crate) fn reindex(&mut self) {
         if let Some(client) = &mut self.client {
-            client.reindex();
+            client.peers.reindex();
         }
     }
 
@@ -84,7 +84,7 @@ impl Coordinates {
 
     pub(crate) fn forget(&mut self, slot: Slot) {
         if let Some(coordinates) = &mut self.client {
-            coordinates.forget(slot);
+            coordinates.peers.forget(slot);
         }
     }
 
@@ -103,7 +103,7 @@ impl Coordinates {
         let coordinates = self.client.as_ref()?;
         match members.table().find(name.into())? {
             slot if slot == cx.me => Some(*coordinates.coordinate()),
-            slot => coordinates.peer(slot),
+            slot => coordinates.peers.coordinate(slot),
         }
     }
 

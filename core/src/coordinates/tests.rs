@@ -279,9 +279,12 @@ fn a_forgotten_peer_loses_its_coordinate_and_its_round_trips() {
 
     let mut client = CoordinateClient::new(4);
     assert_eq!(client.update(7, &at, ms(1), || 5), Ok(()));
-    assert_eq!(client.peer(7).map(|peer| peer.vec), Some(at.vec));
-    client.forget(7);
-    assert_eq!(client.peer(7), None);
+    assert_eq!(
+        client.peers.coordinate(7).map(|peer| peer.vec),
+        Some(at.vec)
+    );
+    client.peers.forget(7);
+    assert_eq!(client.peers.coordinate(7), None);
 }
 
 #[test]
@@ -292,7 +295,7 @@ fn a_node_without_a_peer_cache_still_updates() {
         .update(1, &Coordinate::ORIGIN, rtt, || 5)
         .expect("accepted");
     assert_ne!(*client.coordinate(), Coordinate::ORIGIN);
-    assert_eq!(client.peer(1), None);
+    assert_eq!(client.peers.coordinate(1), None);
 }
 
 fn any_valid() -> impl Strategy<Value = Coordinate> {

@@ -305,7 +305,7 @@ impl<'a> Input<'a> {
             Self::Finished(_) => "stream finished",
             Self::Failed(..) => "stream failed",
             Self::Join { .. } | Self::JoinAny { .. } => "join",
-            Self::SetBansSince(_) => "admission",
+
             Self::SetSeeds(_) | Self::DialSeeds(_) => "seeds",
             Self::Rejoin => "rejoin",
             Self::Restore(_) | Self::RestoreEventCursors(_) => "snapshot restored",
@@ -325,7 +325,8 @@ impl<'a> Input<'a> {
             Self::KeyringSaved { .. } => "keyring saved",
             Self::Send { .. } | Self::Call(..) => "message",
             Self::WithRunId(_) => "run id",
-            Self::AskOfNewcomers | Self::Admit { .. } | Self::SetBans(_) => "admission",
+            Self::AskOfNewcomers | Self::Admit { .. } => "admission",
+            Self::SetBans(_) | Self::SetBansSince(_) => "admission",
             Self::InstallKey(_) | Self::UseKey(_) | Self::RemoveKey(_) | Self::ListKeys => {
                 "key operation"
             }

@@ -10,7 +10,7 @@ use super::{BUILD_TAG, Entry, HEADER, RECORD_HEADER, checksum, length_check};
 pub struct Reader<'a> {
     rest: &'a [u8],
     offset: usize,
-    version: Option<u8>,
+
     build: Option<&'a str>,
 }
 
@@ -21,7 +21,7 @@ impl<'a> Reader<'a> {
         Self {
             rest: bytes,
             offset: 0,
-            version: None,
+
             build: None,
         }
     }
@@ -40,7 +40,7 @@ impl<'a> Reader<'a> {
     #[inline]
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Result<Option<Entry<'a>>, Damage> {
-        if self.version.is_none() {
+        if self.offset == 0 {
             self.header()?;
         }
         if self.rest.is_empty() {
@@ -65,12 +65,12 @@ impl<'a> Reader<'a> {
     }
 
     fn header(&mut self) -> Result<(), Damage> {
-        let (magic, version) = (&HEADER[..HEADER.len() - 1], HEADER[HEADER.len() - 1]);
+        let magic = &HEADER[..HEADER.len() - 1];
         match self.rest.split_first_chunk::<{ HEADER.len() }>() {
             Some((header, rest)) if *header == HEADER => {
                 self.rest = rest;
                 self.offset = HEADER.len();
-                self.version = Some(version);
+
                 if let Some((Some([BUILD_TAG, build @ ..]), after)) = self.record() {
                     self.build = core::str::from_utf8(build).ok();
                     self.offset += self.rest.len() - after.len();

@@ -211,7 +211,7 @@ impl States {
         if bans.is_empty() && self.store.is_none() {
             return;
         }
-        let cluster = &mut self.store.get_or_insert_default().cluster;
+        let cluster = &mut self.store().cluster;
         cluster.bans = bans;
         let before = Arc::clone(&cluster.state);
         for (_, change) in before.changes() {
@@ -227,7 +227,7 @@ impl States {
     pub(crate) fn restore_cluster(&mut self, saved: &ClusterState, cx: &mut Cx) {
         let changes = || saved.changes().map(|(_, change)| change);
         if let Some(version) = changes().map(|it| it.version).max() {
-            let _ = self.store.get_or_insert_default().clock.adopt(version);
+            let _ = self.store().clock.adopt(version);
             self.merge_cluster(changes(), None, cx);
         }
     }
@@ -241,7 +241,7 @@ impl States {
         if cx.params.state_size_limit == 0 {
             return;
         }
-        let store = self.store.get_or_insert_default();
+        let store = self.store();
         let before = store.cluster.state.checksum();
         for change in changes {
             if store.clock.witness(change.version) {

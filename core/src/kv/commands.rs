@@ -23,7 +23,7 @@ impl States {
     ) -> Result<(), CommandError> {
         cx.check_running()?;
         saved.iter().try_for_each(|(key, _)| check_key(key))?;
-        let store = self.store.get_or_insert_default();
+        let store = self.store();
         let saved = &saved.without_orphans(&store.cluster.state);
         check_state_size(saved, cx)?;
         let _ = store.clock.adopt(saved.upto());
@@ -58,7 +58,7 @@ impl States {
     ) -> Result<(LamportTime, Vec<u8>), CommandError> {
         cx.check_running()?;
         batch.iter().try_for_each(|(key, ..)| check_key(key))?;
-        let store = self.store.get_or_insert_default();
+        let store = self.store();
         let (own, version) = (store.get(cx.me), store.clock.time());
         let next = (scope != StateScope::Cluster).then(|| own.write(scope, batch, version, cx.now));
         if let Some(next) = next.as_ref().filter(|it| it.size() > own.size()) {

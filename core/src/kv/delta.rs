@@ -129,7 +129,7 @@ impl States {
         if slot == cx.me {
             return self.on_remembered(delta.generation, delta.upto, members, cx);
         }
-        let store = self.store.get_or_insert_default();
+        let store = self.store();
         if !store.clock.witness(delta.upto) {
             cx.counters.dropped_implausible += 1;
             return None;
@@ -167,7 +167,7 @@ impl States {
         members: &Members,
         cx: &mut Cx,
     ) -> Option<StateUpdate> {
-        let store = self.store.get_or_insert_default();
+        let store = self.store();
         let own = store.get(cx.me);
         if own.knows(generation, upto) {
             return None;

@@ -39,7 +39,7 @@ pub(crate) struct States {
     store: Option<Box<Store>>,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Store {
     states: BTreeMap<Slot, Arc<NodeState>>,
     /// The source of all versions.
@@ -58,25 +58,6 @@ struct Store {
     /// The peer and the data of a join whose members are waiting for admission.
     deferred: Option<(Name, Vec<u8>)>,
     cluster: ClusterKeys,
-}
-
-impl Default for Store {
-    fn default() -> Self {
-        let mut clock = LamportClock::new();
-        let _ = clock.witness(DEFAULT_VERSION);
-        Self {
-            states: BTreeMap::new(),
-            clock,
-            size: 0,
-            digest: None,
-            held: Held::default(),
-            unsent: None,
-            announced: 0,
-            generations_until: Instant::ZERO,
-            deferred: None,
-            cluster: ClusterKeys::default(),
-        }
-    }
 }
 
 impl Store {
@@ -155,13 +136,22 @@ impl Store {
 }
 
 impl States {
+    /// Returns the store, which it allocates on first use.
+    fn store(&mut self) -> &mut Store {
+        self.store.get_or_insert_with(|| {
+            let mut store = Box::<Store>::default();
+            let _ = store.clock.witness(DEFAULT_VERSION);
+            store
+        })
+    }
+
     /// Replaces the state of a member and notifies the application.
     fn put_state(&mut self, slot: Slot, state: NodeState, members: &Members, cx: &mut Cx) {
         let Some(record) = members.get(slot) else {
             return;
         };
         let member = record.profile.name.clone();
-        self.store.get_or_insert_default().put(slot, state, cx);
+        self.store().put(slot, state, cx);
         cx.event(Event::StateChanged { member });
     }
 

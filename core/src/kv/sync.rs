@@ -75,7 +75,7 @@ impl States {
             return;
         }
         let section: Section<'_> = postcard::from_bytes(section).unwrap_or_default();
-        let clock = &mut self.store.get_or_insert_default().clock;
+        let clock = &mut self.store().clock;
         if !(clock.witness(section.clock) || dialled && clock.adopt(section.clock)) {
             cx.counters.dropped_implausible += 1;
             return;
@@ -90,7 +90,7 @@ impl States {
         let remembered = section.versions.iter().find(|it| it.key == id);
         let (generation, upto) = remembered.map_or((0, 0), |it| it.version);
         let _ = self.on_remembered(generation, LamportTime::new(upto), members, cx);
-        let store = self.store.get_or_insert_default();
+        let store = self.store();
         let own = store.get(cx.me).generation();
         // A newcomer lacks every state, and gets them with the reply.
         let peer_is_new = !dialled && section.versions.len() <= 1 && remembered.is_none();
@@ -102,7 +102,7 @@ impl States {
     /// Keeps a section until the application has decided on the members that came with it.
     pub(crate) fn defer_sync(&mut self, peer: RawName<'_>, section: &[u8]) {
         let peer = Name::try_from(peer).ok();
-        self.store.get_or_insert_default().deferred = peer.map(|peer| (peer, section.to_vec()));
+        self.store().deferred = peer.map(|peer| (peer, section.to_vec()));
     }
 
     /// Applies the deferred section, if its sender was admitted.

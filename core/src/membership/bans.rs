@@ -101,10 +101,7 @@ impl Bans {
                 let entries = memberlist::SyncEntries::new(sync, cx.origin(peer)).flatten();
                 let (mut all_at_peer, mut all) = (None, None);
                 for entry in entries.filter(|entry| entry.state == SyncState::Alive) {
-                    let known = members
-                        .table()
-                        .find(entry.alive.name)
-                        .and_then(|slot| members.get(slot));
+                    let known = members.named(entry.alive.name);
                     if known.is_some_and(|known| cx.dest(&known.profile).wire == Wire::Native) {
                         continue;
                     }

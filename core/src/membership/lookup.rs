@@ -69,9 +69,7 @@ impl Cx {
 }
 
 fn known_at<'a>(members: &'a Members, name: RawName<'_>, addr: SocketAddr) -> Option<&'a Record> {
-    let table = members.table();
-    let known = table.get(table.find(name)?)?;
-    (known.profile.addr == addr).then_some(known)
+    members.named(name).filter(|it| it.profile.addr == addr)
 }
 
 /// Returns the readable entries of a push/pull from `peer`.

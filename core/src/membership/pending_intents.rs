@@ -73,13 +73,9 @@ impl Intents {
 
     /// Removes intents that are older than [`TIMEOUT`].
     pub(crate) fn expire(&mut self, now: Instant) {
-        while let Some((received, _)) = self.by_age.first() {
-            if now.since(*received) <= TIMEOUT {
-                return;
-            }
-            if let Some((_, name)) = self.by_age.pop_first() {
-                self.by_name.remove(&name);
-            }
+        let is_expired = |(received, _): &(Instant, Name)| now.since(*received) > TIMEOUT;
+        while let Some((_, name)) = self.by_age.first().filter(|it| is_expired(it)).cloned() {
+            self.take(&name);
         }
     }
 

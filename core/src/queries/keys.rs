@@ -61,7 +61,7 @@ pub(super) struct KeyTask {
 }
 
 /// The local key operations, and the pending responses to those of peers.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct KeyTasks {
     asked: BTreeMap<QueryKey, KeyTask>,
     /// `None` unless the application reports when the keyring is saved.
@@ -88,13 +88,6 @@ struct Unsaved {
 }
 
 impl KeyTasks {
-    pub(super) const fn new() -> Self {
-        Self {
-            asked: BTreeMap::new(),
-            saving: None,
-        }
-    }
-
     /// Returns the members that have not responded to an operation.
     pub(super) fn silent(&self, query: QueryKey) -> impl Iterator<Item = &Name> {
         let task = self.asked.get(&query);

@@ -72,7 +72,7 @@ impl Queries {
             buffer: QueryBuffer::new(params.query_buffer),
             collectors: Collectors::default(),
             responder: Responder::default(),
-            key_tasks: KeyTasks::new(),
+            key_tasks: KeyTasks::default(),
             reminders: Reminders::default(),
             vote: None,
             rng: Rng::new(seed, Purpose::Query),

@@ -49,14 +49,12 @@ fn read(body: &[u8]) -> Result<Coordinate, Fault> {
         b"Error" => error = reader.f64()?,
         b"Adjustment" => adjustment = reader.f64()?,
         b"Height" => height = reader.f64()?,
-    })
-    .and_then(|()| {
-        Ok(Coordinate {
-            vec: vec.ok_or(Fault::Malformed)?,
-            error,
-            adjustment,
-            height,
-        })
+    })?;
+    Ok(Coordinate {
+        vec: vec.ok_or(Fault::Malformed)?,
+        error,
+        adjustment,
+        height,
     })
 }
 

@@ -7,7 +7,7 @@ use super::field::{NO_NAME, Origin, append_ip, append_versions, read_name, read_
 use super::kind;
 use super::serf::{append_serf_message, read_serf_message_from};
 use crate::member::Profile;
-use crate::message::{Accusation, Ack, Alive, IndirectPing, Message, Nack, Ping};
+use crate::message::{Accusation, Ack, Alive, IndirectPing, Message, Nack, Ping, SyncState};
 use crate::wire::msgpack::{
     Reader, append_bool, append_bytes, append_record, append_text, append_uint, record,
 };
@@ -53,7 +53,10 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
             append_record!(out, { b"SeqNo" => append_uint(m.seq), });
         }
         Message::Suspect(m) => append_accusation(out, kind::SUSPECT, m),
-        Message::Alive(m) => append_alive(out, m),
+        Message::Alive(m) => {
+            out.push(kind::ALIVE);
+            append_member(out, m, None);
+        }
         Message::Dead(m) => append_accusation(out, kind::DEAD, m),
         Message::Serf(m) => {
             out.push(kind::USER);
@@ -265,15 +268,17 @@ fn read_any_alive<'a>(reader: &mut Reader<'a>, origin: Origin) -> Result<Alive<'
     })
 }
 
+/// Appends the body of an alive message or, with a state, a push/pull entry.
 #[inline]
-fn append_alive(out: &mut Vec<u8>, alive: &Alive<'_>) {
-    out.push(kind::ALIVE);
+pub(super) fn append_member(out: &mut Vec<u8>, alive: &Alive<'_>, state: Option<SyncState>) {
     append_record!(out, {
         b"Addr" => append_ip(alive.addr.ip()),
         b"Incarnation" => append_uint(alive.incarnation),
         b"Meta" => append_bytes(alive.meta),
-        b"Node" => append_text(alive.name.as_bytes()),
+        b"Name" if state.is_some() => append_text(alive.name.as_bytes()),
+        b"Node" if state.is_none() => append_text(alive.name.as_bytes()),
         b"Port" => append_uint(alive.addr.port()),
+        b"State" if state.is_some() => append_uint(state.map_or(0, |state| state as u8)),
         b"Vsn" => append_versions(alive.versions),
     });
 }

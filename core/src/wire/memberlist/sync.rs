@@ -4,15 +4,13 @@ use alloc::vec::Vec;
 
 use super::compress::Compressor;
 use super::error::{MessageError, StreamError};
-use super::field::{NO_NAME, Origin, append_ip, append_versions, read_name, read_versions};
+use super::field::{NO_NAME, Origin, read_name, read_versions};
 use super::kind;
-use super::message::{announcement, read_canonical_member};
+use super::message::{announcement, append_member, read_canonical_member};
 use crate::intent::Intent;
 use crate::member::{Profile, VersionRange};
 use crate::message::{Alive, Sync, SyncEntry, SyncState};
-use crate::wire::msgpack::{
-    Fault, List, Reader, append_bool, append_bytes, append_record, append_text, append_uint, record,
-};
+use crate::wire::msgpack::{Fault, List, Reader, append_bool, append_record, append_uint, record};
 
 /// The header that precedes the entries.
 #[derive(Debug, Default)]
@@ -127,18 +125,6 @@ fn read_fields<'a>(
     Ok((alive, state))
 }
 
-fn append_entry(out: &mut Vec<u8>, state: SyncState, alive: &Alive<'_>) {
-    append_record!(out, {
-        b"Addr" => append_ip(alive.addr.ip()),
-        b"Incarnation" => append_uint(alive.incarnation),
-        b"Meta" => append_bytes(alive.meta),
-        b"Name" => append_text(alive.name.as_bytes()),
-        b"Port" => append_uint(alive.addr.port()),
-        b"State" => append_uint(state as u8),
-        b"Vsn" => append_versions(alive.versions),
-    });
-}
-
 /// Appends a push/pull whose entries are already encoded.
 pub(super) fn append_sync(out: &mut Vec<u8>, sync: &Sync<'_>) {
     let header = Header {
@@ -227,7 +213,7 @@ impl<'b> SyncWriter<'b> {
 
     fn push_entry(&mut self, state: SyncState, alive: &Alive<'_>) -> bool {
         let before = self.buf.len();
-        append_entry(self.buf, state, alive);
+        append_member(self.buf, alive, Some(state));
         let fits = self.buf.len() <= self.limit;
         if fits {
             self.count += 1;

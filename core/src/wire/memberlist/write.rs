@@ -6,7 +6,7 @@ use super::compress::Compressor;
 use super::kind;
 use super::message::{announcement, append_message};
 use crate::member::Profile;
-use crate::message::{Message, SerfMessage};
+use crate::message::Message;
 use crate::secret;
 
 /// The maximum number of messages written to one packet. Older peers misread the length table of a
@@ -156,12 +156,7 @@ fn message_min_len(message: &Message<'_>) -> usize {
         Message::Suspect(m) | Message::Dead(m) => {
             27 + m.name.as_bytes().len() + m.from.as_bytes().len()
         }
-        Message::Digest(_)
-        | Message::Direct(_)
-        | Message::DirectAck(_)
-        | Message::StateDigest(_)
-        | Message::State(_) => usize::MAX,
-        Message::Serf(SerfMessage::EventOffer(_) | SerfMessage::EventRequest(_)) => usize::MAX,
+
         _ => 2,
     }
 }

@@ -98,13 +98,14 @@ impl<'a> Reader<'a> {
     pub(crate) fn u64(&mut self) -> Result<u64, Fault> {
         match self.marker()? {
             Marker::FixPos(value) => Ok(value.into()),
-            other => self.long_uint(other),
+            other => self.uint(other),
         }
     }
 
-    fn long_uint(&mut self, marker: Marker) -> Result<u64, Fault> {
+    fn uint(&mut self, marker: Marker) -> Result<u64, Fault> {
         // A signed encoding is accepted if its sign bit is clear.
         let (value, highest) = match marker {
+            Marker::FixPos(value) => return Ok(value.into()),
             Marker::Null => return Ok(0),
             Marker::U8 => return self.be8(),
             Marker::U16 => return self.be16(),
@@ -147,23 +148,11 @@ impl<'a> Reader<'a> {
 
     /// Reads any numeric encoding as a float.
     pub(crate) fn f64(&mut self) -> Result<f64, Fault> {
-        let mut ahead = *self;
-        match ahead.marker()? {
-            Marker::F64 => {
-                let value = f64::from_be_bytes(ahead.fixed()?);
-                *self = ahead;
-                Ok(value)
-            }
-            Marker::F32 => {
-                let value = f32::from_be_bytes(ahead.fixed()?).into();
-                *self = ahead;
-                Ok(value)
-            }
-            Marker::FixNeg(value) => {
-                *self = ahead;
-                Ok(value.into())
-            }
-            _ => self.u64().map(|value| value as f64),
+        match self.marker()? {
+            Marker::F64 => self.fixed().map(f64::from_be_bytes),
+            Marker::F32 => self.fixed().map(f32::from_be_bytes).map(f64::from),
+            Marker::FixNeg(value) => Ok(value.into()),
+            marker => self.uint(marker).map(|value| value as f64),
         }
     }
 
@@ -198,12 +187,7 @@ impl<'a> Reader<'a> {
         if let Some(len) = self.text_len(marker)? {
             return self.take(len);
         }
-        let len = match marker {
-            Marker::FixArray(len) => len.into(),
-            Marker::Array16 => self.be16()?,
-            Marker::Array32 => self.be32()?,
-            _ => return Err(Fault::Malformed),
-        };
+        let len = self.items(marker)?.ok_or(Fault::Malformed)?;
         let bytes = self.take(len)?;
         match bytes.is_ascii() {
             true => Ok(bytes),
@@ -214,25 +198,30 @@ impl<'a> Reader<'a> {
     /// Reads an array header and returns its length. A map counts as an array of its keys and
     /// values.
     pub(crate) fn array_len(&mut self) -> Result<u64, Fault> {
-        match self.marker()? {
-            Marker::Null => Ok(0),
-            Marker::FixArray(len) => Ok(len.into()),
-            Marker::Array16 => self.be16(),
-            Marker::Array32 => self.be32(),
-            marker => Ok(2 * self.pairs(marker)?),
-        }
+        let marker = self.marker()?;
+        let items = self.items(marker)?;
+        items.map_or_else(|| Ok(2 * self.pairs(marker)?), Ok)
+    }
+
+    /// Reads the length of an array. Returns `None` for any other marker.
+    #[inline]
+    fn items(&mut self, marker: Marker) -> Result<Option<u64>, Fault> {
+        Ok(Some(match marker {
+            Marker::FixArray(len) => len.into(),
+            Marker::Array16 => self.be16()?,
+            Marker::Array32 => self.be32()?,
+            _ => return Ok(None),
+        }))
     }
 
     /// Reads a map header and returns the number of pairs.
     pub(crate) fn map_len(&mut self) -> Result<u64, Fault> {
-        match self.marker()? {
-            Marker::Null => Ok(0),
-            marker => self.pairs(marker),
-        }
+        self.marker().and_then(|marker| self.pairs(marker))
     }
 
     fn pairs(&mut self, marker: Marker) -> Result<u64, Fault> {
         match marker {
+            Marker::Null => Ok(0),
             Marker::FixMap(len) => Ok(len.into()),
             Marker::Map16 => self.be16(),
             Marker::Map32 => self.be32(),
@@ -260,28 +249,17 @@ impl<'a> Reader<'a> {
         names: &[&[u8]],
         mut field: impl FnMut(&mut Self, &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
-        match self.marker()? {
-            Marker::Null => {}
-            list @ (Marker::FixArray(_) | Marker::Array16 | Marker::Array32) => {
-                let len = match list {
-                    Marker::FixArray(len) => len.into(),
-                    Marker::Array16 => self.be16()?,
-                    _ => self.be32()?,
-                };
-                let mut names = names.iter();
-                for _ in 0..len {
-                    match names.next() {
-                        Some(name) => field(self, name)?,
-                        None => self.skip()?,
-                    }
-                }
-            }
-            map => {
-                for _ in 0..self.pairs(map)? {
-                    let name = self.text()?;
-                    field(self, name)?;
-                }
-            }
+        let marker = self.marker()?;
+        if let Some(len) = self.items(marker)? {
+            // A surplus value has no name, so `field` skips it.
+            let names = names.iter().copied().chain(core::iter::repeat(&[][..]));
+            return (0..len)
+                .zip(names)
+                .try_for_each(|(_, name)| field(self, name));
+        }
+        for _ in 0..self.pairs(marker)? {
+            let name = self.text()?;
+            field(self, name)?;
         }
         Ok(())
     }

@@ -46,69 +46,34 @@ impl Announcement {
         &self.bytes[usize::from(self.meta)..]
     }
 
-    /// Appends the kind, the incarnation and the announcement, with a length prefix. Returns
-    /// `false` and leaves `out` unchanged if it would exceed `limit` bytes.
+    /// Appends `tag`, `numbers` and the announcement, with a length prefix: a message's kind and
+    /// incarnation, or an entry's state, intent and incarnation. Returns `false` and leaves `out`
+    /// unchanged if it would exceed `limit` bytes.
     #[inline]
-    pub(super) fn append_sized(
+    pub(super) fn append_sized<const N: usize>(
         &self,
         out: &mut Vec<u8>,
         limit: usize,
-        kind: u8,
-        incarnation: u32,
+        tag: u8,
+        numbers: [u64; N],
     ) -> bool {
+        let len = 1 + N + self.bytes.len();
         // Fail fast: a nearly full packet is offered several messages that do not fit.
-        if limit.saturating_sub(out.len()) < 3 + self.bytes.len() {
+        if limit.saturating_sub(out.len()) <= len {
             return false;
         }
-        let len = u8::try_from(2 + self.bytes.len());
-        match (len, u8::try_from(incarnation)) {
-            // Fast path: every varint is one byte.
-            (Ok(len @ 0..0x80), Ok(incarnation @ 0..0x80)) => {
-                out.extend_from_slice(&[len, kind, incarnation]);
-                out.extend_from_slice(&self.bytes);
-                true
-            }
-            _ => append_sized(out, limit, |out| {
-                out.push(kind);
-                append(out, &incarnation);
-                out.extend_from_slice(&self.bytes);
-            }),
+        // Fast path: every varint is one byte.
+        if len < 0x80 && numbers.iter().all(|number| *number < 0x80) {
+            out.extend_from_slice(&[len as u8, tag]);
+            out.extend_from_slice(&numbers.map(|number| number as u8));
+            out.extend_from_slice(&self.bytes);
+            return true;
         }
-    }
-
-    /// Like [`append_sized`](Self::append_sized), but appends a push/pull entry.
-    #[inline]
-    pub(super) fn append_entry(
-        &self,
-        out: &mut Vec<u8>,
-        limit: usize,
-        state: SyncState,
-        intent: Intent,
-        incarnation: u32,
-    ) -> bool {
-        let numbers = (
-            u8::try_from(3 + self.bytes.len()),
-            u8::try_from(intent.to_bits()),
-            u8::try_from(incarnation),
-        );
-        let room = limit.saturating_sub(out.len());
-        match numbers {
-            // Fast path: every varint is one byte.
-            (Ok(len @ 0..0x80), Ok(intent @ 0..0x80), Ok(incarnation @ 0..0x80)) => {
-                let fits = room > usize::from(len);
-                if fits {
-                    out.extend_from_slice(&[len, state as u8, intent, incarnation]);
-                    out.extend_from_slice(&self.bytes);
-                }
-                fits
-            }
-            _ => append_sized(out, limit, |out| {
-                out.push(state as u8);
-                append(out, &intent);
-                append(out, &incarnation);
-                out.extend_from_slice(&self.bytes);
-            }),
-        }
+        append_sized(out, limit, |out| {
+            out.push(tag);
+            numbers.iter().for_each(|number| append(out, number));
+            out.extend_from_slice(&self.bytes);
+        })
     }
 
     /// Returns the length of the first entry in `bytes` if it is redundant: the member is alive,

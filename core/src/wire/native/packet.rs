@@ -57,7 +57,7 @@ impl<'b> PacketWriter<'b> {
     /// Like [`push`](Self::push), for a [`Message::Alive`] whose fields are already encoded.
     #[must_use = "false means that the message is not in the packet"]
     pub(crate) fn push_alive(&mut self, incarnation: u32, announced: &Announcement) -> bool {
-        announced.append_sized(self.buf, self.limit, kind::ALIVE, incarnation)
+        announced.append_sized(self.buf, self.limit, kind::ALIVE, [incarnation.into()])
     }
 
     /// Returns the remaining budget in bytes. A message needs its length (one byte, or two from 128

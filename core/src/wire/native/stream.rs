@@ -220,7 +220,8 @@ impl<'b> SyncWriter<'b> {
         incarnation: u32,
         announced: &Announcement,
     ) -> bool {
-        let done = announced.append_entry(self.buf, self.limit, state, intent, incarnation);
+        let numbers = [intent.to_bits(), incarnation.into()];
+        let done = announced.append_sized(self.buf, self.limit, state as u8, numbers);
         self.count += u32::from(done);
         done
     }
