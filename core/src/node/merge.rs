@@ -200,8 +200,10 @@ impl Node {
                     if state == Some(State::Suspect) && incarnation == Some(alive.incarnation) => {}
                 SyncState::Suspect | SyncState::Dead => {
                     // A suspect is still a member. It must be added, or later updates about it
-                    // would be ignored.
-                    let unheard_of = matches!(incarnation, None | Some(0));
+                    // would be ignored. It evicts no departed member: two of those would then
+                    // bring each other back forever.
+                    let has_room = self.members.table().len() < self.cx.params.max_members as usize;
+                    let unheard_of = incarnation.map_or(has_room, |it| it == 0);
                     if unheard_of && entry.state == SyncState::Suspect {
                         self.on_alive(&alive, Source::Local);
                     }

@@ -128,6 +128,26 @@ fn a_newcomer_learns_of_members_that_are_suspected_and_of_none_that_is_dead() {
     assert_eq!(newcomer.counters().suspicions, 1);
 }
 
+/// The suspect may be a member that this node has just evicted.
+#[test]
+fn an_unknown_suspect_evicts_no_departed_member() {
+    let config = Config {
+        max_members: 2,
+        ..Config::lan()
+    };
+    let mut full = node(0, config, 1, Instant::ZERO);
+    let mut snapshot = crate::snapshot::State::new(false);
+    let (failed, addr) = (name(3), addr(3));
+    snapshot.apply(&crate::snapshot::Record::Failed { name: failed, addr });
+    full.restore(&snapshot);
+    let (entries, suspect) = (|it| [Ok::<_, ()>(it)].into_iter(), name(1));
+    for (state, is_added) in [(SyncState::Suspect, false), (SyncState::Alive, true)] {
+        let entry = entry(state, &suspect, super::addr(1));
+        full.merge_entries(entries(entry), |_, _| false, |_, ()| ());
+        assert_eq!(full.member(&suspect).is_some(), is_added);
+    }
+}
+
 /// The peer has run a whole suspicion already. After a cluster restart, many nodes learn of a death
 /// this way, and each would wait for the maximum timeout.
 #[test]
