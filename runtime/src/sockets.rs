@@ -189,17 +189,12 @@ pub fn stream_failure(error: &io::Error) -> StreamFailure {
 mod tests {
     use super::*;
 
-    fn free_port() -> u16 {
-        let sockets = Sockets::bind("127.0.91.1:0".parse().unwrap()).unwrap();
-        sockets.addr.port()
-    }
-
     #[test]
     #[cfg(target_os = "linux")]
     fn single_addresses_may_be_taken_beside_every_address_but_each_only_once() {
-        let port = free_port();
-        let at = |ip: [u8; 4]| SocketAddr::from((ip, port));
-        let every = Sockets::bind(at([0, 0, 0, 0])).unwrap();
+        // Only the wildcard finds a port that is free on every address.
+        let every = Sockets::bind(([0, 0, 0, 0], 0).into()).unwrap();
+        let at = |ip: [u8; 4]| SocketAddr::from((ip, every.addr.port()));
         let single = Sockets::bind(at([127, 0, 91, 2])).unwrap();
         let other = Sockets::bind(at([127, 0, 91, 3])).unwrap();
         for taken in [at([127, 0, 91, 2]), at([127, 0, 91, 3]), at([0, 0, 0, 0])] {
