@@ -148,7 +148,7 @@ impl Node {
         let (mut accusations, mut has_returned) = (Vec::new(), false);
         // New members are rebroadcast: when many join at once, most nodes learn of them this way.
         let mut near = 0;
-        let (mut strange, mut on_decrypted) = (false, false);
+        let (mut has_incompatible, mut has_compatible) = (false, false);
         loop {
             while near != self.cx.me
                 && let Some(record) = self.members.table().get(near)
@@ -156,7 +156,7 @@ impl Node {
                 && skip(&mut entries, record)
             {
                 near += 1;
-                on_decrypted = true;
+                has_compatible = true;
             }
             let Some(entry) = entries.next() else {
                 break;
@@ -173,8 +173,8 @@ impl Node {
             let record = known.and_then(|slot| self.members.table().get(slot));
             let (state, incarnation) = (record.map(Record::state), record.map(|it| it.incarnation));
             match known.is_some() || self.members.understands(&alive, &self.cx) {
-                true => on_decrypted = true,
-                false => strange = true,
+                true => has_compatible = true,
+                false => has_incompatible = true,
             }
             if let Some(slot) = known {
                 near = slot + 1;
@@ -203,8 +203,8 @@ impl Node {
                     // would be ignored. It evicts no departed member: two of those would then
                     // bring each other back forever.
                     let has_room = self.members.table().len() < self.cx.params.max_members as usize;
-                    let unheard_of = incarnation.map_or(has_room, |it| it == 0);
-                    if unheard_of && entry.state == SyncState::Suspect {
+                    let is_unknown = incarnation.map_or(has_room, |it| it == 0);
+                    if is_unknown && entry.state == SyncState::Suspect {
                         self.on_alive(&alive, Source::Local);
                     }
                     let accused = Accused {
@@ -229,7 +229,7 @@ impl Node {
             }
         }
         self.settle(&accusations, has_returned);
-        on_decrypted || !strange
+        has_compatible || !has_incompatible
     }
 
     /// Returns `true` if the local announcement is at least as new as the entry's, so that

@@ -1,5 +1,9 @@
 //! The heal step: ends the background faults, and does what no cluster can do for itself.
 
+use std::cmp::Reverse;
+
+use serf_core::{Member, Node};
+
 use crate::world::Truth;
 use crate::{Link, Op, World};
 
@@ -52,18 +56,23 @@ fn align_keyrings(world: &mut World) -> u64 {
 fn join_splits(world: &mut World) -> u64 {
     // A failed member is no way back if it may be reaped before it is dialled.
     let is_retained = world.settling_time() < Some(world.params.reconnect_timeout);
-    let finds = |node, peer| is_retained || world.lists_alive(node, peer);
+    let finds = |node, peer| {
+        world.lists_alive(node, peer) || is_retained && is_recognisable(world, node, peer)
+    };
     let (network, groups) = (
         Truth::of(world),
         Truth::by_knowledge(world, finds).clusters(),
     );
     let mut count = 0;
-    for (nth, node) in groups.iter().map(|it| it[0]).enumerate() {
-        if let Some(larger) = groups[..nth]
-            .iter()
-            .find(|it| network.connects(node, it[0]))
-        {
-            let (seeds, retry, replay) = (vec![larger[0]], true, false);
+    // A lone node that is joined to strangers is no longer recognisable.
+    let best_connected = |nodes: &[usize]| {
+        let peers = |&node: &usize| Reverse(world.node(node).map(Node::alive_count));
+        nodes.iter().copied().min_by_key(peers)
+    };
+    let nodes: Vec<usize> = groups.iter().filter_map(|it| best_connected(it)).collect();
+    for (nth, &node) in nodes.iter().enumerate() {
+        if let Some(&larger) = nodes[..nth].iter().find(|&&it| network.connects(node, it)) {
+            let (seeds, retry, replay) = (vec![larger], true, false);
             world.apply(Op::Join {
                 node,
                 seeds,
@@ -74,4 +83,17 @@ fn join_splits(world: &mut World) -> u64 {
         }
     }
     count
+}
+
+/// Returns `true` if `node` can tell `peer` from a namesake in another cluster: it is alone, or the two
+/// have another member in common.
+fn is_recognisable(world: &World, node: usize, peer: usize) -> bool {
+    let (Some(node), Some(other)) = (world.node(node), world.node(peer)) else {
+        return false;
+    };
+    let is_common = |it: Member| {
+        let known = node.member(it.name());
+        it.name() != world.name(peer) && known.is_some_and(|known| known.addr() == it.addr())
+    };
+    other.alive_count() == 1 || other.members().any(is_common)
 }

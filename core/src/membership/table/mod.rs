@@ -197,6 +197,9 @@ impl Table {
                 State::Alive => self.changes.remove(slot),
                 _ => self.reset_age(slot, now),
             }
+        } else if state == State::Suspect && record.incarnation != incarnation {
+            // The member has refuted in between, so this is another suspicion.
+            self.reset_age(slot, now);
         }
         record.incarnation = incarnation;
         self.write(slot, Some(record));

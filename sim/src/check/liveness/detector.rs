@@ -53,7 +53,7 @@ impl Suspicions {
                 timeout(params, size, accusers.len().saturating_sub(1))
             }
             // A root has timed the suspicion, which reached this node later.
-            Cause::Declared { .. } if world.len() > FEW_SUSPECTS => Duration::ZERO,
+            Cause::Declared { .. } if world.len() > FEW_SUSPECTS => params.probe_timeout / 2,
             _ if params.refusal_timeout.is_zero() => timeout(params, 1, 0),
             _ if size > FEW_SUSPECTS => Duration::ZERO,
             _ => timeout(params, 1, 0).min(params.refusal_timeout),
