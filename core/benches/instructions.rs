@@ -1,9 +1,8 @@
-//! How many instructions and heap allocations a node takes for what it does most.
+//! Counts the instructions and heap allocations of a node's most frequent operations.
 //!
-//! `cargo bench -p serf-bench-core --bench instructions`, with valgrind installed. Unlike wall time
-//! the counts do not depend on what else the machine is doing. Each operation runs under
-//! callgrind twice, a few times and many times, and the difference is divided: what setting up
-//! costs falls out.
+//! `cargo bench -p serf-bench-core --bench instructions` needs valgrind. Unlike wall time, the
+//! counts do not depend on the machine's load. Each operation runs under callgrind with a small and
+//! a large count, and the difference cancels the setup cost.
 //!
 //! With `--test` each operation runs once, without valgrind and without measuring.
 #![expect(
@@ -71,14 +70,14 @@ const OPERATIONS: &[Operation] = &[
     ("... memberlist compressed", |n| read_syncs(2, n)),
 ];
 
-/// The wires by number.
+/// The wire formats, by index.
 const WIRES: [&str; 3] = ["native", "memberlist", "memberlist compressed"];
 
 struct Counting;
 
 static ALLOCATIONS: AtomicU64 = AtomicU64::new(0);
 
-// SAFETY: every call is passed on unchanged to the system allocator.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 #[allow(unsafe_code, reason = "an allocator cannot be written without")]
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -201,7 +200,7 @@ fn read_syncs(number: usize, times: u64) {
     }
 }
 
-/// How long the same messages are on each wire.
+/// The size of the same messages in each wire format.
 fn sizes() {
     println!(
         "\n{:<42} {:>12} {:>12} {:>12}",
@@ -226,7 +225,7 @@ fn pings(members: usize, times: u64) {
     }
 }
 
-/// The journal is taken each time, as the runtime does at its leisure.
+/// The journal is drained in each iteration, as the runtime would do eventually.
 fn recorded_pings(members: usize, times: u64) {
     recorded(work::quiet(recorded_node(members)), times);
 }
@@ -253,7 +252,7 @@ fn recorded(mut node: Node, times: u64) {
     }
 }
 
-/// Known news changes nothing, so one node will do.
+/// A duplicate update changes nothing, so one node is enough.
 fn known(members: usize, times: u64) {
     let mut node = work::quiet_node(members);
     let packet = work::announcements(50..60, 1);
@@ -262,8 +261,8 @@ fn known(members: usize, times: u64) {
     }
 }
 
-/// The same members are announced with rising incarnations. As all packets are made whatever the
-/// count, that costs the same in both runs.
+/// Announces the same members with rising incarnations. All packets are built regardless of the
+/// count, so their cost cancels out.
 fn news(members: usize, times: u64) {
     let mut node = work::quiet_node(members);
     let packets: Vec<_> = (2..)
@@ -275,7 +274,7 @@ fn news(members: usize, times: u64) {
     }
 }
 
-/// Every packet announces others; the application hears of them.
+/// Every packet announces new members, which produces events.
 fn strangers(members: usize, times: u64) {
     let mut node = work::quiet_node(members);
     let (packets, mut buf) = (work::strangers(MANY as usize), Vec::with_capacity(2048));
@@ -285,7 +284,7 @@ fn strangers(members: usize, times: u64) {
     }
 }
 
-/// The queue lasts for hundreds of packets, so one node will do.
+/// The queue lasts for hundreds of packets, so one node is enough.
 fn full_packets(times: u64) {
     let mut node = work::busy_node(200);
     let (ping, mut buf) = (work::ping(), Vec::with_capacity(2048));
@@ -313,8 +312,8 @@ fn merges(times: u64, answer: bool) {
     std::mem::forget(nodes);
 }
 
-/// As many copies whatever the count, so that making them costs the same in both runs. Each
-/// drains once, so that its buffers are there.
+/// The number of clones is fixed, so their cost cancels out. Each is drained once to allocate its
+/// buffers.
 fn copies(node: &Node, _times: u64) -> Vec<Node> {
     (0..MANY).map(|_| node.clone()).collect()
 }

@@ -1,4 +1,4 @@
-//! How long a node takes for what it does most. Wall time is noisy: compare within one run.
+//! Times a node's most frequent operations. Wall time is noisy, so compare within one run.
 //!
 //! `cargo bench -p serf-bench-core --bench node`
 
@@ -37,8 +37,8 @@ fn gossip(c: &mut Criterion) {
         c.bench_function(&format!("10 alives already known/{members} members"), |b| {
             b.iter(|| node.handle_datagram(work::addr(1), black_box(&known), work::NOW));
         });
-        // Rising incarnations make the same members news again and again, for one warm node: a
-        // clone would copy its share of the table at the first write.
+        // Rising incarnations keep the updates new for one warm node. A clone would copy the shared
+        // table at its first write.
         let mut incarnation = 1;
         c.bench_function(&format!("10 alives that are news/{members} members"), |b| {
             b.iter_batched(
@@ -54,8 +54,8 @@ fn gossip(c: &mut Criterion) {
     }
 }
 
-/// New members cannot be new twice, so there are clones here, each for as many packets as make it
-/// grow by a tenth. A first stranger, unmeasured, makes it write to all that it shares and grows.
+/// A member is new only once, so each clone gets enough packets to grow by a tenth. An unmeasured
+/// first newcomer triggers the copy-on-write and the reallocations.
 fn strangers(c: &mut Criterion, members: usize) {
     let node = work::quiet_node(members);
     let packets = work::strangers(members / 100 + 1);

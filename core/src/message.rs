@@ -94,7 +94,7 @@ pub struct Digest {
 }
 
 impl Digest {
-    /// Whether it says anything of events.
+    /// Returns `true` if the digest covers events.
     pub(crate) fn covers_events(&self) -> bool {
         self.since <= self.until
     }

@@ -284,7 +284,7 @@ mod tests {
     use crate::message::RawName;
 
     #[test]
-    fn the_default_timeout_follows_the_reference() {
+    fn the_default_timeout_matches_hashicorp_serf() {
         let interval = Duration::from_millis(200);
         for (members, millis) in [
             (0, 3200),

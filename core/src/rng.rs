@@ -12,7 +12,7 @@ pub(crate) enum Purpose {
     Probe = 1,
     /// Choice of gossip targets.
     Gossip = 2,
-    /// Partners of state exchanges and reconnects.
+    /// Peers for push/pulls and redials.
     Sync = 3,
     /// Initial phases of timers, sequence numbers and hash keys.
     Setup = 4,
@@ -30,7 +30,7 @@ pub(crate) enum Purpose {
 #[serde(from = "Position", into = "Position")]
 pub(crate) struct Rng(ChaCha8Rng);
 
-/// Seed, stream, and how many words have been drawn.
+/// Serialises the seed, the stream and the position in it.
 type Position = ([u8; 32], u64, u128);
 
 impl From<Position> for Rng {

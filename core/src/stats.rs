@@ -241,15 +241,14 @@ counters! {
 pub struct QueueStats {
     /// The number of queued messages.
     pub depth: usize,
-    /// The age of the oldest message. For gossip, it has a resolution of 17 ms and wraps after 39
-    /// hours.
+    /// The age of the oldest message.
     pub age: Duration,
     /// The total number of messages evicted before they reached their retransmit limit.
     pub displaced: u64,
 }
 
 impl QueueStats {
-    /// Both queues together.
+    /// Combines the statistics of two queues.
     pub(crate) fn and(self, other: Self) -> Self {
         Self {
             depth: self.depth + other.depth,

@@ -8,9 +8,8 @@ use serde::{Deserialize, Serialize};
 
 /// A point in time, in nanoseconds since an arbitrary start that the caller chooses once.
 ///
-/// Unlike `std::time::Instant` it can be made from a number, hashed, printed and stored in a
-/// trace. Arithmetic saturates at both ends (the far end is 584 years away), so no remote input
-/// can make it wrap.
+/// Unlike `std::time::Instant`, it can be created from a number, hashed and serialised. Arithmetic
+/// saturates at zero and at 584 years, so remote input cannot make it wrap.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Instant(u64);
 
@@ -45,7 +44,7 @@ impl Instant {
     }
 }
 
-/// Nanoseconds of a duration, saturating.
+/// Converts a duration to nanoseconds, saturating.
 pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

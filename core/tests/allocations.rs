@@ -1,5 +1,5 @@
-//! Steady state takes no memory: pings, acks and gossip that is known already, and packets of the
-//! memberlist wire, sealed or not.
+//! The steady state does not allocate: pings, acks, duplicate gossip, and memberlist packets with
+//! or without encryption.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -25,7 +25,7 @@ fn count_one() {
     ALLOCATIONS.set(ALLOCATIONS.get() + 1);
 }
 
-// SAFETY: every call is passed on unchanged to the system allocator.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 #[allow(unsafe_code, reason = "an allocator cannot be written without")]
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -97,8 +97,7 @@ fn run(
 
 #[test]
 fn steady_state_allocates_nothing() {
-    // No state exchanges: a stream's message is built in the caller's buffer, but the stream
-    // itself is an entry in a table.
+    // No push/pulls, because each stream allocates a table entry.
     let config = Config {
         push_pull_interval: Duration::ZERO,
         ..Config::lan()
@@ -136,7 +135,7 @@ fn steady_state_allocates_nothing() {
     for inbox in &mut mail {
         inbox.reserve(2048);
     }
-    // Until everything has been told and every buffer has been used.
+    // Warm up until the queues are empty and every buffer has been used.
     run(&mut nodes, &mut buf, &mut mail, 1..60_000);
     assert!(nodes.iter().all(|node| node.queued_broadcasts() == 0));
 
@@ -157,7 +156,7 @@ fn steady_state_allocates_nothing() {
 }
 
 #[test]
-fn packets_of_the_memberlist_wire_take_no_memory() {
+fn memberlist_packets_allocate_nothing() {
     let alive = |n| {
         Message::Alive(Alive {
             incarnation: 1,
@@ -187,7 +186,7 @@ fn packets_of_the_memberlist_wire_take_no_memory() {
         let messages = memberlist::read_packet(packet, origin, &mut unpacker).expect("a packet");
         assert_eq!(messages.filter(|message| message.is_ok()).count(), 10);
     };
-    // Until every buffer has been used.
+    // Warm up until every buffer has been used.
     round(true);
     let before = ALLOCATIONS.get();
     for n in 0..100 {

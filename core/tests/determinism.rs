@@ -166,8 +166,8 @@ fn a_recorded_run_repeats_action_by_action() {
     );
     assert!(actions > 60_000, "{actions} actions");
 
-    // Also the same in debug and release and on every platform. A change of behaviour changes
-    // the number: look at what changed, then write down the new one.
+    // The hash is equal in debug and release builds and on every platform. If a change of behaviour
+    // is intended, update it.
     assert_eq!(first, EXPECTED, "in hexadecimal: {first:#x}");
 }
 

@@ -1,4 +1,4 @@
-//! S-37: bytes that are meant to harm are refused within stated memory, and counted by kind.
+//! S-37: malicious input is rejected within the documented memory limits, and counted by kind.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -9,20 +9,20 @@ use serf_core::wire::memberlist::MAX_INFLATED;
 use serf_core::wire::native::write_stream_message;
 use serf_core::{Config, Counters, Identity, Instant, Name, Node, Params, StreamInput};
 
-/// What a packet can make a node take, at the most.
+/// The most memory that a packet can make a node allocate.
 const PACKET_COST: usize = 2 << 20;
 
-/// The most bytes of a message on a stream, here.
+/// The size limit of a stream message in these tests.
 const STREAM_CAP: usize = 256 * 1024;
 
-/// What a stream can make a node take beyond what has arrived: the plain form of a message, in a
-/// buffer that is moved as it grows, and a decoder.
+/// The memory that a stream can take beyond the received bytes: the decompressed message, in a
+/// buffer that is reallocated as it grows, and a decoder.
 const STREAM_COST: usize = 2 * STREAM_CAP + 128 * 1024;
 
 struct Counting;
 
 thread_local! {
-    /// What this thread has now, and the most that it had; each test has a thread of its own.
+    /// The current and the peak allocation of this thread. Each test has its own thread.
     static HELD: Cell<isize> = const { Cell::new(0) };
     static PEAK: Cell<isize> = const { Cell::new(0) };
 }
@@ -33,7 +33,7 @@ fn add(bytes: usize) {
     PEAK.set(PEAK.get().max(held));
 }
 
-// SAFETY: every call is passed on unchanged to the system allocator.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 #[allow(unsafe_code, reason = "an allocator cannot be written without")]
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -47,7 +47,7 @@ unsafe impl GlobalAlloc for Counting {
     }
 
     unsafe fn realloc(&self, ptr: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
-        // Both may be there for a moment.
+        // Both allocations may exist briefly.
         add(new_size);
         HELD.set(HELD.get() - layout.size() as isize);
         unsafe { System.realloc(ptr, layout, new_size) }
@@ -57,7 +57,7 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// How many bytes more there were at once while this ran.
+/// Returns the peak of the additional memory that a call allocates.
 fn cost(run: impl FnOnce()) -> usize {
     let before = HELD.get();
     PEAK.set(before);
@@ -118,7 +118,7 @@ fn alive(versions: &[u8], addr: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// A packet of the native wire with this in it.
+/// Wraps bytes in a native packet.
 fn native(content: &[u8]) -> Vec<u8> {
     let mut packet = vec![0xb1];
     let sum = xxhash_rust::xxh3::xxh3_64(content) as u32;
@@ -127,7 +127,7 @@ fn native(content: &[u8]) -> Vec<u8> {
     packet
 }
 
-/// A frame of the native wire: a ping for somebody else.
+/// Returns a native frame with a ping for another node.
 fn native_frame() -> Vec<u8> {
     let mut frame = Vec::new();
     let ping = StreamMessage::Ping(Ping {
@@ -255,7 +255,7 @@ fn s_37_packets_are_refused_within_two_mebibytes_and_counted_by_kind() {
         );
         assert_eq!(node.member_count(), 1, "{what}");
     }
-    // One after the other they take no more than one alone may.
+    // In sequence they stay within the limit for one.
     let mut node = node();
     let cost = cost(|| {
         for _ in 0..10 {

@@ -1,4 +1,4 @@
-//! A key that is forgotten is nowhere in memory any more: not in a node, not in what it has freed.
+//! A removed key remains neither in a node nor in freed memory.
 
 mod arena;
 
@@ -26,7 +26,7 @@ const STEP: Duration = Duration::from_millis(50);
 struct Cluster {
     nodes: Vec<Node>,
     now: Instant,
-    /// What comes next to whom, from whom.
+    /// The datagrams in flight, with their receivers and senders.
     mail: VecDeque<(usize, SocketAddr, Vec<u8>)>,
     outcomes: Vec<Outcome>,
 }
@@ -48,7 +48,7 @@ impl Cluster {
     fn new(config: Config) -> Self {
         let params = Params::new(config).expect("a valid configuration");
         let now = Instant::ZERO;
-        // One that keeps a journal, whose copies keep none.
+        // This node records a journal. Its clones do not.
         let first = Node::recorded(identity(1), params, [1; 32], now).expect("a valid identity");
         let mut first = first.with_keyring(Keyring::new(old_key()));
         for n in 2..=NODES {
@@ -86,7 +86,7 @@ impl Cluster {
 
     fn drain(&mut self, n: usize) {
         let from = addr(n as u8 + 1);
-        // A buffer of its own each time, as if another runtime freed it at once.
+        // A new buffer each time, like a runtime that frees it at once.
         let mut buf = Vec::new();
         loop {
             buf.clear();
@@ -118,7 +118,7 @@ impl Cluster {
         assert!(report.is_complete(), "{report:?}");
     }
 
-    /// The request is among what the node still has to tell, all of which is saved.
+    /// The request is still in the gossip queue, which the checkpoint includes.
     fn begin_another_journal(&mut self) {
         let mut journal = Vec::new();
         assert!(self.nodes[0].take_journal(&mut journal));

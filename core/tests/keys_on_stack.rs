@@ -1,4 +1,4 @@
-//! A key that is expanded leaves no copy on the stack.
+//! Key expansion leaves no copy of the key on the stack.
 
 #![cfg(target_os = "linux")]
 
@@ -11,7 +11,7 @@ use serf_core::wire::seal::Sealer;
 
 const SECRET: [u8; 32] = *b"7d!kQ0.zR2#vX9@pL4%mB6&cT8*yN1+w";
 
-/// Whether a part of the key is on this thread's stack after a call, below where the caller is.
+/// Returns `true` if a call leaves part of the key on the stack below the caller's frame.
 #[allow(clippy::disallowed_methods, reason = "a test may read its own memory")]
 fn is_left_by(call: impl FnOnce()) -> bool {
     let memory = File::open("/proc/self/mem").expect("a process may read itself");
@@ -27,7 +27,7 @@ fn is_left_by(call: impl FnOnce()) -> bool {
 
 #[inline(never)]
 fn copy(key: &[u8; 32]) {
-    // Behind what reading the memory takes of the stack itself.
+    // Stays below the stack that the search itself uses.
     black_box(([0_u8; 2048], *key, [0_u8; 2048]));
 }
 
@@ -40,6 +40,6 @@ fn expand(ring: &Keyring) {
 fn an_expanded_key_is_not_left_on_the_stack() {
     let ring = Keyring::new(Key::new(&SECRET).expect("a valid length"));
     assert!(!is_left_by(|| expand(&ring)));
-    // Last, as it stays there.
+    // This case comes last, because it leaves the key on the stack.
     assert!(is_left_by(|| copy(&SECRET)), "what is there is found");
 }

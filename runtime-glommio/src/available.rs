@@ -1,4 +1,4 @@
-//! Whether the kernel lets glommio run, and if not, why.
+//! Checks whether the kernel supports glommio.
 
 use std::fs;
 use std::io;

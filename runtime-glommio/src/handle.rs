@@ -1,4 +1,4 @@
-//! The handle that stays with its node.
+//! A handle that is local to its node's executor.
 
 use std::marker::PhantomData;
 use std::ops::Deref;

@@ -1,11 +1,11 @@
 //! glommio's sockets and timer, as a node's loop uses them.
 //!
-//! The ring treats a non-blocking socket as one that never waits. So the sockets are blocking,
-//! and what must not wait says so itself.
+//! io_uring fails operations on a non-blocking socket instead of waiting. The sockets are therefore
+//! blocking, and calls that must not wait request that themselves.
 //!
-//! No operation of the ring that takes something out of a socket is ever cancelled, as what it took
-//! might be lost. Datagrams are peeked at through the ring and received without waiting; accepts
-//! end when the listener is shut down.
+//! An operation that consumes data from a socket is never cancelled, because the data could be
+//! lost. Datagrams are peeked through the ring and then received without blocking. Accepts end when
+//! the listener is shut down.
 
 use std::cell::RefCell;
 use std::io;

@@ -1,4 +1,4 @@
-//! Streams over something else than TCP alone, and datagrams over something else than UDP alone.
+//! Custom transports for streams and datagrams.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn bound_to_everything_the_first_private_address_is_advertised() {
+    fn a_wildcard_bind_advertises_the_first_private_address() {
         let machine = [
             "127.0.0.1",
             "203.0.113.7",
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_private_address_a_public_one_is_taken_and_at_last_the_loopback() {
+    fn the_fallbacks_are_a_public_address_and_then_loopback() {
         let machine = ["127.0.0.1", "169.254.3.3", "203.0.113.7", "fd00::1"];
         assert_eq!(
             chosen(None, "0.0.0.0:7946", &machine),

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instant_survives_the_way_to_the_system_and_the_far_future_is_not_out_of_reach() {
+    fn instants_round_trip_and_the_far_future_does_not_overflow() {
         let clock = Clock::new();
         let later = clock.to_system(Instant::from_millis(1500));
         assert_eq!(later - clock.start, Duration::from_millis(1500));

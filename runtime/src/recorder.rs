@@ -140,7 +140,7 @@ mod tests {
         let mut node = Node::recorded(identity, params, [0; 32], now).unwrap();
         for _ in 0..200 {
             now = now + DELAY;
-            // The node remembers it: this is what makes its state grow.
+            // The node stores the event, so its checkpoints grow.
             node.user_event("news", &[7; 400], false, now).unwrap();
             while !matches!(node.poll_action(&mut Vec::new()), Action::Wait(_)) {}
             recorder.settled(&mut node, now);
@@ -152,7 +152,8 @@ mod tests {
             .map(|file| file.unwrap().metadata().unwrap().len())
             .collect();
         assert!(sizes.len() > 3, "{sizes:?}");
-        // The inputs, as much again for states, and the state that the last file begins with.
+        // The bound covers the inputs, as much again for checkpoints, and the last file's
+        // checkpoint.
         let inputs = 200 * 500;
         assert!(sizes.iter().sum::<u64>() < 3 * inputs, "{sizes:?}");
     }

@@ -1,4 +1,4 @@
-//! What a sweep has put to the test, and what it has not.
+//! The features and operations that a sweep has exercised.
 
 use std::collections::BTreeMap;
 

@@ -59,7 +59,7 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
         nth,
     };
     let mut results = Results::of(args.source.arguments().trim(), part);
-    // Drawing many worlds takes long, too, and ends with what there is as well.
+    // Generating many scenarios is slow too, so an interrupt there also yields partial results.
     interrupt::watch();
     let seeds = args.seeds.clone().take_while(|_| !interrupt::requested());
     let work = seeds
@@ -78,7 +78,7 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
     let (ran, wanted) = (results.seeds.len() as u64, results.wanted);
     if ran < wanted {
         errln!("stopped early: {ran} of {wanted} seeds run");
-        // A budget that is used up is as it should be, if there is anything to show for it.
+        // An exhausted budget is a success, provided that at least one seed finished.
         if interrupt::requested() || ran == 0 {
             results.unfinished.insert(part);
         }
@@ -101,7 +101,7 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
     Ok(Verdict::of(verdict == Verdict::Passed && complete))
 }
 
-/// Says what a sweep that held has shown.
+/// Prints the summary of a sweep that passed.
 fn say_required(scenarios: &Scenarios) {
     let Scenarios::One(trial) = scenarios else {
         return outln!("\nrequirements differ by seed; `serf-sim run --seed N` lists them");
@@ -112,13 +112,13 @@ fn say_required(scenarios: &Scenarios) {
     }
 }
 
-/// Shows what a sweep found, as JSON or perhaps with what checks had to judge, and judges it.
+/// Prints the results of a sweep, as JSON or as text, and returns whether it passed.
 pub(crate) fn report(
     results: &Results,
     (as_json, checks): (bool, bool),
     junit: Option<&str>,
 ) -> Result<Verdict, BadInput> {
-    // If it cannot be written, the result is at least shown.
+    // Print first, so that a failed write does not lose the result.
     let written = junit.map_or(Ok(()), |path| write(path, &junit::xml(results)));
     if as_json {
         outln!("{}", json(results));

@@ -40,7 +40,7 @@ fn the_same_seed_gives_the_same_trace_and_another_seed_another() -> Result<(), F
 }
 
 #[test]
-fn how_time_is_cut_up_does_not_matter() -> Result<(), Failure> {
+fn the_step_size_does_not_change_the_trace() -> Result<(), Failure> {
     let run = |step: Duration, steps: u32| {
         let mut world = World::builder(5).nodes(20).loss(0.1).build();
         world.join_all_through(0);

@@ -1,4 +1,4 @@
-//! The same messages on both wires, written and read through the public calls.
+//! Encodes and decodes the same messages in both wire formats, through the public API.
 
 use std::hint::black_box;
 
@@ -11,11 +11,11 @@ use serf_core::{Intent, LamportTime, VersionRange, Versions};
 
 use crate::work::{META, addr, name};
 
-/// What a node plans for one packet.
+/// The default packet budget.
 const BUDGET: usize = 1400;
 const CAP: usize = 16 << 20;
 
-/// The names of members; everything else about them follows from their number.
+/// The names of members. Their other fields are derived from their index.
 pub(crate) struct Members(Vec<String>);
 
 impl Members {
@@ -42,7 +42,7 @@ impl Members {
     }
 }
 
-/// The memberlist wire compresses, if there is a compressor.
+/// The memberlist format is compressed if there is a compressor.
 pub(crate) enum Wire {
     Native,
     Memberlist(Option<Compressor>, Unpacker),
@@ -53,7 +53,7 @@ impl Wire {
         Self::Memberlist(compress.then(Compressor::new), Unpacker::new())
     }
 
-    /// A packet of announcements; also says how many found room.
+    /// Writes a packet of announcements, and returns how many fit.
     pub(crate) fn write_packet(&mut self, buf: &mut Vec<u8>, members: &Members) -> usize {
         buf.clear();
         let alives = members.alives().map(Message::Alive);
@@ -93,7 +93,7 @@ impl Wire {
         count
     }
 
-    /// A state exchange with Serf's part of it.
+    /// Writes a push/pull, including the Serf layer's state.
     pub(crate) fn write_sync(&mut self, buf: &mut Vec<u8>, members: &Members) {
         buf.clear();
         let entries = members.alives().map(|alive| SyncEntry {
@@ -121,7 +121,7 @@ impl Wire {
         }
     }
 
-    /// Finds the end of a state exchange and reads all of it.
+    /// Frames and decodes a push/pull.
     pub(crate) fn read_sync(&mut self, frame: &[u8]) -> usize {
         let mut count = 0;
         let mut add = |entry: SyncEntry<'_>| {

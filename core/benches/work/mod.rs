@@ -1,5 +1,4 @@
-//! The operations that are measured, shared by the two benchmarks: nodes with a history, and the
-//! bytes that are fed to them. Everything goes through the public calls.
+//! The nodes and inputs that both benchmarks use, built through the public API.
 
 use std::net::SocketAddr;
 
@@ -15,7 +14,7 @@ pub(crate) const META: &[u8] = b"\xff\x83\xa2dc\xa4east\xa4rack\xa3r12\xa4role\x
 
 pub(crate) const NOW: Instant = Instant::from_millis(60_000);
 
-/// When the nth ping comes: answers to pings in quick succession carry no updates.
+/// Returns the time of the nth ping. Acks in quick succession carry no updates.
 pub(crate) fn later(nth: u64) -> Instant {
     NOW + std::time::Duration::from_millis(200 * (nth + 1))
 }
@@ -79,7 +78,7 @@ pub(crate) fn ping() -> Vec<u8> {
     buf
 }
 
-/// A state exchange that lists `count` members at incarnation 1, as a peer would send it.
+/// Returns a peer's push/pull with `count` members at incarnation 1.
 pub(crate) fn exchange(count: usize) -> Vec<u8> {
     let mut buf = Vec::new();
     let mut versions = VersionRange::EMPTY;
@@ -111,13 +110,13 @@ pub(crate) fn identity() -> Identity {
     Identity::new(Name::new(&name(0)).expect("a valid name"), addr(0))
 }
 
-/// A node that knows `members` members, with as many updates queued as it has just heard.
+/// Returns a node with `members` members and an update queued for each.
 pub(crate) fn node(members: usize) -> Node {
     let node = Node::new(identity(), params(), [7; 32], NOW).expect("a valid identity");
     filled(node, members)
 }
 
-/// Makes a new node know others.
+/// Adds members to a new node.
 pub(crate) fn filled(mut node: Node, members: usize) -> Node {
     for first in (1..members).step_by(100) {
         node.handle_datagram(
@@ -130,17 +129,17 @@ pub(crate) fn filled(mut node: Node, members: usize) -> Node {
     node
 }
 
-/// The same with nothing left to tell.
+/// Returns a node with `members` members and empty queues.
 pub(crate) fn quiet_node(members: usize) -> Node {
     quiet(node(members))
 }
 
-/// Lets a node tell what it has to tell.
+/// Empties a node's gossip queues.
 pub(crate) fn quiet(mut node: Node) -> Node {
     let mut pings = 0;
     let (ping, mut buf) = (ping(), Vec::new());
     while node.queued_broadcasts() > 0 {
-        // Pings keep it answering; acks carry the updates away.
+        // Each ping triggers an ack, which carries updates.
         node.handle_datagram(addr(1), &ping, later(pings));
         pings += 1;
         drain(&mut node, &mut buf);
@@ -164,7 +163,7 @@ pub(crate) fn merge(node: &mut Node, stream: StreamId, bytes: &[u8]) {
     node.handle_stream(stream, StreamInput::Data(bytes), NOW);
 }
 
-/// Polls until there is nothing to do. Returns how many bytes there were.
+/// Drains a node, and returns the number of bytes that it wrote.
 pub(crate) fn drain(node: &mut Node, buf: &mut Vec<u8>) -> usize {
     let mut bytes = 0;
     loop {

@@ -214,7 +214,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_first_is_the_earliest_of_those_that_run(
+        fn the_first_deadline_is_that_of_the_earliest_running_timer(
             steps in prop::collection::vec((0..COUNT, 0..4_u8, 0..20_u64), 1..60)
         ) {
             let mut timers = Timers::new();

@@ -104,7 +104,7 @@ impl CoordinateClient {
         self.own.adjustment = sum / (2.0 * WINDOW as f64);
     }
 
-    /// Keeps the whole cloud of nodes from drifting away from the origin.
+    /// Keeps the coordinates from drifting away from the origin.
     fn gravitate(&mut self, draw: impl FnMut() -> u64) {
         let distance = Coordinate::ORIGIN.distance_to(&self.own).as_secs_f64();
         let pull = distance / GRAVITY_RHO;

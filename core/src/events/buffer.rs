@@ -49,7 +49,7 @@ pub(crate) struct EventBuffer {
     /// The events of each time that has any, in order.
     by_time: BTreeMap<LamportTime, Vec<UserEvent>>,
     bytes: usize,
-    /// Of all these events, see [`digest`](Self::digest).
+    /// The hash of all these events; see [`digest`](Self::digest).
     digest: u64,
     /// The missed times that have not been reported yet.
     missed: Vec<Range<LamportTime>>,

@@ -40,11 +40,11 @@ impl Periods {
     }
 }
 
-/// When those that wait are due.
+/// The timer of a burst of buffered events.
 #[derive(Debug, Clone)]
 struct Burst {
     periods: Periods,
-    /// When the first and the last of those waiting came.
+    /// When the first and the last buffered event arrived.
     times: Option<(Instant, Instant)>,
 }
 
@@ -66,7 +66,7 @@ impl Burst {
         Some((first + self.periods.coalesce).min(last + self.periods.quiescent))
     }
 
-    /// True if the burst is over.
+    /// Returns `true` if the burst is over.
     fn end(&mut self, now: Instant) -> bool {
         let over = self.deadline().is_some_and(|deadline| deadline <= now);
         if over {
@@ -91,8 +91,8 @@ pub struct MemberBurst {
 pub struct MemberCoalescer {
     burst: Burst,
     waiting: BTreeMap<Name, MemberEvent>,
-    /// What was last handed out about each member. Those that are reaped are forgotten, so that
-    /// this grows no further than the member table.
+    /// The last event emitted about each member. Reaped members are removed, so the member table
+    /// bounds its size.
     handed_out: BTreeMap<Name, MemberEventKind>,
 }
 
@@ -107,7 +107,7 @@ impl MemberCoalescer {
         }
     }
 
-    /// Lets an event wait. Returns it if it is to be handed out at once.
+    /// Buffers an event, or returns it if it must be emitted at once.
     #[must_use = "an event that comes back does not wait"]
     pub fn push(&mut self, event: MemberEvent, now: Instant) -> Option<MemberEvent> {
         if self.burst.periods.off() {
@@ -153,7 +153,7 @@ impl MemberCoalescer {
             .collect()
     }
 
-    /// Notes what is handed out; false if that says nothing new.
+    /// Records an emitted event. Returns `false` if it repeats the previous one.
     fn mark_emitted(&mut self, name: &Name, kind: MemberEventKind) -> bool {
         let before = match kind {
             MemberEventKind::Reap => self.handed_out.remove(name),
@@ -585,7 +585,7 @@ mod tests {
         assert_eq!(members.push(member_event("0", Leave), at(0)), None);
         assert!(users.push(user_event("b", 1, ""), at(0)).is_some());
         assert!(users.push(user_event("a", 1, "more"), at(0)).is_some());
-        // A later one takes the place of those before it.
+        // A later event replaces the earlier ones.
         assert_eq!(users.push(user_event("a", 2, ""), at(0)), None);
         assert_eq!(users.push(user_event("b", 1, ""), at(0)), None);
         assert_eq!(users.drain().len(), 2);

@@ -1,4 +1,4 @@
-//! Commands that wait until everybody has been told something.
+//! Commands that wait until their message has been gossiped.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +12,6 @@ use crate::member::{Name, Slot};
 use crate::membership::Members;
 use crate::time::Instant;
 
-/// A command that waits.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Awaited {
     id: CommandId,
@@ -20,28 +19,28 @@ pub(super) struct Awaited {
     deadline: Instant,
 }
 
-/// What everybody is told.
+/// The message that a command waits for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Subject {
-    /// What is believed of a member.
+    /// The update about a member.
     Update(Slot),
-    /// Whether it stays.
+    /// A member's join or leave intent.
     Intent(Name),
 }
 
-/// A command that waits no more.
+/// A command that has finished waiting.
 #[derive(Debug)]
 pub(crate) struct Sent {
     pub(crate) id: CommandId,
     pub(crate) subject: Subject,
-    /// False if the time was over before.
+    /// `false` if it ended before the retransmit limit was reached.
     pub(crate) complete: bool,
-    /// In how many packets it was told.
+    /// The number of transmissions.
     pub(crate) packets: u32,
 }
 
 impl Gossip {
-    /// Whether one more command may wait.
+    /// Fails if the maximum number of commands is already waiting.
     pub(crate) fn check_awaited(&self) -> Result<(), CommandError> {
         match self.awaited.len() < MAX_COMMANDS {
             true => Ok(()),
@@ -51,8 +50,8 @@ impl Gossip {
         }
     }
 
-    /// Has a command wait until everybody has been told, or the time is over. It does not wait if there
-    /// is nobody else.
+    /// Makes a command wait until its message reaches the retransmit limit, or until `deadline`.
+    /// Returns the command at once if there are no live peers.
     pub(crate) fn await_sent(
         &mut self,
         id: CommandId,
@@ -67,14 +66,14 @@ impl Gossip {
             deadline,
         });
         self.watch_awaited(cx);
-        // One that leaves is no longer live itself.
+        // A node that has left does not count as live.
         let own = members.get(cx.me);
         let live = own.is_some_and(|own| own.state().is_live());
         let others = members.table().live() - usize::from(live);
         (others == 0).then(|| self.end(self.awaited.len() - 1, true, members, cx))
     }
 
-    /// The next command whose message has just been sent as often as it should.
+    /// Returns the next command whose message has reached the retransmit limit.
     pub(crate) fn next_sent(&mut self, members: &Members, cx: &mut Cx) -> Option<Sent> {
         loop {
             let subject = match self.updates.finished() {
@@ -92,7 +91,7 @@ impl Gossip {
         }
     }
 
-    /// The next command whose time is over.
+    /// Returns the next command whose deadline has passed.
     pub(crate) fn next_timed_out(&mut self, members: &Members, cx: &mut Cx) -> Option<Sent> {
         let late = self.awaited.iter().position(|it| it.deadline <= cx.now);
         let sent = late.map(|index| self.end(index, false, members, cx));
@@ -100,7 +99,7 @@ impl Gossip {
         sent
     }
 
-    /// Any command that still waits: this node stops.
+    /// Cancels and returns the next waiting command, when the node stops.
     pub(crate) fn next_given_up(&mut self, cx: &mut Cx) -> Option<Sent> {
         if self.awaited.is_empty() {
             return None;
@@ -128,7 +127,7 @@ impl Gossip {
         }
     }
 
-    /// In how many packets something was told so far; `None` if that is over.
+    /// Returns the transmissions of a message so far, or `None` if it is not queued.
     fn packets(&self, subject: &Subject) -> Option<u32> {
         match subject {
             Subject::Update(slot) => self.updates.transmissions(slot),

@@ -1,7 +1,7 @@
-//! What goes into a packet besides what it is sent for.
+//! Piggybacks queued gossip on outgoing packets.
 //!
-//! What applications say and what the membership has to say share each packet: a storm of the one
-//! does not silence the other.
+//! Application messages and membership updates share each packet, so that a burst of either cannot
+//! starve the other.
 
 use super::broadcasts::{Broadcast, Broadcasts, Offer};
 use super::queues::Queues;
@@ -15,19 +15,18 @@ use crate::message::{Accusation, Message, RawName, SerfMessage};
 use crate::transport::writer::Writer;
 use crate::user_event::UserEvent;
 
-/// No message is shorter than this on the wire, so a packet with less room is full.
+/// A lower bound on the encoded size of a message.
 const SHORTEST: usize = 8;
 
 impl Gossip {
-    /// True if there may be something to tell.
+    /// Returns `true` if a queue may be non-empty.
     #[inline(always)]
     pub(crate) const fn has_updates(&self) -> bool {
         self.has_updates
     }
 
-    /// True once in a gossip interval: so many acks are filled up. There are as many of them as pings that
-    /// come, which may be from anybody, and ten thousand at once if as many want to know whether this
-    /// node is there.
+    /// Returns `true` if the next ack may carry gossip, which one per gossip interval does. Any
+    /// host can send pings, and thousands can arrive at once.
     #[cold]
     pub(crate) fn fills_ack(&mut self, cx: &Cx) -> bool {
         let due = cx.now >= self.next_filled_ack;
@@ -37,10 +36,10 @@ impl Gossip {
         due
     }
 
-    /// Fills a packet up. What applications say gets a quarter of the room at least, intents an eighth
-    /// of the rest, and each all that the others leave. Where it does not count, as to somebody who
-    /// is dead most likely, each is to be told as often afterwards. `exposed` is true if the packet
-    /// must not carry key operations.
+    /// Fills a packet. Events and queries get at least a quarter of the space, and intents an
+    /// eighth of the rest. Each kind may also use what the others leave. `counts` is false if this
+    /// does not count as a transmission, and `exposed` is true if the packet must not carry key
+    /// operations.
     #[inline(never)]
     pub(crate) fn fill(
         &mut self,
@@ -100,8 +99,7 @@ impl Gossip {
     }
 }
 
-/// Packs messages until only `keep_free` bytes are left. If there is room for it at all, one is
-/// packed even so, however long it is.
+/// Packs messages until only `keep_free` bytes are left. The first may exceed that share.
 fn fill_from<T: Broadcast>(
     queue: &mut Broadcasts<T>,
     writer: &mut impl Writer,
@@ -125,7 +123,7 @@ fn fill_from<T: Broadcast>(
     });
 }
 
-/// Packs what is believed of a member; that it is not there is told on the word of `by`.
+/// Packs a member's current state. `by` names the accuser in a suspect or dead message.
 fn push_update<'a>(
     writer: &mut impl Writer,
     record: &'a Record,
@@ -137,8 +135,8 @@ fn push_update<'a>(
     }
 }
 
-/// That a member is suspected or dead, on the word of `by`, or that it left, on its own; `None` of one
-/// that is alive.
+/// Returns the suspect or dead message about a member, or `None` if it is alive. The accuser is
+/// `by`, or the member itself if it has left.
 pub(crate) fn accusation<'a>(
     record: &'a Record,
     by: impl FnOnce() -> &'a Name,

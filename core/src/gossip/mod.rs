@@ -60,21 +60,20 @@ impl Broadcast for Update {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(crate) struct Gossip {
-    /// False if there is certainly nothing to tell.
+    /// `false` only if all queues are empty.
     has_updates: bool,
-    /// Acks before then are not filled up.
+    /// The earliest time at which an ack may carry gossip.
     next_filled_ack: Instant,
-    /// About members.
     updates: Broadcasts<Update>,
     queues: Queues,
-    /// Commands that wait until something has been told.
+    /// Commands that wait for their message to be sent.
     awaited: Vec<Awaited>,
     pace: Pace,
     rng: Rng,
 }
 
 impl Gossip {
-    /// Rounds of gossip that do not go out at once do at `phase`, and each interval from there.
+    /// Creates empty queues. Periodic rounds run at `phase` plus multiples of the gossip interval.
     pub(crate) fn new(phase: Instant, seed: [u8; 32]) -> Self {
         Self {
             has_updates: false,
@@ -87,7 +86,7 @@ impl Gossip {
         }
     }
 
-    /// Has what is believed of a member from now on told in packets, on the word of `by`.
+    /// Queues an update about a member, with `by` as its accuser.
     pub(crate) fn broadcast(&mut self, subject: Slot, by: Accuser, cx: &mut Cx) {
         self.updates.push(Update { subject, by }, cx.now);
         self.arm(cx);
@@ -98,7 +97,7 @@ impl Gossip {
         self.updates = Broadcasts::new(usize::MAX);
     }
 
-    /// There is something new: sees to it that it is passed on.
+    /// Schedules a round for a newly queued message.
     fn arm(&mut self, cx: &mut Cx) {
         self.has_updates = true;
         if self.pace.hurry(cx) {
@@ -152,13 +151,13 @@ impl Gossip {
             let cost = self.cost_of_round(members, cx);
             cx.timers.set(Timer::Gossip, self.pace.next(cost, cx));
         }
-        // With nobody to tell, the timer stays off until there is more news, as there is with every
-        // member that appears.
+        // Without a target the timer stays off. A new member queues an update, which rearms it.
         true
     }
 
-    /// A gossip interval; but a single piece of news costs no more in all than among hundreds of members. Among
-    /// thousands it takes more rounds than a second has, and an event each second would find none saved up.
+    /// Returns what a round takes from the token bucket: one gossip interval, or less for a single
+    /// message in a large cluster. Its extra rounds would otherwise drain the bucket at one event
+    /// per second.
     fn cost_of_round(&self, members: &Members, cx: &Cx) -> Duration {
         let pieces = self.updates.len() + self.queues.len().iter().sum::<usize>();
         if pieces != 1 {
@@ -169,49 +168,49 @@ impl Gossip {
         cx.params.gossip_interval * among_hundreds.min(copies) / copies
     }
 
-    /// How many updates about members wait to be told.
+    /// Returns the number of queued member updates.
     pub(crate) const fn updates(&self) -> usize {
         self.updates.len()
     }
 
-    /// On whose word a member is told of.
+    /// Returns the accuser in the queued update about a member.
     pub(crate) fn accuser_of(&self, subject: Slot) -> Option<Accuser> {
         self.updates.get(&subject).map(|it| it.by)
     }
 
-    /// Nothing is told of a member any more, who is forgotten.
+    /// Drops the queued update about a member.
     pub(crate) fn forget(&mut self, subject: Slot) {
         self.updates.remove(&subject);
     }
 
-    /// On whose word each is told; whoever changes one says the same on another's.
+    /// Returns the accusers of all queued updates, so that they can be renumbered.
     pub(crate) fn accusers_mut(&mut self) -> impl Iterator<Item = &mut Accuser> {
         self.updates.iter_mut().map(|it| &mut it.by)
     }
 
-    /// How many intents, queries and events wait to be told.
+    /// Returns the numbers of queued intents, queries and events.
     pub(crate) fn messages(&self) -> [usize; 3] {
         self.queues.len()
     }
 
-    /// The time of the oldest event that waits to be told.
+    /// Returns the Lamport time of the oldest queued event.
     pub(crate) fn oldest_event(&self) -> Option<LamportTime> {
         self.queues.events.iter().map(|event| event.ltime).min()
     }
 
-    /// How the queues are doing. Looks at everything in them.
+    /// Returns the statistics of all queues. Takes linear time.
     pub(crate) fn report(&self, now: Instant) -> QueueReport {
         self.queues.report(self.updates.stats(now), now)
     }
 
-    /// Makes the indexes anew, which are not saved.
+    /// Rebuilds the indexes, which are not saved.
     pub(crate) fn reindex(&mut self) {
         self.updates.reindex();
         self.queues.reindex();
     }
 }
 
-/// How often each update is sent.
+/// Returns the number of transmissions of each message.
 fn retransmit_limit(members: &Members, cx: &Cx) -> u32 {
     scaling::retransmit_limit(cx.params.retransmit_mult, members.table().live().max(1))
 }

@@ -1,11 +1,11 @@
-//! How soon a round of gossip follows another.
+//! Schedules gossip rounds.
 //!
-//! News is passed on at once, and again after pauses that triple, up to the gossip interval (Trickle,
-//! RFC 6206, in spirit). So it travels at the speed of the network, and the later copies reach those
-//! who heard nothing for a moment.
+//! A new update is sent at once, and again after pauses that triple up to the gossip interval
+//! (compare Trickle, RFC 6206). It thus spreads at network speed, and later copies cover brief
+//! outages.
 //!
-//! Rounds cost: one in each interval is free, and so many are saved up while there is nothing to tell.
-//! Who has spent them sends once an interval, so that packets are full when there is much to tell.
+//! A token bucket limits the rate. It gains one round per interval and holds `gossip_burst` rounds.
+//! When it is empty the node sends once per interval, so packets are full under load.
 
 use core::time::Duration;
 
@@ -17,15 +17,14 @@ use crate::time::{Instant, nanos};
 /// The pause after the first round.
 const FIRST_PAUSE: Duration = Duration::from_millis(4);
 
-/// When rounds of gossip go out.
+/// The backoff and the token bucket of gossip rounds.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Pace {
-    /// Rounds that are free go out at multiples of the interval from here, so that nodes do not fall
-    /// into step.
+    /// The offset of periodic rounds, which keeps nodes from synchronising.
     phase: Instant,
     /// The pause after the next round.
     pause: Duration,
-    /// Until when the rounds so far would have taken, one in each interval.
+    /// The time at which the token bucket is full again.
     spent: Instant,
 }
 
@@ -38,7 +37,7 @@ impl Pace {
         }
     }
 
-    /// There is something new. True if a round may go out for it at once.
+    /// Returns `true`, and resets the backoff, if a new update may be sent at once.
     #[inline]
     pub(super) fn hurry(&mut self, cx: &Cx) -> bool {
         let may = self.affords(cx.now, cx);
@@ -48,7 +47,7 @@ impl Pace {
         may
     }
 
-    /// A round goes out now, and takes so much of the time that was saved up: when the next one does.
+    /// Charges `cost` for the current round, and returns the time of the next.
     pub(super) fn next(&mut self, cost: Duration, cx: &Cx) -> Instant {
         let interval = cx.params.gossip_interval;
         self.spent = self.spent.max(cx.now) + cost;
@@ -60,7 +59,7 @@ impl Pace {
         }
     }
 
-    /// The next round that costs nothing.
+    /// Returns the time of the next periodic round, which is always allowed.
     pub(super) fn free_round(&self, cx: &Cx) -> Instant {
         let interval = nanos(cx.params.gossip_interval);
         let since = nanos(cx.now.since(self.phase));
@@ -71,7 +70,7 @@ impl Pace {
         self.phase + Duration::from_nanos(rounds.saturating_mul(interval))
     }
 
-    /// Whether so many rounds are saved up that one more may go out.
+    /// Returns `true` if the token bucket allows a round at `at`.
     #[inline]
     fn affords(&self, at: Instant, cx: &Cx) -> bool {
         let Some(more) = cx.params.gossip_burst.checked_sub(1) else {
@@ -89,7 +88,7 @@ mod tests {
     use crate::Config;
 
     #[test]
-    fn news_goes_out_at_once_and_again_after_pauses_that_grow_up_to_the_interval() {
+    fn an_update_is_sent_at_once_and_then_backs_off_to_the_interval() {
         let mut cx = Cx::alone(Config::lan());
         let mut pace = Pace::new(cx.now);
         assert!(pace.hurry(&cx));
@@ -103,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn with_news_all_the_time_rounds_come_once_an_interval() {
+    fn continuous_updates_cause_one_round_per_interval() {
         for (burst, saved) in [(0, 0), (1, 1), (6, 6)] {
             let mut cx = Cx::alone(Config {
                 gossip_burst: burst,

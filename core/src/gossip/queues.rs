@@ -1,4 +1,4 @@
-//! What Serf's layer has to tell: intents, queries and user events.
+//! The gossip queues of intents, queries and user events.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,11 +17,10 @@ use crate::user_event::UserEvent;
 pub(super) struct Queues {
     pub(super) intents: Broadcasts<QueuedIntent>,
     pub(super) queries: Broadcasts<QueuedQuery>,
-    /// Queries that operate on keys. They never go out in clear where there are keys.
+    /// Key operations, which an encrypted node never sends in plaintext.
     pub(super) keys: Broadcasts<QueuedQuery>,
     pub(super) events: Broadcasts<UserEvent>,
-    /// Whose turn it is to be first in a packet: they take it in turns, so that many of one kind
-    /// do not starve the other.
+    /// Alternates with each packet, so that events and queries cannot starve each other.
     pub(super) events_first: bool,
 }
 
@@ -38,7 +37,7 @@ impl Default for Queues {
 }
 
 impl Queues {
-    /// Gives memory back after a storm.
+    /// Releases the memory of empty queues after a burst.
     pub(super) fn shrink_if_idle(&mut self) {
         self.intents.shrink_if_idle();
         self.queries.shrink_if_idle();
@@ -79,19 +78,16 @@ impl Queues {
 }
 
 impl Gossip {
-    /// Has everybody told that a member stays, or leaves.
     pub(crate) fn queue_intent(&mut self, queued: QueuedIntent, cx: &mut Cx) {
         self.queues.intents.push(queued, cx.now);
         self.arm(cx);
     }
 
-    /// Has everybody told of an event.
     pub(crate) fn queue_event(&mut self, event: UserEvent, cx: &mut Cx) {
         self.queues.events.push(event, cx.now);
         self.arm(cx);
     }
 
-    /// Has everybody asked.
     pub(crate) fn queue_query(&mut self, query: QueuedQuery, cx: &mut Cx) {
         let queue = match query.is_about_keys() {
             true => &mut self.queues.keys,
@@ -101,7 +97,7 @@ impl Gossip {
         self.arm(cx);
     }
 
-    /// Whether there is something about keys to tell, which must not go out in clear.
+    /// Returns `true` if a key operation is queued. It must not be sent in plaintext.
     pub(crate) fn has_key_operation(&self) -> bool {
         !self.queues.keys.is_empty()
     }
@@ -142,7 +138,7 @@ impl Broadcast for QueuedQuery {
 impl Broadcast for UserEvent {
     type Subject = ();
 
-    /// None: two events are never about the same thing.
+    /// Events never supersede each other in the queue.
     fn subject(&self) -> Option<&()> {
         None
     }

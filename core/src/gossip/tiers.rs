@@ -8,24 +8,24 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-/// Where a broadcast is held.
+/// The index of a broadcast in the queue's slab.
 pub(super) type Index = u32;
 
-/// In one fill, this many broadcasts in a row may turn out not to fit before it stops looking.
+/// The number of consecutive broadcasts that a fill skips for their size before it gives up.
 const MAX_MISSES: u32 = 8;
 
-/// What became of a broadcast that was offered to a packet.
+/// The result of offering a broadcast to a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Offer {
     /// It is in the packet.
     Packed,
-    /// It does not fit any more; a shorter one may.
+    /// It does not fit, but a shorter one may.
     TooLong,
-    /// Nothing fits any more.
+    /// The packet is full.
     Full,
 }
 
-/// A broadcast's place among the others: a tier, and a place in its row.
+/// A broadcast's tier, and its position in that tier's row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Place {
     pub(super) position: u32,
@@ -46,38 +46,37 @@ impl Place {
         }
     }
 
-    /// How often the broadcast has been sent.
+    /// Returns the number of transmissions so far.
     pub(super) const fn transmits(self) -> u32 {
         self.tier as u32
     }
 }
 
-/// What holds the broadcasts.
+/// The storage of broadcasts and their places.
 pub(super) trait Placed {
     fn place(&self, index: Index) -> Place;
     fn set_place(&mut self, index: Index, place: Place);
 }
 
-/// Those that were sent equally often.
+/// The broadcasts with the same number of transmissions.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Tier {
     row: Vec<Index>,
-    /// No number before this place is a true one.
+    /// All indexes before this position are stale.
     start: usize,
-    /// How many are.
+    /// The number of current indexes.
     len: usize,
 }
 
-/// The tiers. Whatever they are given to work on has to be the same holder each time.
+/// The transmission order of a queue. All calls must pass the same storage.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Tiers {
-    /// By how often their broadcasts have been sent.
+    /// Indexed by the number of transmissions.
     tiers: Vec<Tier>,
-    /// What the packet being filled has taken so far, and how often that had been sent; kept for its
-    /// memory, as is the next.
+    /// Scratch space: the broadcasts in the current packet, with their transmissions so far.
     #[serde(skip)]
     taken: Vec<(Index, u32)>,
-    /// What did not fit, of the tier that is being looked at.
+    /// Scratch space: the broadcasts of the current tier that did not fit.
     #[serde(skip)]
     missed: Vec<Index>,
 }
@@ -91,7 +90,7 @@ impl Tiers {
         }
     }
 
-    /// Makes a broadcast that is in no tier the first of one.
+    /// Inserts a broadcast that is in no tier, to be sent first in its tier.
     pub(super) fn insert(&mut self, all: &mut impl Placed, index: Index, transmits: u32) {
         let number = transmits as usize;
         if number >= self.tiers.len() {
@@ -102,7 +101,7 @@ impl Tiers {
         tier.len += 1;
     }
 
-    /// Takes a broadcast out of its tier.
+    /// Removes a broadcast from its tier.
     pub(super) fn remove(&mut self, all: &mut impl Placed, index: Index) {
         let number = usize::from(all.place(index).tier);
         all.set_place(index, Place::NONE);
@@ -113,18 +112,18 @@ impl Tiers {
         }
     }
 
-    /// The one that was told most often, and the oldest of those.
+    /// Returns the oldest of the most transmitted broadcasts.
     pub(super) fn last(&mut self, all: &impl Placed) -> Option<Index> {
         let number = self.tiers.iter().rposition(|tier| tier.len > 0)?;
         let Tier { row, start, .. } = &mut self.tiers[number];
-        while !is_true(all, row[*start], number, *start) {
+        while !is_current(all, row[*start], number, *start) {
             *start += 1;
         }
         Some(row[*start])
     }
 
-    /// Offers broadcasts to a packet, in order. Each that is packed counts as sent once more, unless
-    /// there is no `limit`; one that reaches it is in no tier any more and handed to `finish`.
+    /// Offers broadcasts to a packet, in order. A packed one moves up a tier unless `limit` is
+    /// `None`. At the limit it is removed and passed to `finish`.
     pub(super) fn fill<P: Placed>(
         &mut self,
         all: &mut P,
@@ -144,8 +143,8 @@ impl Tiers {
             let mut end = tier.row.len();
             while end > tier.start {
                 let (index, at) = (tier.row[end - 1], end - 1);
-                // What is not true any more goes with what is packed.
-                if is_true(all, index, number, at) {
+                // Stale indexes are truncated along with the packed ones.
+                if is_current(all, index, number, at) {
                     match offer(all, index) {
                         Offer::Packed => {
                             misses = 0;
@@ -176,8 +175,8 @@ impl Tiers {
                 break;
             }
         }
-        // Inserted again only now, so that none is twice in one packet; the one packed first comes
-        // out first again.
+        // Reinserting afterwards keeps duplicates out of the packet. Doing so in reverse preserves
+        // the order.
         while let Some((index, before)) = self.taken.pop() {
             match limit {
                 Some(limit) if before + 1 >= limit => finish(all, index),
@@ -189,18 +188,18 @@ impl Tiers {
 }
 
 impl Tier {
-    /// Puts a broadcast at the end of the row: it is the first now.
+    /// Appends a broadcast to the row, which is read from its end.
     fn append(&mut self, all: &mut impl Placed, number: usize, index: Index) {
         all.set_place(index, Place::new(number, self.row.len()));
         self.row.push(index);
     }
 
-    /// Moves the true numbers of the row together.
+    /// Removes the stale indexes from the row.
     fn compact(&mut self, all: &mut impl Placed, number: usize) {
         let mut kept = 0;
         for at in self.start..self.row.len() {
             let index = self.row[at];
-            if is_true(all, index, number, at) {
+            if is_current(all, index, number, at) {
                 self.row[kept] = index;
                 all.set_place(index, Place::new(number, kept));
                 kept += 1;
@@ -211,7 +210,7 @@ impl Tier {
     }
 }
 
-/// Whether the number of a broadcast at a place of a row is the true one.
-fn is_true(all: &impl Placed, index: Index, tier: usize, position: usize) -> bool {
+/// Returns `true` unless the index at this position of a row is stale.
+fn is_current(all: &impl Placed, index: Index, tier: usize, position: usize) -> bool {
     all.place(index) == Place::new(tier, position)
 }

@@ -14,16 +14,16 @@ use crate::wire::seal::Sealer;
 
 /// A whole node at one instant.
 ///
-/// It is good for the version of this crate that wrote it. What an encrypted node has in its queues
-/// may be secret, even a new key on its way to the others, so all of it is sealed with the node's
-/// primary key; the keys themselves are left out.
+/// Only the version of this crate that wrote it can read it. The queues of an encrypted node may
+/// hold secrets, such as a key that is being distributed, so the checkpoint is encrypted with the
+/// primary key. The keyring is omitted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint<'a> {
-    /// When that was, in nanoseconds of the node's own time.
+    /// The time of the checkpoint in nanoseconds, on the node's clock.
     pub at: u64,
-    /// The marks of the keys that it had, the primary first; none if it did not encrypt.
+    /// The fingerprints of the node's keys, the primary first. Empty without encryption.
     pub keys: Vec<KeyMark>,
-    /// The node; sealed if it had keys.
+    /// The serialised node, encrypted if it had keys.
     pub(crate) node: Cow<'a, [u8]>,
 }
 
@@ -48,14 +48,14 @@ impl Checkpoint<'_> {
         }
     }
 
-    /// When it was made.
+    /// Returns the time of the checkpoint.
     #[must_use]
     pub const fn at(&self) -> Instant {
         Instant::from_nanos(self.at)
     }
 }
 
-/// Why a node cannot go on from a checkpoint.
+/// The reason why a node cannot resume from a checkpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CheckpointError {
     /// A required key was not supplied.

@@ -52,7 +52,7 @@ impl Tape {
         Self(Some(Box::new(recording)))
     }
 
-    /// Begins another journal with a node that was saved at `now`.
+    /// Starts a new journal from a checkpoint taken at `now`.
     pub(crate) fn restart(&mut self, now: Instant, node: Vec<u8>, keys: Option<&Keyring>) {
         if let Some(recording) = &mut self.0 {
             let checkpoint = Checkpoint::new(now, node, keys, &mut recording.nonces);
@@ -115,7 +115,7 @@ impl Recording {
     fn input(&mut self, now: Option<Instant>, input: Input<'_>) {
         self.finish_actions();
         let now = now.unwrap_or(self.last);
-        // In two's complement the difference is right in either direction.
+        // A wrapping subtraction also gives the right result for a negative offset.
         let after = now.as_nanos().wrapping_sub(self.last.as_nanos());
         self.last = now;
         self.append(&Entry::Input(after.cast_signed(), input));

@@ -186,7 +186,7 @@ proptest! {
     }
 }
 
-/// As [`read`], where the start itself may be what was changed.
+/// Like [`read`], but the start record may be the damaged one.
 fn read_after_start(journal: &[u8]) -> (Vec<(u64, Input<'_>)>, Option<Damage>) {
     match Reader::new(journal).next() {
         Err(damage) => (Vec::new(), Some(damage)),
@@ -231,7 +231,7 @@ fn a_node_records_an_input_before_handling_it_and_a_clone_does_not() {
         panic!("the node has joined, and waits");
     };
     assert_eq!(hashes.len(), 2 * HASH_LEN);
-    // The clock of the caller went back.
+    // The caller's clock went backwards.
     assert_eq!(
         reader.next(),
         Ok(Some(Entry::Input(-3_000_000, Input::Tick)))

@@ -19,8 +19,8 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 
 /// A secret key: 16, 24 or 32 bytes for AES-128, AES-192 or AES-256.
 ///
-/// Its bytes stay in one place in memory and are overwritten when it is dropped. They are never
-/// printed, unless by way of [`to_base64`](Self::to_base64).
+/// Its bytes are never moved, and are zeroised on drop. Only [`to_base64`](Self::to_base64) formats
+/// them.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Key(Zeroizing<Box<[u8]>>);
 
@@ -28,7 +28,7 @@ impl Key {
     /// The longest key, in bytes.
     pub const MAX_LEN: usize = 32;
 
-    /// Takes a copy of a key.
+    /// Creates a key from a copy of these bytes.
     ///
     /// # Errors
     /// [`KeyringError::KeySize`].

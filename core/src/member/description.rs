@@ -12,7 +12,7 @@ use crate::tags::{self, Tags};
 use crate::wire::{Wire, Wires};
 
 impl Member {
-    /// A member that is alive and has no tags, for tests of code that is given members.
+    /// Creates a live member without tags, for tests.
     ///
     /// ```
     /// use serf_core::{Member, Status, tags};
@@ -38,7 +38,7 @@ impl Member {
         }
     }
 
-    /// The same with these tags.
+    /// Returns the member with these tags.
     ///
     /// # Errors
     /// They are larger than a member can announce.
@@ -47,7 +47,7 @@ impl Member {
         self.announcing(tags, Versions::CURRENT, Wires::Auto, run_id)
     }
 
-    /// The same with this status.
+    /// Returns the member with this status.
     #[must_use]
     pub fn with_status(self, status: Status) -> Self {
         Self { status, ..self }
@@ -67,7 +67,7 @@ impl Member {
     }
 }
 
-/// A member as it is serialised.
+/// The serialised form of a member.
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Member")]
 pub(super) struct Description {

@@ -309,7 +309,7 @@ mod tests {
     use crate::message::Accusation;
 
     #[test]
-    fn what_is_said_of_a_member_changes_what_is_believed_of_it_once() {
+    fn an_update_changes_the_local_view_once() {
         let mut cx = Cx::alone(Config::lan());
         let mut members = Members::new(Table::new(7));
         for (name, host) in [("me", 1), ("other", 2), ("third", 3)] {

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn retransmit_limit_follows_the_reference() {
+    fn retransmit_limit_matches_hashicorp_serf() {
         for (members, limit) in [
             (0, 1),
             (1, 4),
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn suspicion_timeouts_follow_the_reference() {
+    fn suspicion_timeouts_match_hashicorp_serf() {
         let config = Config::lan();
         for (members, millis) in [
             (1, 4_000),

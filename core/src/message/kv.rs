@@ -1,5 +1,4 @@
-//! What nodes say of the [state](crate::NodeState) that each keeps beyond its tags. All of it is on the
-//! native wire only.
+//! Messages about per-node [state](crate::NodeState). They exist in the native wire format only.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,14 +1,14 @@
-//! Local health: how far this node trusts its own view (Lifeguard, section IV.A).
+//! Local health: a node's estimate of its own slowness (Lifeguard, section IV.A).
 
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The local health multiplier: 0 is healthy, each failure that may be this node's own fault adds.
+/// The local health multiplier. Zero is healthy, and each failure that may be local raises it.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Awareness {
     score: u8,
-    /// Exclusive.
+    /// The exclusive upper bound.
     max: u8,
 }
 
@@ -49,7 +49,7 @@ mod tests {
 
     /// Starts at 0 with a limit of 8, as in HashiCorp Serf.
     #[test]
-    fn score_follows_the_reference() {
+    fn score_matches_hashicorp_serf() {
         let mut awareness = Awareness::new(8);
         let steps = [
             (0, 0),

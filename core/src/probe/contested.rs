@@ -46,8 +46,8 @@ impl Contested {
     /// often the more peers share the work.
     #[inline]
     pub(super) fn take(&mut self, members: &Members, rng: &mut Rng, cx: &Cx) -> Option<Slot> {
-        // Holders that answer get at most every second probe, so that a storm of claims cannot stop
-        // the round.
+        // Holders that answer get at most every second probe, so that a flood of claims cannot
+        // stall the round.
         if self.slots.is_empty() || cx.counters.probes == self.last_probe && !self.found_move {
             return None;
         }

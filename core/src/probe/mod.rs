@@ -287,8 +287,8 @@ impl Detector {
             true => missed.max(0),
             false => 1,
         };
-        // A member that has moved says nothing about this node's health. Otherwise a node that has
-        // missed many moves would slow down just when it has most to probe.
+        // A moved member is no evidence of poor local health. Otherwise a node that has missed many
+        // moves would slow down just when it has most to probe.
         match record.is_claimed() {
             true => self.contested.on_silent_holder(),
             false => self.adjust_health(blame, cx),
@@ -433,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn who_answers_in_time_is_well_and_who_does_not_has_failed() {
+    fn a_probe_succeeds_with_a_timely_ack_and_fails_without_one() {
         for answers in [true, false] {
             let mut cx = Cx::alone(Config::lan());
             let members = two();

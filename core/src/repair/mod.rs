@@ -10,7 +10,7 @@
 //!
 //! B does the same in the other direction. A node that has seen a gap starts with the request. All
 //! messages travel over [links](super::broadcast), so repair needs no streams. This part owns the
-//! timing and the limits; [`replication`](super::replication) connects it to the data.
+//! timing and the limits; `node/replication.rs` connects it to the data.
 
 pub(crate) mod reconcile;
 

@@ -104,7 +104,7 @@ impl Record {
             return Err(SkipReason::Nul);
         }
         if let Some(rest) = line.strip_prefix(FAILED.as_bytes()) {
-            // To anybody else it is a comment, so it cannot be wrong.
+            // Other readers treat it as a comment, so a malformed one is no error.
             let failed = parse_member(rest).map(|(name, addr)| Self::Failed { name, addr });
             return Ok(failed.ok());
         }
@@ -146,7 +146,7 @@ fn is_writable(name: &str) -> bool {
     !name.contains(['\n', '\r', '\0'])
 }
 
-/// As the reference system prints it: IPv4-mapped IPv6 as IPv4, and no scope.
+/// Formats an address like HashiCorp's Serf: IPv4-mapped IPv6 as IPv4, and without a scope.
 fn canonical(addr: SocketAddr) -> SocketAddr {
     SocketAddr::new(addr.ip().to_canonical(), addr.port())
 }

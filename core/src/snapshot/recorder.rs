@@ -1,4 +1,4 @@
-//! Which records a node's snapshot gets, and when.
+//! Decides which records are appended to a snapshot, and when.
 
 use alloc::vec::Vec;
 

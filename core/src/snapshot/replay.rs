@@ -1,4 +1,4 @@
-//! Reading a log: any bytes at all, of which the good part counts.
+//! Parses a snapshot log, skipping invalid lines.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -12,10 +12,10 @@ use super::{Record, SkipReason, State};
 #[derive(Debug, Clone)]
 pub struct Replay {
     state: State,
-    /// The line that has begun, as far as it may be a record.
+    /// The current line, truncated if it is too long for a record.
     line: Vec<u8>,
     number: u64,
-    /// Where it began.
+    /// The offset of the current line.
     start: u64,
     offset: u64,
     /// Whether a NUL is among the bytes of an overlong line that were not kept.
@@ -76,7 +76,7 @@ impl Replay {
 
     fn extend(&mut self, bytes: &[u8]) {
         self.offset += bytes.len() as u64;
-        // One byte more than the longest record is enough to know that it is none.
+        // One byte beyond the longest record is enough to detect an overlong line.
         let room = Record::MAX_LINE + 1 - self.line.len();
         let (kept, rest) = bytes.split_at(room.min(bytes.len()));
         self.line.extend_from_slice(kept);
@@ -126,7 +126,7 @@ pub struct Recovered {
     pub state: State,
     /// The first lines that were skipped, at most [`Replay::MAX_SKIPPED`].
     pub skipped: Vec<Skipped>,
-    /// How many lines were skipped in all.
+    /// The total number of skipped lines.
     pub skipped_count: u64,
     /// The length of all complete lines, in bytes. Truncate the log to this length before
     /// appending.

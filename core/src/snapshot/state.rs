@@ -1,4 +1,4 @@
-//! What a log of records amounts to.
+//! The state that a snapshot log describes.
 
 use alloc::collections::BTreeMap;
 use core::net::SocketAddr;
@@ -10,9 +10,9 @@ use crate::member::Name;
 
 /// A log is never compacted before it has this many bytes.
 const MIN_COMPACTION: u64 = 128 * 1024;
-/// What a line about a member takes, roughly.
+/// The approximate size of a member's line, in bytes.
 const BYTES_PER_MEMBER: u64 = 128;
-/// How much longer than necessary a log may grow.
+/// The factor by which a log may exceed its compacted size.
 const SLACK: u64 = 2;
 
 /// The result of replaying a snapshot log. Its size is proportional to the cluster's, with no other
@@ -113,8 +113,8 @@ impl State {
             name: name.clone(),
             addr: *addr,
         });
-        // After the alive, as whoever is alive later takes it back; before the rest, as it may forget
-        // that.
+        // The leave follows the live members, which would cancel it, and precedes the records that
+        // it would clear.
         let leave = self.left.then_some(Record::Leave);
         let clocks = [
             Record::Clock(self.clock),

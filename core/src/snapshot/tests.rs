@@ -1,4 +1,4 @@
-//! Snapshots that the reference system wrote, damaged ones, and any bytes at all.
+//! Snapshots written by HashiCorp's Serf, damaged snapshots, and arbitrary bytes.
 
 use alloc::borrow::ToOwned;
 use alloc::string::{String, ToString};
@@ -9,18 +9,18 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// A running agent whose peer joined, then failed and was made to leave.
+/// The snapshot of a running agent whose peer joined, failed and was forced to leave.
 const RUNNING: &str = "alive: sn 127.0.0.1:27946\nalive: peer one 127.0.0.1:27947\nclock: 1\n\
     event-clock: 1\nevent-clock: 2\nquery-clock: 1\nquery-clock: 2\nquery-clock: 3\n\
     query-clock: 5\nquery-clock: 6\nquery-clock: 7\nnot-alive: peer one\nnot-alive: peer one\n";
 
-/// What it appended when it left.
+/// The records that the agent appended when it left.
 const LEFT: &str = "clock: 2\nclock: 3\nleave\nclock: 4\n";
 
 const COMPACTED: &str = "alive: node six [::1]:7946\nalive: node-a 127.0.0.1:7946\nclock: 42\n\
     event-clock: 7\nquery-clock: 9\n";
 
-/// Everything that may be in a file.
+/// Every kind of line that a file can contain.
 const REPLAY: &str = "# comment\nalive: node-a 127.0.0.1:7946\ncoordinate: {\"Vec\":[0,0]}\n\
     alive: node-b 127.0.0.1:7947\nnot-alive: node-a\nclock: 10\nevent-clock: 3\nquery-clock: 4\n\
     bogus line\nclock: x\nleave\nalive: node-c 127.0.0.1:7948\nclock: 12";
@@ -294,7 +294,7 @@ fn a_log_is_compacted_when_it_is_twice_as_long_as_its_members_need() {
 }
 
 fn any_record() -> impl Strategy<Value = Record> {
-    // Few names, so that records concern each other, and awkward ones.
+    // A few awkward names, so that records often refer to the same member.
     let name = || {
         prop::sample::select(vec![
             "a",

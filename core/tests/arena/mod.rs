@@ -1,10 +1,11 @@
-//! Memory in which a key is looked for, by tests that are alone in their program.
+//! An allocator whose memory can be searched for a key. Each test that uses it needs its own
+//! binary.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicPtr, AtomicUsize, Ordering};
 
-/// Memory that is never used twice, so that whatever was once written and not wiped stays there.
+/// Never reuses memory, so any bytes that were not zeroised remain.
 struct Arena {
     /// Allocated on first use: a static of this size takes seconds to compile.
     bytes: OnceLock<AtomicPtr<u8>>,
@@ -24,7 +25,7 @@ impl Arena {
     }
 }
 
-// SAFETY: all blocks are apart from each other, aligned, and there for ever.
+// SAFETY: blocks are disjoint, aligned and never freed.
 #[allow(unsafe_code, reason = "an allocator cannot be written without")]
 unsafe impl GlobalAlloc for Arena {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -46,22 +47,22 @@ static ARENA: Arena = Arena {
     used: AtomicUsize::new(0),
 };
 
-/// The key that comes and goes, and what operators know it by.
+/// The key that is installed and removed, and its base64 form.
 pub(crate) const SECRET: [u8; 32] = *b"7d!kQ0.zR2#vX9@pL4%mB6&cT8*yN1+w";
 pub(crate) const SECRET_TEXT: &str = "N2Qha1EwLnpSMiN2WDlAcEw0JW1CNiZjVDgqeU4xK3c=";
 
-/// A piece of this length is found. Shorter ones are in what no program can wipe: bytes between the
-/// fields of a value, where there is whatever the stack had.
+/// The shortest fragment that counts. Shorter ones can survive in struct padding, which is copied
+/// from the stack and cannot be zeroised.
 const PIECE: usize = 24;
 
-/// How often a piece of the key, or of its text, is somewhere in memory.
+/// Counts the fragments of the key, or of its base64 form, in memory.
 #[allow(
     unsafe_code,
     reason = "memory that was freed cannot be looked at without"
 )]
 pub(crate) fn traces() -> usize {
     let used = ARENA.used.load(Ordering::Relaxed).min(SIZE);
-    // SAFETY: the arena is initialised, and nobody writes to it when a test looks.
+    // SAFETY: the arena is initialised, and no thread writes to it during the search.
     let bytes = unsafe { std::slice::from_raw_parts(ARENA.start(), used) };
     let secrets = [&SECRET[..], SECRET_TEXT.as_bytes()];
     let pieces = secrets.map(|secret| secret.windows(PIECE).step_by(8));

@@ -33,7 +33,7 @@ fn tags() -> Tags {
 }
 
 #[test]
-fn a_keyring_file_is_read_and_written_as_by_the_reference() {
+fn keyring_files_match_hashicorp_serf() {
     let (dir, path) = scratch(KEYRING);
     assert_eq!(load_keyring(&path).unwrap(), keyring());
     let new = dir.path().join("new");
@@ -42,7 +42,7 @@ fn a_keyring_file_is_read_and_written_as_by_the_reference() {
 }
 
 #[test]
-fn a_tags_file_is_read_and_written_as_by_the_reference() {
+fn tags_files_match_hashicorp_serf() {
     let (dir, path) = scratch(TAGS);
     assert_eq!(load_tags(&path).unwrap(), Some(tags()));
     let new = dir.path().join("new");

@@ -275,7 +275,7 @@ fn unfinished_shards_do_not_pass() {
 /// The range is so large that the signal arrives while scenarios are still being generated.
 #[cfg(target_os = "linux")]
 #[test]
-fn an_interrupt_while_worlds_are_drawn_ends_with_a_result() {
+fn an_interrupt_while_scenarios_are_generated_ends_with_a_result() {
     let mut sweep = Command::new(env!("CARGO_BIN_EXE_serf-sim"))
         .args([
             "explore",

@@ -80,7 +80,7 @@ fn journals_of_several_nodes_become_a_story_a_page_and_a_scenario() {
 /// `db` is marked as failed although its log shows no trouble, so no fault explains it. The later
 /// crash of `cache` is reproduced.
 #[test]
-fn a_scenario_that_does_not_reproduce_the_incident_says_so_everywhere() {
+fn a_failed_reproduction_is_reported_in_every_output() {
     let place = tempfile::tempdir().unwrap();
     let write_log = |name: &str, lines: &[(&str, &str)]| {
         let joins =

@@ -127,7 +127,7 @@ fn the_summary_is_also_json_and_the_steps_can_be_printed() {
 }
 
 #[test]
-fn an_encrypted_journal_takes_the_keys_and_says_so() {
+fn an_encrypted_journal_needs_its_keys_and_reports_that() {
     let place = tempfile::tempdir().expect("there is room for temporary files");
     let key = Key::new(&[9; 16]).expect("it has 16 bytes");
     let write = |name: &str, bytes: &[u8]| {

@@ -174,7 +174,7 @@ fn results_of_the_released_version_open_and_compare() {
 }
 
 #[test]
-fn files_are_read_as_people_save_them_or_refused_with_the_cause() {
+fn files_from_editors_are_read_or_refused_with_the_cause() {
     let place = directory();
     let at = place.path();
     write(

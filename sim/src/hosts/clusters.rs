@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn joins_connect_and_a_new_life_is_alone() {
+    fn joins_connect_and_a_restarted_node_is_alone() {
         let mut clusters = Clusters::default();
         (0..4).for_each(|node| clusters.start(node));
         assert_ne!(clusters.of(0), clusters.of(1));

@@ -37,7 +37,7 @@ fn replays_do_not_cross_a_partition() {
 }
 
 #[test]
-fn a_one_way_cut_leaves_the_way_back_open() {
+fn a_one_way_partition_leaves_the_reverse_path_open() {
     let mut network = network();
     network.cut(Cut::one_way([0], 1..3));
     assert!(!network.passes(0, 1, Traffic::Datagrams));
@@ -50,7 +50,7 @@ fn a_one_way_cut_leaves_the_way_back_open() {
 }
 
 #[test]
-fn a_cut_can_stop_one_kind_of_traffic() {
+fn a_partition_can_stop_one_kind_of_traffic() {
     let mut network = network();
     network.cut(Cut::between([0], [1]).only(Traffic::Datagrams));
     assert!(!network.passes(0, 1, Traffic::Datagrams));
@@ -60,7 +60,7 @@ fn a_cut_can_stop_one_kind_of_traffic() {
 }
 
 #[test]
-fn dials_stall_unless_every_cut_refuses() {
+fn dials_stall_unless_every_partition_refuses() {
     let mut network = network();
     let refusing = Cut::between([0], [1]).only(Traffic::Streams).refusing();
     network.cut(refusing);
@@ -72,7 +72,7 @@ fn dials_stall_unless_every_cut_refuses() {
 }
 
 #[test]
-fn overlapping_cuts_heal_one_by_one() {
+fn overlapping_partitions_heal_one_by_one() {
     let mut network = network();
     let first = network.cut(Cut::between([0], [1]));
     network.cut(Cut::between([0], [1]));

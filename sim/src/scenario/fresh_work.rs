@@ -158,7 +158,7 @@ impl FreshWork<'_> {
         wait(self.world, self.limit, what, answered)
     }
 
-    /// Stops one node for good, and prunes it once all have noticed.
+    /// Stops one node permanently, and prunes it once all have detected that.
     fn lone_failure(&mut self) -> Step {
         let victim = self.any_node();
         let stop = self.pick(&[Op::Crash, Op::PowerOff, Op::Leave]);

@@ -1,4 +1,4 @@
-//! What a run had to show, and what it showed.
+//! The requirements of a run, and their results.
 
 use std::fmt::Display;
 

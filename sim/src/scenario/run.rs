@@ -273,8 +273,8 @@ impl Trial {
             .unwrap_or_default()
     }
 
-    /// Schedules all faults and all work. Each draws its nodes from a generator of its own, which
-    /// depends on what it is and not on its place, so that leaving one out changes no other.
+    /// Schedules all faults and all work. Each entry has its own generator, seeded by its content
+    /// and not by its position, so that removing one changes no other.
     pub(super) fn plan(&self, world: &mut World, seed: u64) {
         for fault in &self.faults {
             let rng = &mut draws(seed, fault);

@@ -367,7 +367,7 @@ fn nodes_of_all_groups_know_those_of_their_cluster_from_the_start() {
 }
 
 #[test]
-fn many_nodes_know_each_other_from_the_start_unless_told_otherwise() {
+fn large_clusters_start_converged_by_default() {
     let knows_itself = |toml: &str| {
         let text = format!("lasts = \"1m\"\ncluster = {{ {toml} }}");
         let scenario = Scenario::parse(&text).expect("it is valid");

@@ -1,4 +1,4 @@
-//! A scenario, and all that is required of it.
+//! A scenario with all of its requirements.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;

@@ -54,7 +54,7 @@ fn news(world: &World, kind: MemberEventKind) -> Event {
 }
 
 #[test]
-fn a_return_without_a_newer_word_is_wrong() -> Result<(), Failure> {
+fn a_revival_without_a_higher_incarnation_fails() -> Result<(), Failure> {
     let mut world = joined(World::builder(1))?;
     let (failed, join) = (
         news(&world, MemberEventKind::Failed),
@@ -75,7 +75,7 @@ fn a_return_without_a_newer_word_is_wrong() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_member_that_was_never_started_is_wrong() -> Result<(), Failure> {
+fn a_member_that_was_never_started_fails() -> Result<(), Failure> {
     let mut world = joined(World::builder(11))?;
     let ghost = world.add();
     let real = news(&world, MemberEventKind::Join);
@@ -117,7 +117,7 @@ fn sent(event: &Event) -> What<'_> {
 }
 
 #[test]
-fn the_past_is_wrong_for_whoever_did_not_ask_for_it() -> Result<(), Failure> {
+fn delivering_past_events_without_replay_fails() -> Result<(), Failure> {
     let mut world = joined(World::builder(2))?;
     world.run_for(20 * SECOND)?;
     let at = world.now();
@@ -145,7 +145,7 @@ fn the_past_is_wrong_for_whoever_did_not_ask_for_it() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_second_delivery_and_an_event_of_nobody_are_wrong() -> Result<(), Failure> {
+fn duplicate_and_unsent_events_fail() -> Result<(), Failure> {
     let mut world = joined(World::builder(2))?;
     let event = tell_all(&mut world)?;
     let mut check = Delivery::default();
@@ -164,7 +164,7 @@ fn a_second_delivery_and_an_event_of_nobody_are_wrong() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_second_answer_and_one_that_nobody_asked_for_are_wrong() -> Result<(), Failure> {
+fn duplicate_and_unsolicited_answers_fail() -> Result<(), Failure> {
     let mut world = joined(World::builder(9))?;
     world.answer_queries();
     let params = serf_core::QueryParams::default();
@@ -226,7 +226,7 @@ fn events_have_to_reach_all_in_time_to_the_nanosecond() -> Result<(), Failure> {
 }
 
 #[test]
-fn disagreement_past_the_bound_is_wrong() -> Result<(), Failure> {
+fn disagreement_past_the_bound_fails() -> Result<(), Failure> {
     // With a ten-minute suspicion timeout, the crashed node stays alive in all views.
     let config = Config {
         suspicion_mult: 600,
@@ -247,7 +247,7 @@ fn disagreement_past_the_bound_is_wrong() -> Result<(), Failure> {
 
 /// Node 7 misses the tag update of node 3.
 #[test]
-fn a_difference_that_nothing_evens_out_is_wrong() -> Result<(), Failure> {
+fn a_difference_that_is_never_repaired_fails() -> Result<(), Failure> {
     for (exchanges, held) in [(30 * SECOND, true), (Duration::ZERO, false)] {
         let config = Config {
             push_pull_interval: exchanges,
@@ -272,7 +272,7 @@ fn a_difference_that_nothing_evens_out_is_wrong() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_false_failure_is_counted_or_wrong() -> Result<(), Failure> {
+fn a_false_positive_is_counted_or_fails() -> Result<(), Failure> {
     let suffer = |builder: Builder| {
         let mut world = joined(builder)?;
         world.run_for(90 * SECOND)?;
@@ -299,7 +299,7 @@ fn a_false_failure_is_counted_or_wrong() -> Result<(), Failure> {
 }
 
 #[test]
-fn traffic_past_the_budget_is_wrong() -> Result<(), Failure> {
+fn traffic_past_the_budget_fails() -> Result<(), Failure> {
     let mut world = joined(World::builder(6).check(Traffic::limit(20)))?;
     assert_eq!(
         expected(world.run_for(30 * SECOND)),
@@ -309,7 +309,7 @@ fn traffic_past_the_budget_is_wrong() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_budget_is_for_seconds_of_the_clock_of_a_node() -> Result<(), Failure> {
+fn the_traffic_budget_follows_the_clock_of_each_node() -> Result<(), Failure> {
     let run = |limit: u64, fast: bool| {
         // Enough probes to average out the random choice of targets.
         let config = Config {
@@ -368,7 +368,7 @@ fn every_check_had_something_to_judge() -> Result<(), Failure> {
 }
 
 #[test]
-fn an_unchecked_world_does_the_same() -> Result<(), Failure> {
+fn checks_do_not_change_a_run() -> Result<(), Failure> {
     let run = |builder: Builder| {
         let mut world = joined(builder)?;
         world.crash(3);

@@ -23,7 +23,7 @@ fn toml_of(name: &str) -> &'static str {
 }
 
 #[test]
-fn a_false_failure_has_a_chain_of_its_own_and_is_seen_in_the_samples() {
+fn a_false_positive_has_its_own_chain_and_appears_in_the_samples() {
     let lossy = toml_of("s10-loss").replace("loss = 0.25", "loss = 0.5");
     chronicle_of(&lossy, UNVERIFIED, 3, |chronicle| {
         let incidents = chronicle.incidents();
@@ -46,7 +46,7 @@ fn a_false_failure_has_a_chain_of_its_own_and_is_seen_in_the_samples() {
 }
 
 #[test]
-fn accusations_from_before_a_refutation_are_of_the_past() {
+fn accusations_from_before_a_refutation_are_not_part_of_a_later_chain() {
     // Restarted nodes refute stale accusations, and are partitioned half a minute later.
     let toml = "lasts = \"4m\"\ncluster = { nodes = 30, joined = true }\n\
                 [[fault]]\nat = \"20s\"\nfor = \"60s\"\ncrash.nodes = \"1..6\"\n\
@@ -62,7 +62,7 @@ fn accusations_from_before_a_refutation_are_of_the_past() {
 }
 
 #[test]
-fn what_was_forged_is_told_as_that_and_nobody_is_counted_twice() {
+fn forged_accusations_are_reported_as_such_and_no_node_counts_twice() {
     chronicle_of(toml_of("s39-forged-deaths"), UNVERIFIED, 0, |chronicle| {
         let incidents = chronicle.incidents();
         assert!(incidents.len() > 10, "{}", incidents.len());

@@ -86,7 +86,7 @@ fn streams_that_break_midway_are_tried_again() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_slow_processor_answers_late_and_is_not_taken_for_dead() -> Result<(), Failure> {
+fn a_slow_node_answers_late_and_is_not_marked_as_failed() -> Result<(), Failure> {
     let mut world = converged(4, 20, Link::lan())?;
     world.log_events();
     world.set_cpu(5, Some(SECOND / 10));
@@ -99,7 +99,7 @@ fn a_slow_processor_answers_late_and_is_not_taken_for_dead() -> Result<(), Failu
 }
 
 #[test]
-fn a_paused_node_accuses_nobody_and_a_blocked_one_does() -> Result<(), Failure> {
+fn a_paused_node_accuses_no_peer_and_a_blocked_one_does() -> Result<(), Failure> {
     let failed_probes_of = |stop: Op, go_on: Op| {
         let mut world = converged(7, 20, Link::lan())?;
         world.apply(stop);
@@ -188,7 +188,7 @@ fn another_name_at_the_same_address_replaces_the_old_one() -> Result<(), Failure
 }
 
 #[test]
-fn a_restored_node_joins_through_those_it_knew() -> Result<(), Failure> {
+fn a_restored_node_joins_through_the_members_of_its_snapshot() -> Result<(), Failure> {
     let mut world = converged(8, 10, Link::lan())?;
     world.crash(0);
     world.run_for(30 * SECOND)?;
@@ -252,7 +252,7 @@ fn another_node_does_not_change_what_happens_to_the_others() {
 }
 
 #[test]
-fn what_is_forged_in_the_name_of_a_node_is_no_traffic_of_it() -> Result<(), Failure> {
+fn forged_packets_do_not_count_as_traffic_of_the_impersonated_node() -> Result<(), Failure> {
     let mut world = World::builder(4).nodes(3).joined().build();
     let (before, reached) = (world.usage(0), world.usage(1));
     world.forge(0, 1, Forgery::Time(u64::MAX));

@@ -52,7 +52,7 @@ fn busy(
 /// Each event takes about a second to spread. The buffers hold the events in flight, but not all
 /// events.
 #[test]
-fn where_nothing_is_lost_nobody_says_that_it_missed_anything() -> Result<(), Failure> {
+fn no_missed_events_are_reported_without_loss() -> Result<(), Failure> {
     let worlds = [
         (31, 8, 20, 2_000),
         (32, 32, 20, 100),
@@ -78,7 +78,7 @@ fn where_nothing_is_lost_nobody_says_that_it_missed_anything() -> Result<(), Fai
 /// With plain gossip, more events are in flight than the buffer holds. With one sender, each time
 /// stands for exactly one event.
 #[test]
-fn where_events_are_lost_each_time_is_told_or_named_and_none_is_both() -> Result<(), Failure> {
+fn each_event_is_either_delivered_or_reported_as_missed() -> Result<(), Failure> {
     let (event_buffer, senders) = (16, 1);
     let pause = Duration::from_millis(5);
     let world = busy(35, (event_buffer, 0), 0.2, 2_000, senders, pause)?;

@@ -34,7 +34,7 @@ fn heard(world: &World) -> BTreeMap<String, Vec<usize>> {
 }
 
 #[test]
-fn a_thousand_nodes_at_five_per_cent_loss_hear_an_event_once_and_answer_a_query()
+fn a_thousand_nodes_at_five_per_cent_loss_receive_an_event_once_and_answer_a_query()
 -> Result<(), Failure> {
     let mut world = converged(11, 1_000, 0.05)?;
     world.log_events();
@@ -86,7 +86,7 @@ fn a_query_with_a_tag_filter_collects_every_response(world: &mut World) -> Resul
 }
 
 #[test]
-fn s_05_a_rolling_restart_of_a_tenth_at_a_time_fails_nobody_else() -> Result<(), Failure> {
+fn s_05_a_rolling_restart_of_a_tenth_at_a_time_causes_no_false_positives() -> Result<(), Failure> {
     rolling_restart(400)
 }
 
@@ -115,7 +115,7 @@ fn rolling_restart(nodes: usize) -> Result<(), Failure> {
 }
 
 #[test]
-fn s_13_a_leave_that_reaches_nobody_ends_and_says_so() -> Result<(), Failure> {
+fn s_13_a_leave_that_reaches_no_peer_still_ends() -> Result<(), Failure> {
     let mut world = converged(14, 20, 0.0)?;
     world.cut(Cut::between([5], (0..20).filter(|node| *node != 5)));
     let leave = world.leave(5).expect("it runs");
@@ -159,8 +159,7 @@ fn s_26_a_stampede_of_joins_through_one_is_bounded_and_ends() -> Result<(), Fail
 }
 
 #[test]
-fn s_27_a_node_that_was_away_hears_what_it_missed_or_that_it_missed_something()
--> Result<(), Failure> {
+fn s_27_a_returning_node_receives_or_reports_its_missed_events() -> Result<(), Failure> {
     let config = Config {
         // A history of 8 KiB.
         event_buffer: 2,
@@ -199,8 +198,7 @@ fn s_27_a_node_that_was_away_hears_what_it_missed_or_that_it_missed_something()
 }
 
 #[test]
-fn s_27_a_snapshot_tells_what_was_heard_and_what_comes_after_is_told_or_named()
--> Result<(), Failure> {
+fn s_27_events_after_a_snapshot_are_delivered_or_reported_as_missed() -> Result<(), Failure> {
     let config = Config {
         // A history of 8 KiB.
         event_buffer: 2,
@@ -300,7 +298,7 @@ fn s_27_a_join_ignores_the_past_and_a_replaying_join_delivers_it() -> Result<(),
 }
 
 #[test]
-fn s_28_duplicates_and_equal_times_are_told_once_each() -> Result<(), Failure> {
+fn s_28_events_are_delivered_once_despite_duplicates_and_equal_times() -> Result<(), Failure> {
     let mut world = World::builder(17)
         .nodes(50)
         .duplicate(Ratio::new(1, 2))

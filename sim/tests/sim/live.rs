@@ -15,7 +15,7 @@ fn run(live: &mut Live, milliseconds: u64) -> Vec<Frame> {
 }
 
 #[test]
-fn what_was_done_is_repeated_to_the_last_bit_by_the_scenario_and_by_its_settings() {
+fn the_scenario_and_its_settings_reproduce_a_session_exactly() {
     let mut live = Live::start(&Scenario::parse(CALM).unwrap(), 5).unwrap();
     run(&mut live, 2_000);
     live.event(3);

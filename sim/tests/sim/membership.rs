@@ -15,10 +15,9 @@ fn converged(seed: u64, nodes: usize) -> Result<World, Failure> {
     Ok(world)
 }
 
-/// Until all but a few know of a crash: somebody has to probe the dead node (several do so each
-/// `probe_interval`), three have to agree so that the suspicion runs at its shortest, and gossip
-/// has to spread the verdict. Each of the terms is generous, none is much more than twice what it
-/// takes.
+/// The deadline for all but a few nodes to detect a crash: a probe of the node, three confirmations
+/// for the minimum suspicion timeout, and the spread of the verdict. Each term is at most about
+/// twice its usual duration.
 fn detection_bound(config: &Config, nodes: usize) -> Duration {
     let probing = 6 * config.probe_interval;
     let scale = (nodes as f64).log10().max(1.0);
@@ -28,7 +27,7 @@ fn detection_bound(config: &Config, nodes: usize) -> Duration {
 }
 
 #[test]
-fn a_thousand_nodes_join_through_one_and_hear_of_a_crash() -> Result<(), Failure> {
+fn a_thousand_nodes_join_through_one_and_detect_a_crash() -> Result<(), Failure> {
     let nodes = 1_000;
     let mut world = World::builder(1).nodes(nodes).build();
     world.join_all_through(0);
@@ -46,7 +45,7 @@ fn a_thousand_nodes_join_through_one_and_hear_of_a_crash() -> Result<(), Failure
 }
 
 #[test]
-fn halves_that_were_cut_for_a_minute_agree_again() -> Result<(), Failure> {
+fn halves_converge_after_a_partition_of_a_minute() -> Result<(), Failure> {
     halves_agree_again(400)
 }
 
@@ -72,8 +71,7 @@ fn halves_agree_again(nodes: usize) -> Result<(), Failure> {
     );
     world.run_for(Duration::from_millis(1))?;
 
-    // Some of the failed are dialled in each second, and who hears of many more than it can be told by
-    // gossip exchanges state soon, though the interval grows with the size.
+    // Failed members are redialled continuously, and repair recovers the updates that were missed.
     let suspicions = |world: &World| -> u64 {
         let counters = world.running().filter_map(|node| world.node(node));
         counters.map(|node| node.counters().suspicions).sum()
@@ -82,21 +80,21 @@ fn halves_agree_again(nodes: usize) -> Result<(), Failure> {
     let bound = config.reconnect_interval;
     let took = world.run_until_converged(bound)?;
     println!("{nodes} nodes agreed {took:?} after the heal, bound {bound:?}");
-    // What either half says of the other shows the cut and nothing else.
+    // Stale verdicts from the partition must cause few new suspicions.
     let raised = suspicions(&world) - before;
     assert!(raised < 10 * nodes as u64, "{raised} suspicions");
     Ok(())
 }
 
 #[test]
-fn one_node_cut_off_alone_comes_back() -> Result<(), Failure> {
+fn an_isolated_node_rejoins() -> Result<(), Failure> {
     let mut world = converged(3, 30)?;
     let cut = world.cut(Cut::between([9], (0..30).filter(|node| *node != 9)));
     world.run_until(MINUTE, "the others hold node 9 as failed", |world| {
         world.holders(9, Status::Failed) == 29
     })?;
-    // With nobody to confirm its suspicions, and knowing itself for the likely cause, it takes
-    // minutes to give up on all others. The cut lasts longer than the dead are gossiped to.
+    // Without confirmations, and with poor local health, it takes minutes to mark all peers as
+    // failed. The partition outlasts `gossip_to_dead`.
     world.run_for(MINUTE)?;
     world.heal(cut);
     world.run_until_converged(2 * MINUTE)?;
@@ -153,7 +151,7 @@ fn a_leave_is_seen_as_left_by_all() -> Result<(), Failure> {
 }
 
 #[test]
-fn five_per_cent_loss_fails_nobody() -> Result<(), Failure> {
+fn five_per_cent_loss_causes_no_false_positives() -> Result<(), Failure> {
     let mut world = World::builder(6)
         .nodes(100)
         .loss(0.05)
@@ -178,7 +176,7 @@ fn five_per_cent_loss_fails_nobody() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_short_pause_fails_nobody_and_a_long_one_ends_in_a_return() -> Result<(), Failure> {
+fn a_short_pause_causes_no_failure_and_a_long_one_ends_in_a_rejoin() -> Result<(), Failure> {
     let mut world = converged(7, 30)?;
     world.log_events();
     world.pause(3);
@@ -210,7 +208,7 @@ fn a_short_pause_fails_nobody_and_a_long_one_ends_in_a_return() -> Result<(), Fa
 }
 
 #[test]
-fn filtered_datagrams_fail_nobody_while_streams_pass() -> Result<(), Failure> {
+fn filtered_datagrams_cause_no_failure_while_streams_pass() -> Result<(), Failure> {
     let mut world = converged(8, 20)?;
     world.log_events();
     let others = || (0..20).filter(|node| *node != 5);
@@ -241,7 +239,7 @@ fn refused_streams_do_not_disturb_gossip() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_storm_of_faults_ends_in_agreement() -> Result<(), Failure> {
+fn views_converge_after_many_faults() -> Result<(), Failure> {
     let mut world = World::builder(10)
         .nodes(40)
         .loss(0.1)
@@ -282,7 +280,7 @@ fn a_storm_of_faults_ends_in_agreement() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_failure_names_the_seed_and_who_is_wrong_about_whom() -> Result<(), Failure> {
+fn a_failure_names_the_seed_the_observer_and_the_member() -> Result<(), Failure> {
     let mut world = converged(11, 10)?;
     world.crash(7);
     let failure = world
@@ -299,7 +297,7 @@ fn a_failure_names_the_seed_and_who_is_wrong_about_whom() -> Result<(), Failure>
 }
 
 #[test]
-fn settings_out_of_the_ordinary_are_kept() -> Result<(), Failure> {
+fn unusual_settings_are_respected() -> Result<(), Failure> {
     let config = Config {
         packet_budget: 508,
         ..Config::local()

@@ -37,7 +37,7 @@ fn wait(world: &mut World, seconds: u64) {
 }
 
 #[test]
-fn a_node_that_stood_still_says_so_itself_and_others_say_who_accused_it() {
+fn a_stall_is_read_from_its_own_journal_and_its_accusers_from_the_others() {
     let found = after(&[1, 2, 3, 7], |world| {
         world.pause(7);
         wait(world, 30);
@@ -69,7 +69,7 @@ fn a_node_that_stood_still_says_so_itself_and_others_say_who_accused_it() {
 }
 
 #[test]
-fn the_same_bytes_between_others_say_nothing_of_clocks() {
+fn equal_packets_between_other_nodes_do_not_align_clocks() {
     // Many nodes send the same gossip packet, at different times.
     let found = after(&[1, 2, 3, 7], |world| {
         for node in 10..30 {
@@ -111,7 +111,7 @@ fn a_scenario_begins_as_the_incident_did() {
 }
 
 #[test]
-fn who_kept_no_journal_is_a_crash_as_far_as_anybody_knows() {
+fn a_failed_node_without_a_journal_is_reconstructed_as_a_crash() {
     let found = after(&[0, 1], |world| world.crash(5));
     let [case] = found.cases() else {
         panic!("one was taken for failed: {:?}", found.cases());

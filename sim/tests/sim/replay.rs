@@ -78,7 +78,7 @@ fn replayed(journal: &[u8], keys: &[Key]) -> Result<Summary, Stop> {
 }
 
 #[test]
-fn a_simulated_node_does_the_same_again_on_either_wire() {
+fn a_simulated_node_replays_in_either_wire_format() {
     for (seed, wires) in [(1, Wires::Auto), (2, Wires::Memberlist)] {
         let world = eventful(seed, wires, None);
         let summary = replayed(world.journal(1).unwrap(), &[]).unwrap();
@@ -159,7 +159,7 @@ fn a_key_that_is_missing_is_named_by_its_mark() {
 }
 
 #[test]
-fn a_torn_tail_is_replayed_up_to_there() {
+fn a_torn_journal_is_replayed_up_to_its_last_record() {
     let world = eventful(4, Wires::Auto, None);
     let journal = world.journal(1).unwrap();
     let whole = replayed(journal, &[]).unwrap();
@@ -187,7 +187,7 @@ fn a_torn_tail_is_replayed_up_to_there() {
 fn an_input_that_was_changed_shows_as_the_first_action_that_differs() {
     let world = eventful(6, Wires::Auto, None);
     let journal = world.journal(1).unwrap();
-    // Another seed, in a record that is otherwise in order.
+    // Another seed, in an otherwise valid record.
     let Ok(Some(Entry::Start(start))) = Reader::new(journal).next() else {
         panic!("it begins with the start");
     };

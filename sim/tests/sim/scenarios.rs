@@ -92,7 +92,7 @@ fn built_in_scenarios_fail_without_what_they_rely_on() {
 }
 
 #[test]
-fn drawn_worlds_hold() {
+fn random_scenarios_pass() {
     for seed in 0..40 {
         let report = Trial::draw(seed, None).run(seed);
         assert!(report.held(), "{report}");
@@ -100,7 +100,7 @@ fn drawn_worlds_hold() {
 }
 
 #[test]
-fn in_some_drawn_worlds_all_have_to_answer_in_the_end() {
+fn some_random_scenarios_require_all_nodes_to_answer() {
     let drawn = (0..200).map(|seed| (seed, Scenario::draw(seed)));
     let asking = drawn.filter(|(_, it)| it.expect.answered_by_all_within.is_some());
     let mut worlds = 0;
@@ -114,7 +114,7 @@ fn in_some_drawn_worlds_all_have_to_answer_in_the_end() {
 }
 
 #[test]
-fn a_drawn_world_does_the_same_every_time() {
+fn a_random_scenario_is_deterministic() {
     for seed in [3, 7] {
         let run = || Scenario::draw(seed).run(seed);
         assert_eq!(run(), run());

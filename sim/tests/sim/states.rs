@@ -47,7 +47,7 @@ fn change(world: &mut World, round: usize) {
 }
 
 #[test]
-fn all_get_all_of_it_under_loss_after_a_partition_and_when_they_join_late() -> Result<(), Failure> {
+fn state_replicates_despite_loss_a_partition_and_a_late_join() -> Result<(), Failure> {
     for seed in 1..=5 {
         let mut world = World::builder(seed).nodes(30).loss(0.2).build();
         world.join_all_through(0);
@@ -107,7 +107,8 @@ fn get(world: &World, at: usize, of: usize, key: &str) -> Option<String> {
 }
 
 #[test]
-fn a_restarted_member_is_heard_within_a_second_in_a_busy_cluster() -> Result<(), Failure> {
+fn the_state_of_a_restarted_member_spreads_within_a_second_in_a_busy_cluster() -> Result<(), Failure>
+{
     let busy_second = |world: &mut World| {
         for node in world.running().collect::<Vec<_>>() {
             world.set_state(node, "load", "1", None).unwrap();

@@ -48,7 +48,7 @@ fn an_address_without_a_node_is_unreachable() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_silent_cut_makes_the_node_run_out_of_time() -> Result<(), Failure> {
+fn a_silent_partition_makes_the_join_time_out() -> Result<(), Failure> {
     for cut in [
         Cut::between([0], [1]),
         Cut::one_way([0], [1]),
@@ -65,7 +65,7 @@ fn a_silent_cut_makes_the_node_run_out_of_time() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_cut_that_ends_in_time_only_delays() -> Result<(), Failure> {
+fn a_short_partition_only_delays_the_join() -> Result<(), Failure> {
     let mut world = World::builder(5).nodes(2).build();
     world.cut_for(Cut::between([0], [1]), 4 * SECOND);
     let start = world.now();

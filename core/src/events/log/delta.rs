@@ -29,8 +29,8 @@ pub(crate) struct Omitted {
     #[serde(with = "postcard::fixint::le")]
     pub(crate) origin: u64,
     pub(crate) last: LamportTime,
-    /// True if they have aged out of the sender's history, and so out of everyone's. Otherwise the
-    /// sender never had them, and another peer may.
+    /// True if they have aged out of the sender's history, and so out of every node's. Otherwise
+    /// the sender never had them, and another peer may.
     evicted: bool,
     /// How many milliseconds ago the last of them was first seen, if that is known.
     pub(crate) age: Option<u32>,

@@ -1,10 +1,8 @@
-//! What is still to be told to others: the transmit-limited broadcast queue (wire-protocol
-//! reference, section 6.11).
+//! The transmit-limited broadcast queue (wire-protocol reference, section 6.11).
 //!
-//! A message is kept as a value and encoded afresh into each packet, so the queue holds no bytes,
-//! and a packet is written in one pass. There is at most one message per subject: a newer one
-//! displaces the older. Those without a subject displace nothing until there are [`MAX_QUEUED`].
-//! So every queue is bounded, by the member table or by that.
+//! Messages are stored as values and encoded into each packet, so a packet is written in one pass.
+//! A message replaces the queued one with the same subject. Each queue is bounded by the member
+//! table or by [`MAX_QUEUED`].
 
 #[cfg(test)]
 mod tests;
@@ -21,22 +19,22 @@ use crate::membership::table::index;
 use crate::stats::QueueStats;
 use crate::time::Instant;
 
-/// The most messages that wait in a queue that nothing else bounds. One more displaces the one
-/// that was told most often, and the oldest of those.
+/// The capacity of a queue that the member table does not bound. A full queue evicts the oldest of
+/// its most transmitted messages.
 pub(crate) const MAX_QUEUED: usize = 4096;
 
-/// Something to be told.
+/// A message that can be queued.
 pub(crate) trait Broadcast {
-    /// What it is about.
+    /// The key by which messages supersede each other.
     type Subject: Clone + Eq + Hash;
 
-    /// What it is about, if a later message about the same takes its place.
+    /// Returns the subject, or `None` if no later message supersedes this one.
     fn subject(&self) -> Option<&Self::Subject>;
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Entry<M> {
-    /// None if the place is free.
+    /// `None` if the entry is free.
     message: Option<M>,
     place: Place,
     queued: Instant,
@@ -52,7 +50,6 @@ impl<M> Placed for Vec<Entry<M>> {
     }
 }
 
-/// The queue.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(bound(serialize = "M: Serialize", deserialize = "M: Deserialize<'de>"))]
 pub(crate) struct Broadcasts<M: Broadcast> {
@@ -74,7 +71,7 @@ fn hash<S: Hash>(subject: &S) -> u64 {
 }
 
 impl<M: Broadcast> Broadcasts<M> {
-    /// An empty queue that never holds more than `limit` messages.
+    /// Creates a queue with a capacity of `limit` messages.
     pub(crate) fn new(limit: usize) -> Self {
         Self {
             entries: Vec::new(),
@@ -88,7 +85,7 @@ impl<M: Broadcast> Broadcasts<M> {
         }
     }
 
-    /// Makes the index anew, which is not saved.
+    /// Rebuilds the index, which is not saved.
     pub(crate) fn reindex(&mut self) {
         self.by_subject = index::Index::default();
         let subjects = self.entries.iter().enumerate();
@@ -101,8 +98,7 @@ impl<M: Broadcast> Broadcasts<M> {
         }
     }
 
-    /// Queues a message, displacing an earlier one about the same subject, or, from a full queue,
-    /// the one told most often.
+    /// Queues a message. It replaces one with the same subject, or evicts one if the queue is full.
     pub(crate) fn push(&mut self, message: M, now: Instant) {
         let same = message.subject().and_then(|subject| self.find(subject));
         let index = match same {
@@ -136,7 +132,7 @@ impl<M: Broadcast> Broadcasts<M> {
         self.tiers.insert(&mut self.entries, index, 0);
     }
 
-    /// How often the others have been told of `subject` so far; `None` if that is over.
+    /// Returns the transmissions of a subject's message, or `None` if it is not queued.
     pub(crate) fn transmissions(&self, subject: &M::Subject) -> Option<u32> {
         let index = self.find(subject)?;
         Some(self.entries[index as usize].place.transmits())
@@ -169,13 +165,13 @@ impl<M: Broadcast> Broadcasts<M> {
         self.len == 0
     }
 
-    /// All messages, in no meaningful order.
+    /// Returns all messages, in arbitrary order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &M> {
         let entries = self.entries.iter();
         entries.filter_map(|entry| entry.message.as_ref())
     }
 
-    /// How the queue is doing. Looks at every message.
+    /// Returns the queue's statistics. Takes linear time.
     pub(crate) fn stats(&self, now: Instant) -> QueueStats {
         let waiting = self.entries.iter().filter(|entry| entry.message.is_some());
         let ages = waiting.map(|entry| now.since(entry.queued));
@@ -186,9 +182,9 @@ impl<M: Broadcast> Broadcasts<M> {
         }
     }
 
-    /// Offers messages to a packet, least often sent first. Each that is packed counts as sent
-    /// once, unless there is no `limit`; one that reaches it is dropped and its
-    /// subject noted in [`Self::take_finished`].
+    /// Offers messages to a packet, least transmitted first. A packed message counts as transmitted
+    /// unless `limit` is `None`. At the limit it is removed, and its subject is reported by
+    /// [`Self::take_finished`].
     pub(crate) fn fill(&mut self, limit: Option<u32>, mut offer: impl FnMut(&M) -> Offer) {
         if self.is_empty() {
             return;
@@ -210,17 +206,17 @@ impl<M: Broadcast> Broadcasts<M> {
         }
     }
 
-    /// The next subject whose message has been sent as often as the limit asks, until it is taken.
+    /// Returns the next subject whose message has reached the retransmit limit.
     pub(crate) fn finished(&self) -> Option<&M::Subject> {
         self.finished.last()
     }
 
-    /// Takes that subject.
+    /// Like [`Self::finished`], but removes the subject.
     pub(crate) fn take_finished(&mut self) -> Option<M::Subject> {
         self.finished.pop()
     }
 
-    /// Gives memory back after a storm.
+    /// Releases the memory of an empty queue after a burst.
     pub(crate) fn shrink_if_idle(&mut self) {
         const KEEP: usize = 64;
         if self.is_empty() && self.entries.capacity() > KEEP {
@@ -238,7 +234,7 @@ impl<M: Broadcast> Broadcasts<M> {
         self.by_subject.find(hash(subject), same)
     }
 
-    /// Makes room: the one that was told most often, and the oldest of those, goes untold.
+    /// Evicts the oldest of the most transmitted messages.
     fn displace(&mut self) {
         let Some(index) = self.tiers.last(&self.entries) else {
             return;
@@ -248,7 +244,7 @@ impl<M: Broadcast> Broadcasts<M> {
         self.displaced += 1;
     }
 
-    /// Frees the place of a message that is in no tier.
+    /// Frees the entry of a message that is in no tier.
     fn release(&mut self, index: Index) -> Option<M> {
         let message = self.entries[index as usize].message.take()?;
         if let Some(subject) = message.subject() {

@@ -7,14 +7,13 @@ use proptest::prelude::*;
 use super::*;
 use crate::member::Slot;
 
-/// Something to be told of a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct News {
+struct Update {
     subject: Slot,
     version: u32,
 }
 
-impl Broadcast for News {
+impl Broadcast for Update {
     type Subject = Slot;
 
     fn subject(&self) -> Option<&Slot> {
@@ -22,16 +21,16 @@ impl Broadcast for News {
     }
 }
 
-fn alive(subject: Slot) -> News {
-    News {
+fn alive(subject: Slot) -> Update {
+    Update {
         subject,
         version: 1,
     }
 }
 
-/// One packet with room for `budget` bytes; a update takes as many as `len` says.
+/// Fills a packet of `budget` bytes. `len` gives the size of each update.
 fn packet(
-    queue: &mut Broadcasts<News>,
+    queue: &mut Broadcasts<Update>,
     limit: u32,
     budget: usize,
     len: impl Fn(Slot) -> usize,
@@ -78,7 +77,7 @@ fn an_update_ends_at_the_transmit_limit_and_is_reported_once() {
 }
 
 #[test]
-fn what_does_not_count_changes_nothing() {
+fn an_uncounted_transmission_leaves_the_queue_unchanged() {
     let mut queue = Broadcasts::new(usize::MAX);
     queue.push(alive(1), Instant::ZERO);
     queue.push(alive(2), Instant::ZERO);
@@ -99,11 +98,11 @@ fn what_does_not_count_changes_nothing() {
 }
 
 #[test]
-fn a_newer_update_about_a_member_displaces_the_older_and_starts_anew() {
+fn a_newer_update_replaces_the_older_and_resets_its_transmissions() {
     let mut queue = Broadcasts::new(usize::MAX);
     queue.push(alive(1), Instant::ZERO);
     packet(&mut queue, 3, 100, |_| 10);
-    let newer = News {
+    let newer = Update {
         version: 2,
         ..alive(1)
     };
@@ -120,7 +119,7 @@ fn a_newer_update_about_a_member_displaces_the_older_and_starts_anew() {
 }
 
 #[test]
-fn what_does_not_fit_lets_shorter_ones_pass_and_goes_out_in_the_next_packet() {
+fn an_update_that_does_not_fit_is_deferred_and_blocks_no_shorter_one() {
     let mut queue = Broadcasts::new(usize::MAX);
     for subject in [1, 2, 3] {
         queue.push(alive(subject), Instant::ZERO);
@@ -130,11 +129,11 @@ fn what_does_not_fit_lets_shorter_ones_pass_and_goes_out_in_the_next_packet() {
     assert_eq!(packet(&mut queue, 9, 100, len), [2]);
 }
 
-/// A message about nothing in particular.
+/// A message without a subject.
 #[derive(Debug)]
-struct Saying(u32);
+struct Anonymous(u32);
 
-impl Broadcast for Saying {
+impl Broadcast for Anonymous {
     type Subject = ();
 
     fn subject(&self) -> Option<&()> {
@@ -143,35 +142,35 @@ impl Broadcast for Saying {
 }
 
 #[test]
-fn a_full_queue_displaces_the_oldest_of_the_most_told_and_says_so() {
+fn a_full_queue_evicts_the_oldest_most_transmitted_message_and_counts_it() {
     let mut queue = Broadcasts::new(4);
     let mut transmissions = vec![];
-    let mut tell = |queue: &mut Broadcasts<Saying>, many: usize| {
+    let mut send = |queue: &mut Broadcasts<Anonymous>, many: usize| {
         transmissions.clear();
-        queue.fill(Some(9), |saying| {
+        queue.fill(Some(9), |message| {
             if transmissions.len() == many {
                 return Offer::Full;
             }
-            transmissions.push(saying.0);
+            transmissions.push(message.0);
             Offer::Packed
         });
         transmissions.clone()
     };
-    queue.push(Saying(0), Instant::ZERO);
-    queue.push(Saying(1), Instant::ZERO);
-    assert_eq!(tell(&mut queue, 2), [1, 0]);
+    queue.push(Anonymous(0), Instant::ZERO);
+    queue.push(Anonymous(1), Instant::ZERO);
+    assert_eq!(send(&mut queue, 2), [1, 0]);
     for n in [2, 3] {
-        queue.push(Saying(n), Instant::ZERO);
+        queue.push(Anonymous(n), Instant::ZERO);
     }
     assert_eq!(queue.stats(Instant::ZERO).displaced, 0);
-    queue.push(Saying(4), Instant::ZERO);
+    queue.push(Anonymous(4), Instant::ZERO);
     let stats = queue.stats(Instant::ZERO);
     assert_eq!((stats.depth, stats.displaced), (4, 1));
-    assert_eq!(tell(&mut queue, 9), [4, 3, 2, 1]);
+    assert_eq!(send(&mut queue, 9), [4, 3, 2, 1]);
 }
 
 #[test]
-fn how_often_a_subject_was_told_of_is_known_until_it_ends() {
+fn transmissions_are_counted_while_a_message_is_queued() {
     let mut queue = Broadcasts::new(usize::MAX);
     queue.push(alive(1), Instant::ZERO);
     packet(&mut queue, 2, 100, |_| 10);
@@ -184,20 +183,18 @@ fn how_often_a_subject_was_told_of_is_known_until_it_ends() {
 }
 
 #[test]
-fn the_age_is_that_of_the_one_that_has_waited_longest() {
-    // In times of about a second, which are kept to the last bit.
-    let span = |spans: u64| Duration::from_nanos(spans << 30);
-    let at = |spans| Instant::ZERO + span(spans);
+fn the_age_of_a_queue_is_that_of_its_oldest_message() {
+    let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
     let mut queue = Broadcasts::new(usize::MAX);
     queue.push(alive(1), at(0));
     queue.push(alive(2), at(2));
-    assert_eq!(queue.stats(at(3)).age, span(3));
+    assert_eq!(queue.stats(at(3)).age, Duration::from_secs(3));
     queue.push(alive(1), at(3));
-    assert_eq!(queue.stats(at(3)).age, span(1));
+    assert_eq!(queue.stats(at(3)).age, Duration::from_secs(1));
 }
 
 proptest! {
-    /// Against a model: a list of (sent, age, subject) sorted for every packet.
+    /// Compares with a list of (transmissions, age, subject) that is sorted for every packet.
     #[test]
     fn packets_follow_the_stated_order(ops in prop::collection::vec((0u8..3, 0u32..12), 1..200)) {
         const LIMIT: u32 = 4;
@@ -219,7 +216,7 @@ proptest! {
                         model.iter().take(room).map(|&(_, _, s)| s).collect();
                     let packed = packet(&mut queue, LIMIT, room * 10, |_| 10);
                     prop_assert_eq!(&packed, &expected);
-                    // Sent ones keep their order at the front of the next tier.
+                    // Transmitted messages keep their order at the front of the next tier.
                     for entry in model.iter_mut().take(room).rev() {
                         clock -= 1;
                         *entry = (entry.0 + 1, clock, entry.2);

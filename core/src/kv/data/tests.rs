@@ -9,7 +9,7 @@ use crate::wire::native::append_item;
 
 const ROOM: usize = 1 << 20;
 
-/// What goes around, or is fetched, encoded.
+/// An encoded delta, from a broadcast or from repair.
 struct Parcel {
     generation: u64,
     since: LamportTime,
@@ -45,7 +45,7 @@ impl Parcel {
     }
 }
 
-/// `to` gets what it misses of what `from` has.
+/// Repairs `to` from `from`.
 fn fetch(to: &mut NodeState, from: &NodeState) {
     if let Some(since) = from.missing(to.generation(), to.upto()) {
         let changes: Vec<_> = from.changes(since, Instant::ZERO).collect();
@@ -61,7 +61,7 @@ fn values(state: &NodeState) -> Vec<(String, String)> {
 }
 
 proptest! {
-    /// Changes come in any order, more than once or never, and what is fetched from each other repairs it.
+    /// Changes are reordered, duplicated or lost, and repair between the copies recovers them.
     #[test]
     fn all_copies_converge_to_the_owners_state(
         steps in prop::collection::vec((0..8_u8, 0..90_u8, any::<bool>(), 0..100_usize), 1..300)

@@ -1,7 +1,7 @@
-//! Who accuses: a name in four bytes.
+//! A four-byte reference to the sender of an accusation.
 //!
-//! After a partition a node remembers who accused each of the others, several times over. Nearly
-//! all of them are members that it knows.
+//! After a partition a node stores several accusers per member. Nearly all are known members, so a
+//! slot identifies them.
 
 use alloc::vec::Vec;
 use core::num::NonZeroU32;
@@ -12,15 +12,14 @@ use crate::member::{Name, Slot};
 use crate::membership::table::Table;
 use crate::message::RawName;
 
-/// Who accused a member: another one that is known, by its slot, or one of the [`UnknownAccusers`].
+/// The slot of a known member, or an index into [`UnknownAccusers`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Accuser(NonZeroU32);
 
-/// Set in an accuser that is a stranger.
+/// The bit that marks an unknown accuser.
 const UNKNOWN: u32 = 1 << 31;
 
 impl Accuser {
-    /// The member in a slot.
     pub(crate) const fn member(slot: Slot) -> Self {
         Self::of(slot & !UNKNOWN)
     }
@@ -29,7 +28,7 @@ impl Accuser {
         Self::of(place as u32 | UNKNOWN)
     }
 
-    /// The slot of a member; `None` for a stranger.
+    /// Returns the accuser's slot, or `None` if it is not a member.
     pub(crate) const fn slot(self) -> Option<Slot> {
         match self.number() {
             slot if slot & UNKNOWN == 0 => Some(slot),
@@ -37,7 +36,7 @@ impl Accuser {
         }
     }
 
-    /// One more than the number, so that nobody is not a member.
+    /// Stores `number + 1`, so that an `Option<Accuser>` also takes four bytes.
     const fn of(number: u32) -> Self {
         Self(NonZeroU32::MIN.saturating_add(number))
     }
@@ -47,18 +46,18 @@ impl Accuser {
     }
 }
 
-/// The most accusers remembered at a time that are no members here. Accusations by others are
-/// ignored then, so that nobody fills the memory with names that he makes up.
+/// The maximum number of unknown accusers. Accusations from further ones are ignored, so that
+/// forged names cannot exhaust memory.
 const MAX_UNKNOWN: usize = 64;
 
-/// The names of accusers that are not known as members (any more).
+/// The names of accusers that are not in the member table.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct UnknownAccusers(Vec<Name>);
 
 impl UnknownAccusers {
-    /// The accuser called `name`, a member of `table` or not; `None` if it is no valid name, or there
-    /// are too many strangers. A stranger that becomes a member has two numbers until nobody is accused
-    /// any more, and may confirm a suspicion twice.
+    /// Returns the accuser with this name, or `None` if the name is invalid or there are too many
+    /// unknown accusers. One that becomes a member has two ids until the list is cleared, and may
+    /// confirm a suspicion twice.
     pub(crate) fn accuser(&mut self, name: RawName<'_>, table: &Table) -> Option<Accuser> {
         match table.find(name) {
             Some(slot) => Some(Accuser::member(slot)),
@@ -66,7 +65,7 @@ impl UnknownAccusers {
         }
     }
 
-    /// The same for somebody who is no member, or will not be one any more.
+    /// Like [`Self::accuser`], for a node that is not a member or is about to be removed.
     pub(crate) fn unknown(&mut self, name: RawName<'_>) -> Option<Accuser> {
         let place = self.0.iter().position(|known| name == *known);
         let place = match place {
@@ -80,7 +79,6 @@ impl UnknownAccusers {
         Some(Accuser::unknown(place))
     }
 
-    /// Its name.
     pub(crate) fn name<'a>(&'a self, accuser: Accuser, table: &'a Table) -> Option<&'a Name> {
         let number = accuser.number();
         if number & UNKNOWN != 0 {
@@ -90,7 +88,7 @@ impl UnknownAccusers {
         }
     }
 
-    /// Forgets all, once nobody is accused.
+    /// Forgets all names. No accusation may still refer to them.
     pub(crate) fn clear(&mut self) {
         self.0 = Vec::new();
     }
@@ -108,7 +106,7 @@ mod tests {
     use crate::membership::table::record::State;
 
     #[test]
-    fn members_and_strangers_keep_their_names_and_strangers_are_bounded() {
+    fn accusers_keep_their_names_and_unknown_ones_are_bounded() {
         let name = |text: &str| Name::new(text).expect("test names are valid");
         let mut table = Table::new(7);
         let addr = "10.0.0.1:7946".parse().expect("a valid address");

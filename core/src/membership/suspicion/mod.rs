@@ -45,7 +45,7 @@ pub(crate) enum Stage {
     Waiting,
     /// The first ping of a round is in flight.
     Pinged { isolated: bool },
-    /// The second one is, too.
+    /// The second ping is in flight too.
     PingedAgain { isolated: bool },
     /// A round has just ended without an answer.
     Silent { isolated: bool },
@@ -207,7 +207,7 @@ fn timeout(confirmations: u16, wanted: u16, bounds: (Duration, Duration)) -> Dur
         return min;
     }
     let fraction = match confirmations {
-        // Without logarithms, which would give the same.
+        // A shortcut that avoids the logarithms.
         0 => 0.0,
         all if all == wanted => 1.0,
         some => libm::log(f64::from(some) + 1.0) / libm::log(f64::from(wanted) + 1.0),
@@ -228,7 +228,7 @@ mod tests {
         Accuser::member(number)
     }
 
-    /// Settings and a scale with these bounds, in seconds, of the timeout.
+    /// Returns settings and a scale that give these bounds of the timeout, in seconds.
     fn settings(min_s: u32, max_s: u32) -> (Config, Scale) {
         let config = Config {
             suspicion_mult: min_s,
@@ -239,14 +239,14 @@ mod tests {
     }
 
     #[test]
-    fn timeout_shrinks_with_confirmations_as_in_the_reference() {
+    fn timeout_shrinks_with_confirmations_as_in_hashicorp_serf() {
         let bounds = (Duration::from_secs(2), Duration::from_secs(30));
         let timeouts = [0, 1, 2, 3].map(|n| timeout(n, 3, bounds).as_millis());
         assert_eq!(timeouts, [30_000, 16_000, 7_810, 2_000]);
     }
 
     #[test]
-    fn each_confirmation_brings_the_end_nearer() {
+    fn each_confirmation_advances_the_deadline() {
         let (config, scale) = settings(2, 30);
         let start = Instant::from_millis(500);
         let mut s = Suspicion::new(accuser(0), 3, scale, &config, start);
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_confirmation_ends_it_at_once_and_not_before() {
+    fn a_late_confirmation_never_moves_the_deadline_into_the_past() {
         let (config, scale) = settings(2, 30);
         let start = Instant::from_millis(500);
         let mut s = Suspicion::new(accuser(0), 3, scale, &config, start);
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_hastened_ends_as_if_all_had_confirmed_it_and_not_before() {
+    fn a_shortened_suspicion_ends_at_the_minimum_timeout() {
         let (config, scale) = settings(2, 30);
         let start = Instant::from_millis(500);
         for (accusers, after, end) in [
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn an_accuser_counts_once_and_no_more_are_taken_than_wanted() {
+    fn duplicate_and_surplus_confirmations_are_ignored() {
         let (config, scale) = settings(1, 6);
         for wanted in [2, 5] {
             let mut s = Suspicion::new(accuser(0), wanted, scale, &config, Instant::ZERO);
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn without_wanted_confirmations_it_runs_for_the_minimum() {
+    fn a_suspicion_that_needs_no_confirmations_has_the_minimum_timeout() {
         let (config, scale) = settings(4, 24);
         let mut s = Suspicion::new(accuser(0), 0, scale, &config, Instant::ZERO);
         assert_eq!(s.deadline().since(Instant::ZERO), Duration::from_secs(4));

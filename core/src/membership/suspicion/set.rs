@@ -92,9 +92,9 @@ mod tests {
     use crate::membership::suspicion::Stage;
 
     proptest! {
-        /// Against a map, of which the first to end is searched each time.
+        /// Compares with a map that is scanned for the earliest deadline.
         #[test]
-        fn they_end_in_order_of_time_then_of_members(
+        fn suspicions_expire_by_deadline_then_by_slot(
             ops in prop::collection::vec((0..8_u8, 0..200_u32, 0..500_u64), 1..900),
         ) {
             let config = Config::lan();
@@ -103,7 +103,7 @@ mod tests {
             for (op, member, time) in ops {
                 match op {
                     0..3 => {
-                        // Few times, so that some are the same.
+                        // Few distinct times, so that deadlines collide.
                         let now = now + Duration::from_secs(time % 3);
                         let new = || {
                             let scale = Scale::of(100);

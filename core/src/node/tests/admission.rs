@@ -97,7 +97,7 @@ fn a_member_that_one_node_refuses_causes_no_push_pulls() {
             let news = cluster.nodes[1].user_event("news", &second.to_le_bytes(), false, now);
             news.expect("it fits");
         }
-        // It keeps announcing itself, and being accused.
+        // It keeps announcing itself, and peers keep accusing it.
         if second == 100 {
             let changed = cluster.nodes[4].set_tags(&tags(&[("a", "b")]), now);
             changed.expect("they fit");

@@ -161,8 +161,7 @@ fn a_member_whose_name_is_claimed_is_not_probed_by_all_of_a_large_cluster_at_onc
 /// The claimant has refuted the suspicion, and the old process has not. False suspicions of the new
 /// process must not restart the timer of the old one.
 #[test]
-fn a_suspected_member_whose_name_is_claimed_elsewhere_has_the_shortest_time_whatever_is_said_of_the_claimant()
- {
+fn accusations_of_a_claimant_do_not_extend_the_suspicion_of_the_name_holder() {
     let ends = |claimed: bool| {
         let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
         let names: Vec<Name> = (0..9).map(name).collect();
@@ -331,7 +330,7 @@ fn a_full_table_evicts_the_longest_departed_members() {
 
 /// Only accusers of queued updates count as unknown accusers.
 #[test]
-fn accusers_are_believed_however_many_members_were_forgotten() {
+fn accusations_are_accepted_however_many_members_were_reaped() {
     const FORGOTTEN: usize = 100;
     let mut lone = node(0, unverified(), 1, Instant::ZERO);
     let names: Vec<Name> = (0..FORGOTTEN + 3).map(name).collect();

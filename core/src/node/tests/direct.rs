@@ -8,14 +8,14 @@ use crate::message::Direct;
 use crate::{Cause, CommandError, Request, SizeError, Wires};
 
 impl Cluster {
-    /// Has `from` send a message to `to`; the payload's first byte is all that tells it apart.
+    /// Sends a message from `from` to `to`. The payload's first byte identifies it.
     fn send_to(&mut self, from: usize, to: usize, payload: &[u8]) {
         let now = self.now;
         let begun = self.nodes[from].send(&name(to), payload, now);
         begun.expect("the member is there");
     }
 
-    /// From whom a node had messages, and their first bytes.
+    /// Returns the senders and first bytes of the messages that a node received.
     fn messages_at(&self, at: usize) -> Vec<(Name, u8)> {
         let message = |(n, event): &(usize, Event)| match event {
             Event::Message { from, payload } if *n == at => Some((from.clone(), payload[0])),
@@ -24,7 +24,7 @@ impl Cluster {
         self.events.iter().filter_map(message).collect()
     }
 
-    /// How messages of a node ended.
+    /// Returns the outcomes of a node's messages.
     fn sent_by(&self, n: usize) -> Vec<Result<(), StreamFailure>> {
         let ends = self.outcomes.iter().filter(|(by, _)| *by == n);
         let sent = |(_, outcome): &(usize, Outcome)| match outcome {

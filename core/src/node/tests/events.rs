@@ -110,7 +110,7 @@ fn an_event_that_gossip_missed_comes_with_one_of_the_next_probes() {
 
 /// Acks are as frequent as pings, which any host can send.
 #[test]
-fn one_ack_in_a_gossip_interval_carries_news() {
+fn one_ack_per_gossip_interval_carries_updates() {
     let gossip = Config {
         gossip_burst: 0,
         ..Config::lan()
@@ -364,7 +364,7 @@ fn s_29_an_event_from_the_far_future_is_dropped_and_moves_no_clock() {
 
 /// A burst of announcements fills every packet, but an event still gets its share of the first.
 #[test]
-fn s_23_a_storm_of_membership_changes_does_not_silence_events_nor_events_the_storm() {
+fn s_23_bursts_of_updates_and_of_events_do_not_starve_each_other() {
     let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
     let names: Vec<Name> = (0..500).map(name).collect();
     for chunk in names[1..].chunks(20) {

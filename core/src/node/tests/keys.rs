@@ -264,7 +264,7 @@ fn s_31_a_member_that_missed_a_rotation_is_named_and_cannot_decrypt() {
     cluster.run(60 * SECOND);
     assert_eq!(cluster.told_of_decryption(2).last(), Some(&true));
     assert!(cluster.nodes[2].cannot_decrypt());
-    // It is given the key by hand, and the cluster is whole.
+    // Installing the key by hand reunites the cluster.
     let now = cluster.now;
     cluster.nodes[2].set_keyring(Keyring::new(key(2)), now);
     cluster.run(2 * 60 * SECOND);

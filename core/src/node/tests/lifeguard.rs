@@ -70,7 +70,7 @@ fn an_unconfirmed_suspicion_lasts_longest_with_lifeguard_and_shortest_without() 
 }
 
 #[test]
-fn a_suspicion_that_ends_by_late_confirmations_does_not_look_like_standing_still() {
+fn a_suspicion_that_ends_by_late_confirmations_is_not_counted_as_a_stall() {
     let mut cluster = unacknowledged(NO_PROBE);
     accuse(&mut cluster, 3, 0);
     cluster.run(10 * SECOND);
@@ -111,7 +111,7 @@ fn told_with_the_probe(lifeguard: Lifeguard) -> Vec<bool> {
 }
 
 #[test]
-fn a_suspected_member_is_told_first_of_all_in_the_buddy_system() {
+fn the_buddy_system_puts_the_suspicion_first_in_a_packet_to_the_suspect() {
     assert_eq!(told_with_the_probe(Lifeguard::ON).get(1), Some(&true));
 }
 
@@ -156,7 +156,7 @@ fn told_first_with_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAd
 }
 
 #[test]
-fn gossip_tells_whom_it_goes_to_first_of_all_what_it_is_accused_of() {
+fn gossip_to_an_accused_member_starts_with_its_accusation() {
     for dead in [false, true] {
         let told = told_first_with_gossip(Lifeguard::ON, dead);
         assert_eq!(told, [addr(1), addr(2)].into(), "dead: {dead}");
@@ -164,7 +164,7 @@ fn gossip_tells_whom_it_goes_to_first_of_all_what_it_is_accused_of() {
 }
 
 #[test]
-fn the_ack_to_a_failed_member_says_that_it_is_dead() {
+fn the_ack_to_a_failed_member_carries_its_dead_message() {
     let mut cluster = Cluster::joined(3, Config::lan());
     cluster.down.insert(2);
     // After this, gossip no longer carries the failure.
@@ -220,7 +220,7 @@ fn probes_unanswered(lifeguard: Lifeguard) -> u64 {
 }
 
 #[test]
-fn a_node_that_nobody_answers_probes_less_often_unless_that_is_off() {
+fn a_node_without_acks_probes_less_often_unless_that_is_disabled() {
     let steady = probes_unanswered(Lifeguard {
         probe: false,
         ..Lifeguard::ON

@@ -81,7 +81,7 @@ fn exchange(node: &mut Node, state: SyncState) {
 }
 
 #[test]
-fn a_state_exchange_makes_a_member_suspected_but_confirms_no_suspicion() {
+fn a_push_pull_starts_a_suspicion_but_confirms_none() {
     let accusers = |node: &Node| {
         let member = node
             .members
@@ -151,7 +151,7 @@ fn an_unknown_suspect_evicts_no_departed_member() {
 /// The peer has run a whole suspicion already. After a cluster restart, many nodes learn of a death
 /// this way, and each would wait for the maximum timeout.
 #[test]
-fn whom_a_peer_holds_for_dead_has_the_shortest_time_to_refute_and_no_more() {
+fn a_member_that_a_peer_lists_as_dead_gets_the_minimum_suspicion_timeout() {
     let ends = |said: &[SyncState]| {
         let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
         tell(&mut lone, News::Alive(1));

@@ -213,7 +213,7 @@ fn each_kind_sees_the_other_leave_fail_and_be_forced_out() {
 #[test]
 fn a_false_suspicion_is_refuted_on_either_wire() {
     let mut cluster = Cluster::of(&KINDS);
-    // What node-0 and node-1 send to the others gets there, but nothing comes back for a while.
+    // For a while node-0 and node-1 can send to the others, but receive nothing from them.
     for n in [0, 1] {
         cluster.deaf.extend((2..6).map(|other| (n, other)));
     }

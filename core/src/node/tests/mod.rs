@@ -24,10 +24,10 @@ mod mixed;
 mod moves;
 mod queries;
 mod reconnects;
+mod recovery;
 mod refusals;
 mod restarts;
 mod states;
-mod stories;
 mod unknown_peers;
 mod verification;
 

@@ -141,7 +141,7 @@ fn relayed_answers_count_once() {
     );
     let summary = cluster.ended[0].2;
     assert_eq!((summary.acks, summary.responses), (5, 4));
-    // Of each ack of the four others and of the three responses among them, three copies more.
+    // Three relayed copies each of four acks and three responses.
     assert_eq!(summary.duplicates, (4 + 3) * 3);
     let relayed: u64 = cluster.nodes.iter().map(|it| it.counters().relayed).sum();
     assert_eq!(relayed, (4 + 3) * 3);

@@ -7,7 +7,7 @@ use super::*;
 const FOUND: Duration = Duration::from_millis(2 * 4 * 1000 + 1000 + 2500);
 
 #[test]
-fn a_process_that_has_died_is_found_before_its_silence_proves_anything() {
+fn refused_connections_detect_a_crash_before_the_suspicion_timeout() {
     let mut cluster = Cluster::joined(5, Config::lan());
     cluster.down.insert(4);
     cluster.run(FOUND);
@@ -63,7 +63,7 @@ fn a_refusal_alone_proves_nothing() {
 }
 
 #[test]
-fn a_process_that_starts_again_at_the_last_moment_is_called_before_it_has_joined() {
+fn a_process_that_restarts_at_the_last_moment_is_pinged_before_it_has_joined() {
     let mut cluster = Cluster::joined(5, Config::lan());
     cluster.down.insert(4);
     let refused = |it: &Node| it.counters().refused_probes > 0;

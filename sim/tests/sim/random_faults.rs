@@ -14,14 +14,14 @@ const NODES: usize = 40;
 const BOUND: Duration = Duration::from_secs(90);
 
 #[test]
-fn random_storms_end_in_agreement() -> Result<(), Failure> {
+fn views_converge_after_random_faults() -> Result<(), Failure> {
     for seed in 0..24 {
-        storm(seed)?;
+        inject_faults(seed)?;
     }
     Ok(())
 }
 
-fn storm(seed: u64) -> Result<(), Failure> {
+fn inject_faults(seed: u64) -> Result<(), Failure> {
     let mut world = World::builder(seed)
         .nodes(NODES)
         .loss([0.0, 0.05, 0.2, 0.3][seed as usize % 4])

@@ -1,4 +1,4 @@
-//! News travels at the speed of the network, and what is old costs nothing.
+//! Updates spread at network speed, and past events cause no idle traffic.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use serf_sim::{Failure, Latency, World};
 const MILLISECOND: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Nodes that know each other, at a millisecond from each other.
+/// Returns a converged cluster with a latency of one millisecond.
 fn cluster(nodes: usize, delivery: Delivery) -> Result<World, Failure> {
     let latency = Latency::Constant(MILLISECOND);
     let mut world = World::builder(1)
@@ -22,13 +22,13 @@ fn cluster(nodes: usize, delivery: Delivery) -> Result<World, Failure> {
     Ok(world)
 }
 
-/// How long it takes until all know something, in half of the cases.
+/// Returns the median time for an update to reach all nodes.
 fn median(mut took: Vec<Duration>) -> Duration {
     took.sort_unstable();
     took[took.len() / 2]
 }
 
-/// Lets time pass until a node is known by this status, or this tag, to all others.
+/// Runs until all peers see a node with this status or tag.
 fn known(
     world: &mut World,
     member: usize,
@@ -55,7 +55,7 @@ fn known(
 fn an_event_is_everywhere_within_milliseconds() -> Result<(), Failure> {
     for (nodes, bound) in [(30, 20), (1_000, 50)] {
         let mut world = cluster(nodes, Delivery::within(SECOND))?;
-        // More than the rounds that are saved up at rest are good for.
+        // More than the token bucket of gossip rounds can cover.
         for nth in 0..30_u8 {
             world
                 .user_event(usize::from(nth), "deploy", &[nth])
@@ -70,7 +70,7 @@ fn an_event_is_everywhere_within_milliseconds() -> Result<(), Failure> {
 }
 
 #[test]
-fn joins_tags_and_leaves_are_known_as_fast_as_events() -> Result<(), Failure> {
+fn joins_tags_and_leaves_spread_as_fast_as_events() -> Result<(), Failure> {
     let mut world = cluster(30, Delivery::default())?;
     let [mut joins, mut tags, mut leaves] = [const { Vec::new() }; 3];
     for role in ["a", "b", "c", "d", "e"] {
@@ -96,7 +96,7 @@ fn joins_tags_and_leaves_are_known_as_fast_as_events() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_cluster_at_rest_costs_the_same_after_hundreds_of_events() -> Result<(), Failure> {
+fn idle_traffic_is_the_same_after_hundreds_of_events() -> Result<(), Failure> {
     let mut world = cluster(30, Delivery::default())?;
     let sent = |world: &World| {
         let usage = world.total_usage();
@@ -115,7 +115,7 @@ fn a_cluster_at_rest_costs_the_same_after_hundreds_of_events() -> Result<(), Fai
             .expect("it runs");
         world.run_for(SECOND / 10)?;
     }
-    // Until each of them has been told as often as it should.
+    // Wait until all events have reached their retransmit limit.
     world.run_for(60 * SECOND)?;
     let after = minute(&mut world)?;
     assert!(before <= 200, "{before} bytes per node and second");

@@ -410,7 +410,7 @@ fn every_probe_has_its_full_time_although_the_one_before_was_late() {
     let mut cluster = Cluster::joined(2, config);
     cluster.down.insert(1);
     let before = *cluster.nodes[0].counters();
-    // The wake-up after a ping, at which helpers would be asked, comes late; all others in time.
+    // Only the wake-up for the indirect probe is late.
     let late = Duration::from_millis(3);
     let (mut begun, mut failed) = (cluster.now, 0);
     for _ in 0..200 {

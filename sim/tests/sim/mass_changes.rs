@@ -1,4 +1,4 @@
-//! When much happens to members at once, everybody hears of it soon, and about once.
+//! Many simultaneous membership changes reach every node quickly, and about once.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ fn sent(world: &World, node: usize) -> u64 {
 }
 
 #[test]
-fn halves_find_together_for_a_few_hundred_bytes_a_member() -> Result<(), Failure> {
+fn halves_merge_for_a_few_hundred_bytes_per_member() -> Result<(), Failure> {
     let mut world = cluster();
     world.cut_for(Cut::between(0..NODES / 2, NODES / 2..NODES), 60 * SECOND);
     world.run_for(60 * SECOND)?;
@@ -30,7 +30,7 @@ fn halves_find_together_for_a_few_hundred_bytes_a_member() -> Result<(), Failure
 }
 
 #[test]
-fn many_that_start_again_in_time_have_not_failed() -> Result<(), Failure> {
+fn many_quick_restarts_cause_no_failure() -> Result<(), Failure> {
     let mut world = cluster();
     world.log_events();
     (1..NODES / 4).for_each(|node| world.crash(node));
@@ -44,7 +44,7 @@ fn many_that_start_again_in_time_have_not_failed() -> Result<(), Failure> {
 }
 
 #[test]
-fn where_no_streams_pass_packets_tell_everything() -> Result<(), Failure> {
+fn datagrams_carry_all_updates_if_streams_are_blocked() -> Result<(), Failure> {
     let mut world = cluster();
     world.cut(Cut::between(0..NODES, 0..NODES).only(Traffic::Streams));
     (0..NODES / 4).for_each(|node| world.crash(node));
@@ -52,7 +52,7 @@ fn where_no_streams_pass_packets_tell_everything() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_newcomer_does_not_tell_a_cluster_of_its_own_members() -> Result<(), Failure> {
+fn a_newcomer_does_not_rebroadcast_the_members_of_its_seed() -> Result<(), Failure> {
     let mut world = cluster();
     let node = world.add();
     world.come_back(node, false);
