@@ -50,9 +50,9 @@ pub struct Lifeguard {
     /// Local-health-aware probe: a node that sees signs of being slow itself probes less often,
     /// waits longer, and asks its helpers for nacks. Off: fixed interval and timeout.
     pub probe: bool,
-    /// Local-health-aware suspicion: the timeout starts long and shrinks as others confirm, stalls
-    /// of this process do not count, and the node pings a suspect itself before marking it as
-    /// failed. Off: the timeout is always the shortest, and dead messages are accepted unverified.
+    /// Local-health-aware suspicion: the timeout starts long and shrinks with confirmations, local
+    /// stalls do not count, and a suspect is pinged before it is marked as failed. Off: the timeout
+    /// is always the shortest, dead messages are accepted unverified, and updates are not batched.
     pub suspicion: bool,
     /// Buddy system: a probe of a suspect carries the suspicion, so that the suspect can refute it
     /// immediately. If disabled, the suspect learns of it by gossip.
@@ -114,8 +114,8 @@ pub struct Config {
     /// The number of gossip rounds that an idle node may send without waiting for
     /// `gossip_interval`. At most 64.
     ///
-    /// Zero makes every update wait for the next interval. The node then also gossips its own
-    /// events, queries and tags instead of using the broadcast tree, so its events are unordered.
+    /// With zero, every update waits for the next interval. The node also gossips its membership
+    /// updates, events, queries and tags instead of using the tree, so its events are unordered.
     pub gossip_burst: u8,
     /// The gossip fan-out: the number of peers per round. Higher values spread updates faster but
     /// use more bandwidth.
@@ -128,8 +128,8 @@ pub struct Config {
     /// The base interval between push/pulls (full state exchanges) with a random member. It scales
     /// with the cluster size, and a push/pull is skipped while checksums on probes match.
     ///
-    /// Zero disables periodic push/pull and the checksums. Joins still exchange state, and gaps
-    /// that a later broadcast reveals are still repaired.
+    /// Zero disables periodic push/pull, the checksums and batched membership updates. Joins still
+    /// exchange state, and gaps that a later broadcast reveals are still repaired.
     pub push_pull_interval: Duration,
     /// The timeout for each phase of a stream exchange. For an outbound stream, the phases end with
     /// the connection, the first byte of the response and its last byte. For an inbound stream,

@@ -251,7 +251,7 @@ impl fmt::Display for MemberEventKind {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Cause {
-    /// Its announcement was received, directly or by gossip.
+    /// Its announcement was received, directly or from a peer.
     Announced,
     /// The member announced its leave, or an operator forced it on another node.
     Departed,

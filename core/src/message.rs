@@ -254,8 +254,8 @@ pub enum StreamMessage<'a> {
     Serf(SerfMessage<'a>),
     /// Rejects the stream, with a human-readable reason.
     Refusal(&'a str),
-    /// Requests the membership updates that are absent from a Bloom filter. Superseded by batches
-    /// over [`Message::Hop`].
+    /// Requests the membership updates that are absent from a Bloom filter. Only older releases
+    /// send it. It is superseded by batches over [`Message::Hop`].
     BatchRequest(&'a [u8]),
     /// The response to [`BatchRequest`](Self::BatchRequest): membership updates, as a packet of any
     /// length.

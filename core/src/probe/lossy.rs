@@ -23,7 +23,7 @@ const MAX_MISSES: usize = 2048;
 
 /// Identifies members that keep missing probes without failing.
 ///
-/// Suspicions are gossiped, so any node can do this from its own [`Event`]s, without extra traffic.
+/// Suspicions reach every node, so each can do this from its own [`Event`]s, without extra traffic.
 /// A missed probe implicates both the prober and its target. It is charged to the one that is
 /// involved in more of them, so a lossy prober does not make its targets look lossy. A member that
 /// stalls repeatedly looks the same as one that loses packets.
