@@ -37,13 +37,17 @@ const OPERATIONS: &[Operation] = &[
     ("10 known alives, 100 members", |n| known(100, n)),
     ("10 known alives, 1,000 members", |n| known(1_000, n)),
     ("10 known alives, 10,000 members", |n| known(10_000, n)),
-    ("10 alives that are news, 100 members", |n| news(100, n)),
-    ("10 alives that are news, 1,000 members", |n| news(1_000, n)),
-    ("10 alives that are news, 10,000 members", |n| {
-        news(10_000, n)
+    ("10 alives that are news, 100 members", |n| {
+        fresh_updates(100, n)
     }),
-    ("10 new members, 1,000 members", |n| strangers(1_000, n)),
-    ("10 new members, 10,000 members", |n| strangers(10_000, n)),
+    ("10 alives that are news, 1,000 members", |n| {
+        fresh_updates(1_000, n)
+    }),
+    ("10 alives that are news, 10,000 members", |n| {
+        fresh_updates(10_000, n)
+    }),
+    ("10 new members, 1,000 members", |n| newcomers(1_000, n)),
+    ("10 new members, 10,000 members", |n| newcomers(10_000, n)),
     ("full packet from a queue of 200", full_packets),
     ("... recorded", recorded_full_packets),
     ("merge 1,000 known members", |n| merges(n, false)),
@@ -263,7 +267,7 @@ fn known(members: usize, times: u64) {
 
 /// Announces the same members with rising incarnations. All packets are built regardless of the
 /// count, so their cost cancels out.
-fn news(members: usize, times: u64) {
+fn fresh_updates(members: usize, times: u64) {
     let mut node = work::quiet_node(members);
     let packets: Vec<_> = (2..)
         .map(|n| work::announcements(50..60, n))
@@ -275,9 +279,9 @@ fn news(members: usize, times: u64) {
 }
 
 /// Every packet announces new members, which produces events.
-fn strangers(members: usize, times: u64) {
+fn newcomers(members: usize, times: u64) {
     let mut node = work::quiet_node(members);
-    let (packets, mut buf) = (work::strangers(MANY as usize), Vec::with_capacity(2048));
+    let (packets, mut buf) = (work::newcomers(MANY as usize), Vec::with_capacity(2048));
     for packet in packets.iter().take(times as usize) {
         node.handle_datagram(work::addr(1), black_box(packet), work::NOW);
         black_box(work::drain(&mut node, &mut buf));

@@ -46,19 +46,19 @@ fn gossip(c: &mut Criterion) {
                     incarnation += 1;
                     work::announcements(50..60, incarnation)
                 },
-                |news| node.handle_datagram(work::addr(1), black_box(&news), work::NOW),
+                |updates| node.handle_datagram(work::addr(1), black_box(&updates), work::NOW),
                 BatchSize::SmallInput,
             );
         });
-        strangers(c, members);
+        newcomers(c, members);
     }
 }
 
 /// A member is new only once, so each clone gets enough packets to grow by a tenth. An unmeasured
 /// first newcomer triggers the copy-on-write and the reallocations.
-fn strangers(c: &mut Criterion, members: usize) {
+fn newcomers(c: &mut Criterion, members: usize) {
     let node = work::quiet_node(members);
-    let packets = work::strangers(members / 100 + 1);
+    let packets = work::newcomers(members / 100 + 1);
     let (first, packets) = packets.split_first().expect("at least one");
     let mut buf = Vec::with_capacity(2048);
     c.bench_function(&format!("10 new members/{members} members"), |b| {

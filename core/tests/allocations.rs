@@ -65,13 +65,13 @@ fn packet(messages: &[Message<'_>]) -> Vec<u8> {
 fn run(
     nodes: &mut [Node; 2],
     buf: &mut Vec<u8>,
-    mail: &mut [Vec<u8>; 2],
+    in_flight: &mut [Vec<u8>; 2],
     millis: std::ops::Range<u64>,
 ) -> u64 {
     let mut delivered = 0;
     for now in millis.map(Instant::from_millis) {
         for n in 0..2 {
-            let inbox = &mut mail[n];
+            let inbox = &mut in_flight[n];
             if !inbox.is_empty() {
                 nodes[n].handle_datagram(addr(2 - n as u8), inbox, now);
                 inbox.clear();
@@ -82,7 +82,7 @@ fn run(
                 buf.clear();
                 match nodes[n].poll_action(buf) {
                     Action::SendDatagram { .. } => {
-                        let inbox = &mut mail[1 - n];
+                        let inbox = &mut in_flight[1 - n];
                         inbox.clear();
                         inbox.extend_from_slice(buf);
                     }
@@ -131,16 +131,16 @@ fn steady_state_allocates_nothing() {
     for node in &mut nodes {
         node.handle_datagram(addr(9), &gossip, Instant::ZERO);
     }
-    let (mut buf, mut mail) = (Vec::with_capacity(2048), [const { Vec::new() }; 2]);
-    for inbox in &mut mail {
+    let (mut buf, mut in_flight) = (Vec::with_capacity(2048), [const { Vec::new() }; 2]);
+    for inbox in &mut in_flight {
         inbox.reserve(2048);
     }
     // Warm up until the queues are empty and every buffer has been used.
-    run(&mut nodes, &mut buf, &mut mail, 1..60_000);
+    run(&mut nodes, &mut buf, &mut in_flight, 1..60_000);
     assert!(nodes.iter().all(|node| node.queued_broadcasts() == 0));
 
     let before = ALLOCATIONS.get();
-    let delivered = run(&mut nodes, &mut buf, &mut mail, 60_000..120_000);
+    let delivered = run(&mut nodes, &mut buf, &mut in_flight, 60_000..120_000);
     for _ in 0..1_000 {
         nodes[0].handle_datagram(addr(2), &gossip, Instant::from_millis(120_000));
     }

@@ -71,15 +71,16 @@ fn record() -> Journal {
     let mut nodes: Vec<Node> = (0..COUNT).map(new_node).collect();
     let mut journal = Journal::new();
     let mut ends: BTreeMap<(usize, StreamId), (usize, StreamId)> = BTreeMap::new();
-    let mut mail: Vec<(usize, Input)> = (1..COUNT).map(|n| (n, Input::Join(addr(n - 1)))).collect();
+    let mut in_flight: Vec<(usize, Input)> =
+        (1..COUNT).map(|n| (n, Input::Join(addr(n - 1)))).collect();
     let mut sent = 0u64;
     let mut buf = Vec::new();
     for millis in 1..60_000u64 {
         let now = Instant::from_millis(millis);
         if millis == 40_000 {
-            mail.push((3, Input::Leave));
+            in_flight.push((3, Input::Leave));
         }
-        let mut deliveries = std::mem::take(&mut mail);
+        let mut deliveries = std::mem::take(&mut in_flight);
         deliveries.extend((0..COUNT).map(|n| (n, Input::Tick)));
         for (n, input) in deliveries {
             if n == 5 && millis > 20_000 {
@@ -97,7 +98,7 @@ fn record() -> Journal {
                 {
                     *end = (n, id);
                     ends.insert((n, id), (dialler, theirs));
-                    mail.push((dialler, Input::Opened(theirs)));
+                    in_flight.push((dialler, Input::Opened(theirs)));
                 }
             }
             loop {
@@ -106,20 +107,20 @@ fn record() -> Journal {
                     Action::SendDatagram { to } => {
                         sent += 1;
                         if !sent.is_multiple_of(23) {
-                            mail.push((index(to), Input::Datagram(addr(n), buf.clone())));
+                            in_flight.push((index(to), Input::Datagram(addr(n), buf.clone())));
                         }
                     }
                     Action::OpenStream { id, to } => {
                         ends.insert((n, id), (index(to), id));
-                        mail.push((index(to), Input::Accept(addr(n))));
+                        in_flight.push((index(to), Input::Accept(addr(n))));
                     }
                     Action::WriteStream { id } => {
                         let (to, theirs) = ends[&(n, id)];
-                        mail.push((to, Input::Data(theirs, buf.clone())));
+                        in_flight.push((to, Input::Data(theirs, buf.clone())));
                     }
                     Action::CloseStream { id, .. } => {
                         if let Some((to, theirs)) = ends.remove(&(n, id)) {
-                            mail.push((to, Input::Finished(theirs)));
+                            in_flight.push((to, Input::Finished(theirs)));
                         }
                     }
                     Action::Wait(_) => break,
@@ -128,7 +129,7 @@ fn record() -> Journal {
             }
         }
     }
-    assert!(nodes[0].member_count() == COUNT, "everybody was there");
+    assert!(nodes[0].member_count() == COUNT, "all nodes joined");
     assert_eq!(nodes[0].alive_count(), COUNT - 2, "one died and one left");
     journal
 }

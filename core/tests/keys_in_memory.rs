@@ -27,7 +27,7 @@ struct Cluster {
     nodes: Vec<Node>,
     now: Instant,
     /// The datagrams in flight, with their receivers and senders.
-    mail: VecDeque<(usize, SocketAddr, Vec<u8>)>,
+    in_flight: VecDeque<(usize, SocketAddr, Vec<u8>)>,
     outcomes: Vec<Outcome>,
 }
 
@@ -64,7 +64,7 @@ impl Cluster {
         Self {
             nodes: [first].into_iter().chain(others).collect(),
             now,
-            mail: VecDeque::new(),
+            in_flight: VecDeque::new(),
             outcomes: Vec::new(),
         }
     }
@@ -77,7 +77,7 @@ impl Cluster {
                 self.nodes[n].handle_tick(self.now);
                 self.drain(n);
             }
-            while let Some((to, from, bytes)) = self.mail.pop_front() {
+            while let Some((to, from, bytes)) = self.in_flight.pop_front() {
                 self.nodes[to].handle_datagram(from, &bytes, self.now);
                 self.drain(to);
             }
@@ -96,7 +96,7 @@ impl Cluster {
                         panic!("all have addresses of IPv4");
                     };
                     let to = usize::from(to.ip().octets()[3]) - 1;
-                    self.mail.push_back((to, from, buf.clone()));
+                    self.in_flight.push_back((to, from, buf.clone()));
                 }
                 Action::Done { outcome, .. } => self.outcomes.push(outcome),
                 Action::Wait(_) => return,

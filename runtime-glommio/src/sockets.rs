@@ -22,7 +22,7 @@ use rustix::net::{RecvFlags, SendFlags, recvfrom, sendto};
 use serf_runtime::adapter;
 
 /// The timeout for an operation of the ring to end after it is interrupted.
-const PATIENCE: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The deadline of a timer that is not set.
 const NEVER: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -116,7 +116,7 @@ impl adapter::Datagrams for Datagrams {
         if let Ok(own) = self.direct.local_addr() {
             let _ = self.try_send(&[], reachable(own));
         }
-        within(PATIENCE, self.readable()).await;
+        within(CLOSE_TIMEOUT, self.readable()).await;
     }
 }
 
@@ -155,7 +155,7 @@ impl adapter::Listener for Listener {
             return;
         }
         let _ = rustix::net::shutdown(&self.direct, rustix::net::Shutdown::Both);
-        within(PATIENCE, self.accept()).await;
+        within(CLOSE_TIMEOUT, self.accept()).await;
     }
 }
 
@@ -194,8 +194,8 @@ impl adapter::Timer for Timer {
     }
 }
 
-async fn within<T>(patience: Duration, future: impl Future<Output = T>) {
-    let give_up = glommio::timer::sleep(patience);
+async fn within<T>(timeout: Duration, future: impl Future<Output = T>) {
+    let give_up = glommio::timer::sleep(timeout);
     or(async { drop(future.await) }, give_up).await;
 }
 

@@ -25,8 +25,8 @@ async fn wait_for(node: &Handle, holds: impl Fn(&Stats) -> bool) -> Stats {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    let patience = Duration::from_secs(30);
-    tokio::time::timeout(patience, waiting).await.unwrap()
+    let limit = Duration::from_secs(30);
+    tokio::time::timeout(limit, waiting).await.unwrap()
 }
 
 fn open_files() -> usize {

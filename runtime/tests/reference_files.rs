@@ -18,14 +18,14 @@ use serf_test_support::{fresh_ip, reference};
 use tempfile::TempDir;
 
 /// The timeout for an expected condition.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T, String>) -> T {
     let start = Instant::now();
     loop {
         match check() {
             Ok(value) => return value,
-            Err(complaint) if start.elapsed() > PATIENCE => panic!("{what}: {complaint}"),
+            Err(complaint) if start.elapsed() > TIMEOUT => panic!("{what}: {complaint}"),
             Err(_) => thread::sleep(Duration::from_millis(50)),
         }
     }

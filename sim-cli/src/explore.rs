@@ -95,14 +95,14 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
         return Ok(Verdict::Failed);
     }
     if let (Verdict::Passed, false) = (verdict, args.json) {
-        say_required(&scenarios);
+        print_requirements(&scenarios);
     }
     let complete = results.unfinished.is_empty() || interrupt::requested();
     Ok(Verdict::of(verdict == Verdict::Passed && complete))
 }
 
 /// Prints the summary of a sweep that passed.
-fn say_required(scenarios: &Scenarios) {
+fn print_requirements(scenarios: &Scenarios) {
     let Scenarios::One(trial) = scenarios else {
         return outln!("\nrequirements differ by seed; `serf-sim run --seed N` lists them");
     };

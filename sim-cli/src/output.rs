@@ -17,7 +17,7 @@ pub(crate) fn write(text: Arguments<'_>) {
 
 /// Writes to standard error. Errors are ignored, because there is nowhere to report them.
 pub(crate) fn write_error(text: Arguments<'_>) {
-    let _unheard = stderr().lock().write_fmt(text);
+    let _ignored = stderr().lock().write_fmt(text);
 }
 
 /// Like `print!`, but ignores a closed pipe.

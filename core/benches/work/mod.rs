@@ -56,7 +56,7 @@ pub(crate) fn announcements(range: std::ops::Range<usize>, incarnation: u32) -> 
 }
 
 /// Packets that each announce ten members that no node here knows.
-pub(crate) fn strangers(packets: usize) -> Vec<Vec<u8>> {
+pub(crate) fn newcomers(packets: usize) -> Vec<Vec<u8>> {
     let first = |n| 20_000 + 10 * n;
     (0..packets)
         .map(|n| announcements(first(n)..first(n + 1), 1))

@@ -93,7 +93,7 @@ impl LamportClock {
 
     /// Advances past a received time. Returns `false` if it is implausibly far ahead, in which case
     /// the message must be dropped.
-    #[must_use = "false means that the message is not to be believed"]
+    #[must_use = "the message must be dropped if this is false"]
     pub(crate) fn witness(&mut self, time: LamportTime) -> bool {
         let plausible = self.is_plausible(time);
         if plausible {
@@ -109,7 +109,7 @@ impl LamportClock {
 
     /// Like [`witness`](Self::witness) without the step limit, for the snapshot and the first join.
     /// A newcomer could otherwise not follow an old, busy cluster.
-    #[must_use = "false means that the source is not to be believed"]
+    #[must_use = "the time was rejected if this is false"]
     pub(crate) fn adopt(&mut self, time: LamportTime) -> bool {
         let possible = time < CEILING;
         if possible {

@@ -116,8 +116,8 @@ impl EventBuffer {
         if self.bytes + size <= MAX_BYTES {
             return true;
         }
-        let stay = self.by_time.range(ltime..).map(|(_, events)| total(events));
-        if stay.sum::<usize>() + size > MAX_BYTES {
+        let retained = self.by_time.range(ltime..).map(|(_, events)| total(events));
+        if retained.sum::<usize>() + size > MAX_BYTES {
             return false;
         }
         while self.bytes + size > MAX_BYTES
@@ -560,20 +560,20 @@ mod tests {
         ) {
             let mut buffer = in_touch(8);
             let mut clock = 1;
-            let (mut told, mut gaps) = (BTreeSet::new(), Vec::new());
+            let (mut delivered_times, mut gaps) = (BTreeSet::new(), Vec::new());
             for (time, payload, is_event) in steps {
                 clock = clock.max(time + 1);
                 if !is_event {
                     buffer.follow(t(clock));
                 } else if insert(&mut buffer, time, "a", &vec![0; 1 << (13 + payload)], clock).is_ok() {
-                    told.insert(time);
+                    delivered_times.insert(time);
                 }
                 gaps.extend(missed(&mut buffer));
                 prop_assert!(gaps.is_sorted_by(|a, b| a.1 <= b.0), "{:?}", gaps);
                 prop_assert!(gaps.iter().all(|gap| gap.1 <= buffer.floor().get()));
                 for behind in 1..buffer.floor().get() {
                     let is_missed = gaps.iter().any(|gap| (gap.0..gap.1).contains(&behind));
-                    prop_assert!(is_missed != told.contains(&behind), "time {}", behind);
+                    prop_assert!(is_missed != delivered_times.contains(&behind), "time {}", behind);
                 }
             }
         }

@@ -1,8 +1,8 @@
 //! Gossip: the queued messages, when the next packets are sent, and to which peers (SWIM, section
 //! 4.1; wire-protocol reference, sections 6.10 and 6.11).
 //!
-//! Member updates are read from the table when a packet is written. Each update or message is sent a
-//! number of times that grows with the logarithm of the cluster's size.
+//! Each message is sent O(log n) times. Member updates are read from the table when a packet is
+//! written. Large clusters spread them in [batches](crate::batch) instead.
 //!
 //! - `broadcasts`, `tiers`: a queue, and its order
 //! - `queues`: the queues of intents, queries and events
@@ -100,7 +100,7 @@ impl Gossip {
     /// Schedules a round for a newly queued message.
     fn arm(&mut self, cx: &mut Cx) {
         self.has_updates = true;
-        if self.pace.hurry(cx) {
+        if self.pace.try_immediate(cx) {
             cx.timers.set_earlier(Timer::Gossip, cx.now);
         } else if !cx.timers.is_set(Timer::Gossip) {
             cx.timers.set(Timer::Gossip, self.pace.free_round(cx));

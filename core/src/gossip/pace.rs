@@ -39,7 +39,7 @@ impl Pace {
 
     /// Returns `true`, and resets the backoff, if a new update may be sent at once.
     #[inline]
-    pub(super) fn hurry(&mut self, cx: &Cx) -> bool {
+    pub(super) fn try_immediate(&mut self, cx: &Cx) -> bool {
         let may = self.affords(cx.now, cx);
         if may {
             self.pause = FIRST_PAUSE;
@@ -91,7 +91,7 @@ mod tests {
     fn an_update_is_sent_at_once_and_then_backs_off_to_the_interval() {
         let mut cx = Cx::alone(Config::lan());
         let mut pace = Pace::new(cx.now);
-        assert!(pace.hurry(&cx));
+        assert!(pace.try_immediate(&cx));
         let mut pauses = Vec::new();
         for _ in 0..7 {
             let next = pace.next(cx.params.gossip_interval, &cx);
@@ -112,7 +112,7 @@ mod tests {
             let (mut next, mut rounds) = (pace.free_round(&cx), 0);
             for _ in 0..10_000 {
                 cx.now = cx.now + Duration::from_millis(1);
-                if pace.hurry(&cx) {
+                if pace.try_immediate(&cx) {
                     next = cx.now;
                 }
                 if next <= cx.now {

@@ -36,12 +36,12 @@ impl Members {
         let Some(slot) = self.table.find(alive.name) else {
             return Novelty::Newcomer;
         };
-        let old_news = self.table.get(slot).is_none_or(|record| {
+        let is_stale = self.table.get(slot).is_none_or(|record| {
             alive.incarnation <= record.incarnation
                 && slot != cx.me
                 && record.profile.addr == alive.addr
         });
-        match old_news {
+        match is_stale {
             true => Novelty::Stale,
             false => Novelty::Member(slot),
         }
@@ -158,10 +158,10 @@ impl Members {
         self.refute(alive.incarnation, None, cx)
     }
 
-    /// Announces this node with an incarnation above `said`.
-    pub(super) fn refute(&mut self, said: u32, accuser: Option<Name>, cx: &mut Cx) -> Change {
+    /// Announces this node with an incarnation above `claimed`.
+    pub(super) fn refute(&mut self, claimed: u32, accuser: Option<Name>, cx: &mut Cx) -> Change {
         let known = self.table.get(cx.me).map_or(0, |own| own.incarnation);
-        let incarnation = known.max(said).saturating_add(1);
+        let incarnation = known.max(claimed).saturating_add(1);
         self.transition(cx.me, Transition::Alive { incarnation }, cx);
         Change::RefutedHere { accuser }
     }

@@ -101,7 +101,7 @@ enum Transition {
 
 /// A change of the local view. The caller must pass it to [`Node::changed`](crate::Node::changed).
 #[derive(Debug)]
-#[must_use = "others have to be told"]
+#[must_use = "the change must be passed to `Node::changed`"]
 pub(crate) enum Change {
     /// Nothing.
     None,
@@ -229,8 +229,8 @@ impl Members {
     }
 
     /// Applies a transition. Nothing else changes a member's state, incarnation or intent.
-    fn transition(&mut self, slot: Slot, belief: Transition, cx: &mut Cx) {
-        match belief {
+    fn transition(&mut self, slot: Slot, next: Transition, cx: &mut Cx) {
+        match next {
             Transition::Alive { incarnation } => {
                 let gone = self.table.get(slot).is_some_and(|it| !it.state().is_live());
                 self.suspicions.remove(slot);
@@ -318,15 +318,15 @@ mod tests {
             let profile = Arc::new(Profile::new(name, addr, Versions::CURRENT, &[]));
             members.insert(Record::new(profile, 1, State::Alive));
         }
-        let said = |incarnation| Accusation {
+        let accusation = |incarnation| Accusation {
             incarnation,
             name: "other".into(),
             from: "third".into(),
         };
         let state = |members: &Members| members.get(1).map(Record::state);
-        let suspected = members.on_suspect(&said(1), &mut cx);
+        let suspected = members.on_suspect(&accusation(1), &mut cx);
         assert!(matches!(suspected, Change::Suspected { slot: 1, .. }));
-        let again = members.on_suspect(&said(1), &mut cx);
+        let again = members.on_suspect(&accusation(1), &mut cx);
         assert!(matches!(again, Change::None), "{again:?}");
         assert_eq!(state(&members), Some(State::Suspect));
         // It has not refuted in time.

@@ -68,10 +68,10 @@ impl Members {
             return Vec::new();
         }
         let unconfirmed = core::mem::take(&mut self.unconfirmed);
-        let unheard_of = |slot: &Slot| {
+        let is_unlisted = |slot: &Slot| {
             let record = self.table.get(*slot);
             record.is_some_and(|it| it.incarnation == 0 && it.state() == State::Dead)
         };
-        unconfirmed.into_iter().filter(unheard_of).collect()
+        unconfirmed.into_iter().filter(is_unlisted).collect()
     }
 }

@@ -107,8 +107,8 @@ impl Envelope {
     }
 
     /// Records whether the current input arrived in plaintext.
-    pub(crate) fn expose(&mut self, in_clear: bool) {
-        self.exposed = in_clear && self.ring.is_some();
+    pub(crate) fn expose(&mut self, unsealed: bool) {
+        self.exposed = unsealed && self.ring.is_some();
     }
 
     /// Begins a packet of at most `budget` bytes; [`seal_packet`](Self::seal_packet) ends it.

@@ -269,14 +269,14 @@ impl Transport {
 /// Maps a peer's reason for a refusal to a failure. All releases and HashiCorp Serf mention
 /// encryption in the same words.
 fn classify_refusal(reason: &str) -> Fault {
-    let speaks_of = |word| reason.contains(word);
+    let mentions = |word| reason.contains(word);
     if reason.starts_with(NOT_ADMITTED) {
         StreamFailure::NotAdmitted
     } else if reason == OTHER_CLUSTER {
         StreamFailure::OtherCluster
     } else if reason == QUEUE_FULL {
         StreamFailure::QueueFull
-    } else if ["encrypt", "decrypt", "Encrypt"].into_iter().any(speaks_of) {
+    } else if ["encrypt", "decrypt", "Encrypt"].into_iter().any(mentions) {
         StreamFailure::Undecryptable
     } else {
         StreamFailure::Declined

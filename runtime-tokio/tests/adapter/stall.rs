@@ -23,17 +23,17 @@ async fn start(name: &str, addr: &str) -> Handle {
 #[test]
 fn acks_that_came_during_a_stall_are_read_before_timers_fire() {
     // The peer has a thread of its own and answers all the time.
-    let (tell, told) = std::sync::mpsc::channel();
+    let (addr_sender, addr_receiver) = std::sync::mpsc::channel();
     let (finish, finished) = tokio::sync::oneshot::channel::<()>();
     let peer = std::thread::spawn(move || {
         runtime().block_on(async {
             let b = start("b", "127.84.0.2:0").await;
-            tell.send(b.bind_addr()).unwrap();
+            addr_sender.send(b.bind_addr()).unwrap();
             let _ = finished.await;
             b.shutdown().await;
         });
     });
-    let seed = told.recv().unwrap().to_string();
+    let seed = addr_receiver.recv().unwrap().to_string();
     runtime().block_on(async {
         let a = start("a", "127.84.0.1:0").await;
         let joined = a.join(&[seed]).await.unwrap();

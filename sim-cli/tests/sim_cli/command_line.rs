@@ -34,8 +34,8 @@ fn write(directory: &Path, name: &str, content: &str) {
 
 #[test]
 fn exit_codes_distinguish_success_failure_and_bad_input() {
-    let place = directory();
-    let at = place.path();
+    let dir = directory();
+    let at = dir.path();
     write(at, "good.toml", &scenario("30s"));
     write(at, "bad.toml", &scenario("1ms"));
     let run = |args: &[&str]| serf_sim(at, args).status.code();
@@ -45,15 +45,18 @@ fn exit_codes_distinguish_success_failure_and_bad_input() {
     assert_eq!(run(&["explore", "good.toml", "--seeds", "3..3"]), Some(2));
     let wrong = serf_sim(at, &["run", "good.toml", "--set", "cluster.nodes=0"]);
     assert_eq!(wrong.status.code(), Some(2));
-    let said = text(&wrong.stderr);
-    assert!(said.contains("cluster.nodes is 0, expected 1 to"), "{said}");
+    let printed = text(&wrong.stderr);
+    assert!(
+        printed.contains("cluster.nodes is 0, expected 1 to"),
+        "{printed}"
+    );
 }
 
 #[test]
 fn bench_load_compares_with_gossip_counts_crossings_and_plots() {
-    let place = directory();
+    let dir = directory();
     let args = "bench load --nodes 6 --rates 5,20 --duration 1s --regions 2 --json --plot load.svg";
-    let output = serf_sim(place.path(), &args.split(' ').collect::<Vec<_>>());
+    let output = serf_sim(dir.path(), &args.split(' ').collect::<Vec<_>>());
     let rows: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).expect("JSON");
     assert_eq!(rows[2]["variant"], "plain gossip");
     for row in &rows {
@@ -61,14 +64,14 @@ fn bench_load_compares_with_gossip_counts_crossings_and_plots() {
         assert!(row["p50_ms"].as_f64() > Some(150.0), "{row}");
         assert!(row["crossings_per_event"].as_f64() >= Some(1.0), "{row}");
     }
-    let plot = std::fs::read_to_string(place.path().join("load.svg")).expect("written");
+    let plot = std::fs::read_to_string(dir.path().join("load.svg")).expect("written");
     assert_eq!(plot.matches("<circle").count(), 8);
 }
 
 #[test]
 fn errors_name_the_invalid_value_and_the_expected_one() {
-    let place = directory();
-    write(place.path(), "good.toml", &scenario("30s"));
+    let dir = directory();
+    write(dir.path(), "good.toml", &scenario("30s"));
     for (args, wanted) in [
         ("run good.toml --seed -1", "a whole number from 0 to"),
         ("run good.toml --set network.loss", "KEY=VALUE, such as"),
@@ -90,18 +93,18 @@ fn errors_name_the_invalid_value_and_the_expected_one() {
         ("replay good.toml --until soon", "such as 90s or 10m"),
     ] {
         let args: Vec<&str> = args.split(' ').collect();
-        let output = serf_sim(place.path(), &args);
-        let said = text(&output.stderr);
-        assert_eq!(output.status.code(), Some(2), "{args:?}: {said}");
-        assert!(said.contains(wanted), "{args:?}: {said}");
+        let output = serf_sim(dir.path(), &args);
+        let printed = text(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{args:?}: {printed}");
+        assert!(printed.contains(wanted), "{args:?}: {printed}");
     }
 }
 
 #[test]
 fn random_scenarios_have_the_requested_size() {
-    let place = directory();
+    let dir = directory();
     let args = ["run", "--seed", "3", "--nodes", "5", "--json"];
-    let output = serf_sim(place.path(), &args);
+    let output = serf_sim(dir.path(), &args);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     assert!(text(&output.stdout).contains("\"nodes\": 5,"));
 }
@@ -110,28 +113,28 @@ fn random_scenarios_have_the_requested_size() {
 fn a_closed_stdout_does_not_change_the_result() {
     use std::process::Stdio;
 
-    let place = directory();
-    write(place.path(), "bad.toml", &scenario("1ms"));
+    let dir = directory();
+    write(dir.path(), "bad.toml", &scenario("1ms"));
     let mut child = Command::new(env!("CARGO_BIN_EXE_serf-sim"))
         .args(["explore", "bad.toml", "--seeds", "0..2"])
         .args(["--junit", "out.xml"])
-        .current_dir(place.path())
+        .current_dir(dir.path())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .expect("the program was built");
     drop(child.stdout.take());
     let output = child.wait_with_output().expect("it ends");
-    let said = text(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{said}");
-    assert!(!said.contains("panicked"), "{said}");
-    assert!(place.path().join("out.xml").exists());
+    let printed = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{printed}");
+    assert!(!printed.contains("panicked"), "{printed}");
+    assert!(dir.path().join("out.xml").exists());
 }
 
 #[test]
 fn a_closed_stderr_does_not_change_the_result() {
-    let place = directory();
-    write(place.path(), "bad.toml", &scenario("1ms"));
+    let dir = directory();
+    write(dir.path(), "bad.toml", &scenario("1ms"));
     for args in [
         "explore bad.toml --seeds 0..4 --junit out.xml",
         "run bad.toml --report out.html",
@@ -139,7 +142,7 @@ fn a_closed_stderr_does_not_change_the_result() {
     ] {
         let mut child = Command::new(env!("CARGO_BIN_EXE_serf-sim"))
             .args(args.split(' '))
-            .current_dir(place.path())
+            .current_dir(dir.path())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
@@ -149,15 +152,15 @@ fn a_closed_stderr_does_not_change_the_result() {
         let bench = args.starts_with("bench");
         assert_eq!(code, Some(if bench { 0 } else { 1 }), "{args}");
         let file = args.rsplit(' ').next().expect("it has words");
-        let written = std::fs::read(place.path().join(file)).expect("it was written");
+        let written = std::fs::read(dir.path().join(file)).expect("it was written");
         assert!(!written.is_empty(), "{args}");
     }
 }
 
 #[test]
 fn a_file_that_cannot_be_written_is_named_before_anything_runs() {
-    let place = directory();
-    let at = place.path();
+    let dir = directory();
+    let at = dir.path();
     write(at, "bad.toml", &scenario("1ms"));
     for args in [
         "run bad.toml --report no/such/place",
@@ -168,10 +171,10 @@ fn a_file_that_cannot_be_written_is_named_before_anything_runs() {
         let args: Vec<&str> = args.split(' ').collect();
         let output = serf_sim(at, &args);
         assert_eq!(output.status.code(), Some(2), "{args:?}");
-        let said = text(&output.stderr);
+        let printed = text(&output.stderr);
         assert!(
-            said.starts_with("error: no/such/place: "),
-            "{args:?}: {said}"
+            printed.starts_with("error: no/such/place: "),
+            "{args:?}: {printed}"
         );
         assert!(output.stdout.is_empty(), "{args:?}");
     }
@@ -193,19 +196,19 @@ fn a_file_that_cannot_be_written_is_named_before_anything_runs() {
 
 #[test]
 fn a_failure_prints_the_command_that_repeats_it() {
-    let place = directory();
-    write(place.path(), "bad.toml", &scenario("1ms"));
+    let dir = directory();
+    write(dir.path(), "bad.toml", &scenario("1ms"));
     let args = ["run", "bad.toml", "--seed", "9", "--nodes", "7"];
-    let output = serf_sim(place.path(), &args);
-    let said = text(&output.stderr);
+    let output = serf_sim(dir.path(), &args);
+    let printed = text(&output.stderr);
     let repeat = "repeat it: serf-sim run bad.toml --nodes 7 --seed 9";
-    assert!(said.contains(repeat), "{said}");
+    assert!(printed.contains(repeat), "{printed}");
 }
 
 #[test]
 fn shards_merge_into_what_one_sweep_finds_whatever_the_number_of_jobs() {
-    let place = directory();
-    let at = place.path();
+    let dir = directory();
+    let at = dir.path();
     write(at, "bad.toml", &scenario("7s"));
     let sweep = |file: &str, more: &[&str]| {
         let args = ["explore", "bad.toml", "--seeds", "0..12", "--json"];
@@ -229,9 +232,9 @@ fn shards_merge_into_what_one_sweep_finds_whatever_the_number_of_jobs() {
     sweep("odd.json", &["--shard", "1/3"]);
     let lacking = merge(&["odd.json", "even.json"]);
     assert_eq!(lacking.status.code(), Some(1), "nothing failed");
-    let said = text(&lacking.stderr);
+    let printed = text(&lacking.stderr);
     let wanted = "part 2/3 of seeds 0..12 is in none of the files";
-    assert!(said.contains(wanted), "{said}");
+    assert!(printed.contains(wanted), "{printed}");
     sweep("more.json", &["--shard", "2/3"]);
     let complete = merge(&["odd.json", "more.json", "even.json"]);
     assert_eq!(
@@ -253,8 +256,8 @@ fn shards_merge_into_what_one_sweep_finds_whatever_the_number_of_jobs() {
 
 #[test]
 fn unfinished_shards_do_not_pass() {
-    let place = directory();
-    let at = place.path();
+    let dir = directory();
+    let at = dir.path();
     write(at, "good.toml", &scenario("30s"));
     let args = ["explore", "good.toml", "--seeds", "0..5", "--json"];
     let none = serf_sim(at, &[&args[..], &["--budget", "0s"]].concat());
@@ -262,10 +265,10 @@ fn unfinished_shards_do_not_pass() {
     write(at, "none.json", &text(&none.stdout));
     let merged = serf_sim(at, &["merge", "none.json"]);
     assert_eq!(merged.status.code(), Some(1), "{}", text(&merged.stdout));
-    let said = text(&merged.stderr);
+    let printed = text(&merged.stderr);
     assert!(
-        said.contains("part 0/1 of seeds 0..5 was interrupted"),
-        "{said}"
+        printed.contains("part 0/1 of seeds 0..5 was interrupted"),
+        "{printed}"
     );
     // An empty shard finishes immediately.
     let args = ["explore", "good.toml", "--seeds", "0..2", "--shard", "2/3"];
@@ -303,15 +306,18 @@ fn an_interrupt_while_scenarios_are_generated_ends_with_a_result() {
     let result = text(&output.stdout);
     assert!(result.contains("\"wanted\": 250000000"), "{result}");
     assert!(result.contains("\"seeds\": []"), "{result}");
-    let said = text(&output.stderr);
-    assert!(said.contains("stopped early: 0 of 250000000"), "{said}");
-    let place = directory();
-    write(place.path(), "stopped.json", &result);
-    let merged = serf_sim(place.path(), &["merge", "stopped.json"]);
-    let said = text(&merged.stderr);
+    let printed = text(&output.stderr);
     assert!(
-        said.contains("part 1/4 of seeds 0..1000000000 was interrupted"),
-        "{said}"
+        printed.contains("stopped early: 0 of 250000000"),
+        "{printed}"
+    );
+    let dir = directory();
+    write(dir.path(), "stopped.json", &result);
+    let merged = serf_sim(dir.path(), &["merge", "stopped.json"]);
+    let printed = text(&merged.stderr);
+    assert!(
+        printed.contains("part 1/4 of seeds 0..1000000000 was interrupted"),
+        "{printed}"
     );
 }
 
@@ -327,8 +333,8 @@ fn catches_interrupts(pid: u32) -> bool {
 
 #[test]
 fn a_failing_seed_shrinks_to_a_file_that_fails_on_its_own() {
-    let place = directory();
-    let at = place.path();
+    let dir = directory();
+    let at = dir.path();
     write(at, "bad.toml", &scenario("1ms"));
     let shrunk = serf_sim(at, &["shrink", "bad.toml", "--seed", "4", "--tries", "200"]);
     assert_eq!(shrunk.status.code(), Some(1), "{}", text(&shrunk.stderr));
@@ -339,43 +345,53 @@ fn a_failing_seed_shrinks_to_a_file_that_fails_on_its_own() {
     assert_eq!(again.status.code(), Some(1));
     let args = ["shrink", "bad.toml", "--seed", "4", "--tries", "1"];
     let spaced = serf_sim(at, &[&args[..], &["--out", "my small.toml"]].concat());
-    let said = text(&spaced.stdout);
-    assert!(said.contains("serf-sim run 'my small.toml'"), "{said}");
+    let printed = text(&spaced.stdout);
+    assert!(
+        printed.contains("serf-sim run 'my small.toml'"),
+        "{printed}"
+    );
 }
 
 #[test]
 fn all_built_in_scenarios_are_listed_and_printed() {
-    let place = directory();
-    let list = text(&serf_sim(place.path(), &["list"]).stdout);
+    let dir = directory();
+    let list = text(&serf_sim(dir.path(), &["list"]).stdout);
     assert!(list.lines().count() > 20, "{list}");
-    let one = serf_sim(place.path(), &["list", "s01-alone"]);
+    let one = serf_sim(dir.path(), &["list", "s01-alone"]);
     assert!(text(&one.stdout).contains("[[fault]]"));
     assert_eq!(
-        serf_sim(place.path(), &["list", "s99"]).status.code(),
+        serf_sim(dir.path(), &["list", "s99"]).status.code(),
         Some(2)
     );
 }
 
 #[test]
 fn a_sweep_shows_what_changes_with_a_value_and_what_does_not() {
-    let place = directory();
+    let dir = directory();
     let sweep = |more: &str| {
         let args = "sweep calm --nodes 10 --vary network.loss=0,0.3 --seeds 0..2 ";
         let args = format!("{args}{more}");
-        serf_sim(place.path(), &args.split_whitespace().collect::<Vec<_>>())
+        serf_sim(dir.path(), &args.split_whitespace().collect::<Vec<_>>())
     };
     let output = sweep("--plot p.html");
-    let said = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(0), "{said}");
-    assert_eq!(said.matches("2 of 2").count(), 2, "{said}");
-    let (differ, alike) = said
+    let printed = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(0), "{printed}");
+    assert_eq!(printed.matches("2 of 2").count(), 2, "{printed}");
+    let (differ, alike) = printed
         .split_once("the same with all values")
         .expect("the statistic is listed as constant");
-    assert!(differ.contains("\nbytes per node and second\n"), "{said}");
-    assert!(alike.contains("\njoined after [s]"), "{said}");
-    let page = std::fs::read_to_string(place.path().join("p.html")).expect("it was written");
+    assert!(
+        differ.contains("\nbytes per node and second\n"),
+        "{printed}"
+    );
+    assert!(alike.contains("\njoined after [s]"), "{printed}");
+    let page = std::fs::read_to_string(dir.path().join("p.html")).expect("it was written");
     assert!(page.contains("bytes per node and second"), "{page}");
-    assert_eq!(text(&sweep("").stdout), said, "the output is deterministic");
+    assert_eq!(
+        text(&sweep("").stdout),
+        printed,
+        "the output is deterministic"
+    );
 
     let lost = text(&sweep("--json --show lost_datagrams").stdout);
     let lost: serde_json::Value = serde_json::from_str(&lost).expect("it is JSON");
@@ -391,29 +407,29 @@ fn a_sweep_shows_what_changes_with_a_value_and_what_does_not() {
 
     let unknown = sweep("--show nonsense");
     assert_eq!(unknown.status.code(), Some(2));
-    let said = text(&unknown.stderr);
-    assert!(said.contains("matches none of: "), "{said}");
+    let printed = text(&unknown.stderr);
+    assert!(printed.contains("matches none of: "), "{printed}");
 }
 
 #[test]
 fn two_configurations_can_be_compared() {
-    let place = directory();
-    write(place.path(), "a.toml", &scenario("30s"));
+    let dir = directory();
+    write(dir.path(), "a.toml", &scenario("30s"));
     let args = ["compare", "a.toml", "a.toml", "--seeds", "0..2"];
     let more = ["--set-b", "config.probe_interval=\"2s\""];
-    let output = serf_sim(place.path(), &[&args[..], &more[..]].concat());
-    let said = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(0), "{said}");
-    let line = said
+    let output = serf_sim(dir.path(), &[&args[..], &more[..]].concat());
+    let printed = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(0), "{printed}");
+    let line = printed
         .lines()
         .find(|line| line.starts_with("crash noticed first"));
-    assert!(line.is_some_and(|line| line.ends_with('%')), "{said}");
+    assert!(line.is_some_and(|line| line.ends_with('%')), "{printed}");
 }
 
 #[test]
 fn stored_results_can_be_compared() {
-    let place = directory();
-    let at = place.path();
+    let dir = directory();
+    let at = dir.path();
     write(at, "a.toml", &scenario("30s"));
     let calm = "lasts = \"60s\"\ncluster.nodes = 6\n";
     write(at, "calm.toml", calm);
@@ -425,28 +441,28 @@ fn stored_results_can_be_compared() {
         );
     }
     let compare = |more: &[&str]| serf_sim(at, &[&["compare", "a.json", "b.json"], more].concat());
-    let said = text(&compare(&[]).stdout);
-    let crashes = said.lines().find(|line| line.starts_with("crashes "));
+    let printed = text(&compare(&[]).stdout);
+    let crashes = printed.lines().find(|line| line.starts_with("crashes "));
     let numbers: Option<Vec<&str>> = crashes.map(|line| line.split_whitespace().collect());
     assert_eq!(
         numbers,
         Some(vec!["crashes", "2", "0", "-100.0", "%"]),
-        "{said}"
+        "{printed}"
     );
     for change in [["--set-a", "network.loss=0.1"], ["--nodes", "7"]] {
         let refused = compare(&change);
         assert_eq!(refused.status.code(), Some(2));
-        let said = text(&refused.stderr);
+        let printed = text(&refused.stderr);
         assert!(
-            said.contains(&format!("{} applies to scenarios", change[0])),
-            "{said}"
+            printed.contains(&format!("{} applies to scenarios", change[0])),
+            "{printed}"
         );
     }
 }
 
 #[test]
 fn benchmarks_have_the_sizes_that_they_name() {
-    let place = directory();
+    let dir = directory();
     let args = [
         "bench",
         "detection",
@@ -456,31 +472,34 @@ fn benchmarks_have_the_sizes_that_they_name() {
         "1",
         "--json",
     ];
-    let run = |more: &[&str]| text(&serf_sim(place.path(), &[&args[..], more].concat()).stdout);
+    let run = |more: &[&str]| text(&serf_sim(dir.path(), &[&args[..], more].concat()).stdout);
     assert_eq!(run(&["--set", "cluster.nodes=9"]), run(&[]));
 }
 
 #[test]
 fn benchmarks_print_percentiles() {
-    let place = directory();
+    let dir = directory();
     for what in ["convergence", "detection", "partition"] {
         let args = [
             "bench", what, "--nodes", "5,8", "--seeds", "2", "--plot", "p.html",
         ];
-        let output = serf_sim(place.path(), &args);
-        let said = text(&output.stdout);
-        assert_eq!(output.status.code(), Some(0), "{said}");
-        assert!(said.contains("99 %") && !said.contains(" - "), "{said}");
-        let page = std::fs::read_to_string(place.path().join("p.html")).expect("it was written");
+        let output = serf_sim(dir.path(), &args);
+        let printed = text(&output.stdout);
+        assert_eq!(output.status.code(), Some(0), "{printed}");
+        assert!(
+            printed.contains("99 %") && !printed.contains(" - "),
+            "{printed}"
+        );
+        let page = std::fs::read_to_string(dir.path().join("p.html")).expect("it was written");
         assert!(page.contains("8 nodes") && page.contains("class=\"line a\""));
     }
 }
 
 #[test]
 fn bench_membership_measures_every_case_at_every_size() {
-    let place = directory();
+    let dir = directory();
     let args = "bench membership --nodes 10,20 --json --plot m.svg";
-    let output = serf_sim(place.path(), &args.split(' ').collect::<Vec<_>>());
+    let output = serf_sim(dir.path(), &args.split(' ').collect::<Vec<_>>());
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     assert!(text(&output.stderr).contains("16 of 16: churn-events, 20 nodes"));
     let rows: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).expect("JSON");
@@ -493,32 +512,32 @@ fn bench_membership_measures_every_case_at_every_size() {
             assert_eq!(positive("bytes_per_change"), row["case"] == "split");
         }
     }
-    let plot = std::fs::read_to_string(place.path().join("m.svg")).expect("written");
+    let plot = std::fs::read_to_string(dir.path().join("m.svg")).expect("written");
     assert!(plot.contains("<title>churn-events: ") && plot.contains("Peak memory"));
 }
 
 #[test]
 #[cfg(target_os = "linux")]
 fn a_run_that_outgrows_the_memory_stops_with_advice_and_keeps_earlier_results() {
-    let place = directory();
+    let dir = directory();
     for (args, rows) in [
         ("run calm --nodes 100000", 0),
         ("explore calm --nodes 100000 --seeds 0..2", 0),
         ("bench membership --nodes 10,100000 --cases idle", 2),
     ] {
         let args = format!("{args} --max-memory 150");
-        let output = serf_sim(place.path(), &args.split(' ').collect::<Vec<_>>());
-        let said = text(&output.stderr);
-        assert_eq!(output.status.code(), Some(2), "{args}: {said}");
-        assert!(said.contains("does not fit in memory"), "{said}");
-        assert!(said.contains("fewer --nodes"), "{said}");
+        let output = serf_sim(dir.path(), &args.split(' ').collect::<Vec<_>>());
+        let printed = text(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{args}: {printed}");
+        assert!(printed.contains("does not fit in memory"), "{printed}");
+        assert!(printed.contains("fewer --nodes"), "{printed}");
         assert_eq!(text(&output.stdout).lines().count(), rows, "{args}");
     }
 }
 
 #[test]
 fn benchmarks_compare_settings() {
-    let place = directory();
+    let dir = directory();
     let args = [
         "bench",
         "convergence",
@@ -530,33 +549,33 @@ fn benchmarks_compare_settings() {
         "config.gossip_burst=0",
         "--json",
     ];
-    let said = text(&serf_sim(place.path(), &args).stdout);
-    let rows: Vec<serde_json::Value> = serde_json::from_str(&said).expect("it is JSON");
+    let printed = text(&serf_sim(dir.path(), &args).stdout);
+    let rows: Vec<serde_json::Value> = serde_json::from_str(&printed).expect("it is JSON");
     let median = |row: &serde_json::Value| row["percentiles"]["p50"].as_f64();
     assert_eq!(rows[1]["beside"], "config.gossip_burst=0");
-    assert!(median(&rows[0]) < median(&rows[1]), "{said}");
+    assert!(median(&rows[0]) < median(&rows[1]), "{printed}");
 }
 
 #[test]
 fn the_lifeguard_experiment_prints_its_tables_and_rejects_invalid_options() {
-    let place = directory();
+    let dir = directory();
     let bench = |more: &[&str]| {
         let args = ["bench", "lifeguard", "--seeds", "1", "--nodes", "8"];
-        serf_sim(place.path(), &[&args, more].concat())
+        serf_sim(dir.path(), &[&args, more].concat())
     };
     let small = ["--concurrent", "2", "--stops", "9s", "--runs", "1s"];
-    let said = bench(&small);
-    assert_eq!(said.status.code(), Some(0), "{}", text(&said.stderr));
-    let table = text(&said.stdout);
+    let printed = bench(&small);
+    assert_eq!(printed.status.code(), Some(0), "{}", text(&printed.stderr));
+    let table = text(&printed.stdout);
     assert!(
         table.contains("100.00 %") && table.contains("99.9 %"),
         "{table}"
     );
-    let said = bench(&[&small[..], &["--json", "--plot", "p.html"]].concat());
-    let rows: serde_json::Value = serde_json::from_slice(&said.stdout).expect("it is JSON");
+    let printed = bench(&[&small[..], &["--json", "--plot", "p.html"]].concat());
+    let rows: serde_json::Value = serde_json::from_slice(&printed.stdout).expect("it is JSON");
     assert_eq!(rows[4]["variant"], "Lifeguard");
     assert!(rows[0]["messages"].as_u64() > Some(1_000), "{rows}");
-    let page = std::fs::read_to_string(place.path().join("p.html")).expect("it was written");
+    let page = std::fs::read_to_string(dir.path().join("p.html")).expect("it was written");
     assert!(page.contains("LHA-Probe"));
     for wrong in [
         ["--concurrent", "8"],
@@ -564,16 +583,16 @@ fn the_lifeguard_experiment_prints_its_tables_and_rejects_invalid_options() {
         ["--set", "network.loss=0.1"],
         ["--nodes", "9,10"],
     ] {
-        let said = bench(&wrong);
-        assert_eq!(said.status.code(), Some(2), "{wrong:?}");
-        assert!(text(&said.stderr).starts_with("error: "), "{wrong:?}");
+        let printed = bench(&wrong);
+        assert_eq!(printed.status.code(), Some(2), "{wrong:?}");
+        assert!(text(&printed.stderr).starts_with("error: "), "{wrong:?}");
     }
 }
 
 #[test]
 fn a_report_stands_alone_and_has_the_numbers_of_the_terminal() {
-    let place = directory();
-    let at = place.path();
+    let dir = directory();
+    let at = dir.path();
     write(
         at,
         "cut.toml",
@@ -607,8 +626,8 @@ fn a_report_stands_alone_and_has_the_numbers_of_the_terminal() {
 
 #[test]
 fn a_trace_has_a_line_for_each_change_with_its_cause() {
-    let place = directory();
-    let at = place.path();
+    let dir = directory();
+    let at = dir.path();
     write(at, "good.toml", &scenario("30s"));
     let output = serf_sim(at, &["run", "good.toml", "--trace", "out.txt"]);
     assert_eq!(output.status.code(), Some(0));
@@ -622,8 +641,8 @@ fn a_trace_has_a_line_for_each_change_with_its_cause() {
 
 #[test]
 fn a_check_can_be_switched_off_by_its_name() {
-    let place = directory();
-    let at = place.path();
+    let dir = directory();
+    let at = dir.path();
     write(at, "good.toml", &scenario("30s"));
     let off = "expect.unchecked=[\"traffic\"]";
     let output = serf_sim(at, &["run", "good.toml", "--set", off]);

@@ -44,7 +44,7 @@ fn verdicts(mut check: impl Check, world: &World, events: &[Event]) -> Vec<bool>
 }
 
 /// Events about node 3 at its first incarnation and, after a refutation, at its second.
-fn news(world: &World, kind: MemberEventKind) -> Event {
+fn member_event(world: &World, kind: MemberEventKind) -> Event {
     let node = world.node(3).expect("it runs");
     Event::Member(MemberEvent {
         kind,
@@ -57,18 +57,21 @@ fn news(world: &World, kind: MemberEventKind) -> Event {
 fn a_revival_without_a_higher_incarnation_fails() -> Result<(), Failure> {
     let mut world = joined(World::builder(1))?;
     let (failed, join) = (
-        news(&world, MemberEventKind::Failed),
-        news(&world, MemberEventKind::Join),
+        member_event(&world, MemberEventKind::Failed),
+        member_event(&world, MemberEventKind::Join),
     );
     world.set_tags(3, &serf_core::Tags::new()).expect("it runs");
-    let newer = news(&world, MemberEventKind::Join);
-    let told = [join.clone(), failed.clone(), newer.clone()];
-    assert_eq!(verdicts(Returns::default(), &world, &told), [true; 3]);
-    let told = [failed, join.clone()];
-    assert_eq!(verdicts(Returns::default(), &world, &told), [true, false]);
-    let told = [newer, join];
+    let newer = member_event(&world, MemberEventKind::Join);
+    let observed = [join.clone(), failed.clone(), newer.clone()];
+    assert_eq!(verdicts(Returns::default(), &world, &observed), [true; 3]);
+    let observed = [failed, join.clone()];
     assert_eq!(
-        verdicts(Incarnations::default(), &world, &told),
+        verdicts(Returns::default(), &world, &observed),
+        [true, false]
+    );
+    let observed = [newer, join];
+    assert_eq!(
+        verdicts(Incarnations::default(), &world, &observed),
         [true, false]
     );
     Ok(())
@@ -78,7 +81,7 @@ fn a_revival_without_a_higher_incarnation_fails() -> Result<(), Failure> {
 fn a_member_that_was_never_started_fails() -> Result<(), Failure> {
     let mut world = joined(World::builder(11))?;
     let ghost = world.add();
-    let real = news(&world, MemberEventKind::Join);
+    let real = member_event(&world, MemberEventKind::Join);
     assert_eq!(verdicts(Returns::default(), &world, &[real]), [true]);
     world.start(ghost);
     let Some(member) = world.node(ghost).map(serf_core::Node::local) else {
@@ -96,7 +99,7 @@ fn a_member_that_was_never_started_fails() -> Result<(), Failure> {
 }
 
 /// Sends a user event from node 4 to all nodes.
-fn tell_all(world: &mut World) -> Result<Event, Failure> {
+fn broadcast_event(world: &mut World) -> Result<Event, Failure> {
     world.log_events();
     world.user_event(4, "deploy", b"7").expect("it runs");
     world.run_for(5 * SECOND)?;
@@ -121,19 +124,19 @@ fn delivering_past_events_without_replay_fails() -> Result<(), Failure> {
     let mut world = joined(World::builder(2))?;
     world.run_for(20 * SECOND)?;
     let at = world.now();
-    let event = tell_all(&mut world)?;
+    let event = broadcast_event(&mut world)?;
     world.run_for(15 * SECOND)?;
     let new = world.add();
     let params: &Params = world.node(1).expect("it runs").params();
     for (operation, right) in [(Operation::Join, false), (Operation::JoinReplaying, true)] {
         let mut check = Delivery::default().caught_up_within(SECOND);
-        let told = Observation {
+        let observed = Observation {
             at,
             node: 4,
             what: sent(&event),
             world: &world,
         };
-        assert_eq!(check.observe(&told), Ok(()));
+        assert_eq!(check.observe(&observed), Ok(()));
         let mut accepts = accepts(&mut check, &world);
         assert!((0..10).all(|node| accepts(node, What::Event(&event))));
         let snapshot = None;
@@ -147,10 +150,10 @@ fn delivering_past_events_without_replay_fails() -> Result<(), Failure> {
 #[test]
 fn duplicate_and_unsent_events_fail() -> Result<(), Failure> {
     let mut world = joined(World::builder(2))?;
-    let event = tell_all(&mut world)?;
+    let event = broadcast_event(&mut world)?;
     let mut check = Delivery::default();
     let mut accepts = accepts(&mut check, &world);
-    assert!(!accepts(1, What::Event(&event)), "nobody sent it");
+    assert!(!accepts(1, What::Event(&event)), "no node sent it");
     let sent = sent(&event);
     assert!(accepts(4, sent));
     assert!(accepts(1, What::Event(&event)));
@@ -176,7 +179,7 @@ fn duplicate_and_unsolicited_answers_fail() -> Result<(), Failure> {
     let mut accepts = accepts(&mut check, &world);
     let name = "load";
     let answered = What::Answered { query, answer };
-    assert!(!accepts(4, answered), "nobody asked");
+    assert!(!accepts(4, answered), "no query was sent");
     assert!(accepts(4, What::Asked { query, name }));
     assert!(accepts(4, answered));
     assert!(!accepts(4, answered), "the second time");

@@ -33,7 +33,7 @@ fn a_false_positive_has_its_own_chain_and_appears_in_the_samples() {
         let shortest = f64::from(config.suspicion_mult) * 50_f64.log10();
         let longest = shortest * f64::from(config.suspicion_max_mult);
         for it in incidents {
-            let first = it.accusations.first().expect("somebody accused it");
+            let first = it.accusations.first().expect("it was accused");
             assert!(it.declared_at - first.at < longest + 2.0, "{it:?}");
             assert!(!it.heard.is_empty(), "{it:?}");
             assert!(it.over_at.is_some_and(|at| at > it.declared_at), "{it:?}");
@@ -69,7 +69,7 @@ fn forged_accusations_are_reported_as_such_and_no_node_counts_twice() {
         for it in incidents {
             assert_eq!(it.excuse, Excuse::Forged, "{it:?}");
             assert!(it.believers < 20, "{it:?}");
-            let refuted = it.refuted_at.expect("it was told");
+            let refuted = it.refuted_at.expect("it refuted");
             let took = Duration::from_secs_f64(refuted - it.declared_at);
             assert!(took < Duration::from_secs(1), "{it:?}");
         }

@@ -68,9 +68,9 @@ fn no_missed_events_are_reported_without_loss() -> Result<(), Failure> {
             .iter()
             .find(|it| matches!(it.event, Event::EventsMissed { .. }));
         assert!(missed.is_none(), "one each {pause:?}: {missed:?}");
-        let heard = world.events().iter();
-        let heard = heard.filter(|it| matches!(it.event, Event::User(_)));
-        assert!(heard.count() >= 20 * events, "one each {pause:?}");
+        let received = world.events().iter();
+        let received = received.filter(|it| matches!(it.event, Event::User(_)));
+        assert!(received.count() >= 20 * events, "one each {pause:?}");
     }
     Ok(())
 }
@@ -91,7 +91,10 @@ fn each_event_is_either_delivered_or_reported_as_missed() -> Result<(), Failure>
                 Event::User(event) => drop(times.insert(event.ltime.get())),
                 Event::EventsMissed { from, until } => {
                     for time in from.get()..until.get() {
-                        assert!(times.insert(time), "time {time} is told or named already");
+                        assert!(
+                            times.insert(time),
+                            "time {time} is already delivered or reported"
+                        );
                         named += 1;
                     }
                 }

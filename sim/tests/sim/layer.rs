@@ -22,15 +22,15 @@ fn converged(seed: u64, nodes: usize, loss: f64) -> Result<World, Failure> {
 }
 
 /// Counts each node's deliveries of user events, by name.
-fn heard(world: &World) -> BTreeMap<String, Vec<usize>> {
-    let mut heard = BTreeMap::new();
+fn deliveries(world: &World) -> BTreeMap<String, Vec<usize>> {
+    let mut deliveries = BTreeMap::new();
     for logged in world.events() {
         if let Event::User(event) = &logged.event {
-            let counts = heard.entry(event.name.to_string());
+            let counts = deliveries.entry(event.name.to_string());
             counts.or_insert_with(|| vec![0; world.len()])[logged.node] += 1;
         }
     }
-    heard
+    deliveries
 }
 
 #[test]
@@ -38,17 +38,19 @@ fn a_thousand_nodes_at_five_per_cent_loss_receive_an_event_once_and_answer_a_que
 -> Result<(), Failure> {
     let mut world = converged(11, 1_000, 0.05)?;
     world.log_events();
-    let told = |world: &World| -> usize {
+    let delivered = |world: &World| -> usize {
         let counters = world.running().filter_map(|node| world.node(node));
         counters.filter(|it| it.counters().user_events > 0).count()
     };
     world
         .user_event(17, "deploy", b"v1")
         .expect("it is accepted");
-    let took = world.run_until(10 * SECOND, "all have heard", |world| told(world) == 1_000)?;
-    println!("a thousand nodes heard after {took:?}");
+    let took = world.run_until(10 * SECOND, "all nodes have the event", |world| {
+        delivered(world) == 1_000
+    })?;
+    println!("a thousand nodes had the event after {took:?}");
     world.run_for(30 * SECOND)?;
-    assert!(heard(&world)["deploy"].iter().all(|times| *times == 1));
+    assert!(deliveries(&world)["deploy"].iter().all(|times| *times == 1));
     a_query_with_a_tag_filter_collects_every_response(&mut world)
 }
 
@@ -185,9 +187,9 @@ fn s_27_a_returning_node_receives_or_reports_its_missed_events() -> Result<(), F
         }
         world.heal_all();
         world.run_for(3 * MINUTE)?;
-        let heard = heard(&world);
-        let at_9 = heard.values().filter(|counts| counts[9] == 1).count();
-        assert!(heard.values().all(|counts| counts[9] <= 1));
+        let deliveries = deliveries(&world);
+        let at_9 = deliveries.values().filter(|counts| counts[9] == 1).count();
+        assert!(deliveries.values().all(|counts| counts[9] <= 1));
         let marked = world
             .events()
             .iter()
@@ -214,21 +216,24 @@ fn s_27_events_after_a_snapshot_are_delivered_or_reported_as_missed() -> Result<
         }
         world.join_all_through(0);
         world.run_until_converged(MINUTE)?;
-        let say = |world: &mut World, name: &str| -> Result<(), Failure> {
+        let send_event = |world: &mut World, name: &str| -> Result<(), Failure> {
             world.user_event(0, name, &[0; 400]).expect("accepted");
             world.run_for(SECOND)
         };
-        say(&mut world, "before")?;
+        send_event(&mut world, "before")?;
         world.crash(9);
         world.log_events();
         for nth in 0..meanwhile {
-            say(&mut world, &format!("event-{nth}"))?;
+            send_event(&mut world, &format!("event-{nth}"))?;
         }
         world.restore(9);
         world.run_for(MINUTE)?;
-        let heard = heard(&world);
-        assert!(!heard.contains_key("before"), "it was told of that");
-        let told = heard.values().filter(|counts| counts[9] == 1).count();
+        let deliveries = deliveries(&world);
+        assert!(
+            !deliveries.contains_key("before"),
+            "it was already delivered"
+        );
+        let delivered = deliveries.values().filter(|counts| counts[9] == 1).count();
         let named: u64 = world
             .events()
             .iter()
@@ -240,7 +245,11 @@ fn s_27_events_after_a_snapshot_are_delivered_or_reported_as_missed() -> Result<
             })
             .sum();
         assert_eq!(named > 0, gap, "{named} are named");
-        assert_eq!(told + named as usize, meanwhile, "each is told or named");
+        assert_eq!(
+            delivered + named as usize,
+            meanwhile,
+            "each is delivered or reported"
+        );
         assert_eq!(world.faults().snapshots, 1);
     }
     Ok(())
@@ -288,12 +297,14 @@ fn s_27_a_join_ignores_the_past_and_a_replaying_join_delivers_it() -> Result<(),
     world.user_event(1, "meanwhile", b"").expect("accepted");
     world.run_for(MINUTE)?;
     let old = |node: usize| {
-        let heard = heard(&world);
-        let names = heard.iter().filter(|(name, _)| name.starts_with("old"));
+        let deliveries = deliveries(&world);
+        let names = deliveries
+            .iter()
+            .filter(|(name, _)| name.starts_with("old"));
         names.filter(|(_, counts)| counts[node] == 1).count()
     };
     assert_eq!((old(ignores), old(replays)), (0, 5));
-    assert_eq!(heard(&world)["meanwhile"][replays], 1);
+    assert_eq!(deliveries(&world)["meanwhile"][replays], 1);
     Ok(())
 }
 
@@ -318,9 +329,9 @@ fn s_28_events_are_delivered_once_despite_duplicates_and_equal_times() -> Result
         .collect();
     assert!(times.iter().all(|time| *time == times[0]), "all at once");
     world.run_for(MINUTE)?;
-    let heard = heard(&world);
-    assert_eq!(heard.len(), 10);
-    for (name, counts) in heard {
+    let deliveries = deliveries(&world);
+    assert_eq!(deliveries.len(), 10);
+    for (name, counts) in deliveries {
         assert!(counts.iter().all(|times| *times == 1), "{name}: {counts:?}");
     }
     Ok(())
@@ -422,13 +433,13 @@ fn s_31_a_rotation_with_a_node_down_goes_on_and_the_node_is_helped_by_hand() -> 
     world.restore(7);
     world.run_for(MINUTE)?;
     assert_eq!(world.node(7).expect("it runs").alive_count(), 1);
-    let says_so =
+    let is_report =
         |event: &Event| matches!(event, Event::Declined { .. } | Event::Undecryptable { .. });
-    let told = world
+    let delivered = world
         .events()
         .iter()
-        .any(|logged| logged.node == 7 && says_so(&logged.event));
-    assert!(told, "it is no silent solo cluster");
+        .any(|logged| logged.node == 7 && is_report(&logged.event));
+    assert!(delivered, "it is no silent solo cluster");
     world.set_keyring(7, Keyring::new(key(2)));
     world.run_until_converged(2 * MINUTE)?;
     Ok(())
@@ -450,7 +461,7 @@ fn s_31_a_partition_in_the_middle_of_a_rotation_leaves_one_cluster() -> Result<(
     // The minority lacks the new key, but all nodes have the old one.
     world.run_for(2 * MINUTE)?;
     let deaf = (20..nodes).filter(|node| world.node(*node).is_some_and(|it| it.cannot_decrypt()));
-    println!("{} of 10 say that they understand nobody", deaf.count());
+    println!("{} of 10 report that they cannot decrypt", deaf.count());
     // The rotation resumes from the minority, which can reach all nodes.
     let report = operate(&mut world, 25, KeyOperation::Install(key(2)))?;
     println!("{report:?}");

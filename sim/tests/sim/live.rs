@@ -47,13 +47,13 @@ fn an_event_and_a_death_are_seen_hop_by_hop() {
     live.event(3);
     let frames = run(&mut live, 3_000);
     let hops = frames.iter().flat_map(|frame| &frame.hops);
-    let told: Vec<_> = hops.filter(|hop| hop.news == News::Event).collect();
-    assert_eq!(told.len(), 30);
-    assert_eq!((told[0].node, told[0].from), (3, None));
+    let receipts: Vec<_> = hops.filter(|hop| hop.news == News::Event).collect();
+    assert_eq!(receipts.len(), 30);
+    assert_eq!((receipts[0].node, receipts[0].from), (3, None));
     // Every other node received it from one that had it earlier.
-    for (nth, hop) in told.iter().enumerate().skip(1) {
+    for (nth, hop) in receipts.iter().enumerate().skip(1) {
         let from = hop.from.unwrap();
-        assert!(told[..nth].iter().any(|it| it.node == from), "{hop:?}");
+        assert!(receipts[..nth].iter().any(|it| it.node == from), "{hop:?}");
     }
 
     live.crash(&[7]);

@@ -36,7 +36,7 @@ fn a_thousand_nodes_join_through_one_and_detect_a_crash() -> Result<(), Failure>
 
     world.crash(7);
     let bound = detection_bound(&Config::lan(), nodes);
-    let took = world.run_until(bound, "all survivors hold node 7 as failed", |world| {
+    let took = world.run_until(bound, "all survivors mark node 7 as failed", |world| {
         world.holders(7, Status::Failed) == nodes - 1
     })?;
     println!("all survivors knew of the crash after {took:?}, bound {bound:?}");
@@ -90,7 +90,7 @@ fn halves_agree_again(nodes: usize) -> Result<(), Failure> {
 fn an_isolated_node_rejoins() -> Result<(), Failure> {
     let mut world = converged(3, 30)?;
     let cut = world.cut(Cut::between([9], (0..30).filter(|node| *node != 9)));
-    world.run_until(MINUTE, "the others hold node 9 as failed", |world| {
+    world.run_until(MINUTE, "the others mark node 9 as failed", |world| {
         world.holders(9, Status::Failed) == 29
     })?;
     // Without confirmations, and with poor local health, it takes minutes to mark all peers as
@@ -200,10 +200,7 @@ fn a_short_pause_causes_no_failure_and_a_long_one_ends_in_a_rejoin() -> Result<(
         .filter(|logged| logged.node == 4)
         .filter(|logged| matches!(&logged.event, Event::Member(change) if change.kind == MemberEventKind::Failed))
         .count();
-    assert_eq!(
-        accused_by_it, 0,
-        "the one that slept takes nobody else for dead"
-    );
+    assert_eq!(accused_by_it, 0, "the paused node marks no peer as failed");
     Ok(())
 }
 
@@ -218,7 +215,7 @@ fn filtered_datagrams_cause_no_failure_while_streams_pass() -> Result<(), Failur
     let noticed = world.events().iter().any(
         |logged| matches!(&logged.event, Event::DatagramsLost { member } if **member.name() == *"node-5"),
     );
-    assert!(noticed, "somebody says that datagrams to node 5 get lost");
+    assert!(noticed, "a peer reports lost datagrams to node 5");
     Ok(())
 }
 
@@ -272,7 +269,7 @@ fn views_converge_after_many_faults() -> Result<(), Failure> {
     world.heal_all();
     let took = world.run_until_converged(5 * MINUTE)?;
     println!(
-        "agreed {took:?} after the storm, {} connections open",
+        "agreed {took:?} after the faults, {} connections open",
         world.pending().1
     );
     assert_eq!(world.state(0), State::Left);

@@ -17,7 +17,7 @@ struct Instance {
 
 impl Instance {
     /// The same code handles the events of a real node.
-    fn hear(&mut self, event: &Event) {
+    fn on_event(&mut self, event: &Event) {
         if let Event::Member(change) = event {
             let name = change.member.name().clone();
             match change.member.status() {
@@ -47,7 +47,7 @@ fn two_owners(seed: u64) -> Result<Option<(Instant, Vec<usize>)>, Failure> {
     world.cut_for(Cut::between([0], 1..INSTANCES), Duration::from_secs(6));
     let end = world.now() + Duration::from_secs(60);
     while let Some(heard) = world.next_event(end)? {
-        instances[heard.node].hear(&heard.event);
+        instances[heard.node].on_event(&heard.event);
         if instances[heard.node].should_own() && !instances[heard.node].owns {
             // A new owner asks all others to release the key, but reaches only its own side.
             for (other, instance) in instances.iter_mut().enumerate() {

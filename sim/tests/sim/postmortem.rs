@@ -44,7 +44,7 @@ fn a_stall_is_read_from_its_own_journal_and_its_accusers_from_the_others() {
         world.resume(7);
     });
     let [case] = found.cases() else {
-        panic!("one was taken for failed: {:?}", found.cases());
+        panic!("one node was marked as failed: {:?}", found.cases());
     };
     assert_eq!(case.member.as_str(), "node-7");
     let Condition::StoodStill(from, to) = case.condition else {
@@ -114,7 +114,7 @@ fn a_scenario_begins_as_the_incident_did() {
 fn a_failed_node_without_a_journal_is_reconstructed_as_a_crash() {
     let found = after(&[0, 1], |world| world.crash(5));
     let [case] = found.cases() else {
-        panic!("one was taken for failed: {:?}", found.cases());
+        panic!("one node was marked as failed: {:?}", found.cases());
     };
     assert_eq!((case.condition, case.over_at), (Condition::Unknown, None));
     let crash = found.scenario().faults[0].crash.clone().unwrap();

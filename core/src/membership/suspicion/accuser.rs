@@ -114,7 +114,7 @@ mod tests {
         table.insert(Record::new(Arc::new(profile), 1, State::Alive));
         let mut unknown_names = UnknownAccusers::default();
         for n in 0..MAX_UNKNOWN {
-            let text = format!("stranger-{n}");
+            let text = format!("unknown-{n}");
             let accuser = unknown_names.accuser((&*text).into(), &table);
             let accuser = accuser.expect("there is room");
             assert_eq!(unknown_names.name(accuser, &table), Some(&name(&text)));

@@ -36,7 +36,7 @@ fn a_join_of_a_refused_node_is_declined_with_the_reason() {
     cluster.run(10 * SECOND);
     assert_eq!(cluster.status(0, 1), Some(Status::Alive));
     assert_eq!(cluster.status(0, 2), None);
-    assert_eq!(cluster.nodes[2].member_count(), 1, "it was told of nobody");
+    assert_eq!(cluster.nodes[2].member_count(), 1, "it learns of no peer");
     let failed = (addr(0), StreamFailure::NotAdmitted);
     let outcome = (
         2,
@@ -50,11 +50,15 @@ fn a_join_of_a_refused_node_is_declined_with_the_reason() {
         "{:?}",
         cluster.outcomes
     );
-    let told = |event: &(usize, Event)| match event {
+    let is_notified = |event: &(usize, Event)| match event {
         (2, Event::Declined { reason, .. }) => reason == "not admitted: a reason",
         _ => false,
     };
-    assert!(cluster.events.iter().any(told), "{:?}", cluster.events);
+    assert!(
+        cluster.events.iter().any(is_notified),
+        "{:?}",
+        cluster.events
+    );
     let why = Exclusion::Refused("a reason".into());
     let (name, addr) = ("node-2".into(), addr(2));
     let excluded = Event::Excluded { name, addr, why };
@@ -94,8 +98,8 @@ fn a_member_that_one_node_refuses_causes_no_push_pulls() {
     for second in 0..300_u64 {
         let now = cluster.now;
         if second % 10 == 0 {
-            let news = cluster.nodes[1].user_event("news", &second.to_le_bytes(), false, now);
-            news.expect("it fits");
+            let result = cluster.nodes[1].user_event("news", &second.to_le_bytes(), false, now);
+            result.expect("it fits");
         }
         // It keeps announcing itself, and peers keep accusing it.
         if second == 100 {

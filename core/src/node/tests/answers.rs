@@ -22,20 +22,20 @@ fn asked(role: &str) -> (Cluster, Vec<(usize, QueryKey)>) {
         .query("load", b"", &params, now)
         .expect("accepted");
     cluster.run(SECOND);
-    let heard = cluster.events.drain(..);
-    let heard = heard.filter_map(|(n, event)| match event {
+    let received = cluster.events.drain(..);
+    let received = received.filter_map(|(n, event)| match event {
         Event::Query(query) => Some((n, query.key)),
         _ => None,
     });
-    let heard = heard.collect();
-    (cluster, heard)
+    let received = received.collect();
+    (cluster, received)
 }
 
 #[test]
 fn a_query_ends_once_all_targets_have_responded_or_declined() {
-    let (mut cluster, heard) = asked("web");
-    assert_eq!(heard.iter().map(|(n, _)| *n).collect::<Vec<_>>(), [0, 1]);
-    let [(_, one), (_, other)] = heard[..] else {
+    let (mut cluster, received) = asked("web");
+    assert_eq!(received.iter().map(|(n, _)| *n).collect::<Vec<_>>(), [0, 1]);
+    let [(_, one), (_, other)] = received[..] else {
         panic!("two were asked");
     };
     let now = cluster.now;
@@ -57,8 +57,8 @@ fn a_query_ends_once_all_targets_have_responded_or_declined() {
 
 #[test]
 fn silent_targets_are_listed_at_the_timeout() {
-    let (mut cluster, heard) = asked("db|web");
-    let (now, (_, first)) = (cluster.now, heard[0]);
+    let (mut cluster, received) = asked("db|web");
+    let (now, (_, first)) = (cluster.now, received[0]);
     cluster.nodes[0].respond(first, b"", now).expect("in time");
     cluster.run(10 * SECOND);
     let silent = Answer::Silent {

@@ -16,7 +16,7 @@ impl Cluster {
     }
 
     fn has_numbered(&self, at: usize, count: usize) -> bool {
-        self.heard(at)
+        self.event_names(at)
             .into_iter()
             .eq((0..count).map(|n| n.to_string()))
     }
@@ -52,7 +52,7 @@ fn equal_events_from_two_senders_are_both_delivered() {
     cluster.send(0, "same");
     cluster.send(1, "same");
     cluster.run(SECOND);
-    assert!((0..3).all(|at| cluster.heard(at) == ["same", "same"]));
+    assert!((0..3).all(|at| cluster.event_names(at) == ["same", "same"]));
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn a_member_without_datagrams_exchanges_events_by_push_pull() {
     cluster.send(0, "in");
     cluster.send(2, "out");
     cluster.run(60 * SECOND);
-    assert!((0..3).all(|at| cluster.heard(at).len() == 2));
+    assert!((0..3).all(|at| cluster.event_names(at).len() == 2));
 }
 
 #[test]
@@ -241,7 +241,7 @@ fn arbitrary_payloads_do_not_stop_a_node() {
     }
     cluster.send(0, "still here");
     cluster.run(SECOND);
-    assert!((0..6).all(|at| cluster.heard(at).contains(&"still here")));
+    assert!((0..6).all(|at| cluster.event_names(at).contains(&"still here")));
 }
 
 #[test]
@@ -270,7 +270,7 @@ fn an_event_names_its_sender_also_when_it_is_repaired() {
     cluster.deaf.extend([(1, 2), (0, 2)]);
     cluster.send(1, "deploy");
     cluster.run(10 * SECOND);
-    assert!(cluster.heard(2).is_empty());
+    assert!(cluster.event_names(2).is_empty());
     cluster.deaf.clear();
     cluster.run(60 * SECOND);
     let senders = cluster.events.iter().filter_map(|(_, event)| match event {

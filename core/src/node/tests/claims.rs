@@ -135,7 +135,7 @@ fn a_member_whose_name_is_claimed_is_not_probed_by_all_of_a_large_cluster_at_onc
         observer.handle_datagram(at(n), &alive_message(n, at(n), 1, &names), start);
     }
     let rival = alive_message(7, at(MEMBERS), 99, &names);
-    let (mut told, mut buf) = (0, vec![]);
+    let (mut to_holder, mut buf) = (0, vec![]);
     for second in 0..SECONDS {
         let now = start + SECOND * second;
         // The holder is alive: it has refuted every suspicion of this node.
@@ -147,7 +147,7 @@ fn a_member_whose_name_is_claimed_is_not_probed_by_all_of_a_large_cluster_at_onc
             loop {
                 buf.clear();
                 match observer.poll_action(&mut buf) {
-                    Action::SendDatagram { to } => told += u32::from(to == at(7)),
+                    Action::SendDatagram { to } => to_holder += u32::from(to == at(7)),
                     Action::Wait(_) => break,
                     _ => {}
                 }
@@ -155,7 +155,7 @@ fn a_member_whose_name_is_claimed_is_not_probed_by_all_of_a_large_cluster_at_onc
         }
     }
     // 64 pings and some gossip. Probing it every second time would send 500.
-    assert!((32..128).contains(&told), "{told} packets");
+    assert!((32..128).contains(&to_holder), "{to_holder} packets");
 }
 
 /// The claimant has refuted the suspicion, and the old process has not. False suspicions of the new
@@ -219,7 +219,7 @@ fn accusations_of_unknown_members_add_no_member() {
 #[test]
 fn a_ping_for_another_name_is_not_answered() {
     let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
-    let (target, source_name) = ("somebody-else".into(), "node-1".into());
+    let (target, source_name) = ("another-node".into(), "node-1".into());
     let ping = Ping {
         seq: 1,
         target,

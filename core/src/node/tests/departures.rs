@@ -108,7 +108,7 @@ fn force_leave_of_a_living_or_unknown_member_changes_nothing() {
         .force_leave(&name(1), true, now)
         .expect("force-leave is accepted");
     cluster.nodes[0]
-        .force_leave("nobody", false, now)
+        .force_leave("absent", false, now)
         .expect("force-leave is accepted");
     cluster.run(5 * SECOND);
     assert_eq!(cluster.nodes[0].alive_count(), 2);
@@ -139,7 +139,7 @@ fn s_25_a_command_completes_even_if_its_message_is_superseded() {
         let value = ["a", "b", "c", "d", "e"][n];
         let set = cluster.nodes[0].set_tags(&tags(&[("role", value)]), now);
         assert!(set.is_ok());
-        let forced = cluster.nodes[0].force_leave("nobody", false, now);
+        let forced = cluster.nodes[0].force_leave("absent", false, now);
         assert!(forced.is_ok());
     }
     cluster.run(10 * SECOND);

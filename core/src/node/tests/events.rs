@@ -33,9 +33,9 @@ fn packet(event: message::UserEvent<'_>) -> Vec<u8> {
 
 impl Cluster {
     /// The names of the user events that `at` had, in the order of delivery.
-    pub(super) fn heard(&self, at: usize) -> Vec<&str> {
-        let heard = self.events.iter().filter(|(n, _)| *n == at);
-        heard
+    pub(super) fn event_names(&self, at: usize) -> Vec<&str> {
+        let arrived = self.events.iter().filter(|(n, _)| *n == at);
+        arrived
             .filter_map(|(_, event)| match event {
                 Event::User(event) => Some(&*event.name),
                 _ => None,
@@ -63,7 +63,7 @@ fn an_event_reaches_the_last_peer_after_a_mass_crash() {
     for said in 1..=10 {
         cluster.send(0, "still here?");
         cluster.run(2 * SECOND);
-        assert_eq!(cluster.heard(1).len(), said);
+        assert_eq!(cluster.event_names(1).len(), said);
     }
     cluster.run(5 * SECOND);
     assert_eq!(cluster.nodes[0].queues().events.depth, 0);
@@ -85,7 +85,7 @@ fn an_event_reaches_the_last_peer_right_after_a_mass_crash() {
     for said in 1..=3 {
         cluster.send(0, "still here?");
         cluster.run(SECOND);
-        assert_eq!(cluster.heard(1).len(), said);
+        assert_eq!(cluster.event_names(1).len(), said);
     }
 }
 
@@ -102,9 +102,9 @@ fn an_event_that_gossip_missed_comes_with_one_of_the_next_probes() {
         cluster.send(0, "lost");
         cluster.run(SECOND / 2);
         cluster.deaf.clear();
-        assert!(cluster.heard(deaf).is_empty());
+        assert!(cluster.event_names(deaf).is_empty());
         cluster.run(3 * SECOND);
-        assert_eq!(cluster.heard(deaf), ["lost"], "at node-{deaf}");
+        assert_eq!(cluster.event_names(deaf), ["lost"], "at node-{deaf}");
     }
 }
 
@@ -126,7 +126,7 @@ fn one_ack_per_gossip_interval_carries_updates() {
     });
     let ping = super::packet(&ping);
     let mut now = cluster.now;
-    let mut with_news = || {
+    let mut ack_has_updates = || {
         let node = &mut cluster.nodes[0];
         for _ in 0..5 {
             node.handle_datagram(addr(1), &ping, now);
@@ -145,8 +145,8 @@ fn one_ack_per_gossip_interval_carries_updates() {
             }
         }
     };
-    assert_eq!(with_news(), (5, 1));
-    assert_eq!(with_news(), (5, 1));
+    assert_eq!(ack_has_updates(), (5, 1));
+    assert_eq!(ack_has_updates(), (5, 1));
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn an_event_reaches_each_member_once_including_the_sender() {
     cluster.send(2, "deploy");
     cluster.run(60 * SECOND);
     for n in 0..5 {
-        assert_eq!(cluster.heard(n), ["deploy"], "at node-{n}");
+        assert_eq!(cluster.event_names(n), ["deploy"], "at node-{n}");
     }
     assert_eq!(cluster.nodes[2].queues().events.depth, 0);
 }
@@ -169,9 +169,9 @@ fn events_of_the_same_time_from_two_members_are_both_delivered() {
     cluster.send(1, "b");
     cluster.run(5 * SECOND);
     for n in 0..2 {
-        let mut heard = cluster.heard(n);
-        heard.sort_unstable();
-        assert_eq!(heard, ["a", "b"], "at node-{n}");
+        let mut arrived = cluster.event_names(n);
+        arrived.sort_unstable();
+        assert_eq!(arrived, ["a", "b"], "at node-{n}");
     }
 }
 
@@ -195,8 +195,8 @@ fn a_join_ignores_the_past_and_a_replaying_join_delivers_it() {
         cluster.run(5 * SECOND);
         cluster.send(1, "new");
         cluster.run(5 * SECOND);
-        assert_eq!(cluster.heard(2), expected, "replay: {replay}");
-        assert_eq!(cluster.heard(0), ["old", "new"]);
+        assert_eq!(cluster.event_names(2), expected, "replay: {replay}");
+        assert_eq!(cluster.event_names(0), ["old", "new"]);
     }
 }
 
@@ -206,9 +206,9 @@ fn push_pull_delivers_events_that_gossip_missed() {
     cluster.deaf.insert((0, 1));
     cluster.send(0, "whispered");
     cluster.run(SECOND);
-    assert!(cluster.heard(1).is_empty());
+    assert!(cluster.event_names(1).is_empty());
     cluster.run(60 * SECOND);
-    assert_eq!(cluster.heard(1), ["whispered"]);
+    assert_eq!(cluster.event_names(1), ["whispered"]);
 }
 
 /// Returns the ranges that node 1 has reported as missed.
@@ -238,7 +238,7 @@ fn events_beyond_the_history_are_reported_as_missed() {
     cluster.run(60 * SECOND);
     assert_eq!(gaps(&cluster), [(first, first.after(12))]);
     let expected: Vec<_> = (12..20).map(|n| format!("event-{n}")).collect();
-    assert_eq!(cluster.heard(1), expected);
+    assert_eq!(cluster.event_names(1), expected);
 }
 
 #[test]
@@ -256,7 +256,7 @@ fn a_gossiped_event_beyond_the_window_reports_the_gap() {
         cluster.send(0, &format!("event-{n}"));
     }
     cluster.run(3 * SECOND);
-    assert!(cluster.heard(1).is_empty());
+    assert!(cluster.event_names(1).is_empty());
     cluster.deaf.clear();
     cluster.send(0, "last");
     cluster.run(60 * SECOND);
@@ -264,7 +264,7 @@ fn a_gossiped_event_beyond_the_window_reports_the_gap() {
     // The next push/pull delivers the buffered events.
     let kept = (13..20).map(|n| format!("event-{n}"));
     let expected: Vec<_> = core::iter::once("last".into()).chain(kept).collect();
-    assert_eq!(cluster.heard(1), expected);
+    assert_eq!(cluster.event_names(1), expected);
 }
 
 /// Peers may gossip to it before it has joined, if it was a member before.
@@ -303,7 +303,7 @@ fn a_new_node_reports_no_earlier_events_even_if_gossip_arrives_first() {
     let now = cluster.now;
     cluster.nodes[1].handle_datagram(addr(2), &buf, now);
     cluster.run(60 * SECOND);
-    assert!(cluster.nodes[1].member_count() == 3 && cluster.heard(1).contains(&"event-19"));
+    assert!(cluster.nodes[1].member_count() == 3 && cluster.event_names(1).contains(&"event-19"));
     assert_eq!(gaps(&cluster), []);
 }
 
@@ -459,7 +459,7 @@ fn a_join_without_replay_skips_the_past_even_if_the_peer_dials_first() {
     cluster.run(SECOND);
     cluster.send(0, "present");
     cluster.run(SECOND);
-    assert_eq!(cluster.heard(2), ["present"]);
+    assert_eq!(cluster.event_names(2), ["present"]);
 }
 
 /// The same happens when one seed of a join answers much later than another.
@@ -475,5 +475,5 @@ fn a_member_that_joins_again_skips_no_gossiped_event() {
     let joined = cluster.nodes[1].join(&[addr(0)], cluster.now);
     joined.expect("the join is accepted");
     cluster.run(SECOND);
-    assert_eq!(cluster.heard(1), ["missed"]);
+    assert_eq!(cluster.event_names(1), ["missed"]);
 }

@@ -167,7 +167,7 @@ fn a_node_that_learns_of_a_ban_late_spreads_nothing_banned() {
     write(&mut cluster, 3, later.remove("deleted"));
     cluster.send(3, "late");
     cluster.run(60 * SECOND);
-    assert_eq!(cluster.heard(2), ["late"]);
+    assert_eq!(cluster.event_names(2), ["late"]);
 
     let assert_clean = |cluster: &Cluster, n: usize| {
         let state = cluster.nodes[n].cluster_state().expect("there are keys");
@@ -178,7 +178,7 @@ fn a_node_that_learns_of_a_ban_late_spreads_nothing_banned() {
     cluster.run(30 * SECOND);
     for n in [0, 1] {
         assert_clean(&cluster, n);
-        assert!(cluster.heard(n).is_empty());
+        assert!(cluster.event_names(n).is_empty());
         assert_eq!(cluster.nodes[n].counters().events_missed, 0);
     }
     cluster.nodes[2].set_bans_since(&bans, cluster.now);

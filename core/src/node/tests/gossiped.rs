@@ -64,7 +64,7 @@ fn unseen_times_that_the_log_repairs_are_never_reported() {
     cluster.deaf.clear();
     cluster.send(0, "at time 20");
     cluster.run(10 * SECOND);
-    assert_eq!(cluster.heard(1).len(), 20);
+    assert_eq!(cluster.event_names(1).len(), 20);
     assert!(repair(&mut cluster, 21).is_empty());
 }
 

@@ -177,11 +177,11 @@ fn queries_from_before_a_restart_are_not_answered_again() {
         }
         cluster.run(SECOND);
     };
-    let heard = |cluster: &Cluster| {
+    let received = |cluster: &Cluster| {
         let query = |(n, event): &&(usize, Event)| *n == 2 && matches!(event, Event::Query(_));
         cluster.events.iter().filter(query).count()
     };
-    assert_eq!(heard(&cluster), 1);
+    assert_eq!(received(&cluster), 1);
     cluster.events.clear();
     // Before and after its first join.
     cluster.nodes[2] = node(2, Config::lan(), 2, now).with_keyring(ring());
@@ -193,7 +193,7 @@ fn queries_from_before_a_restart_are_not_answered_again() {
     cluster.run(10 * SECOND);
     cluster.events.clear();
     repeat(&mut cluster);
-    assert_eq!(heard(&cluster), 0);
+    assert_eq!(received(&cluster), 0);
     assert_eq!(cluster.nodes[2].keyring(), Some(&ring()));
 }
 

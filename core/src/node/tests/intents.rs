@@ -226,7 +226,7 @@ fn s_29_a_poisoned_member_clock_is_refused_and_counted() {
     let before = cluster.nodes[0].member_time();
     for ltime in [u64::MAX, 1 << 63, 1 << 40] {
         cluster.inject(0, leave("node-1", ltime, true));
-        cluster.inject(0, join("nobody", ltime));
+        cluster.inject(0, join("absent", ltime));
     }
     assert_eq!(cluster.nodes[0].member_time(), before);
     assert_eq!(cluster.status(0, 1), Some(Status::Alive));
@@ -250,7 +250,7 @@ fn missed_intents_arrive_with_the_next_push_pull() {
 fn forced_leaves_of_unknown_or_invalid_names() {
     let mut cluster = Cluster::joined(2, Config::lan());
     let now = cluster.now;
-    assert!(cluster.nodes[0].force_leave("nobody", false, now).is_ok());
+    assert!(cluster.nodes[0].force_leave("absent", false, now).is_ok());
     let refused = cluster.nodes[0].force_leave("", false, now);
     assert!(refused.is_err());
     cluster.run(10 * SECOND);
@@ -260,12 +260,12 @@ fn forced_leaves_of_unknown_or_invalid_names() {
 
 /// The possible messages about one member.
 #[derive(Debug, Clone, Copy)]
-enum Word {
+enum Step {
     Join(u64),
     Leave(u64),
 }
 
-impl Word {
+impl Step {
     fn intent(self) -> Intent {
         match self {
             Self::Join(ltime) => Intent::join(LamportTime::new(ltime)),
@@ -284,8 +284,8 @@ impl Word {
 proptest! {
     #[test]
     fn intents_in_any_order_and_multiplicity_lead_every_node_to_the_same_status(
-        words in prop::collection::vec(
-            prop_oneof![(1..6_u64).prop_map(Word::Join), (1..6_u64).prop_map(Word::Leave)],
+        steps in prop::collection::vec(
+            prop_oneof![(1..6_u64).prop_map(Step::Join), (1..6_u64).prop_map(Step::Leave)],
             1..8,
         ),
         order in prop::collection::vec(any::<prop::sample::Index>(), 0..16),
@@ -295,21 +295,21 @@ proptest! {
     ) {
         let start = Instant::from_millis(1_000);
         let mut it = node(0, unverified(), 1, start);
-        let mut heard: Vec<Word> = order.iter().map(|index| *index.get(&words)).collect();
-        heard.extend(&words);
-        let at = shows_up.index(heard.len() + 1);
-        for (i, word) in heard.iter().map(Some).chain([None]).enumerate() {
+        let mut received: Vec<Step> = order.iter().map(|index| *index.get(&steps)).collect();
+        received.extend(&steps);
+        let at = shows_up.index(received.len() + 1);
+        for (i, step) in received.iter().map(Some).chain([None]).enumerate() {
             if i == at {
                 it.handle_datagram(addr(77), &packet(&[alive("m", 1)]), start);
                 if failed {
                     it.handle_datagram(addr(77), &packet(&[dead("m", "x")]), start);
                 }
             }
-            if let Some(word) = word {
-                it.handle_datagram(addr(77), &packet(&[word.message()]), start);
+            if let Some(step) = step {
+                it.handle_datagram(addr(77), &packet(&[step.message()]), start);
             }
         }
-        let latest = words.iter().map(|word| word.intent()).max().expect("there is one");
+        let latest = steps.iter().map(|step| step.intent()).max().expect("there is one");
         let expected = match (failed, latest.is_leave()) {
             (false, false) => Status::Alive,
             (false, true) => Status::Leaving,

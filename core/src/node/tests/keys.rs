@@ -52,7 +52,7 @@ impl Cluster {
         self.nodes.iter().map(Node::alive_count).collect()
     }
 
-    fn told_of_decryption(&self, at: usize) -> Vec<bool> {
+    fn decryption_reports(&self, at: usize) -> Vec<bool> {
         let events = self.events.iter().filter(|(n, _)| *n == at);
         events
             .filter_map(|(_, event)| match event {
@@ -81,8 +81,8 @@ fn a_query_is_resent_directly_to_a_silent_member() {
     asked.expect("it may ask");
     unacknowledged(&mut cluster);
     cluster.run(Duration::from_millis(200));
-    let heard = |(n, event): &(usize, Event)| *n == 2 && matches!(event, Event::Query(_));
-    assert!(cluster.events.iter().any(heard));
+    let received = |(n, event): &(usize, Event)| *n == 2 && matches!(event, Event::Query(_));
+    assert!(cluster.events.iter().any(received));
     let (list, now) = (KeyOperation::List, cluster.now);
     cluster.nodes[0].key_operation(&list, now).expect("it may");
     unacknowledged(&mut cluster);
@@ -226,8 +226,8 @@ fn s_32_a_wrong_key_is_refused_and_reported_on_both_sides() {
             _ => None,
         });
     assert_eq!(joined, Some(vec![(addr(0), StreamFailure::Undecryptable)]));
-    assert_eq!(cluster.told_of_decryption(2), [true]);
-    assert_eq!(cluster.told_of_decryption(0), [false]);
+    assert_eq!(cluster.decryption_reports(2), [true]);
+    assert_eq!(cluster.decryption_reports(0), [false]);
     assert!(!cluster.nodes[0].cannot_decrypt());
     // With the right key it recovers.
     let now = cluster.now;
@@ -262,7 +262,7 @@ fn s_31_a_member_that_missed_a_rotation_is_named_and_cannot_decrypt() {
     }
     cluster.deaf.clear();
     cluster.run(60 * SECOND);
-    assert_eq!(cluster.told_of_decryption(2).last(), Some(&true));
+    assert_eq!(cluster.decryption_reports(2).last(), Some(&true));
     assert!(cluster.nodes[2].cannot_decrypt());
     // Installing the key by hand reunites the cluster.
     let now = cluster.now;

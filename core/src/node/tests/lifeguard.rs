@@ -85,7 +85,7 @@ fn a_suspicion_that_ends_by_late_confirmations_is_not_counted_as_a_stall() {
 }
 
 /// The messages of the first packet that node 0 sends to a member that it suspects.
-fn told_with_the_probe(lifeguard: Lifeguard) -> Vec<bool> {
+fn accusations_in_probe(lifeguard: Lifeguard) -> Vec<bool> {
     let mut lone = Cluster::joined(2, config(lifeguard));
     accuse(&mut lone, 1, 1);
     let mut buf = Vec::new();
@@ -112,17 +112,17 @@ fn told_with_the_probe(lifeguard: Lifeguard) -> Vec<bool> {
 
 #[test]
 fn the_buddy_system_puts_the_suspicion_first_in_a_packet_to_the_suspect() {
-    assert_eq!(told_with_the_probe(Lifeguard::ON).get(1), Some(&true));
+    assert_eq!(accusations_in_probe(Lifeguard::ON).get(1), Some(&true));
 }
 
 /// Returns which of two suspect or dead members get their accusation first in a gossip packet.
-fn told_first_with_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAddr> {
+fn accused_first_in_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAddr> {
     let mut lone = Cluster::joined(3, config(lifeguard));
     for accused in [1, 2] {
         accuse(&mut lone, accused, 3 - accused);
     }
     let node = &mut lone.nodes[0];
-    let (mut buf, mut told) = (Vec::new(), BTreeSet::new());
+    let (mut buf, mut notified) = (Vec::new(), BTreeSet::new());
     let mut end = lone.now + SECOND;
     loop {
         buf.clear();
@@ -135,7 +135,7 @@ fn told_first_with_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAd
                 if dead && !dead_now {
                     end = deadline + SECOND;
                 } else if deadline > end {
-                    return told;
+                    return notified;
                 }
                 node.handle_tick(deadline);
             }
@@ -147,7 +147,7 @@ fn told_first_with_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAd
                     _ => continue,
                 };
                 if (1..3).any(|n| about == name(n) && to == addr(n)) {
-                    told.insert(to);
+                    notified.insert(to);
                 }
             }
             _ => {}
@@ -158,8 +158,8 @@ fn told_first_with_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAd
 #[test]
 fn gossip_to_an_accused_member_starts_with_its_accusation() {
     for dead in [false, true] {
-        let told = told_first_with_gossip(Lifeguard::ON, dead);
-        assert_eq!(told, [addr(1), addr(2)].into(), "dead: {dead}");
+        let notified = accused_first_in_gossip(Lifeguard::ON, dead);
+        assert_eq!(notified, [addr(1), addr(2)].into(), "dead: {dead}");
     }
 }
 
@@ -194,7 +194,7 @@ fn a_crash_costs_the_others_no_health_as_nacks_come_in_time() {
         cluster.run(12 * interval);
         let failed = |node: &Node| node.counters().failed_probes;
         let failed: u64 = cluster.nodes[..7].iter().map(failed).sum();
-        assert!(failed > 0, "nobody has probed it");
+        assert!(failed > 0, "no peer has probed it");
         let blamed = |(_, event): &&(usize, Event)| matches!(event, Event::HealthChanged { .. });
         let blamed = cluster.events.iter().filter(blamed).count();
         assert_eq!(

@@ -14,14 +14,14 @@ use crate::wire::native::{PacketWriter, SyncWriter};
 use crate::{Counters, LamportTime, Versions, Wires};
 
 #[derive(Debug, Clone, Copy)]
-enum News {
+enum Update {
     Alive(u32),
     Suspect(u32),
     Dead(u32),
     Left(u32),
 }
 
-fn tell(node: &mut Node, news: News) {
+fn deliver(node: &mut Node, input: Update) {
     let subject = name(1);
     let reporter = name(2);
     let accusation = |incarnation, from| Accusation {
@@ -29,17 +29,19 @@ fn tell(node: &mut Node, news: News) {
         name: (&subject).into(),
         from,
     };
-    let message = match news {
-        News::Alive(incarnation) => Message::Alive(Alive {
+    let message = match input {
+        Update::Alive(incarnation) => Message::Alive(Alive {
             incarnation,
             name: (&subject).into(),
             addr: addr(1),
             versions: Versions::CURRENT,
             meta: &[0xff, 0x80],
         }),
-        News::Suspect(incarnation) => Message::Suspect(accusation(incarnation, (&reporter).into())),
-        News::Dead(incarnation) => Message::Dead(accusation(incarnation, (&reporter).into())),
-        News::Left(incarnation) => Message::Dead(accusation(incarnation, (&subject).into())),
+        Update::Suspect(incarnation) => {
+            Message::Suspect(accusation(incarnation, (&reporter).into()))
+        }
+        Update::Dead(incarnation) => Message::Dead(accusation(incarnation, (&reporter).into())),
+        Update::Left(incarnation) => Message::Dead(accusation(incarnation, (&subject).into())),
     };
     let mut buf = Vec::new();
     let mut writer = PacketWriter::new(&mut buf, 1400);
@@ -95,14 +97,14 @@ fn a_push_pull_starts_a_suspicion_but_confirms_none() {
             .collect::<Vec<_>>()
     };
     let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
-    tell(&mut lone, News::Alive(1));
+    deliver(&mut lone, Update::Alive(1));
     // Enough others for a suspicion to wait for confirmations.
     for n in 3..9 {
         let other = Identity::new(name(n), addr(n));
         lone.insert_member(&other, Wires::Auto)
             .expect("it can be reached");
     }
-    tell(&mut lone, News::Suspect(1));
+    deliver(&mut lone, Update::Suspect(1));
     exchange(&mut lone, SyncState::Suspect);
     assert_eq!(accusers(&lone), [name(2)]);
     // The peer has already waited for a refutation.
@@ -110,7 +112,7 @@ fn a_push_pull_starts_a_suspicion_but_confirms_none() {
     assert_eq!(accusers(&lone), [name(2), name(0)]);
 
     let mut other = node(0, Config::lan(), 1, Instant::ZERO);
-    tell(&mut other, News::Alive(1));
+    deliver(&mut other, Update::Alive(1));
     exchange(&mut other, SyncState::Suspect);
     assert_eq!(accusers(&other), [name(0)]);
 }
@@ -152,15 +154,15 @@ fn an_unknown_suspect_evicts_no_departed_member() {
 /// this way, and each would wait for the maximum timeout.
 #[test]
 fn a_member_that_a_peer_lists_as_dead_gets_the_minimum_suspicion_timeout() {
-    let ends = |said: &[SyncState]| {
+    let ends = |listed: &[SyncState]| {
         let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
-        tell(&mut lone, News::Alive(1));
+        deliver(&mut lone, Update::Alive(1));
         for n in 3..9 {
             let other = Identity::new(name(n), addr(n));
             lone.insert_member(&other, Wires::Auto)
                 .expect("it can be reached");
         }
-        for &state in said {
+        for &state in listed {
             exchange(&mut lone, state);
         }
         let member = lone
@@ -171,7 +173,7 @@ fn a_member_that_a_peer_lists_as_dead_gets_the_minimum_suspicion_timeout() {
         let suspicion = lone.members.suspicion_of(member).expect("it is suspected");
         let end = suspicion.deadline();
         assert_eq!(lone.cx.timers.at(Timer::Suspicion), suspicion.wake());
-        tell(&mut lone, News::Suspect(1));
+        deliver(&mut lone, Update::Suspect(1));
         let suspicion = lone.members.suspicion_of(member).expect("it is suspected");
         (end, suspicion.deadline())
     };
@@ -183,11 +185,11 @@ fn a_member_that_a_peer_lists_as_dead_gets_the_minimum_suspicion_timeout() {
     assert!(confirmed < long);
 }
 
-fn belief(news: &[News]) -> (Status, u32, bool) {
+fn final_view(input: &[Update]) -> (Status, u32, bool) {
     let mut node = node(0, Config::lan(), 1, Instant::ZERO);
-    tell(&mut node, News::Alive(1));
-    for &news in news {
-        tell(&mut node, news);
+    deliver(&mut node, Update::Alive(1));
+    for &input in input {
+        deliver(&mut node, input);
     }
     // A dead message takes effect when its verification has gone unanswered.
     while node.cx.timers.is_set(Timer::Suspicion) {
@@ -198,25 +200,25 @@ fn belief(news: &[News]) -> (Status, u32, bool) {
                 .min(node.cx.now + SECOND / 2),
         );
     }
-    let member = node.member(&name(1)).expect("told of");
+    let member = node.member(&name(1)).expect("it is a member");
     (member.status(), member.incarnation(), member.suspected())
 }
 
-fn settled() -> impl Strategy<Value = News> {
+fn settled() -> impl Strategy<Value = Update> {
     (0..3, 1u32..6).prop_map(|(kind, incarnation)| match kind {
-        0 => News::Alive(incarnation),
-        1 => News::Dead(incarnation),
-        _ => News::Left(incarnation),
+        0 => Update::Alive(incarnation),
+        1 => Update::Dead(incarnation),
+        _ => Update::Left(incarnation),
     })
 }
 
-fn any_updates() -> impl Strategy<Value = News> {
-    prop_oneof![settled(), (1u32..6).prop_map(News::Suspect)]
+fn any_updates() -> impl Strategy<Value = Update> {
+    prop_oneof![settled(), (1u32..6).prop_map(Update::Suspect)]
 }
 
 /// One member's entry in a push/pull.
 #[derive(Debug, Clone)]
-struct Said {
+struct PeerEntry {
     member: usize,
     state: SyncState,
     incarnation: u32,
@@ -226,13 +228,13 @@ struct Said {
 const OTHERS: usize = 6;
 
 /// One about each of the others.
-fn entries() -> impl Strategy<Value = Vec<Said>> {
+fn entries() -> impl Strategy<Value = Vec<PeerEntry>> {
     let one = (any::<bool>(), 1u32..4, any::<bool>(), 0u64..100);
-    prop::collection::vec(one, OTHERS).prop_map(|said| {
-        let said = (1..).zip(said);
-        let said = said.map(|(member, (alive, incarnation, leaves, ltime))| {
+    prop::collection::vec(one, OTHERS).prop_map(|listed| {
+        let listed = (1..).zip(listed);
+        let listed = listed.map(|(member, (alive, incarnation, leaves, ltime))| {
             let leave = Intent::leave(LamportTime::new(ltime));
-            Said {
+            PeerEntry {
                 member,
                 state: if alive {
                     SyncState::Alive
@@ -243,12 +245,12 @@ fn entries() -> impl Strategy<Value = Vec<Said>> {
                 intent: if leaves { leave } else { leave.withdrawn() },
             }
         });
-        said.collect()
+        listed.collect()
     })
 }
 
 /// Returns the view of a fully informed node after a push/pull.
-fn merged(entries: &[Said]) -> (Vec<(State, u32, Intent)>, Counters) {
+fn merged(entries: &[PeerEntry]) -> (Vec<(State, u32, Intent)>, Counters) {
     let mut node = node(0, Config::lan(), 1, Instant::ZERO);
     for n in 1..=OTHERS {
         let member = Identity::new(name(n), addr(n));
@@ -257,15 +259,15 @@ fn merged(entries: &[Said]) -> (Vec<(State, u32, Intent)>, Counters) {
     }
     let mut frame = Vec::new();
     let mut writer = SyncWriter::new(&mut frame, false, VersionRange::EMPTY, 10_000);
-    for said in entries {
-        let slot = node.members.table().find((&name(said.member)).into());
+    for listed in entries {
+        let slot = node.members.table().find((&name(listed.member)).into());
         let record = slot.and_then(|slot| node.members.get(slot));
         let profile = &record.expect("it is known").profile;
         assert!(writer.push(&SyncEntry {
-            state: said.state,
-            intent: said.intent,
+            state: listed.state,
+            intent: listed.intent,
             alive: Alive {
-                incarnation: said.incarnation,
+                incarnation: listed.incarnation,
                 name: (&profile.name).into(),
                 addr: profile.addr,
                 versions: profile.versions,
@@ -284,44 +286,44 @@ proptest! {
     /// SWIM guarantees this for announcements and deaths, but not for suspicions.
     #[test]
     fn alive_and_dead_messages_yield_the_same_view_in_any_order(
-        (news, shuffled) in prop::collection::vec(settled(), 1..12)
-            .prop_flat_map(|news| (Just(news.clone()), Just(news).prop_shuffle())),
+        (input, shuffled) in prop::collection::vec(settled(), 1..12)
+            .prop_flat_map(|input| (Just(input.clone()), Just(input).prop_shuffle())),
     ) {
-        prop_assert_eq!(belief(&news), belief(&shuffled));
+        prop_assert_eq!(final_view(&input), final_view(&shuffled));
     }
 
     /// Entries in the local table's order take the fast path; in another order all are decoded.
     #[test]
     fn a_push_pull_yields_the_same_view_in_any_order(
         (entries, shuffled) in entries()
-            .prop_flat_map(|said| (Just(said.clone()), Just(said).prop_shuffle())),
+            .prop_flat_map(|listed| (Just(listed.clone()), Just(listed).prop_shuffle())),
     ) {
         prop_assert_eq!(merged(&entries), merged(&shuffled));
     }
 
     #[test]
     fn duplicate_updates_change_nothing(
-        news in prop::collection::vec(any_updates(), 1..12), repeats: prop::sample::Index,
+        input in prop::collection::vec(any_updates(), 1..12), repeats: prop::sample::Index,
     ) {
-        let at = repeats.index(news.len());
+        let at = repeats.index(input.len());
         let mut node = node(0, Config::lan(), 1, Instant::ZERO);
-        tell(&mut node, News::Alive(1));
-        for &news in &news[..=at] {
-            tell(&mut node, news);
+        deliver(&mut node, Update::Alive(1));
+        for &input in &input[..=at] {
+            deliver(&mut node, input);
         }
         let before = node.member(&name(1));
-        tell(&mut node, news[at]);
+        deliver(&mut node, input[at]);
         prop_assert_eq!(node.member(&name(1)), before);
     }
 
     #[test]
-    fn incarnations_never_go_back(news in prop::collection::vec(any_updates(), 1..20)) {
+    fn incarnations_never_go_back(input in prop::collection::vec(any_updates(), 1..20)) {
         let mut node = node(0, Config::lan(), 1, Instant::ZERO);
-        tell(&mut node, News::Alive(1));
+        deliver(&mut node, Update::Alive(1));
         let mut last = 1;
-        for news in news {
-            tell(&mut node, news);
-            let incarnation = node.member(&name(1)).expect("told of").incarnation();
+        for input in input {
+            deliver(&mut node, input);
+            let incarnation = node.member(&name(1)).expect("it is a member").incarnation();
             prop_assert!(incarnation >= last);
             last = incarnation;
         }

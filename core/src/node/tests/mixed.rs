@@ -87,8 +87,8 @@ fn a_mixed_cluster_converges_and_each_pair_uses_the_best_common_format() {
         cluster.nodes[2].set_tags(&tags, now).expect("the tags fit");
         cluster.run(10 * SECOND);
         for n in 0..kinds.len() {
-            let mut heard = cluster.events_at(n);
-            heard.sort_unstable();
+            let mut received = cluster.events_at(n);
+            received.sort_unstable();
             let all: Vec<_> = (0..kinds.len())
                 .map(|m| (format!("from-{m}"), [m as u8; 40]))
                 .collect();
@@ -96,7 +96,7 @@ fn a_mixed_cluster_converges_and_each_pair_uses_the_best_common_format() {
                 .iter()
                 .map(|(name, payload)| (&**name, &payload[..]))
                 .collect();
-            assert_eq!(heard, all, "at node-{n}");
+            assert_eq!(received, all, "at node-{n}");
             for m in [1, 2] {
                 let member = cluster.nodes[n].member(&name(m)).expect("a member");
                 assert_eq!(member.tags(), tags, "of node-{m} at node-{n}");
@@ -150,7 +150,7 @@ fn queries_are_answered_across_formats_directly_and_through_relays() {
                 Answer::Response { from, payload } => {
                     responses.push((from.clone(), payload.to_vec()))
                 }
-                other => panic!("everybody answers: {other:?}"),
+                other => panic!("all nodes answer: {other:?}"),
             }
         }
         responses.sort();
@@ -346,8 +346,12 @@ fn s_35_a_broadcast_arrives_whole_or_is_refused_with_its_size() {
                 Ok(_) => {
                     largest = largest.max(size);
                     for at in 0..4 {
-                        let heard = cluster.events_at(at);
-                        assert_eq!(heard, [("size", &payload[..])], "{size} bytes at node-{at}");
+                        let received = cluster.events_at(at);
+                        assert_eq!(
+                            received,
+                            [("size", &payload[..])],
+                            "{size} bytes at node-{at}"
+                        );
                     }
                 }
                 Err(error) => {
@@ -521,10 +525,10 @@ fn an_unknown_memberlist_peer_gets_an_ack_without_gossip() {
             }
         }
     };
-    let tells = |bytes: &[u8]| bytes.windows(4).any(|part| part == b"news");
-    assert!(!tells(&answer_to(&unknown, addr(9))));
+    let carries_event = |bytes: &[u8]| bytes.windows(4).any(|part| part == b"news");
+    assert!(!carries_event(&answer_to(&unknown, addr(9))));
     let member = answer_to(&name(1), addr(1));
-    assert!(tells(&member));
+    assert!(carries_event(&member));
     assert_eq!(
         member[0], 12,
         "a member that understands it gets a checksum"

@@ -103,7 +103,7 @@ struct Cluster {
     record: bool,
     recorded: Vec<(usize, usize, Vec<u8>)>,
     /// The last time passed to each node.
-    told: BTreeMap<usize, Instant>,
+    last_time: BTreeMap<usize, Instant>,
     /// Which node refuses which.
     refuses: BTreeSet<(usize, usize)>,
     /// Whether a dial to an address without a node times out instead of being refused.
@@ -174,7 +174,7 @@ impl Cluster {
             largest: 0,
             record: false,
             recorded: Vec::new(),
-            told: BTreeMap::new(),
+            last_time: BTreeMap::new(),
             refuses: BTreeSet::new(),
             absent_hosts_are_silent: false,
         }
@@ -194,7 +194,7 @@ impl Cluster {
             assert_eq!(
                 cluster.nodes[n].alive_count(),
                 count,
-                "node-{n} knows everybody"
+                "node-{n} knows all members"
             );
         }
         cluster.events.clear();
@@ -228,7 +228,7 @@ impl Cluster {
                     for n in 0..self.nodes.len() {
                         if !self.down.contains(&n) {
                             self.nodes[n].handle_tick(next);
-                            self.told.insert(n, next);
+                            self.last_time.insert(n, next);
                         }
                     }
                 }
@@ -285,8 +285,11 @@ impl Cluster {
                 Action::Wait(deadline) => {
                     let deadline = deadline.unwrap_or(Instant::FAR_FUTURE);
                     // A deadline can be overdue only if the node has not been ticked.
-                    let told = self.told.get(&n).copied().unwrap_or_default();
-                    assert!(deadline > told, "a drained node asks for a future deadline");
+                    let last_time = self.last_time.get(&n).copied().unwrap_or_default();
+                    assert!(
+                        deadline > last_time,
+                        "a drained node asks for a future deadline"
+                    );
                     return deadline;
                 }
             }

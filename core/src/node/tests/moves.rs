@@ -80,8 +80,8 @@ fn a_departed_member_moves_only_with_a_higher_incarnation() {
         let (status, _) = classify(&packet(&gone));
         assert!(matches!(status, Status::Failed | Status::Left));
         for stale in [1, 5] {
-            let heard = classify(&alive_message(2, addr(7), stale, &names));
-            assert_eq!(heard, (status, addr(2)));
+            let received = classify(&alive_message(2, addr(7), stale, &names));
+            assert_eq!(received, (status, addr(2)));
         }
         let back = (Status::Alive, addr(7));
         assert_eq!(classify(&alive_message(2, addr(7), 6, &names)), back);
@@ -176,11 +176,12 @@ fn a_ping_from_a_dead_or_left_member_is_answered_with_its_status() {
         while !matches!(lone.poll_action(&mut buf), Action::SendDatagram { to } if to == addr(7)) {
             buf.clear();
         }
-        let told = read_packet(&buf).expect("a packet").flatten().nth(1);
-        let first = |told: &Message<'_>| matches!(told, Message::Dead(it) if *it == gone);
+        let piggybacked = read_packet(&buf).expect("a packet").flatten().nth(1);
+        let first =
+            |piggybacked: &Message<'_>| matches!(piggybacked, Message::Dead(it) if *it == gone);
         assert!(
-            told.as_ref().is_some_and(first),
-            "on the word of node-{from}: {told:?}"
+            piggybacked.as_ref().is_some_and(first),
+            "on the word of node-{from}: {piggybacked:?}"
         );
     }
 }

@@ -461,7 +461,7 @@ fn the_estimated_round_trip_approaches_the_real_one() {
         let error = rtt.abs_diff(Duration::from_millis(2));
         assert!(error < Duration::from_micros(500), "{rtt:?}");
     }
-    assert!(cluster.nodes[0].rtt("node-0", "nobody").is_none());
+    assert!(cluster.nodes[0].rtt("node-0", "absent").is_none());
 }
 
 #[test]

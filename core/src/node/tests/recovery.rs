@@ -227,7 +227,7 @@ fn a_silent_member_is_suspected_then_declared_failed_by_all_with_the_accusers_na
         },
         _ => None,
     });
-    let accusers = accusers.expect("somebody's suspicion expired");
+    let accusers = accusers.expect("a suspicion expired");
     assert!((0..3).any(|n| accusers.contains(&name(n))), "{accusers:?}");
     for other in 0..3 {
         for n in 0..3 {

@@ -31,11 +31,11 @@ impl Cluster {
         let now = self.now;
         let mut fresh = node(n, Config::lan(), run, now);
         fresh.restore(snapshot);
-        fresh.rejoin(now).expect("there is somebody to dial");
+        fresh.rejoin(now).expect("there is a peer to dial");
         self.start(n, fresh);
     }
 
-    fn say(&mut self, from: usize, name: &str) {
+    fn send_event(&mut self, from: usize, name: &str) {
         let now = self.now;
         self.nodes[from]
             .user_event(name, b"", false, now)
@@ -43,8 +43,8 @@ impl Cluster {
     }
 
     fn user_events(&self, at: usize) -> Vec<&str> {
-        let heard = self.events.iter().filter(|(n, _)| *n == at);
-        heard
+        let received = self.events.iter().filter(|(n, _)| *n == at);
+        received
             .filter_map(|(_, event)| match event {
                 Event::User(event) => Some(&*event.name),
                 _ => None,
@@ -67,7 +67,7 @@ fn cluster(count: usize) -> Cluster {
 #[test]
 fn a_snapshot_contains_the_members_and_the_clocks() {
     let mut cluster = cluster(3);
-    cluster.say(1, "deploy");
+    cluster.send_event(1, "deploy");
     cluster.run(2 * SECOND);
     cluster.down.insert(2);
     cluster.run(30 * SECOND);
@@ -82,11 +82,11 @@ fn a_snapshot_contains_the_members_and_the_clocks() {
 #[test]
 fn s_27_exactly_the_missed_events_come_after_a_restart() {
     let mut cluster = cluster(3);
-    cluster.say(0, "before");
+    cluster.send_event(0, "before");
     cluster.run(5 * SECOND);
     let snapshot = cluster.snapshot(2);
     cluster.down.insert(2);
-    cluster.say(0, "meanwhile");
+    cluster.send_event(0, "meanwhile");
     cluster.run(20 * SECOND);
     cluster.events.clear();
     cluster.restart(2, &snapshot, 2);
@@ -218,8 +218,8 @@ fn a_member_that_the_others_have_forgotten_meanwhile_is_not_listed_after_a_resta
 fn cursors_recover_a_concurrent_event_that_was_in_flight_at_the_stop() {
     let mut cluster = Cluster::joined(3, Config::lan());
     cluster.deaf.insert((1, 2));
-    cluster.say(0, "delivered");
-    cluster.say(1, "in flight");
+    cluster.send_event(0, "delivered");
+    cluster.send_event(1, "in flight");
     cluster.run(SECOND / 100);
     assert_eq!(cluster.user_events(2), ["delivered"]);
 
@@ -273,12 +273,12 @@ impl Cluster {
 fn a_node_that_left_and_restarts_delivers_what_it_missed() {
     for before in [&[][..], &["before"]] {
         let mut cluster = cluster(3);
-        before.iter().for_each(|name| cluster.say(0, name));
+        before.iter().for_each(|name| cluster.send_event(0, name));
         cluster.run(SECOND);
         cluster.leave_and_stop(2);
         let mut files = cluster.files(2);
         files.0.apply(&Record::Leave);
-        cluster.say(0, "meanwhile");
+        cluster.send_event(0, "meanwhile");
         cluster.run(60 * SECOND);
         cluster.resume(2, &files);
         cluster.run(5 * SECOND);
@@ -291,7 +291,7 @@ fn a_node_that_left_and_restarts_delivers_what_it_missed() {
 fn cursors_that_are_older_than_the_snapshot_are_ignored() {
     let mut cluster = cluster(2);
     let (_, stale) = cluster.files(1);
-    cluster.say(0, "once");
+    cluster.send_event(0, "once");
     cluster.run(SECOND);
     cluster.resume(1, &(cluster.snapshot(1), stale));
     cluster.run(5 * SECOND);
@@ -306,7 +306,7 @@ fn a_join_through_an_unknown_member_skips_no_events() {
     cluster.partition(&[1], &[0, 2]);
     cluster.nodes[2].join(&[addr(0)], cluster.now).unwrap();
     cluster.run(SECOND);
-    cluster.say(0, "missed");
+    cluster.send_event(0, "missed");
     cluster.run(60 * SECOND);
     cluster.refusing.remove(&(1, 2));
     cluster.nodes[1].join(&[addr(2)], cluster.now).unwrap();
@@ -319,12 +319,12 @@ fn a_node_that_started_alone_delivers_the_events_since_its_start() {
     let mut cluster = Cluster::new(3, Config::lan());
     cluster.nodes[1].join(&[addr(0)], cluster.now).unwrap();
     cluster.run(SECOND);
-    cluster.say(0, "earlier");
+    cluster.send_event(0, "earlier");
     cluster.run(5 * SECOND);
     cluster.partition(&[2], &[0, 1]);
     cluster.join_seeds(2, &[0, 2]);
     cluster.run(5 * SECOND);
-    cluster.say(0, "later");
+    cluster.send_event(0, "later");
     cluster.run(5 * SECOND);
     cluster.heal();
     cluster.run(30 * SECOND);
@@ -346,7 +346,7 @@ fn a_crash_during_a_partition_hides_no_event_of_the_other_side() {
         for (at, is_legacy, name) in [(0, near, "near"), (2, far, "far")] {
             match is_legacy {
                 true => cluster.gossip(at, 1, name),
-                false => cluster.say(at, name),
+                false => cluster.send_event(at, name),
             }
         }
         cluster.run(60 * SECOND);
@@ -363,7 +363,7 @@ fn a_crash_during_a_partition_hides_no_event_of_the_other_side() {
 #[test]
 fn a_node_that_meets_the_cluster_by_gossip_skips_no_event_since_its_start() {
     let mut cluster = cluster(3);
-    cluster.say(0, "earlier");
+    cluster.send_event(0, "earlier");
     cluster.run(SECOND);
     cluster.refusing.extend([(2, 0), (2, 1), (0, 2), (1, 2)]);
     cluster.start(2, node(2, Config::lan(), 2, cluster.now));
@@ -373,7 +373,7 @@ fn a_node_that_meets_the_cluster_by_gossip_skips_no_event_since_its_start() {
     cluster.nodes[2].on_alive(&seed.alive(), crate::node::updates::Source::Local);
     cluster.deaf.extend([(0, 2), (1, 2)]);
     cluster.run(SECOND);
-    cluster.say(0, "later");
+    cluster.send_event(0, "later");
     cluster.refusing.clear();
     cluster.nodes[2].join(&[addr(0)], cluster.now).unwrap();
     cluster.run(SECOND);

@@ -57,11 +57,11 @@ fn a_change_is_broadcast_at_once() {
     cluster.unset(3, "min");
     cluster.run(50 * MS);
     assert_eq!(cluster.state(7, 3), pairs([("max", "20")]));
-    assert_eq!(cluster.fetches(), 0, "nobody missed anything");
-    let told = |(n, event): &(usize, Event)| {
+    assert_eq!(cluster.fetches(), 0, "no node missed a change");
+    let notices = |(n, event): &(usize, Event)| {
         *n == 7 && matches!(event, Event::StateChanged { member } if *member == name(3))
     };
-    assert_eq!(cluster.events.iter().filter(|it| told(it)).count(), 4);
+    assert_eq!(cluster.events.iter().filter(|it| notices(it)).count(), 4);
 }
 
 #[test]
@@ -196,9 +196,9 @@ fn a_value_expires_everywhere_unless_it_is_set_again() {
     for at in 0..5 {
         assert_eq!(cluster.state(at, 1), pairs([("stays", "here")]), "{at}");
     }
-    let told = cluster.events.iter();
-    let told = told.filter(|(_, event)| matches!(event, Event::StateChanged { .. }));
-    assert_eq!(told.count(), 5);
+    let notices = cluster.events.iter();
+    let notices = notices.filter(|(_, event)| matches!(event, Event::StateChanged { .. }));
+    assert_eq!(notices.count(), 5);
 }
 
 #[test]

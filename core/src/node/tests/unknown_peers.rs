@@ -36,8 +36,8 @@ fn one_incompatible_member_does_not_prevent_a_merge() {
     let mut cluster = Cluster::new(3, Config::lan());
     for _ in 0..3 {
         let now = cluster.now;
-        let news = announce("odd".into(), 7, odd);
-        cluster.nodes[0].handle_datagram(addr(7), &news, now);
+        let announcement = announce("odd".into(), 7, odd);
+        cluster.nodes[0].handle_datagram(addr(7), &announcement, now);
         cluster.run(SECOND);
     }
     for n in 1..3 {
@@ -53,8 +53,8 @@ fn one_incompatible_member_does_not_prevent_a_merge() {
 fn a_member_with_an_invalid_name_is_excluded_and_reported() {
     let mut cluster = Cluster::joined(2, Config::lan());
     let now = cluster.now;
-    let news = announce(RawName::new(b"caf\xe9"), 7, Versions::CURRENT);
-    cluster.nodes[0].handle_datagram(addr(7), &news, now);
+    let announcement = announce(RawName::new(b"caf\xe9"), 7, Versions::CURRENT);
+    cluster.nodes[0].handle_datagram(addr(7), &announcement, now);
     cluster.run(SECOND);
     let [(name, why)] = &excluded(&cluster)[..] else {
         panic!("one is left out: {:?}", cluster.events);

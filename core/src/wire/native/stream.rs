@@ -112,7 +112,7 @@ pub fn write_stream_message(buf: &mut Vec<u8>, message: &StreamMessage<'_>) -> u
         StreamMessage::Call(m, purpose) => append(buf, &(kind::CALL, m, purpose)),
         StreamMessage::StateVersions(list) => append_list(buf, kind::STATE_VERSIONS, list),
         StreamMessage::State(list) => append_list(buf, kind::STATE, list),
-        StreamMessage::BatchRequest(heard) => append_list(buf, kind::BATCH_REQUEST, heard),
+        StreamMessage::BatchRequest(bloom) => append_list(buf, kind::BATCH_REQUEST, bloom),
         StreamMessage::Batch(packet) => append_list(buf, kind::BATCH, packet),
     };
     end_frame(buf, start)

@@ -232,7 +232,7 @@ fn a_device_is_written_but_never_read_or_replaced() {
 
 /// A writer whose disk hangs.
 fn stuck(queue: usize) -> (SnapshotWriter, queue::Receiver<Record>) {
-    let (records, nobody_reads) = queue::bounded(queue);
+    let (records, receiver) = queue::bounded(queue);
     let writer = SnapshotWriter {
         sink: Sink::Thread {
             records,
@@ -240,12 +240,12 @@ fn stuck(queue: usize) -> (SnapshotWriter, queue::Receiver<Record>) {
         },
         status: SharedStatus::default(),
     };
-    (writer, nobody_reads)
+    (writer, receiver)
 }
 
 #[test]
 fn a_full_queue_does_not_hold_the_caller_up() {
-    let (writer, _nobody_reads) = stuck(2);
+    let (writer, _receiver) = stuck(2);
     for clock in 0..5 {
         writer.append(Record::Clock(clock));
     }
@@ -254,7 +254,7 @@ fn a_full_queue_does_not_hold_the_caller_up() {
 
 #[test]
 fn all_members_of_the_largest_cluster_may_be_appended_at_once() {
-    let (writer, _nobody_reads) = stuck(QUEUE);
+    let (writer, _receiver) = stuck(QUEUE);
     for _ in 0..serf_core::Config::lan().max_members {
         writer.append(alive("a"));
     }

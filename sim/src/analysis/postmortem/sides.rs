@@ -30,14 +30,14 @@ impl Sides {
     pub(super) fn of(evidence: &Evidence, first: Verdict, later: &[Verdict]) -> Self {
         let mut verdicts = same_onset(evidence, first, later);
         // Witnesses that receive from their suspects are on the sending side of a one-way partition.
-        let still_heard =
+        let still_received =
             |it: &&Verdict| evidence.received(it, it.suspected, it.failed - evidence.probe);
-        let unheard: BTreeSet<usize> = verdicts
+        let sending_side: BTreeSet<usize> = verdicts
             .iter()
-            .filter(still_heard)
+            .filter(still_received)
             .map(|it| it.by)
             .collect();
-        if unheard.is_empty() {
+        if sending_side.is_empty() {
             // A member that was reachable after the first failure has a fault of its own.
             let reached = |it: &&Verdict| evidence.received(it, first.suspected, it.suspected);
             let reached: BTreeSet<usize> = verdicts
@@ -66,7 +66,7 @@ impl Sides {
         let (own, others) = failures.partition(|it| it.ends.0 == first.by);
         let received = evidence.contacts(from, until).iter();
         let received =
-            received.filter(|it| it.result == Outcome::Received && !unheard.contains(&it.to));
+            received.filter(|it| it.result == Outcome::Received && !sending_side.contains(&it.to));
         let suspicions = evidence.suspicions(from, until).iter();
         let is_far = colour(
             evidence.names.len(),

@@ -33,9 +33,9 @@ impl Draw {
     pub(super) fn thin_out(scenario: &mut Scenario) {
         let mut count = 0;
         scenario.faults.retain(|fault| {
-            let stays = matches!(fault.kind(), "rotate" | "join");
-            count += usize::from(!stays);
-            stays || count <= LARGE_CLUSTER_FAULTS
+            let is_kept = matches!(fault.kind(), "rotate" | "join");
+            count += usize::from(!is_kept);
+            is_kept || count <= LARGE_CLUSTER_FAULTS
         });
         for work in scenario.work.iter_mut().filter(|it| it.join.is_none()) {
             work.every = work.every.max(seconds(3));
@@ -91,13 +91,13 @@ impl Draw {
         let refused = Nodes::range(first, first + count);
         scenario.cluster.nodes += count;
         scenario.cluster.late += count;
-        let (at, stay) = (self.span(0, 60_000), self.span(1_000, 80_000));
+        let (at, duration) = (self.span(0, 60_000), self.span(1_000, 80_000));
         add(&mut scenario.faults, fault_at(at)).join = Some(Join {
             nodes: refused.clone(),
             replay: self.one_in(2),
             through: None,
         });
-        let stop = add(&mut scenario.faults, fault_at(Span(at.0 + stay.0)));
+        let stop = add(&mut scenario.faults, fault_at(Span(at.0 + duration.0)));
         let (back, leaves) = (Back::default(), self.one_in(2));
         match refused.clone() {
             nodes if leaves => stop.leave = Some(Whom { nodes }),
