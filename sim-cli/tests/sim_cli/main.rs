@@ -2,8 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
+mod bench;
 mod command_line;
+mod explore;
 mod live;
 mod postmortem;
 mod replay;
 mod results;
+mod support;

@@ -1,0 +1,129 @@
+//! End-to-end tests of `serf-sim bench`.
+
+use crate::support::{directory, serf_sim, text};
+
+#[test]
+fn bench_load_compares_with_gossip_counts_crossings_and_plots() {
+    let dir = directory();
+    let args = "bench load --nodes 6 --rates 5,20 --duration 1s --regions 2 --json --plot load.svg";
+    let output = serf_sim(dir.path(), &args.split(' ').collect::<Vec<_>>());
+    let rows: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(rows[2]["variant"], "plain gossip");
+    for row in &rows {
+        assert_eq!(row["accepted"], row["rate"]);
+        assert!(row["p50_ms"].as_f64() > Some(150.0), "{row}");
+        assert!(row["crossings_per_event"].as_f64() >= Some(1.0), "{row}");
+    }
+    let plot = std::fs::read_to_string(dir.path().join("load.svg")).expect("written");
+    assert_eq!(plot.matches("<circle").count(), 8);
+}
+
+#[test]
+fn benchmarks_have_the_sizes_that_they_name() {
+    let dir = directory();
+    let args = [
+        "bench",
+        "detection",
+        "--nodes",
+        "5",
+        "--seeds",
+        "1",
+        "--json",
+    ];
+    let run = |more: &[&str]| text(&serf_sim(dir.path(), &[&args[..], more].concat()).stdout);
+    assert_eq!(run(&["--set", "cluster.nodes=9"]), run(&[]));
+}
+
+#[test]
+fn benchmarks_print_percentiles() {
+    let dir = directory();
+    for what in ["convergence", "detection", "partition"] {
+        let args = [
+            "bench", what, "--nodes", "5,8", "--seeds", "2", "--plot", "p.html",
+        ];
+        let output = serf_sim(dir.path(), &args);
+        let printed = text(&output.stdout);
+        assert_eq!(output.status.code(), Some(0), "{printed}");
+        assert!(
+            printed.contains("99 %") && !printed.contains(" - "),
+            "{printed}"
+        );
+        let page = std::fs::read_to_string(dir.path().join("p.html")).expect("it was written");
+        assert!(page.contains("8 nodes") && page.contains("class=\"line a\""));
+    }
+}
+
+#[test]
+fn bench_membership_measures_every_case_at_every_size() {
+    let dir = directory();
+    let args = "bench membership --nodes 10,20 --json --plot m.svg";
+    let output = serf_sim(dir.path(), &args.split(' ').collect::<Vec<_>>());
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    assert!(text(&output.stderr).contains("16 of 16: churn-events, 20 nodes"));
+    let rows: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(rows.len(), 16);
+    for row in &rows {
+        let positive = |key: &str| row[key].as_f64() > Some(0.0);
+        assert!(row["agreed_after"].is_number(), "{row}");
+        assert_eq!(positive("peak_memory_bytes"), cfg!(target_os = "linux"));
+        if row["case"] == "idle" || row["case"] == "split" {
+            assert_eq!(positive("bytes_per_change"), row["case"] == "split");
+        }
+    }
+    let plot = std::fs::read_to_string(dir.path().join("m.svg")).expect("written");
+    assert!(plot.contains("<title>churn-events: ") && plot.contains("Peak memory"));
+}
+
+#[test]
+fn benchmarks_compare_settings() {
+    let dir = directory();
+    let args = [
+        "bench",
+        "convergence",
+        "--nodes",
+        "8",
+        "--seeds",
+        "1",
+        "--beside",
+        "config.gossip_burst=0",
+        "--json",
+    ];
+    let printed = text(&serf_sim(dir.path(), &args).stdout);
+    let rows: Vec<serde_json::Value> = serde_json::from_str(&printed).expect("it is JSON");
+    let median = |row: &serde_json::Value| row["percentiles"]["p50"].as_f64();
+    assert_eq!(rows[1]["beside"], "config.gossip_burst=0");
+    assert!(median(&rows[0]) < median(&rows[1]), "{printed}");
+}
+
+#[test]
+fn the_lifeguard_experiment_prints_its_tables_and_rejects_invalid_options() {
+    let dir = directory();
+    let bench = |more: &[&str]| {
+        let args = ["bench", "lifeguard", "--seeds", "1", "--nodes", "8"];
+        serf_sim(dir.path(), &[&args, more].concat())
+    };
+    let small = ["--concurrent", "2", "--stops", "9s", "--runs", "1s"];
+    let printed = bench(&small);
+    assert_eq!(printed.status.code(), Some(0), "{}", text(&printed.stderr));
+    let table = text(&printed.stdout);
+    assert!(
+        table.contains("100.00 %") && table.contains("99.9 %"),
+        "{table}"
+    );
+    let printed = bench(&[&small[..], &["--json", "--plot", "p.html"]].concat());
+    let rows: serde_json::Value = serde_json::from_slice(&printed.stdout).expect("it is JSON");
+    assert_eq!(rows[4]["variant"], "Lifeguard");
+    assert!(rows[0]["messages"].as_u64() > Some(1_000), "{rows}");
+    let page = std::fs::read_to_string(dir.path().join("p.html")).expect("it was written");
+    assert!(page.contains("LHA-Probe"));
+    for wrong in [
+        ["--concurrent", "8"],
+        ["--stops", "0s"],
+        ["--set", "network.loss=0.1"],
+        ["--nodes", "9,10"],
+    ] {
+        let printed = bench(&wrong);
+        assert_eq!(printed.status.code(), Some(2), "{wrong:?}");
+        assert!(text(&printed.stderr).starts_with("error: "), "{wrong:?}");
+    }
+}
