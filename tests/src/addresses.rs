@@ -70,7 +70,7 @@ pub async fn seeds_that_fail_do_not_spoil_those_that_work<R: Runtime>() {
 
 pub async fn an_advertised_address_is_what_others_see<R: Runtime>() {
     let a = start::<R>("a").await;
-    // Bound to everything, it is reached at whatever loopback address it names.
+    // A node bound to a wildcard is reachable at any loopback address that it advertises.
     let ip = loopback();
     let b = options("b").bind("0.0.0.0:0").advertise(ip.to_string());
     let b = R::bind(b).await.unwrap();

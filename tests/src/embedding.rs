@@ -33,7 +33,7 @@ pub async fn a_node_that_loses_its_name_ends_with_the_reason<R: Runtime>() {
 
 pub async fn a_join_goes_on_until_a_seed_is_there<R: Runtime>() {
     let early = start::<R>("early").await;
-    // Its address is free again, and nobody listens there.
+    // Its address is free again, and has no listener.
     let place = start::<R>("place").await;
     let seed = place.bind_addr();
     place.shutdown().await;
@@ -187,7 +187,7 @@ pub async fn a_message_of_any_size_reaches_one_member_or_ends_with_the_reason<R:
     sees::<R>(&a, "b", Status::Left).await;
     let refused = a.send("b", b"x").await.unwrap_err().to_string();
     assert_eq!(refused, "the member 'b' has left");
-    // It is gone before anybody knows.
+    // It stops before any peer notices.
     c.shutdown().await;
     let lost = within::<R, _>("giving up", a.send("c", b"x")).await;
     assert!(lost.is_err(), "{lost:?}");
@@ -230,7 +230,7 @@ pub async fn a_view_follows_the_members<R: Runtime>() {
         !view.members().contains_key("b")
     })
     .await;
-    // The second view is not told what was before it.
+    // The second view is not notified of earlier changes.
     let mut second = a.view().await.unwrap();
     assert!(future::poll_once(second.changed()).await.is_none());
     a.shutdown().await;

@@ -1,4 +1,4 @@
-//! What applications are told and may call, and how nodes end, on every adapter.
+//! Events, commands and the end of a node, on every adapter.
 
 #![allow(missing_docs, reason = "the names of the tests say it")]
 
@@ -37,7 +37,7 @@ pub async fn a_user_event_reaches_every_node_once<R: Runtime>() {
     for events in &mut subscriptions {
         assert_eq!(hears_user_event::<R>(events).await, deploy);
     }
-    // Whoever has had one knows its time, and the next is later.
+    // A node that has received an event sends its next one with a later time.
     let sent = nodes[2].user_event("done", b"", true).await.unwrap();
     assert_eq!(sent, LamportTime::new(2));
     let done = (2, "done".to_owned(), Vec::new());
@@ -52,7 +52,7 @@ pub async fn a_user_event_reaches_every_node_once<R: Runtime>() {
     })
     .await;
     for node in &nodes {
-        // Copies keep coming as long as anybody spreads it; none is told again.
+        // Duplicates may still arrive, and must not be delivered.
         assert_eq!(node.stats().await.unwrap().counters.user_events, 2);
     }
 }
@@ -82,7 +82,7 @@ pub async fn a_replaying_join_is_told_old_user_events_and_a_plain_one_is_not<R: 
     let mut plain_events = plain.events();
     let mut replaying_events = replaying.events();
     let seeds = [old.advertise_addr().to_string()];
-    // Nothing is left to be gossiped: a join alone can tell what was.
+    // The gossip queues are empty, so only a join can bring earlier events.
     eventually::<R>("the event should leave the queues", async || {
         let [old, other] = [old.stats().await.unwrap(), other.stats().await.unwrap()];
         other.counters.user_events == 1 && old.queues.events.depth + other.queues.events.depth == 0
@@ -153,7 +153,7 @@ pub async fn events_end_when_the_node_stops<R: Runtime>() {
     let mut events = a.events();
     let (end, ()) = future::zip(
         async {
-            // Something that was under way may come first.
+            // An event that was in flight may come first.
             while let Some(event) = events.next().await {
                 event.unwrap();
             }
@@ -213,7 +213,7 @@ pub async fn dropping_the_last_handle_stops_the_node<R: Runtime>() {
 pub async fn calls_from_many_tasks_are_all_answered<R: Runtime>() {
     let a = start::<R>("a").await;
     let calls: Vec<_> = (0..500).map(|_| Box::pin(a.members())).collect();
-    // All are asked before the first answer is waited for, and more than the channel holds.
+    // Send more commands than the channel holds before awaiting the first reply.
     let mut unanswered = Vec::new();
     for mut call in calls {
         match future::poll_once(&mut call).await {
@@ -221,7 +221,7 @@ pub async fn calls_from_many_tasks_are_all_answered<R: Runtime>() {
             None => unanswered.push(call),
         }
     }
-    // Some callers lose interest.
+    // Some callers drop their futures.
     let kept = unanswered.split_off(unanswered.len() / 2);
     drop(unanswered);
     for call in kept {
@@ -238,8 +238,7 @@ pub async fn a_node_at_rest_sleeps<R: Runtime>() {
         R::sleep(Duration::from_millis(10)).await;
         a.stats().await.unwrap();
     }
-    // Questions wake it, and a few timers may fire. One that spins wakes a thousand times as
-    // often.
+    // Commands wake it, and a few timers may fire. A spinning loop wakes a thousand times as often.
     let wakes = a.stats().await.unwrap().sockets.wakes - before;
     assert!((1..200).contains(&wakes), "{wakes} wakes");
 }

@@ -1,4 +1,4 @@
-//! What tests of any adapter need: a runtime, addresses, settings, patience.
+//! Helpers for the tests of all adapters: runtimes, addresses, settings and timeouts.
 
 use std::io::ErrorKind::AddrInUse;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use serf_runtime::{MemberEvent, Status};
 use crate::net::is_free;
 pub use crate::net::loopback;
 
-/// A runtime, as far as tests need one.
+/// The interface to a runtime that tests need.
 pub trait Runtime: 'static {
     /// Runs a test to its end.
     fn run(test: impl Future<Output = ()> + 'static);
@@ -24,17 +24,18 @@ pub trait Runtime: 'static {
     /// Starts a node; the adapter's `bind`.
     fn bind(options: Options) -> impl Future<Output = Result<Handle, BindError>>;
 
-    /// Counts nodes that another process has started: what runs nodes in turn goes on from there.
+    /// Counts nodes that another process has started, so that the rotation of runtimes continues
+    /// from there.
     fn skip(_nodes: usize) {}
 
     /// Waits.
     fn sleep(duration: Duration) -> impl Future<Output = ()>;
 }
 
-/// How long a test waits for what ought to happen soon.
+/// The timeout for an expected condition.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Waits for a future, and panics if that takes longer than anything here should.
+/// Awaits a future, and panics on a timeout.
 pub async fn within<R: Runtime, T>(what: &str, future: impl Future<Output = T>) -> T {
     let give_up = async {
         R::sleep(PATIENCE).await;
@@ -43,7 +44,7 @@ pub async fn within<R: Runtime, T>(what: &str, future: impl Future<Output = T>) 
     future::or(future, give_up).await
 }
 
-/// Asks again and again until the answer is yes, and panics if it never is.
+/// Polls a condition until it holds, and panics on a timeout.
 pub async fn eventually<R: Runtime>(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let asking = async {
         while !holds().await {
@@ -84,8 +85,8 @@ pub(crate) fn fast() -> Config {
         probe_interval: Duration::from_millis(50),
         probe_timeout: Duration::from_millis(40),
         gossip_interval: Duration::from_millis(10),
-        // With the two of a local cluster, both copies of a query may go to the same member, on
-        // pings and acks, and nothing makes up for that.
+        // With the local profile's two transmissions, both copies of a query may be piggybacked to
+        // the same member, and queries are not repaired.
         retransmit_mult: 8,
         push_pull_interval: Duration::from_secs(2),
         stream_timeout: Duration::from_secs(5),
@@ -160,7 +161,7 @@ pub(crate) async fn sees<R: Runtime>(node: &Handle, name: &str, status: Status) 
     .await;
 }
 
-/// Waits for a change of that kind to that member, and passes over all other events.
+/// Waits for a member event of this kind, and skips all other events.
 pub(crate) async fn hears<R: Runtime>(
     events: &mut Events,
     kind: MemberEventKind,

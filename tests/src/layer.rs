@@ -15,7 +15,7 @@ use crate::harness::{
     Runtime, cluster, eventually, join, member, options, rebind, sees, start, unhurried, within,
 };
 
-/// The next query that the application is asked.
+/// Returns the next query that the application receives.
 async fn is_asked<R: Runtime>(events: &mut Events) -> Query {
     let listening = async {
         loop {
@@ -241,13 +241,13 @@ pub async fn s_27_a_node_with_a_snapshot_finds_back_and_hears_what_it_missed<R: 
     let path = dir.path().join("snapshot");
     let [a, _other] = cluster::<R, 2>(["a", "other"]).await;
     let b = R::bind(options("b").snapshot(&path)).await.unwrap();
-    // It comes back where it was: from another address, while the others still believe in it, it
-    // would be taken for a second one of its name.
+    // It restarts at the same address. At another one it would cause a name conflict, because its
+    // peers still list it as alive.
     let addr = b.bind_addr().to_string();
     let with_snapshot = || options("b").bind(&addr).snapshot(&path);
     join::<R>(&b, &a).await;
     sees::<R>(&b, "a", Status::Alive).await;
-    // What the application was not told before the end counts as missed.
+    // Events that were not delivered before the stop count as missed.
     let mut events = b.events();
     a.user_event("before", b"", false).await.unwrap();
     assert_eq!(is_told::<R>(&mut events).await, "before");
@@ -262,7 +262,7 @@ pub async fn s_27_a_node_with_a_snapshot_finds_back_and_hears_what_it_missed<R: 
     sees::<R>(&b, "a", Status::Alive).await;
     assert_eq!(b.stats().await.unwrap().counters.user_events, 1);
 
-    // Who leaves of its own will stays away.
+    // A node that left gracefully does not rejoin.
     b.leave().await.unwrap();
     let (b, _) = rebind::<R>(with_snapshot()).await;
     assert_eq!(member(&b, "a").await, None);

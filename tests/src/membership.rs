@@ -30,7 +30,7 @@ pub async fn two_nodes_see_each_other<R: Runtime>() {
         assert_eq!(node.stats().await.unwrap().alive, 2);
     }
     assert_eq!(member(&a, "b").await.unwrap().addr(), b.advertise_addr());
-    // Probes are answered: the two stay alive in each other's eyes.
+    // Probes are answered, so each lists the other as alive.
     eventually::<R>("a should have probed b", async || {
         a.stats().await.unwrap().counters.probes >= 5
     })
@@ -114,7 +114,7 @@ pub async fn force_leave_turns_failed_into_left<R: Runtime>() {
     assert!(forced.unwrap().complete);
     sees::<R>(&a, "c", Status::Left).await;
     sees::<R>(&b, "c", Status::Left).await;
-    // A name that nobody has is no error.
+    // An unknown name is not an error.
     within::<R, _>("force-leave", a.force_leave("nobody", false))
         .await
         .unwrap();
@@ -159,7 +159,7 @@ pub async fn a_state_of_many_chunks_is_exchanged<R: Runtime>() {
     let tags = Tags::from([("notes".to_owned(), "x".repeat(480))]);
     let mut nodes = Vec::new();
     for i in 0..80 {
-        // They need not do anything but be known.
+        // They only have to be in the member list.
         let slow = Options::new(format!("node-{i}")).bind(format!("{}:0", loopback()));
         let node = R::bind(slow.tags(tags.clone())).await.unwrap();
         join::<R>(&node, &a).await;
@@ -167,7 +167,7 @@ pub async fn a_state_of_many_chunks_is_exchanged<R: Runtime>() {
     }
     let last = start::<R>("last").await;
     join::<R>(&last, &a).await;
-    // All of it came with the one exchange, some 40 kB.
+    // All of it, about 40 kB, arrived in one push/pull.
     assert_eq!(last.members().await.unwrap().len(), 82);
     let received = last.stats().await.unwrap().counters.stream_bytes_received;
     assert!(received > 32 * 1024, "{received}");

@@ -32,7 +32,7 @@ pub async fn s_49_a_peer_that_does_not_read_is_dropped<R: Runtime>() {
     let mut stuck = aside::<R, _>("an exchange", async move || {
         let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None);
         let socket = socket.unwrap();
-        // The answer does not fit in what the kernel keeps for either side.
+        // The response exceeds the socket buffers of both sides.
         socket.set_recv_buffer_size(4096).unwrap();
         // Built before connecting, so that it does not count against the stream timeout.
         let request = first_words(&mut populous(), to);
@@ -76,7 +76,7 @@ impl Flood {
                 if stopped.load(Ordering::Relaxed) {
                     return;
                 }
-                // As long as nobody is there, the system may say so.
+                // Sends may fail while the address has no listener.
                 let _ = socket.send_to(&noise[..len], to);
             }
         });
@@ -103,7 +103,7 @@ pub async fn s_48_a_node_starts_and_joins_under_a_flood_of_datagrams<R: Runtime>
     let flood = Flood::begin(addr);
     let b = R::bind(options("b").bind(addr.to_string())).await.unwrap();
     join::<R>(&b, &a).await;
-    // Its timers fire, and its questions are answered.
+    // Its timers still fire, and commands are answered.
     eventually::<R>("probes under the flood", async || {
         b.stats().await.unwrap().counters.probes >= 5
     })
@@ -130,7 +130,7 @@ pub async fn s_48_a_handler_that_blocks_holds_up_nobody_and_misses_nothing<R: Ru
             };
             if names.is_empty() {
                 begun.send_blocking(()).unwrap();
-                // The handler of the first event does not return until the test says so.
+                // The handler of the first event blocks until the test releases it.
                 let _ = released.recv();
             }
             names.push(event.name.to_string());
@@ -163,8 +163,8 @@ pub async fn s_48_a_handler_that_blocks_holds_up_nobody_and_misses_nothing<R: Ru
     assert_eq!(handler.join().unwrap(), sent);
 }
 
-/// Has the node's UDP socket report that a peer is not there, as some systems do unasked. False if
-/// it cannot be told to.
+/// Makes the node's UDP socket report unreachable peers, as some systems do by default. Returns
+/// `false` if that is not supported.
 #[cfg(target_os = "linux")]
 fn report_refusals(node: &Handle, whether: bool) -> bool {
     use nix::sys::socket::{setsockopt, sockopt::Ipv4RecvErr};
@@ -227,7 +227,7 @@ pub async fn s_38_refusals_that_the_socket_reports_are_counted_and_the_node_goes
 pub async fn a_name_is_resolved_to_all_its_addresses<R: Runtime>() {
     let a = R::bind(options("a").bind("127.0.0.1:0")).await.unwrap();
     let b = start::<R>("b").await;
-    // On many machines this also means `::1`, where nobody listens.
+    // On many machines this also resolves to `::1`, which has no listener.
     let seed = format!("localhost:{}", a.bind_addr().port());
     let joined = within::<R, _>("joining", b.join(&[seed])).await.unwrap();
     assert_eq!(joined.contacted, [a.bind_addr()]);

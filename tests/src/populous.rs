@@ -16,8 +16,8 @@ pub(crate) const MEMBERS: usize = 1000;
 /// No time passes for these nodes.
 const NOW: Instant = Instant::ZERO;
 
-/// A node that knows [`MEMBERS`] with tags that are almost as large as they may be: half a
-/// megabyte of state. Only it is real, and only as far as somebody exchanges state with it.
+/// Returns a node with [`MEMBERS`] members whose tags are near the size limit: half a megabyte of
+/// state. It runs only during push/pulls, and the members do not exist.
 pub(crate) fn populous() -> Node {
     static BUILT: OnceLock<Node> = OnceLock::new();
     BUILT.get_or_init(build).clone()
@@ -48,7 +48,7 @@ fn member(i: usize) -> Node {
     Node::new(identity, params, [1; 32], NOW).expect("the tags fit")
 }
 
-/// Where nobody listens.
+/// An address without a listener.
 fn address(i: usize) -> SocketAddr {
     let [.., c, d] = i.to_be_bytes();
     (Ipv4Addr::new(127, 250, c, d), 1).into()
@@ -59,7 +59,7 @@ fn poll(node: &mut Node) -> (Action, Vec<u8>) {
     (node.poll_action(&mut bytes), bytes)
 }
 
-/// What a node writes first on a stream by which it joins.
+/// Returns the first bytes that a joining node writes to its stream.
 pub(crate) fn first_words(node: &mut Node, to: SocketAddr) -> Vec<u8> {
     node.join(&[to], NOW).expect("it is not leaving");
     let mut written = Vec::new();

@@ -1,4 +1,4 @@
-//! The flight recorder on every adapter: what real nodes have journalled, run again.
+//! The flight recorder on every adapter: journals of real nodes replay.
 
 #![allow(missing_docs, reason = "the names of the tests say it")]
 
@@ -15,7 +15,7 @@ use serf_sim::replay::{Replay, Stop, Summary};
 
 use crate::harness::{Runtime, eventually, hears, join, options, sees, unhurried, within};
 
-/// Runs a journal again, and says where and why it ended if not with its last byte.
+/// Replays a journal, and returns where and why it stopped if that was before its end.
 fn replay(journal: &[u8], keys: &[Key]) -> (Summary, Result<(), Stop>) {
     let mut replay = Replay::new(journal, keys.to_vec()).unwrap();
     let ended = loop {
@@ -28,7 +28,7 @@ fn replay(journal: &[u8], keys: &[Key]) -> (Summary, Result<(), Stop>) {
     (replay.summary().clone(), ended)
 }
 
-/// Runs a journal again to its end, which has to be a whole one.
+/// Replays a journal, which must be complete.
 fn replayed(path: &Path, keys: &[Key]) -> Summary {
     let journal = fs::read(path).unwrap();
     let (summary, ended) = replay(&journal, keys);
@@ -48,7 +48,7 @@ fn replayed_until_it_was_killed(path: &Path) -> Summary {
     summary
 }
 
-/// What the process of a node that is to be killed is told: its runtime, its journal, its seed.
+/// Passes the runtime, the journal and the seed to the process of the node that is killed.
 const KILLED: [&str; 3] = ["SERF_TEST_RUNTIME", "SERF_TEST_JOURNAL", "SERF_TEST_SEED"];
 
 /// The process of a node. Killed when dropped.
@@ -158,7 +158,7 @@ pub async fn a_recorded_cluster_with_a_killed_node_does_the_same_again<R: Runtim
     assert_eq!(a.inputs["user event"], 1);
     assert!(a.events["member-leave"] >= 1);
 
-    // However much of a journal is there is enough for as much of the run.
+    // Any prefix of a journal replays the same prefix of the run.
     let journal = fs::read(path("c")).unwrap();
     let (cut, ended) = replay(&journal[..c.bytes - 1], &[]);
     assert!(cut.bytes < c.bytes && cut.inputs["datagram"] > 0, "{cut:?}");
@@ -232,7 +232,7 @@ pub async fn a_journal_goes_on_in_files_each_of_which_replays_and_of_which_some_
         *first.get_or_insert_with(|| oldest.clone()) != oldest
     })
     .await;
-    // What b still has to tell would come after the leave, and move it out of the last files.
+    // Gossip that b has queued would follow the leave, and push it out of the last files.
     eventually::<R>("all should be told", async || {
         let depth = async |node: &Handle| {
             let queues = node.stats().await.unwrap().queues;

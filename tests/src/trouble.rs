@@ -71,7 +71,7 @@ pub async fn a_stream_that_stalls_is_given_up_by_both_sides<R: Runtime>() {
         .await;
     })
     .await;
-    // As impatient as they are, on a busy machine that may take more than one attempt.
+    // Their timeouts are short, so on a busy machine this may take several attempts.
     let seeds = [a.advertise_addr().to_string()];
     eventually::<R>("b should get in", async || b.join(&seeds).await.is_ok()).await;
     sees::<R>(&a, "b", Status::Alive).await;
@@ -127,7 +127,7 @@ pub async fn a_subscriber_hears_of_each_member_of_a_large_cluster<R: Runtime>() 
 pub async fn s_49_a_peer_that_drips_is_dropped<R: Runtime>() {
     let a = impatient::<R>("a").await;
     let dripping = Connection::open(a.bind_addr()).await.unwrap();
-    // A frame of a MiB, of which a byte comes now and then.
+    // A frame of 1 MiB that trickles in byte by byte.
     dripping.write(b"\xb1\0\0\x10\0").await.unwrap();
     eventually::<R>("a should give up on it", async || {
         let written = dripping.write(b"?").await.map_err(|error| error.kind());
@@ -141,7 +141,7 @@ pub async fn s_49_a_peer_that_drips_is_dropped<R: Runtime>() {
     assert_eq!(counters.timed_out_streams, 1, "{counters:?}");
 }
 
-/// What was dropped because it means nothing, whatever is wrong with it.
+/// Counts all kinds of invalid input that were dropped.
 pub(crate) fn refused(counters: &Counters) -> u64 {
     counters.dropped_empty
         + counters.dropped_foreign
@@ -155,7 +155,7 @@ pub async fn s_50_what_was_meant_for_a_node_that_is_gone_does_no_harm<R: Runtime
     let mut events = b.events();
     let addr = a.bind_addr();
     a.shutdown().await;
-    // Somebody else takes the address over while b still asks for the old holder.
+    // Another node takes over the address while b still probes the old holder.
     let (c, _) = rebind::<R>(options("c").bind(addr.to_string())).await;
     hears::<R>(&mut events, Failed, "a").await;
     eventually::<R>("pings for a should reach c", async || {

@@ -1,4 +1,4 @@
-//! A key that is forgotten is nowhere in the memory of a program in which nodes run.
+//! A removed key leaves no trace in the memory of a program that runs nodes.
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used)]
 

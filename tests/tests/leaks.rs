@@ -1,5 +1,5 @@
-//! What is left of nodes that have stopped: no task, no socket and no thread. Alone in its binary,
-//! as they are counted for the process.
+//! Stopped nodes leak no task, socket or thread. This needs its own binary, because those are
+//! counted per process.
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used)]
 
@@ -34,7 +34,7 @@ async fn nodes_come_and_go<R: Runtime>() {
         let joined = node.join(&seeds).await.unwrap();
         assert_eq!(joined.failed, []);
     }
-    // One connection says nothing, one is in the middle of something.
+    // One connection is silent, and one has sent part of a message.
     let silent = TcpStream::connect(a.bind_addr()).unwrap();
     let mut talking = TcpStream::connect(a.bind_addr()).unwrap();
     talking.write_all(&[0xb1, 100, 0, 0]).unwrap();
@@ -42,9 +42,9 @@ async fn nodes_come_and_go<R: Runtime>() {
         a.stats().await.unwrap().sockets.streams_accepted >= 4
     })
     .await;
-    // Three loops, as many that accept, and the two connections.
+    // Three event loops, three accept tasks and the two connections.
     assert!(tasks() >= 8, "{} tasks are counted", tasks());
-    // A join is under way to somebody who does not answer.
+    // A join to an unresponsive peer is in flight.
     let deaf = UdpSocket::bind((serf_tests::loopback(), 0)).unwrap();
     let deaf = std::net::TcpListener::bind(deaf.local_addr().unwrap()).unwrap();
     let to = [deaf.local_addr().unwrap().to_string()];
@@ -71,11 +71,11 @@ async fn nodes_come_and_go<R: Runtime>() {
 
 /// `kept`: files that the runtime itself leaves open whenever it ends.
 fn leaves_nothing<R: Runtime>(runtime: &'static str, kept: usize) {
-    // Once, for what a runtime starts for good.
+    // Warm up the runtime's process-wide resources.
     R::run(nodes_come_and_go::<R>());
     let outside = held();
     R::run(async move {
-        // For what each of its instances starts for good.
+        // Warm up the resources of each instance.
         nodes_come_and_go::<R>().await;
         let before = settled::<R>((0, 0)).await;
         for _ in 0..3 {
@@ -92,14 +92,14 @@ fn leaves_nothing<R: Runtime>(runtime: &'static str, kept: usize) {
         if after.0 <= outside.0 + kept && after.1 <= outside.1 {
             return;
         }
-        // Threads of a pool end by themselves after a while.
+        // Idle pool threads exit after a while.
         std::thread::sleep(Duration::from_millis(10));
         after = held();
     }
     panic!("{runtime}: {outside:?} files and threads, then {after:?}");
 }
 
-/// What is held once that is no more than `wanted`, or else after a while.
+/// Returns the resources in use once they are at most `wanted`, or after a timeout.
 async fn settled<R: Runtime>(wanted: (usize, usize)) -> (usize, usize) {
     let mut least = held();
     for _ in 0..100 {

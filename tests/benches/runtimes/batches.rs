@@ -1,4 +1,4 @@
-//! What a datagram costs the thread that receives or sends it, one by one and by the batch.
+//! The CPU cost of sending and receiving datagrams, one at a time and in batches.
 
 use std::io::{IoSlice, IoSliceMut};
 use std::net::{SocketAddr, SocketAddrV4, UdpSocket};
@@ -11,10 +11,10 @@ use serf_tests::loopback;
 use crate::Scale;
 use crate::usage::thread_time;
 
-/// As many as a node takes at once.
+/// The number of datagrams that a node reads per wake-up.
 const BATCH: usize = 64;
 
-/// About as many bytes as a ping has.
+/// The approximate size of a ping.
 const LEN: usize = 60;
 
 pub(crate) fn measure(scale: &Scale) {
@@ -29,7 +29,7 @@ pub(crate) fn measure(scale: &Scale) {
             for _ in 0..waiting {
                 two.recv_from(buf).expect("it is there");
             }
-            // As a node does, to see that there is no more.
+            // Like a node, read once more to find the socket empty.
             assert!(two.recv_from(buf).is_err());
         });
         let mut buffers = vec![[0; 2048]; BATCH];
@@ -104,7 +104,7 @@ fn sending(rounds: usize, receiver: &UdpSocket, mut send: impl FnMut()) -> Durat
     used / u32::try_from(rounds).expect("not that many")
 }
 
-/// What it takes to ask for the time that was taken.
+/// The overhead of reading the CPU clock.
 fn asking() -> Duration {
     let rounds = 10_000;
     let ask = |_| {

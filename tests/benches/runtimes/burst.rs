@@ -1,5 +1,5 @@
-//! Many user events at once among nodes in one process: at which rate they go out, and whether each node is
-//! told all of them.
+//! A burst of user events among nodes in one process: the send rate, and whether every node
+//! receives all of them.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use serf_tests::{Runtime, loopback};
 use crate::Scale;
 use crate::crowd::until;
 
-/// Who has not been told by then is not told any more.
+/// The timeout for delivery.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) fn run<R: Runtime>(scale: &'static Scale) {
@@ -55,7 +55,7 @@ async fn measure<R: Runtime>(scale: &Scale) {
     );
 }
 
-/// How many different events a node is told, of so many.
+/// Counts the distinct events that a node receives.
 async fn heard<R: Runtime>(events: &mut Events, all: usize) -> usize {
     let mut heard = BTreeSet::new();
     let listening = async {

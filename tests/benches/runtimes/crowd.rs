@@ -1,5 +1,4 @@
-//! Many nodes in one process, under the settings of a local network: all join at once, rest, and
-//! are told events.
+//! Many nodes in one process with the `lan` profile: all join at once, idle, and receive events.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -12,7 +11,7 @@ use serf_tests::{Runtime, loopback};
 use crate::Scale;
 use crate::usage::{Usage, resident};
 
-/// How often it is asked whether all know all.
+/// The interval between checks for convergence.
 const LOOK: Duration = Duration::from_millis(50);
 
 pub(crate) async fn measure<R: Runtime>(scale: &Scale) {
@@ -83,7 +82,7 @@ pub(crate) async fn measure<R: Runtime>(scale: &Scale) {
     all(nodes.iter().map(Handle::shutdown)).await;
 }
 
-/// Events from different nodes, one after the other: how long until all have been told.
+/// Sends events from different nodes in turn, and times their delivery to all nodes.
 async fn tell(nodes: &[Handle], events: &mut [Events], scale: &Scale) {
     let before = Usage::now();
     let mut took = Vec::new();
@@ -115,13 +114,13 @@ async fn hears(events: &mut Events, name: &str) {
     loop {
         match events.next().await.expect("the node runs") {
             Ok(Event::User(event)) if &*event.name == name => return,
-            // Who was slow to hear of all the joins is told so.
+            // A subscriber that fell behind during the joins gets a lag report.
             Ok(_) | Err(_) => {}
         }
     }
 }
 
-/// Asks those of whom it did not hold yet, again and again.
+/// Polls the nodes at which the condition does not hold yet.
 pub(crate) async fn until<R: Runtime>(nodes: &[Handle], holds: impl Fn(&Stats) -> bool) {
     for node in nodes {
         while !holds(&node.stats().await.expect("it runs")) {
@@ -151,7 +150,7 @@ async fn sum(nodes: &[Handle]) -> Sum {
     }
 }
 
-/// Runs all of them to their end, at the same time.
+/// Runs all futures concurrently to completion.
 async fn all(futures: impl Iterator<Item = impl Future<Output = ()>>) {
     let mut pending: Vec<Pin<Box<_>>> = futures.map(Box::pin).collect();
     poll_fn(|cx| {

@@ -1,5 +1,5 @@
-//! A node that is pinged at a growing rate, while it and a peer probe each other as ever: at which
-//! rate the first probe goes without an answer in time, and what a datagram costs.
+//! Floods a node with pings at a growing rate while it and a peer probe each other. Measures the
+//! cost of a datagram, and the rate at which the first probe times out.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::usage::Usage;
 /// The first rate that is tried.
 const SLOW: u64 = 25_000;
 
-/// Probes often, so that a rate need not be kept up for long to be seen through.
+/// Frequent probes keep the measurement of each rate short.
 fn options(name: &str) -> Options {
     let config = Config {
         probe_interval: Duration::from_millis(200),
@@ -75,7 +75,7 @@ pub(crate) async fn measure<R: Runtime>(scale: &Scale) {
     host.join().expect("the peer ends in good order");
 }
 
-/// How a rate was taken.
+/// The result at one rate.
 struct Step {
     sent: u64,
     missed: u64,
@@ -101,7 +101,7 @@ async fn step<R: Runtime>(node: &Handle, peer: &Handle, rate: u64, scale: &Scale
     let (used, sent) = (Usage::now() - before, flood.sent() - sent);
     let later = received().await;
     flood.end();
-    // Probes that are under way come to their end.
+    // Let the probes in flight end.
     R::sleep(Duration::from_millis(500)).await;
     let missed = missed().await - missed_before;
     let each_second = |n: u64| (n as f64 / used.wall.as_secs_f64()) as u64;
@@ -141,7 +141,7 @@ impl Flood {
             let mut sent = 0;
             while !stopped.load(Ordering::Relaxed) {
                 let due = (begun.elapsed().as_secs_f64() * rate as f64) as u64;
-                // What one who is held up owes is not sent at once, but spread over what follows.
+                // A delayed sender catches up gradually, not in a burst.
                 let next = due.min(sent + 64);
                 for _ in sent..next {
                     let _ = socket.send_to(&ping, to);

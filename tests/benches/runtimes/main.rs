@@ -1,5 +1,5 @@
-//! What nodes cost on each runtime: many in one process, and one in a flood. And what it would save
-//! to receive and send datagrams by the batch.
+//! Benchmarks each runtime with many nodes in one process and with one node under a flood, and
+//! measures what batched system calls would save.
 //!
 //! ```text
 //! cargo bench -p serf-tests --bench runtimes                # all
@@ -8,9 +8,8 @@
 //! cargo bench -p serf-tests --bench runtimes -- burst
 //! ```
 //!
-//! Each part has a process of its own, and each runtime a single thread. Figures in CPU time mean
-//! something on a machine that has other things to do, too; durations only on one that has not.
-//! With `--test` all is small and quick, to see that it works.
+//! Each part runs in its own process, and each runtime on one thread. CPU times are valid on a busy
+//! machine, but wall times are not. `--test` runs a quick smoke test.
 
 #[cfg(target_os = "linux")]
 mod batches;
@@ -25,18 +24,18 @@ mod usage;
 
 use std::time::Duration;
 
-/// How much is measured.
+/// The sizes of the benchmarks.
 #[derive(Debug, Clone, Copy)]
 struct Scale {
     /// Nodes in one process.
     nodes: usize,
-    /// How long they are watched at rest.
+    /// How long idle nodes are measured.
     rest: Duration,
     /// User events that are spread, one after the other.
     events: usize,
     /// How long each rate of the flood lasts.
     flood: Duration,
-    /// Rates of the flood between the highest that was taken and the lowest that was not.
+    /// The number of bisection steps between the highest sustained rate and the lowest failed one.
     refinements: usize,
     /// Datagrams of which batches are made.
     datagrams: usize,

@@ -1,19 +1,19 @@
-//! What this process has used.
+//! The resource usage of this process.
 
 use std::ops::Sub;
 use std::time::{Duration, Instant};
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// Time, on the wall and of the CPU.
+/// Wall and CPU time.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Usage {
     pub(crate) at: Instant,
     /// Of all threads.
     pub(crate) process: Duration,
-    /// Of the thread that asks.
+    /// Of the calling thread.
     pub(crate) thread: Duration,
-    /// How long that thread was ready to run and others had the CPU.
+    /// How long that thread was runnable but waited for a CPU.
     pub(crate) waited: Duration,
 }
 
@@ -50,7 +50,7 @@ impl Sub for Usage {
     }
 }
 
-/// CPU time of the thread that asks.
+/// The CPU time of the calling thread.
 pub(crate) fn thread_time() -> Duration {
     cpu_time(ClockId::ThreadCPUTime)
 }
@@ -61,14 +61,14 @@ fn cpu_time(clock: ClockId) -> Duration {
     Duration::new(secs.unwrap_or(0), nanos.unwrap_or(0))
 }
 
-/// Nothing, where the kernel does not keep account of it.
+/// Zero if the kernel does not track it.
 fn waited() -> Duration {
     let account = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     let waited = account.split_whitespace().nth(1);
     Duration::from_nanos(waited.and_then(|n| n.parse().ok()).unwrap_or(0))
 }
 
-/// Kibibytes of memory that are resident now, and that ever were at once.
+/// The current and the peak resident memory, in KiB.
 pub(crate) fn resident() -> (u64, u64) {
     let status = std::fs::read_to_string("/proc/self/status").expect("Linux says");
     let field = |name: &str| {

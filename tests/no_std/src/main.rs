@@ -1,8 +1,8 @@
 //! Two nodes that find each other in a program without a standard library.
 //!
-//! That it builds is the proof: a crate anywhere below `serf-core` that pulls in `std` brings a
-//! second panic handler and a second allocator, and the compiler refuses both. That it ends with
-//! status 0 shows that nothing is missing either.
+//! The build is the test: any dependency of `serf-core` that pulls in `std` adds a second panic
+//! handler and allocator, which the compiler rejects. Exit status 0 shows that the protocol also
+//! runs.
 
 #![no_std]
 #![no_main]
@@ -20,7 +20,7 @@ use core::time::Duration;
 
 use serf_core::{Action, Config, Identity, Instant, Name, Node, Params, StreamId, StreamInput};
 
-/// Hands out memory from one block, from the front to the back, and takes none back.
+/// A bump allocator that never frees.
 struct Bump {
     memory: UnsafeCell<[u8; Bump::SIZE]>,
     used: AtomicUsize,
@@ -140,7 +140,7 @@ struct Pair {
 }
 
 impl Pair {
-    /// Carries out one action of a node; when there is none, says when the node is due.
+    /// Performs one action of a node, or returns its deadline if there is none.
     fn carry_out(&mut self, n: usize, now: Instant) -> Option<Instant> {
         let other = 1 - n;
         let from = addr(n as u8);

@@ -11,7 +11,7 @@ use crate::Runtime;
 #[derive(Debug)]
 pub enum Glommio {}
 
-/// True if it runs here; says why if it does not.
+/// Returns `true` if glommio can run here, and prints the reason otherwise.
 #[must_use]
 pub fn glommio_runs() -> bool {
     match serf_glommio::check() {

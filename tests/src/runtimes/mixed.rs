@@ -15,7 +15,7 @@ use crate::Runtime;
 #[derive(Debug)]
 pub struct Mixed<const FIRST: usize>;
 
-/// A node to start, and who wants its handle.
+/// A node to start, and the channel for its handle.
 type Request = (Options, Sender<Result<(Handle, Events), BindError>>);
 
 /// The threads of the runtimes.

@@ -1,7 +1,7 @@
 //! The runtimes that nodes are tested on, alone and together.
 //!
-//! Where a runtime can tell its tasks, [`Runtime::run`] also sees to it that none is left when the
-//! test has let go of its nodes.
+//! If a runtime can count its tasks, [`Runtime::run`] also checks that none remains after the test
+//! has dropped its nodes.
 
 #[cfg(target_os = "linux")]
 mod glommio;
@@ -22,7 +22,7 @@ pub use glommio::{Glommio, glommio_runs};
 
 use crate::Runtime;
 
-/// Waits until no task is left, and panics if some are there to stay.
+/// Waits until no task is left, and panics on a timeout.
 async fn no_task_left<R: Runtime>(tasks: impl Fn() -> usize) {
     let patience = Instant::now() + Duration::from_secs(30);
     while tasks() > 0 {

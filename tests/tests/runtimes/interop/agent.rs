@@ -1,4 +1,4 @@
-//! Agents of the reference system, as processes.
+//! HashiCorp's agents, as child processes.
 
 use std::fs::{self, File};
 use std::net::Ipv4Addr;
@@ -11,7 +11,7 @@ use serf_runtime::Options;
 use serf_test_support::{fresh_ip, reference};
 use serf_tokio::Handle;
 
-/// How long anything may take that is waited for.
+/// The timeout for an expected condition.
 const PATIENCE: Duration = Duration::from_secs(90);
 
 /// Waits until something holds.
@@ -32,11 +32,11 @@ fn command(prefix: &[String]) -> Command {
     command
 }
 
-/// An agent of the reference system. Killed when dropped.
+/// A HashiCorp agent, which is killed on drop.
 pub(crate) struct Agent {
     pub(crate) name: String,
     ip: Ipv4Addr,
-    /// What its commands are run by, if anything.
+    /// The wrapper that runs its commands, if any.
     prefix: Vec<String>,
     child: Child,
     pub(crate) dir: PathBuf,
@@ -101,7 +101,7 @@ impl Agent {
         format!("{}:7946", self.ip)
     }
 
-    /// Runs a command of the reference CLI on the agent.
+    /// Runs a command of HashiCorp's CLI against the agent.
     pub(crate) fn cli(&self, args: &[&str]) -> Output {
         let [subcommand, rest @ ..] = args else {
             panic!("a command")
@@ -161,7 +161,7 @@ impl Agent {
         fs::read_to_string(self.dir.join("log")).unwrap()
     }
 
-    /// Has it end without leaving the cluster, and write its files.
+    /// Stops the agent without a leave, and lets it write its files.
     pub(crate) fn terminate(&mut self) {
         let pid = self.child.id().to_string();
         let sent = Command::new("kill").arg(pid).status();
@@ -169,7 +169,7 @@ impl Agent {
         self.child.wait().unwrap();
     }
 
-    /// Ends it without a word.
+    /// Kills the agent.
     pub(crate) fn kill(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -215,7 +215,7 @@ pub(crate) async fn status(node: &Handle, name: &str) -> Option<Status> {
     member(node, name).await.map(|member| member.status())
 }
 
-/// What a node knows, in the words of the reference CLI.
+/// Returns a node's members in the format of HashiCorp's CLI.
 pub(crate) async fn members(node: &Handle) -> Vec<(String, String, String)> {
     let members = node.members().await.unwrap();
     let mut members: Vec<_> = members

@@ -1,5 +1,5 @@
-//! Packets that one side sent, captured on their way and decoded by the other: by a node, and by an
-//! agent, that have never seen the sender.
+//! Each implementation decodes packets that were captured from the other, without ever having seen
+//! their sender.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::sync::{Arc, Mutex};
@@ -18,8 +18,7 @@ use super::agent::{Agent, join, member, node, status, tags, until};
 
 type Packets = Arc<Mutex<Vec<Vec<u8>>>>;
 
-/// What stands at the address that a node advertises: whatever comes from the peer is passed on to
-/// the node, whatever comes from the node to the peer, and kept.
+/// A proxy at a node's advertised address, which forwards and records packets in both directions.
 struct Tap {
     addr: SocketAddr,
     of_node: Packets,
@@ -79,7 +78,7 @@ fn captured(taps: [&Packets; 2]) -> Vec<Vec<u8>> {
         .collect()
 }
 
-/// What kinds of messages are in a packet that was captured, all of which have to be readable.
+/// Returns the kinds of the messages in a captured packet, all of which must decode.
 fn kinds(packet: &[u8], key: Option<&Key>) -> Vec<&'static str> {
     let origin = Origin {
         from: SocketAddr::from((Ipv4Addr::LOCALHOST, 7946)),
@@ -110,7 +109,7 @@ fn kinds(packet: &[u8], key: Option<&Key>) -> Vec<&'static str> {
         .collect()
 }
 
-/// Sends packets from an address that nobody knows.
+/// Sends packets from an unknown address.
 fn replay(packets: &[Vec<u8>], to: &str) {
     let socket = UdpSocket::bind((serf_test_support::fresh_ip(), 0)).unwrap();
     for packet in packets {
@@ -178,7 +177,7 @@ async fn capture(key: Option<Key>) {
     let (of_ours, of_go) = sent();
     assert!(go.log().contains("user-event: from-ours"));
 
-    // Nothing but these packets tells them of the sender.
+    // They can learn of the sender only from these packets.
     let other = Agent::start("other", &encrypt).await;
     replay(&of_ours, &other.addr());
     until("an agent has read what ours sent", async || {
@@ -201,7 +200,7 @@ async fn capture(key: Option<Key>) {
         go.is_some_and(|go| go.tags() == tags(&[("role", "go")]))
     })
     .await;
-    // The agent passed on what it heard from ours, too.
+    // The agent also rebroadcast our node's updates.
     let heard = async {
         loop {
             if let Some(Ok(Event::User(event))) = events.next().await

@@ -1,4 +1,4 @@
-//! Who is there: joins, leaves, failures.
+//! Joins, leaves and failures.
 
 use serf_core::{Config, Status, Wire, Wires};
 use serf_runtime::Options;

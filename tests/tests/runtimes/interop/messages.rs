@@ -1,4 +1,4 @@
-//! What applications say: events, queries; and what is measured: coordinates, compression.
+//! Events, queries, coordinates and compression.
 
 use std::fs;
 
@@ -71,7 +71,7 @@ async fn queries_go_both_ways_with_acks_filters_relays_and_payloads() {
         }
     }
     assert_eq!(acks, ["go"], "the filter holds");
-    // Handlers of the reference system get a newline after the payload.
+    // HashiCorp's agent appends a newline to the payload that a handler gets.
     assert_eq!(responses, [("go".to_owned(), b"1m\n from go".to_vec())]);
 
     let responder = {

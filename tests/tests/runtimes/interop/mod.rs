@@ -1,5 +1,4 @@
-//! Nodes of ours in one cluster with agents of the reference system. They run where `serf` is
-//! installed.
+//! Mixed clusters of our nodes and HashiCorp's agents. These tests need HashiCorp's `serf`.
 
 mod agent;
 mod capture;

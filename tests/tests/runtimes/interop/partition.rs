@@ -17,7 +17,7 @@ async fn the_two_sides_of_a_partition_find_each_other_again() {
     if std::env::var_os(INSIDE).is_some() {
         return part_and_heal().await;
     }
-    // Whoever is not root may be it in a namespace of users.
+    // A user namespace lets an unprivileged user act as root.
     let allowed = ["-n", "-rn"].into_iter().find(|way| {
         let tried = Command::new("unshare").args([way, "true"]).output();
         tried.is_ok_and(|output| output.status.success())
