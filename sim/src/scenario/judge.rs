@@ -100,7 +100,7 @@ impl Trial {
             (
                 expect.caught_up_within.is_some(),
                 count("events told to those who returned"),
-                "nodes that come back and are told of events that they missed",
+                "returning nodes that receive the events that they missed",
             ),
             (
                 expect.delivered_to_all_within.is_some(),

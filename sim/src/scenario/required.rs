@@ -73,7 +73,7 @@ impl Trial {
             );
         }
         if expect.no_false_failure {
-            let what = "no healthy node that can be reached is taken for failed";
+            let what = "no healthy, reachable node is marked as failed";
             add(what, &count("false failures"));
         }
         if let Some(bound) = self.taken_for_failed {
@@ -89,7 +89,7 @@ impl Trial {
             add(&what, &judged("events held to the deadline"));
         }
         if let Some(bound) = expect.caught_up_within {
-            let what = format!("who comes back is told within {bound} what it missed");
+            let what = format!("returning nodes catch up on events within {bound}");
             add(&what, &judged("returns judged"));
         }
         if let Some(bound) = expect.answered_by_all_within {
