@@ -8,7 +8,6 @@ pub(crate) fn count(text: &str) -> Result<usize, String> {
     count.ok_or_else(|| "expected a positive integer".to_owned())
 }
 
-/// Parses a seed.
 pub(crate) fn seed(text: &str) -> Result<u64, String> {
     let seed = text.parse().ok();
     seed.ok_or_else(|| format!("expected a whole number from 0 to {}", u64::MAX))
@@ -32,7 +31,6 @@ pub(crate) fn shard(text: &str) -> Result<(u64, u64), String> {
     shard.ok_or_else(|| "expected I/N with I less than N, such as 0/4".to_owned())
 }
 
-/// Parses a duration.
 pub(crate) fn time(text: &str) -> Result<std::time::Duration, String> {
     let time = humantime::parse_duration(text);
     time.map_err(|_| "expected a duration, such as 90s or 10m".to_owned())

@@ -31,7 +31,6 @@ impl Distribution {
         }
     }
 
-    /// Returns the number of samples.
     pub(crate) fn len(&self) -> u64 {
         self.sizes.values().sum()
     }
@@ -79,7 +78,6 @@ impl Numbers {
         numbers
     }
 
-    /// Adds one report.
     pub(crate) fn add(&mut self, report: &Report) {
         self.seeds += 1;
         for (name, number) in report.totals() {

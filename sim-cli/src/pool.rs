@@ -19,7 +19,6 @@ pub(crate) struct Limits {
     pub(crate) budget: Option<Duration>,
 }
 
-/// Returns the number of available cores.
 fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }

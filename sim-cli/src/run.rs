@@ -169,7 +169,6 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
     }
 }
 
-/// Prints the counters of the checks.
 pub(crate) fn print_checks(checks: &BTreeMap<String, BTreeMap<String, u64>>) {
     outln!("\ncheck counters:");
     for (check, tally) in checks {

@@ -178,7 +178,6 @@ pub(crate) fn check_writable(path: &str) -> Result<(), BadInput> {
     checked.map_err(|error| BadInput(format!("{path}: {error}")))
 }
 
-/// Writes a file.
 pub(crate) fn write(path: &str, text: &str) -> Result<(), BadInput> {
     std::fs::write(path, text).map_err(|error| BadInput(format!("{path}: {error}")))
 }

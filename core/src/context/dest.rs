@@ -52,12 +52,10 @@ impl Dest {
 }
 
 impl Cx {
-    /// Returns the wire format for a member.
     pub(crate) fn wire_to(&self, profile: &Profile) -> Wire {
         self.params.wires.best(profile.native)
     }
 
-    /// Returns the destination of a member.
     pub(crate) fn dest(&self, profile: &Profile) -> Dest {
         let wire = self.wire_to(profile);
         Dest {

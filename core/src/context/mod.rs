@@ -113,12 +113,10 @@ impl Cx {
         }
     }
 
-    /// Emits an event to the application.
     pub(crate) fn event(&mut self, event: Event) {
         self.push(Output::Event(Box::new(event)));
     }
 
-    /// Completes a command.
     pub(crate) fn done(&mut self, id: CommandId, outcome: Outcome) {
         self.push(Output::Done {
             id,
@@ -126,7 +124,6 @@ impl Cx {
         });
     }
 
-    /// Allocates a command id.
     pub(crate) fn take_command(&mut self) -> CommandId {
         self.next_command += 1;
         CommandId(self.next_command)

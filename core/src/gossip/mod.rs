@@ -92,7 +92,6 @@ impl Gossip {
         self.arm(cx);
     }
 
-    /// Drops all updates about members.
     pub(crate) fn clear_updates(&mut self) {
         self.updates = Broadcasts::new(usize::MAX);
     }

@@ -78,7 +78,6 @@ impl Tape {
         }
     }
 
-    /// Records an action as it is polled.
     #[inline]
     pub(crate) fn action(&mut self, action: &Action, bytes: &[u8]) {
         if let Some(recording) = &mut self.0 {

@@ -177,7 +177,6 @@ impl States {
         self.store.is_some()
     }
 
-    /// Drops the state of a member.
     pub(crate) fn forget_member(&mut self, slot: Slot) {
         if let Some(store) = &mut self.store {
             store.forget(slot);

@@ -237,7 +237,6 @@ impl Members {
         self.refute(accusation.incarnation, accuser, cx)
     }
 
-    /// Emits a suspicion event.
     pub(crate) fn report_suspect(&self, slot: Slot, by: Accuser, cx: &mut Cx) {
         if let (Some(by), Some(record)) = (self.name_of(by), self.table.get(slot)) {
             let (by, member) = (by.clone(), record.to_member(cx.params.wires));

@@ -66,7 +66,6 @@ impl Members {
         self.intents.insert(name, intent, cx.now)
     }
 
-    /// Sets this node's own intent.
     pub(crate) fn set_own_intent(&mut self, intent: Intent, cx: &mut Cx) {
         self.transition(cx.me, Transition::Intent(intent), cx);
     }

@@ -11,7 +11,6 @@ use crate::message::{RawName, Sync, SyncEntry};
 use crate::wire::{Wire, memberlist, native};
 
 impl Cx {
-    /// Emits a member event.
     pub(crate) fn member_event(&mut self, record: &Record, kind: MemberEventKind, cause: Cause) {
         let member = record.to_member(self.params.wires);
         self.event(Event::Member(MemberEvent {

@@ -173,12 +173,10 @@ impl Members {
         self.table.get(slot)
     }
 
-    /// Returns the record of this node.
     pub(crate) fn own(&self, cx: &Cx) -> &Record {
         self.get(cx.me).expect("a node never forgets itself")
     }
 
-    /// Returns the member of this name.
     pub(crate) fn named(&self, name: RawName<'_>) -> Option<&Record> {
         self.table.get(self.table.find(name)?)
     }
@@ -196,7 +194,6 @@ impl Members {
         self.table.get(slot)
     }
 
-    /// Returns the name of an accuser.
     pub(crate) fn name_of(&self, by: Accuser) -> Option<&Name> {
         self.unknown_names.name(by, &self.table)
     }
@@ -218,7 +215,6 @@ impl Members {
         self.table.reindex();
     }
 
-    /// Reserves capacity for `more` members.
     pub(crate) fn reserve(&mut self, more: usize) {
         self.table.reserve(more);
     }
@@ -281,7 +277,6 @@ impl Members {
         self.transition(cx.me, Transition::Alive { incarnation }, cx);
     }
 
-    /// Marks this node as left.
     pub(crate) fn depart(&mut self, cx: &mut Cx) {
         let incarnation = self.table.get(cx.me).map_or(0, |own| own.incarnation);
         let state = State::Left;

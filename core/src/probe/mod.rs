@@ -226,7 +226,6 @@ impl Detector {
         streams.then_some((seq, profile))
     }
 
-    /// Records the stream of the probe in flight.
     pub(crate) fn set_stream(&mut self, stream: StreamId) {
         if let Some(probe) = &mut self.probe {
             probe.stream = Some(stream);
@@ -307,7 +306,6 @@ impl Detector {
         self.probe.take()
     }
 
-    /// Cancels the probe in flight.
     pub(crate) fn abandon_probe(&mut self, cx: &mut Cx) {
         self.take_probe(cx);
     }
@@ -316,7 +314,6 @@ impl Detector {
         self.target() == Some(slot)
     }
 
-    /// Returns the member that is being probed.
     pub(crate) fn target(&self) -> Option<Slot> {
         self.probe.as_ref().map(|probe| probe.slot)
     }
@@ -364,7 +361,6 @@ impl Detector {
         }
     }
 
-    /// Lifeguard's local health score.
     pub(crate) const fn health(&self) -> u8 {
         self.awareness.score()
     }

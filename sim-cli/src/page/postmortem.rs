@@ -17,7 +17,6 @@ const LEFT: f64 = 150.0;
 /// The maximum number of rows. Members that were marked as failed come first.
 const ROWS: usize = 60;
 
-/// Renders the report.
 pub(crate) fn postmortem(found: &Postmortem, reconstruction: Option<&Reconstruction>) -> String {
     let names: BTreeSet<&str> = found
         .witnesses()

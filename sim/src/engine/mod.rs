@@ -63,7 +63,6 @@ impl Engine {
         self.queue.push(at, occurrence);
     }
 
-    /// Queues an operation.
     pub(crate) fn schedule(&mut self, after: Duration, planned: Planned) {
         let (at, planned) = (self.now + after, Occurrence::Planned(Box::new(planned)));
         self.queue.push(at.as_nanos(), planned);

@@ -73,7 +73,6 @@ impl Disk {
         disk
     }
 
-    /// Records an event of the node.
     pub(crate) fn event(&mut self, event: &Event, now: Instant) {
         let mut records = Vec::new();
         self.recorder.event(event, &mut records);

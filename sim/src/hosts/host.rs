@@ -200,7 +200,6 @@ impl Host {
         node.filter(|_| self.state == State::Running)
     }
 
-    /// Fires the node's timers.
     #[inline(always)]
     pub(crate) fn tick(&mut self, now: Instant) {
         let now = self.clock.local(now);

@@ -104,7 +104,6 @@ impl Streams {
         }
     }
 
-    /// Returns the node at one end.
     pub(crate) fn node(&self, id: ConnectionId, side: Side) -> Option<usize> {
         Some(self.get(id)?.nodes[side as usize])
     }
@@ -147,7 +146,6 @@ impl Streams {
         Some((*at, segment))
     }
 
-    /// Takes the next segment.
     pub(crate) fn take(&mut self, id: ConnectionId, to: Side) -> Option<Segment> {
         let lane = &mut self.get_mut(id)?.lanes[to as usize];
         lane.pause = 0;

@@ -16,7 +16,6 @@ pub(super) fn ring(words: &[String]) -> Option<Keyring> {
     Keyring::from_keys(words.iter().map(|word| key(word))).ok()
 }
 
-/// Validates the words of a keyring.
 pub(super) fn validate_ring(key: &str, words: &[String]) -> Result<(), Invalid> {
     let accepted = format!("1 to {} words", Keyring::MAX_KEYS);
     match words.len() {

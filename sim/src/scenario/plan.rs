@@ -38,12 +38,10 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Returns the fault's duration, if it has one.
     pub(super) fn lasts(&self) -> Option<Duration> {
         self.end.map(|end| end - self.at)
     }
 
-    /// Resolves a node selection.
     pub(super) fn pick(&mut self, nodes: &Nodes) -> Vec<usize> {
         nodes.pick(self.world.len(), self.rng)
     }

@@ -65,7 +65,6 @@ impl Scenario {
 }
 
 impl Trial {
-    /// Runs the scenario.
     pub(super) fn simulate(
         &self,
         seed: u64,
@@ -401,7 +400,6 @@ pub(super) const WRONG_AGAIN: &str = "seconds in which views were wrong again";
 /// How often the heal step had to act.
 pub(super) const INTERVENTIONS: &str = "operator interventions";
 
-/// Returns one of the run's own counters.
 fn count<'a>(report: &'a mut Report, what: &str) -> &'a mut u64 {
     let about = report.checks.entry("all views agree".to_owned());
     about.or_default().entry(what.to_owned()).or_default()

@@ -138,12 +138,10 @@ impl<M: Broadcast> Broadcasts<M> {
         Some(self.entries[index as usize].place.transmits())
     }
 
-    /// Returns the message about a subject.
     pub(crate) fn get(&self, subject: &M::Subject) -> Option<&M> {
         self.entries[self.find(subject)? as usize].message.as_ref()
     }
 
-    /// Drops the message about a subject.
     pub(crate) fn remove(&mut self, subject: &M::Subject) {
         if let Some(index) = self.find(subject) {
             self.tiers.remove(&mut self.entries, index);

@@ -68,7 +68,6 @@ impl Suspicions {
         Some((member, self.get(member)?.clone()))
     }
 
-    /// Extends all suspicions.
     pub(crate) fn postpone(&mut self, by: Duration, config: &Config, now: Instant) {
         for (member, mut suspicion) in core::mem::take(self).by_member {
             suspicion.postpone(by, config, now);

@@ -106,12 +106,10 @@ pub(in crate::scenario) struct Case<'a> {
 }
 
 impl Case<'_> {
-    /// Returns the cluster size.
     pub(super) fn count(&self) -> usize {
         self.liveness.scenario.cluster.nodes
     }
 
-    /// Returns its duration, if it has one.
     pub(super) fn lasts(&self) -> Option<Span> {
         self.fault.lasts
     }
