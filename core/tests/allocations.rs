@@ -1,5 +1,5 @@
-//! Steady state takes no memory: pings, acks and gossip that is known already, and packets of the
-//! memberlist wire, sealed or not.
+//! The steady state does not allocate: pings, acks, duplicate gossip, and memberlist packets with
+//! or without encryption.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -25,7 +25,7 @@ fn count_one() {
     ALLOCATIONS.set(ALLOCATIONS.get() + 1);
 }
 
-// SAFETY: every call is passed on unchanged to the system allocator.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 #[allow(unsafe_code, reason = "an allocator cannot be written without")]
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -65,13 +65,13 @@ fn packet(messages: &[Message<'_>]) -> Vec<u8> {
 fn run(
     nodes: &mut [Node; 2],
     buf: &mut Vec<u8>,
-    mail: &mut [Vec<u8>; 2],
+    in_flight: &mut [Vec<u8>; 2],
     millis: std::ops::Range<u64>,
 ) -> u64 {
     let mut delivered = 0;
     for now in millis.map(Instant::from_millis) {
         for n in 0..2 {
-            let inbox = &mut mail[n];
+            let inbox = &mut in_flight[n];
             if !inbox.is_empty() {
                 nodes[n].handle_datagram(addr(2 - n as u8), inbox, now);
                 inbox.clear();
@@ -82,7 +82,7 @@ fn run(
                 buf.clear();
                 match nodes[n].poll_action(buf) {
                     Action::SendDatagram { .. } => {
-                        let inbox = &mut mail[1 - n];
+                        let inbox = &mut in_flight[1 - n];
                         inbox.clear();
                         inbox.extend_from_slice(buf);
                     }
@@ -97,8 +97,7 @@ fn run(
 
 #[test]
 fn steady_state_allocates_nothing() {
-    // No state exchanges: a stream's message is built in the caller's buffer, but the stream
-    // itself is an entry in a table.
+    // No push/pulls, because each stream allocates a table entry.
     let config = Config {
         push_pull_interval: Duration::ZERO,
         ..Config::lan()
@@ -132,16 +131,16 @@ fn steady_state_allocates_nothing() {
     for node in &mut nodes {
         node.handle_datagram(addr(9), &gossip, Instant::ZERO);
     }
-    let (mut buf, mut mail) = (Vec::with_capacity(2048), [const { Vec::new() }; 2]);
-    for inbox in &mut mail {
+    let (mut buf, mut in_flight) = (Vec::with_capacity(2048), [const { Vec::new() }; 2]);
+    for inbox in &mut in_flight {
         inbox.reserve(2048);
     }
-    // Until everything has been told and every buffer has been used.
-    run(&mut nodes, &mut buf, &mut mail, 1..60_000);
+    // Warm up until the queues are empty and every buffer has been used.
+    run(&mut nodes, &mut buf, &mut in_flight, 1..60_000);
     assert!(nodes.iter().all(|node| node.queued_broadcasts() == 0));
 
     let before = ALLOCATIONS.get();
-    let delivered = run(&mut nodes, &mut buf, &mut mail, 60_000..120_000);
+    let delivered = run(&mut nodes, &mut buf, &mut in_flight, 60_000..120_000);
     for _ in 0..1_000 {
         nodes[0].handle_datagram(addr(2), &gossip, Instant::from_millis(120_000));
     }
@@ -157,7 +156,7 @@ fn steady_state_allocates_nothing() {
 }
 
 #[test]
-fn packets_of_the_memberlist_wire_take_no_memory() {
+fn memberlist_packets_allocate_nothing() {
     let alive = |n| {
         Message::Alive(Alive {
             incarnation: 1,
@@ -187,7 +186,7 @@ fn packets_of_the_memberlist_wire_take_no_memory() {
         let messages = memberlist::read_packet(packet, origin, &mut unpacker).expect("a packet");
         assert_eq!(messages.filter(|message| message.is_ok()).count(), 10);
     };
-    // Until every buffer has been used.
+    // Warm up until every buffer has been used.
     round(true);
     let before = ALLOCATIONS.get();
     for n in 0..100 {

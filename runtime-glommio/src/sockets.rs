@@ -1,11 +1,11 @@
 //! glommio's sockets and timer, as a node's loop uses them.
 //!
-//! The ring treats a non-blocking socket as one that never waits. So the sockets are blocking,
-//! and what must not wait says so itself.
+//! io_uring fails operations on a non-blocking socket instead of waiting. The sockets are therefore
+//! blocking, and calls that must not wait request that themselves.
 //!
-//! No operation of the ring that takes something out of a socket is ever cancelled, as what it took
-//! might be lost. Datagrams are peeked at through the ring and received without waiting; accepts
-//! end when the listener is shut down.
+//! An operation that consumes data from a socket is never cancelled, because the data could be
+//! lost. Datagrams are peeked through the ring and then received without blocking. Accepts end when
+//! the listener is shut down.
 
 use std::cell::RefCell;
 use std::io;
@@ -22,7 +22,7 @@ use rustix::net::{RecvFlags, SendFlags, recvfrom, sendto};
 use serf_runtime::adapter;
 
 /// The timeout for an operation of the ring to end after it is interrupted.
-const PATIENCE: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The deadline of a timer that is not set.
 const NEVER: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -116,7 +116,7 @@ impl adapter::Datagrams for Datagrams {
         if let Ok(own) = self.direct.local_addr() {
             let _ = self.try_send(&[], reachable(own));
         }
-        within(PATIENCE, self.readable()).await;
+        within(CLOSE_TIMEOUT, self.readable()).await;
     }
 }
 
@@ -155,7 +155,7 @@ impl adapter::Listener for Listener {
             return;
         }
         let _ = rustix::net::shutdown(&self.direct, rustix::net::Shutdown::Both);
-        within(PATIENCE, self.accept()).await;
+        within(CLOSE_TIMEOUT, self.accept()).await;
     }
 }
 
@@ -194,8 +194,8 @@ impl adapter::Timer for Timer {
     }
 }
 
-async fn within<T>(patience: Duration, future: impl Future<Output = T>) {
-    let give_up = glommio::timer::sleep(patience);
+async fn within<T>(timeout: Duration, future: impl Future<Output = T>) {
+    let give_up = glommio::timer::sleep(timeout);
     or(async { drop(future.await) }, give_up).await;
 }
 

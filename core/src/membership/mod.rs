@@ -101,7 +101,7 @@ enum Transition {
 
 /// A change of the local view. The caller must pass it to [`Node::changed`](crate::Node::changed).
 #[derive(Debug)]
-#[must_use = "others have to be told"]
+#[must_use = "the change must be passed to `Node::changed`"]
 pub(crate) enum Change {
     /// Nothing.
     None,
@@ -173,12 +173,10 @@ impl Members {
         self.table.get(slot)
     }
 
-    /// Returns the record of this node.
     pub(crate) fn own(&self, cx: &Cx) -> &Record {
         self.get(cx.me).expect("a node never forgets itself")
     }
 
-    /// Returns the member of this name.
     pub(crate) fn named(&self, name: RawName<'_>) -> Option<&Record> {
         self.table.get(self.table.find(name)?)
     }
@@ -196,7 +194,6 @@ impl Members {
         self.table.get(slot)
     }
 
-    /// Returns the name of an accuser.
     pub(crate) fn name_of(&self, by: Accuser) -> Option<&Name> {
         self.unknown_names.name(by, &self.table)
     }
@@ -218,7 +215,6 @@ impl Members {
         self.table.reindex();
     }
 
-    /// Reserves capacity for `more` members.
     pub(crate) fn reserve(&mut self, more: usize) {
         self.table.reserve(more);
     }
@@ -229,8 +225,8 @@ impl Members {
     }
 
     /// Applies a transition. Nothing else changes a member's state, incarnation or intent.
-    fn transition(&mut self, slot: Slot, belief: Transition, cx: &mut Cx) {
-        match belief {
+    fn transition(&mut self, slot: Slot, next: Transition, cx: &mut Cx) {
+        match next {
             Transition::Alive { incarnation } => {
                 let gone = self.table.get(slot).is_some_and(|it| !it.state().is_live());
                 self.suspicions.remove(slot);
@@ -281,7 +277,6 @@ impl Members {
         self.transition(cx.me, Transition::Alive { incarnation }, cx);
     }
 
-    /// Marks this node as left.
     pub(crate) fn depart(&mut self, cx: &mut Cx) {
         let incarnation = self.table.get(cx.me).map_or(0, |own| own.incarnation);
         let state = State::Left;
@@ -309,7 +304,7 @@ mod tests {
     use crate::message::Accusation;
 
     #[test]
-    fn what_is_said_of_a_member_changes_what_is_believed_of_it_once() {
+    fn an_update_changes_the_local_view_once() {
         let mut cx = Cx::alone(Config::lan());
         let mut members = Members::new(Table::new(7));
         for (name, host) in [("me", 1), ("other", 2), ("third", 3)] {
@@ -318,15 +313,15 @@ mod tests {
             let profile = Arc::new(Profile::new(name, addr, Versions::CURRENT, &[]));
             members.insert(Record::new(profile, 1, State::Alive));
         }
-        let said = |incarnation| Accusation {
+        let accusation = |incarnation| Accusation {
             incarnation,
             name: "other".into(),
             from: "third".into(),
         };
         let state = |members: &Members| members.get(1).map(Record::state);
-        let suspected = members.on_suspect(&said(1), &mut cx);
+        let suspected = members.on_suspect(&accusation(1), &mut cx);
         assert!(matches!(suspected, Change::Suspected { slot: 1, .. }));
-        let again = members.on_suspect(&said(1), &mut cx);
+        let again = members.on_suspect(&accusation(1), &mut cx);
         assert!(matches!(again, Change::None), "{again:?}");
         assert_eq!(state(&members), Some(State::Suspect));
         // It has not refuted in time.

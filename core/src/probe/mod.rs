@@ -226,7 +226,6 @@ impl Detector {
         streams.then_some((seq, profile))
     }
 
-    /// Records the stream of the probe in flight.
     pub(crate) fn set_stream(&mut self, stream: StreamId) {
         if let Some(probe) = &mut self.probe {
             probe.stream = Some(stream);
@@ -287,8 +286,8 @@ impl Detector {
             true => missed.max(0),
             false => 1,
         };
-        // A member that has moved says nothing about this node's health. Otherwise a node that has
-        // missed many moves would slow down just when it has most to probe.
+        // A moved member is no evidence of poor local health. Otherwise a node that has missed many
+        // moves would slow down just when it has most to probe.
         match record.is_claimed() {
             true => self.contested.on_silent_holder(),
             false => self.adjust_health(blame, cx),
@@ -307,7 +306,6 @@ impl Detector {
         self.probe.take()
     }
 
-    /// Cancels the probe in flight.
     pub(crate) fn abandon_probe(&mut self, cx: &mut Cx) {
         self.take_probe(cx);
     }
@@ -316,7 +314,6 @@ impl Detector {
         self.target() == Some(slot)
     }
 
-    /// Returns the member that is being probed.
     pub(crate) fn target(&self) -> Option<Slot> {
         self.probe.as_ref().map(|probe| probe.slot)
     }
@@ -364,7 +361,6 @@ impl Detector {
         }
     }
 
-    /// Lifeguard's local health score.
     pub(crate) const fn health(&self) -> u8 {
         self.awareness.score()
     }
@@ -433,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn who_answers_in_time_is_well_and_who_does_not_has_failed() {
+    fn a_probe_succeeds_with_a_timely_ack_and_fails_without_one() {
         for answers in [true, false] {
             let mut cx = Cx::alone(Config::lan());
             let members = two();

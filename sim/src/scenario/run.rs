@@ -65,7 +65,6 @@ impl Scenario {
 }
 
 impl Trial {
-    /// Runs the scenario.
     pub(super) fn simulate(
         &self,
         seed: u64,
@@ -273,8 +272,8 @@ impl Trial {
             .unwrap_or_default()
     }
 
-    /// Schedules all faults and all work. Each draws its nodes from a generator of its own, which
-    /// depends on what it is and not on its place, so that leaving one out changes no other.
+    /// Schedules all faults and all work. Each entry has its own generator, seeded by its content
+    /// and not by its position, so that removing one changes no other.
     pub(super) fn plan(&self, world: &mut World, seed: u64) {
         for fault in &self.faults {
             let rng = &mut draws(seed, fault);
@@ -401,7 +400,6 @@ pub(super) const WRONG_AGAIN: &str = "seconds in which views were wrong again";
 /// How often the heal step had to act.
 pub(super) const INTERVENTIONS: &str = "operator interventions";
 
-/// Returns one of the run's own counters.
 fn count<'a>(report: &'a mut Report, what: &str) -> &'a mut u64 {
     let about = report.checks.entry("all views agree".to_owned());
     about.or_default().entry(what.to_owned()).or_default()

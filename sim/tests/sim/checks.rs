@@ -44,7 +44,7 @@ fn verdicts(mut check: impl Check, world: &World, events: &[Event]) -> Vec<bool>
 }
 
 /// Events about node 3 at its first incarnation and, after a refutation, at its second.
-fn news(world: &World, kind: MemberEventKind) -> Event {
+fn member_event(world: &World, kind: MemberEventKind) -> Event {
     let node = world.node(3).expect("it runs");
     Event::Member(MemberEvent {
         kind,
@@ -54,31 +54,34 @@ fn news(world: &World, kind: MemberEventKind) -> Event {
 }
 
 #[test]
-fn a_return_without_a_newer_word_is_wrong() -> Result<(), Failure> {
+fn a_revival_without_a_higher_incarnation_fails() -> Result<(), Failure> {
     let mut world = joined(World::builder(1))?;
     let (failed, join) = (
-        news(&world, MemberEventKind::Failed),
-        news(&world, MemberEventKind::Join),
+        member_event(&world, MemberEventKind::Failed),
+        member_event(&world, MemberEventKind::Join),
     );
     world.set_tags(3, &serf_core::Tags::new()).expect("it runs");
-    let newer = news(&world, MemberEventKind::Join);
-    let told = [join.clone(), failed.clone(), newer.clone()];
-    assert_eq!(verdicts(Returns::default(), &world, &told), [true; 3]);
-    let told = [failed, join.clone()];
-    assert_eq!(verdicts(Returns::default(), &world, &told), [true, false]);
-    let told = [newer, join];
+    let newer = member_event(&world, MemberEventKind::Join);
+    let observed = [join.clone(), failed.clone(), newer.clone()];
+    assert_eq!(verdicts(Returns::default(), &world, &observed), [true; 3]);
+    let observed = [failed, join.clone()];
     assert_eq!(
-        verdicts(Incarnations::default(), &world, &told),
+        verdicts(Returns::default(), &world, &observed),
+        [true, false]
+    );
+    let observed = [newer, join];
+    assert_eq!(
+        verdicts(Incarnations::default(), &world, &observed),
         [true, false]
     );
     Ok(())
 }
 
 #[test]
-fn a_member_that_was_never_started_is_wrong() -> Result<(), Failure> {
+fn a_member_that_was_never_started_fails() -> Result<(), Failure> {
     let mut world = joined(World::builder(11))?;
     let ghost = world.add();
-    let real = news(&world, MemberEventKind::Join);
+    let real = member_event(&world, MemberEventKind::Join);
     assert_eq!(verdicts(Returns::default(), &world, &[real]), [true]);
     world.start(ghost);
     let Some(member) = world.node(ghost).map(serf_core::Node::local) else {
@@ -96,7 +99,7 @@ fn a_member_that_was_never_started_is_wrong() -> Result<(), Failure> {
 }
 
 /// Sends a user event from node 4 to all nodes.
-fn tell_all(world: &mut World) -> Result<Event, Failure> {
+fn broadcast_event(world: &mut World) -> Result<Event, Failure> {
     world.log_events();
     world.user_event(4, "deploy", b"7").expect("it runs");
     world.run_for(5 * SECOND)?;
@@ -117,23 +120,23 @@ fn sent(event: &Event) -> What<'_> {
 }
 
 #[test]
-fn the_past_is_wrong_for_whoever_did_not_ask_for_it() -> Result<(), Failure> {
+fn delivering_past_events_without_replay_fails() -> Result<(), Failure> {
     let mut world = joined(World::builder(2))?;
     world.run_for(20 * SECOND)?;
     let at = world.now();
-    let event = tell_all(&mut world)?;
+    let event = broadcast_event(&mut world)?;
     world.run_for(15 * SECOND)?;
     let new = world.add();
     let params: &Params = world.node(1).expect("it runs").params();
     for (operation, right) in [(Operation::Join, false), (Operation::JoinReplaying, true)] {
         let mut check = Delivery::default().caught_up_within(SECOND);
-        let told = Observation {
+        let observed = Observation {
             at,
             node: 4,
             what: sent(&event),
             world: &world,
         };
-        assert_eq!(check.observe(&told), Ok(()));
+        assert_eq!(check.observe(&observed), Ok(()));
         let mut accepts = accepts(&mut check, &world);
         assert!((0..10).all(|node| accepts(node, What::Event(&event))));
         let snapshot = None;
@@ -145,12 +148,12 @@ fn the_past_is_wrong_for_whoever_did_not_ask_for_it() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_second_delivery_and_an_event_of_nobody_are_wrong() -> Result<(), Failure> {
+fn duplicate_and_unsent_events_fail() -> Result<(), Failure> {
     let mut world = joined(World::builder(2))?;
-    let event = tell_all(&mut world)?;
+    let event = broadcast_event(&mut world)?;
     let mut check = Delivery::default();
     let mut accepts = accepts(&mut check, &world);
-    assert!(!accepts(1, What::Event(&event)), "nobody sent it");
+    assert!(!accepts(1, What::Event(&event)), "no node sent it");
     let sent = sent(&event);
     assert!(accepts(4, sent));
     assert!(accepts(1, What::Event(&event)));
@@ -164,7 +167,7 @@ fn a_second_delivery_and_an_event_of_nobody_are_wrong() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_second_answer_and_one_that_nobody_asked_for_are_wrong() -> Result<(), Failure> {
+fn duplicate_and_unsolicited_answers_fail() -> Result<(), Failure> {
     let mut world = joined(World::builder(9))?;
     world.answer_queries();
     let params = serf_core::QueryParams::default();
@@ -176,7 +179,7 @@ fn a_second_answer_and_one_that_nobody_asked_for_are_wrong() -> Result<(), Failu
     let mut accepts = accepts(&mut check, &world);
     let name = "load";
     let answered = What::Answered { query, answer };
-    assert!(!accepts(4, answered), "nobody asked");
+    assert!(!accepts(4, answered), "no query was sent");
     assert!(accepts(4, What::Asked { query, name }));
     assert!(accepts(4, answered));
     assert!(!accepts(4, answered), "the second time");
@@ -226,7 +229,7 @@ fn events_have_to_reach_all_in_time_to_the_nanosecond() -> Result<(), Failure> {
 }
 
 #[test]
-fn disagreement_past_the_bound_is_wrong() -> Result<(), Failure> {
+fn disagreement_past_the_bound_fails() -> Result<(), Failure> {
     // With a ten-minute suspicion timeout, the crashed node stays alive in all views.
     let config = Config {
         suspicion_mult: 600,
@@ -247,7 +250,7 @@ fn disagreement_past_the_bound_is_wrong() -> Result<(), Failure> {
 
 /// Node 7 misses the tag update of node 3.
 #[test]
-fn a_difference_that_nothing_evens_out_is_wrong() -> Result<(), Failure> {
+fn a_difference_that_is_never_repaired_fails() -> Result<(), Failure> {
     for (exchanges, held) in [(30 * SECOND, true), (Duration::ZERO, false)] {
         let config = Config {
             push_pull_interval: exchanges,
@@ -272,7 +275,7 @@ fn a_difference_that_nothing_evens_out_is_wrong() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_false_failure_is_counted_or_wrong() -> Result<(), Failure> {
+fn a_false_positive_is_counted_or_fails() -> Result<(), Failure> {
     let suffer = |builder: Builder| {
         let mut world = joined(builder)?;
         world.run_for(90 * SECOND)?;
@@ -299,7 +302,7 @@ fn a_false_failure_is_counted_or_wrong() -> Result<(), Failure> {
 }
 
 #[test]
-fn traffic_past_the_budget_is_wrong() -> Result<(), Failure> {
+fn traffic_past_the_budget_fails() -> Result<(), Failure> {
     let mut world = joined(World::builder(6).check(Traffic::limit(20)))?;
     assert_eq!(
         expected(world.run_for(30 * SECOND)),
@@ -309,7 +312,7 @@ fn traffic_past_the_budget_is_wrong() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_budget_is_for_seconds_of_the_clock_of_a_node() -> Result<(), Failure> {
+fn the_traffic_budget_follows_the_clock_of_each_node() -> Result<(), Failure> {
     let run = |limit: u64, fast: bool| {
         // Enough probes to average out the random choice of targets.
         let config = Config {
@@ -368,7 +371,7 @@ fn every_check_had_something_to_judge() -> Result<(), Failure> {
 }
 
 #[test]
-fn an_unchecked_world_does_the_same() -> Result<(), Failure> {
+fn checks_do_not_change_a_run() -> Result<(), Failure> {
     let run = |builder: Builder| {
         let mut world = joined(builder)?;
         world.crash(3);

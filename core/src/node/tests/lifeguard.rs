@@ -70,7 +70,7 @@ fn an_unconfirmed_suspicion_lasts_longest_with_lifeguard_and_shortest_without() 
 }
 
 #[test]
-fn a_suspicion_that_ends_by_late_confirmations_does_not_look_like_standing_still() {
+fn a_suspicion_that_ends_by_late_confirmations_is_not_counted_as_a_stall() {
     let mut cluster = unacknowledged(NO_PROBE);
     accuse(&mut cluster, 3, 0);
     cluster.run(10 * SECOND);
@@ -85,7 +85,7 @@ fn a_suspicion_that_ends_by_late_confirmations_does_not_look_like_standing_still
 }
 
 /// The messages of the first packet that node 0 sends to a member that it suspects.
-fn told_with_the_probe(lifeguard: Lifeguard) -> Vec<bool> {
+fn accusations_in_probe(lifeguard: Lifeguard) -> Vec<bool> {
     let mut lone = Cluster::joined(2, config(lifeguard));
     accuse(&mut lone, 1, 1);
     let mut buf = Vec::new();
@@ -111,18 +111,18 @@ fn told_with_the_probe(lifeguard: Lifeguard) -> Vec<bool> {
 }
 
 #[test]
-fn a_suspected_member_is_told_first_of_all_in_the_buddy_system() {
-    assert_eq!(told_with_the_probe(Lifeguard::ON).get(1), Some(&true));
+fn the_buddy_system_puts_the_suspicion_first_in_a_packet_to_the_suspect() {
+    assert_eq!(accusations_in_probe(Lifeguard::ON).get(1), Some(&true));
 }
 
 /// Returns which of two suspect or dead members get their accusation first in a gossip packet.
-fn told_first_with_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAddr> {
+fn accused_first_in_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAddr> {
     let mut lone = Cluster::joined(3, config(lifeguard));
     for accused in [1, 2] {
         accuse(&mut lone, accused, 3 - accused);
     }
     let node = &mut lone.nodes[0];
-    let (mut buf, mut told) = (Vec::new(), BTreeSet::new());
+    let (mut buf, mut notified) = (Vec::new(), BTreeSet::new());
     let mut end = lone.now + SECOND;
     loop {
         buf.clear();
@@ -135,7 +135,7 @@ fn told_first_with_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAd
                 if dead && !dead_now {
                     end = deadline + SECOND;
                 } else if deadline > end {
-                    return told;
+                    return notified;
                 }
                 node.handle_tick(deadline);
             }
@@ -147,7 +147,7 @@ fn told_first_with_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAd
                     _ => continue,
                 };
                 if (1..3).any(|n| about == name(n) && to == addr(n)) {
-                    told.insert(to);
+                    notified.insert(to);
                 }
             }
             _ => {}
@@ -156,15 +156,15 @@ fn told_first_with_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAd
 }
 
 #[test]
-fn gossip_tells_whom_it_goes_to_first_of_all_what_it_is_accused_of() {
+fn gossip_to_an_accused_member_starts_with_its_accusation() {
     for dead in [false, true] {
-        let told = told_first_with_gossip(Lifeguard::ON, dead);
-        assert_eq!(told, [addr(1), addr(2)].into(), "dead: {dead}");
+        let notified = accused_first_in_gossip(Lifeguard::ON, dead);
+        assert_eq!(notified, [addr(1), addr(2)].into(), "dead: {dead}");
     }
 }
 
 #[test]
-fn the_ack_to_a_failed_member_says_that_it_is_dead() {
+fn the_ack_to_a_failed_member_carries_its_dead_message() {
     let mut cluster = Cluster::joined(3, Config::lan());
     cluster.down.insert(2);
     // After this, gossip no longer carries the failure.
@@ -194,7 +194,7 @@ fn a_crash_costs_the_others_no_health_as_nacks_come_in_time() {
         cluster.run(12 * interval);
         let failed = |node: &Node| node.counters().failed_probes;
         let failed: u64 = cluster.nodes[..7].iter().map(failed).sum();
-        assert!(failed > 0, "nobody has probed it");
+        assert!(failed > 0, "no peer has probed it");
         let blamed = |(_, event): &&(usize, Event)| matches!(event, Event::HealthChanged { .. });
         let blamed = cluster.events.iter().filter(blamed).count();
         assert_eq!(
@@ -220,7 +220,7 @@ fn probes_unanswered(lifeguard: Lifeguard) -> u64 {
 }
 
 #[test]
-fn a_node_that_nobody_answers_probes_less_often_unless_that_is_off() {
+fn a_node_without_acks_probes_less_often_unless_that_is_disabled() {
     let steady = probes_unanswered(Lifeguard {
         probe: false,
         ..Lifeguard::ON

@@ -227,7 +227,7 @@ fn a_silent_member_is_suspected_then_declared_failed_by_all_with_the_accusers_na
         },
         _ => None,
     });
-    let accusers = accusers.expect("somebody's suspicion expired");
+    let accusers = accusers.expect("a suspicion expired");
     assert!((0..3).any(|n| accusers.contains(&name(n))), "{accusers:?}");
     for other in 0..3 {
         for n in 0..3 {
@@ -410,7 +410,7 @@ fn every_probe_has_its_full_time_although_the_one_before_was_late() {
     let mut cluster = Cluster::joined(2, config);
     cluster.down.insert(1);
     let before = *cluster.nodes[0].counters();
-    // The wake-up after a ping, at which helpers would be asked, comes late; all others in time.
+    // Only the wake-up for the indirect probe is late.
     let late = Duration::from_millis(3);
     let (mut begun, mut failed) = (cluster.now, 0);
     for _ in 0..200 {
