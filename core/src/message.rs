@@ -18,13 +18,15 @@ pub(crate) use broadcast::{
     SyncExtension, Topic, trailing,
 };
 pub use broadcast::{Checksums, Hop, HopAck};
+pub use filter::{Filter, Filters, Names};
 pub use kv::{StateChange, StateDelta, StateDigest, StateVersion};
 pub use serf::{
-    Clocks, EventId, EventOffer, Filter, Filters, JoinIntent, LeaveIntent, MemberTime, Names,
-    Query, QueryResponse, Relay, SerfMessage, StateEntry, UserEvent,
+    Clocks, EventId, EventOffer, JoinIntent, LeaveIntent, MemberTime, Query, QueryResponse, Relay,
+    SerfMessage, StateEntry, UserEvent,
 };
 
 mod broadcast;
+mod filter;
 mod kv;
 mod serf;
 

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::packet::MessageError;
+use super::MessageError;
 use super::sized::{append_bytes, append_sized, next_sized, split_sized};
 use crate::message::{self, Filter, Filters, RawName};
 
@@ -29,7 +29,7 @@ fn append_names<'n>(out: &mut Vec<u8>, names: impl Iterator<Item = RawName<'n>>)
 }
 
 /// Appends filters, transcoding them if necessary.
-pub(super) fn append_filters(out: &mut Vec<u8>, filters: Filters<'_>) {
+fn append_filters(out: &mut Vec<u8>, filters: Filters<'_>) {
     for filter in filters.iter() {
         match filter {
             Some(Filter::Nodes(names)) => append_names(out, names),
@@ -119,3 +119,34 @@ impl<'a> Iterator for Names<'a> {
 }
 
 impl core::iter::FusedIterator for Names<'_> {}
+
+/// A query's filters, transcoded to the native encoding if necessary.
+pub(crate) mod field {
+    use alloc::vec::Vec;
+
+    use serde::de::{Deserialize, Deserializer};
+    use serde::ser::Serializer;
+
+    use super::{Filters, append_filters};
+
+    pub(crate) fn serialize<S: Serializer>(
+        filters: &Filters<'_>,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        match filters {
+            Filters::Native(bytes) => serializer.serialize_bytes(bytes),
+            Filters::Memberlist(_) => {
+                let mut bytes = Vec::new();
+                append_filters(&mut bytes, *filters);
+                serializer.serialize_bytes(&bytes)
+            }
+        }
+    }
+
+    #[inline]
+    pub(crate) fn deserialize<'de: 'a, 'a, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Filters<'a>, D::Error> {
+        <&[u8]>::deserialize(deserializer).map(Filters::Native)
+    }
+}

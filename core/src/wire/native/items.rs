@@ -5,7 +5,7 @@ use core::marker::PhantomData;
 
 use serde::{Deserialize, Serialize};
 
-use super::packet::MessageError;
+use super::MessageError;
 use super::sized::{append, append_sized, next_sized, take};
 
 /// Appends a value to a list. Returns `false` and changes nothing if the list would exceed `limit`

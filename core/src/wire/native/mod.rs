@@ -106,7 +106,7 @@
 mod alive;
 mod coordinate;
 pub(crate) mod field;
-mod filter;
+pub(crate) mod filter;
 mod items;
 mod packet;
 mod probe;
@@ -121,9 +121,7 @@ pub(crate) use alive::Announcement;
 pub use coordinate::{CoordinateError, read_coordinate, write_coordinate};
 pub use filter::{FilterEntries, Names, append_node_filter, append_tag_filter};
 pub use items::{Items, append_item};
-pub use packet::{
-    MessageError, Messages, PacketError, PacketWriter, append_message, read_message, read_packet,
-};
+pub use packet::{Messages, PacketError, PacketWriter, append_message, read_message, read_packet};
 pub(crate) use sized::encode;
 pub(crate) use state::sync_extension;
 pub use state::{StateEntries, StateWriter};
@@ -150,6 +148,20 @@ const CHECKSUM_LEN: usize = 4;
 #[must_use]
 pub const fn is_first_byte(byte: u8) -> bool {
     byte & 0xf0 == MAGIC
+}
+
+/// An error in one message or push/pull entry. It does not affect the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum MessageError {
+    /// The kind is unknown, and may belong to a newer version.
+    #[error("a message of unknown kind {kind}")]
+    Unknown {
+        /// The unknown kind.
+        kind: u8,
+    },
+    /// The message is truncated or has an invalid field.
+    #[error("a malformed message")]
+    Malformed,
 }
 
 /// Message kinds. Packets and streams share one numbering.

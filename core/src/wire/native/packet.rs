@@ -10,7 +10,7 @@ use super::probe::{
 };
 use super::serf::{append_serf, read_serf};
 use super::sized::{append, begin_sized, end_sized, next_sized, take};
-use super::{CHECKSUM_LEN, FIRST_BYTE, check_first_byte, checksum, kind};
+use super::{CHECKSUM_LEN, FIRST_BYTE, MessageError, check_first_byte, checksum, kind};
 use crate::message::Message;
 
 pub(super) const HEADER_LEN: usize = 1 + CHECKSUM_LEN;
@@ -249,18 +249,4 @@ fn read_other(message: &[u8]) -> Result<Message<'_>, MessageError> {
         _ => return read_serf(kind, fields).map(Message::Serf),
     }
     .ok_or(MessageError::Malformed)
-}
-
-/// An error in one message or push/pull entry. It does not affect the others.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum MessageError {
-    /// The kind is unknown, and may belong to a newer version.
-    #[error("a message of unknown kind {kind}")]
-    Unknown {
-        /// The unknown kind.
-        kind: u8,
-    },
-    /// The message is truncated or has an invalid field.
-    #[error("a malformed message")]
-    Malformed,
 }

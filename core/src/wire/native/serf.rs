@@ -2,9 +2,8 @@
 
 use alloc::vec::Vec;
 
-use super::kind;
-use super::packet::MessageError;
 use super::sized::{append, take};
+use super::{MessageError, kind};
 use crate::message::SerfMessage;
 
 pub(super) fn append_serf(out: &mut Vec<u8>, message: &SerfMessage<'_>) {

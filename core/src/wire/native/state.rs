@@ -5,7 +5,7 @@
 
 use alloc::vec::Vec;
 
-use super::packet::MessageError;
+use super::MessageError;
 use super::sized::{append, append_sized, next_sized, split_sized, take};
 use crate::message::SyncExtension;
 use crate::message::{Clocks, MemberTime, StateEntry, UserEvent};

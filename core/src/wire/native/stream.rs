@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use super::MessageError;
 use super::alive::{Announcement, append_entry, read_entry};
-use super::packet::MessageError;
 use super::serf::{append_serf, read_serf};
 use super::sized::{append, append_bytes, append_sized, next_sized, split_sized, take};
 use super::{CHECKSUM_LEN, FIRST_BYTE, check_first_byte, checksum, kind};
