@@ -25,7 +25,7 @@ ROOT = Path(__file__).resolve().parents[2]
 OUT = ROOT / "target/mutants"
 TREE = OUT / "tree"
 
-FEATURES = "broadcast clock context coordinates direct events gossip kv legacy membership probe push_pull queries repair"
+FEATURES = "batch broadcast clock context coordinates direct events gossip kv legacy membership probe push_pull queries repair"
 PROTOCOL = [f"{folder}/**" for folder in f"{FEATURES} keyring node snapshot transport".split()]
 # What only the agent calls, parsers of operator input, journals and the invariants themselves.
 NOT_PROTOCOL = ["coalesce.rs", "lossy.rs", "pattern.rs"]

@@ -17,7 +17,7 @@ pub(crate) enum IntentOutcome {
     /// The intent was applied.
     Changed(Change),
     /// A stale leave intent about this node. The sender has missed this later intent.
-    Unheard(Intent),
+    Superseded(Intent),
     /// A leave intent about this node, which must be refuted.
     Wrong,
 }
@@ -37,7 +37,7 @@ impl Members {
         let sends_away = slot == cx.me && intent.is_leave();
         if intent <= record.intent {
             return match sends_away && cx.is_running() {
-                true => IntentOutcome::Unheard(record.intent),
+                true => IntentOutcome::Superseded(record.intent),
                 false => IntentOutcome::Old,
             };
         }

@@ -241,7 +241,7 @@ impl Node {
                 self.changed(change, Source::Local);
                 true
             }
-            IntentOutcome::Unheard(later) => {
+            IntentOutcome::Superseded(later) => {
                 self.queue_intent(self.cx.name.clone(), later, false);
                 false
             }

@@ -165,7 +165,7 @@ impl Node {
     /// isolated.
     #[must_use]
     pub fn cannot_decrypt(&self) -> bool {
-        self.transport.envelope.is_deaf()
+        self.transport.envelope.cannot_decrypt()
     }
 
     pub(super) fn own_record(&self) -> &Record {

@@ -41,7 +41,7 @@ pub(crate) struct Envelope {
     /// The time of the last report of a decryption failure.
     reported_at: Option<Instant>,
     /// Set if nothing has been decrypted since `reported_at`.
-    deaf: bool,
+    undecryptable: bool,
     /// Set if the current input arrived in plaintext although there are keys.
     #[serde(skip)]
     exposed: bool,
@@ -74,7 +74,7 @@ impl Envelope {
             scratch: Vec::new(),
             opened: None,
             reported_at: None,
-            deaf: false,
+            undecryptable: false,
             exposed: false,
             exposes: false,
             behind: BTreeMap::new(),
@@ -175,8 +175,8 @@ impl Envelope {
     }
 
     /// Returns `true` if no recent input could be decrypted.
-    pub(crate) const fn is_deaf(&self) -> bool {
-        self.deaf
+    pub(crate) const fn cannot_decrypt(&self) -> bool {
+        self.undecryptable
     }
 
     /// Returns the bytes available for messages in a packet of `budget` bytes.
@@ -243,8 +243,8 @@ impl Envelope {
     /// Records a successful decryption.
     fn on_decrypted(&mut self, cx: &mut Cx) {
         self.opened = Some(cx.now);
-        if self.deaf {
-            self.deaf = false;
+        if self.undecryptable {
+            self.undecryptable = false;
             cx.event(Event::Decrypting);
         }
     }
@@ -260,7 +260,7 @@ impl Envelope {
         // Without keys, this node can still read its own cluster, so the sender is misconfigured.
         let all = self.ring.is_some() && !recently(&self.opened);
         self.reported_at = Some(cx.now);
-        self.deaf = all;
+        self.undecryptable = all;
         cx.event(Event::Undecryptable { from, all });
     }
 

@@ -4,7 +4,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use super::plan::Plan;
-use super::{Fault, Invalid, Network, Nodes, Span, Whom};
+use super::{Affected, Fault, Invalid, Network, Nodes, Span};
 use crate::{Op, World};
 
 /// A `[[fault]]` entry with `wall_clock`, `full_queue` or `full_disk`. None affects membership.
@@ -21,8 +21,8 @@ pub struct HostFault {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct HostFaultKind {
     pub(super) wall_clock: Option<WallClock>,
-    pub(super) full_queue: Option<Whom>,
-    pub(super) full_disk: Option<Whom>,
+    pub(super) full_queue: Option<Affected>,
+    pub(super) full_disk: Option<Affected>,
 }
 
 impl HostFaultKind {
@@ -64,7 +64,7 @@ impl HostFault {
     pub(super) fn plain(&self) -> Fault {
         let mut fault = self.schedule.clone();
         if let Some(nodes) = self.nodes().cloned() {
-            fault.pause = Some(Whom { nodes });
+            fault.pause = Some(Affected { nodes });
         }
         fault
     }

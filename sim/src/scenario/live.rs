@@ -12,7 +12,7 @@ use super::{
 };
 use crate::Failure;
 use crate::Op;
-use crate::chronicle::{Hop, News, Ripples};
+use crate::chronicle::{Hop, Ripples, UpdateKind};
 use crate::hosts::State;
 use crate::world::{Truth, World};
 
@@ -306,7 +306,7 @@ impl Live {
         let began = self.began();
         let mut lines: Vec<(f64, String)> = Vec::new();
         // The update about this node that is spreading: its kind, its receipt count and its line.
-        let mut spreading: Option<(News, usize, usize)> = None;
+        let mut spreading: Option<(UpdateKind, usize, usize)> = None;
         let hops = self.world.find_check::<Ripples>().into_iter();
         for hop in hops.flat_map(|ripples| ripples.since(0)) {
             let at = hop.at - began;
@@ -314,7 +314,7 @@ impl Live {
                 if let Some(text) = self.own(hop) {
                     lines.push((at, text));
                 }
-            } else if hop.about == node && hop.news != News::Event {
+            } else if hop.about == node && hop.news != UpdateKind::Event {
                 let text = others(hop.news);
                 let by = self.world.name(hop.node);
                 match &mut spreading {
@@ -348,21 +348,21 @@ impl Live {
             None => "finds that".to_owned(),
         };
         Some(match hop.news {
-            News::Event => match hop.from {
+            UpdateKind::Event => match hop.from {
                 Some(from) => format!("receives an event from {}", self.world.name(from)),
                 None => "sends an event".to_owned(),
             },
-            News::Suspected if hop.from.is_none() => {
+            UpdateKind::Suspected if hop.from.is_none() => {
                 format!("gets no answer from {about}, and suspects it")
             }
-            News::Suspected => format!("{from} {about} is suspected"),
-            News::Failed => format!("{from} {about} has failed"),
-            News::Left => format!("{from} {about} has left"),
-            News::Joined if hop.about == hop.node => return None,
-            News::Joined => format!("{from} {about} is alive"),
-            News::Refuted => "refutes a suspicion".to_owned(),
-            News::Stopped => "crashes".to_owned(),
-            News::Started => "starts".to_owned(),
+            UpdateKind::Suspected => format!("{from} {about} is suspected"),
+            UpdateKind::Failed => format!("{from} {about} has failed"),
+            UpdateKind::Left => format!("{from} {about} has left"),
+            UpdateKind::Joined if hop.about == hop.node => return None,
+            UpdateKind::Joined => format!("{from} {about} is alive"),
+            UpdateKind::Refuted => "refutes a suspicion".to_owned(),
+            UpdateKind::Stopped => "crashes".to_owned(),
+            UpdateKind::Started => "starts".to_owned(),
         })
     }
 
@@ -430,11 +430,11 @@ fn letter(state: State) -> char {
     }
 }
 
-fn others(news: News) -> &'static str {
-    match news {
-        News::Suspected => "learn that it is suspected",
-        News::Failed => "mark it as failed",
-        News::Left => "learn that it has left",
+fn others(kind: UpdateKind) -> &'static str {
+    match kind {
+        UpdateKind::Suspected => "learn that it is suspected",
+        UpdateKind::Failed => "mark it as failed",
+        UpdateKind::Left => "learn that it has left",
         _ => "mark it as alive",
     }
 }

@@ -71,9 +71,11 @@ use serde::{Deserialize, Serialize};
 pub use builtin::{Builtin, builtins};
 pub use cluster::Cluster;
 pub use expect::{Expect, Standard};
+#[doc(hidden)]
+pub use fault::Affected as Whom;
 pub use fault::{
-    Back, Crash, Drift, Fault, Flap, ForceLeave, GiveKeys, Join, Links, Namesake, Narrow,
-    Partition, Poison, Restart, ReuseAddress, RotateKey, Slander, Slow, Stutter, Traffic, Whom,
+    Affected, Back, Crash, Drift, Fault, Flap, ForceLeave, GiveKeys, Join, Links, Namesake, Narrow,
+    Partition, Poison, Restart, ReuseAddress, RotateKey, Slander, Slow, Stutter, Traffic,
 };
 pub use group::{Group, Speaks};
 pub use host_fault::HostFault;

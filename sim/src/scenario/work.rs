@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::plan::{return_empty, start_and_join};
 use super::value::only_one;
-use super::{Invalid, Nodes, Query, Span, Whom};
+use super::{Affected, Invalid, Nodes, Query, Span};
 use crate::Op;
 use crate::engine::rng::below;
 use crate::world::World;
@@ -29,16 +29,16 @@ pub struct Work {
     pub event: Option<Event>,
     /// A node changes its tags.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub tags: Option<Whom>,
+    pub tags: Option<Affected>,
     /// Sends a query.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub query: Option<Query>,
     /// The next of these nodes starts and joins, until all have.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub join: Option<Whom>,
+    pub join: Option<Affected>,
     /// The next of these nodes leaves, until all have.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub leave: Option<Whom>,
+    pub leave: Option<Affected>,
     /// A node stops and later rejoins.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub churn: Option<Churn>,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serf_core::{Params, QueryParams, StateBatch, StateScope};
 
 use super::work::{all, is_all};
-use super::{Invalid, Nodes, Share, Span, Whom, Work, is_default};
+use super::{Affected, Invalid, Nodes, Share, Span, Work, is_default};
 use crate::engine::rng::below;
 use crate::{Op, World};
 
@@ -112,7 +112,7 @@ impl Workload {
         let writers = self.options.state.as_ref().map(|it| &it.nodes);
         let senders = self.options.message.as_ref().map(|it| &it.nodes);
         if let Some(nodes) = writers.or(senders).cloned() {
-            work.tags = Some(Whom { nodes });
+            work.tags = Some(Affected { nodes });
         }
         work
     }

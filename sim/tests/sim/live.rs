@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serf_sim::chronicle::News;
+use serf_sim::chronicle::UpdateKind;
 use serf_sim::scenario::{Frame, Live, Scenario};
 
 const CALM: &str = "lasts = \"1m\"\ncluster = { nodes = 30, joined = true }";
@@ -47,7 +47,7 @@ fn an_event_and_a_death_are_seen_hop_by_hop() {
     live.event(3);
     let frames = run(&mut live, 3_000);
     let hops = frames.iter().flat_map(|frame| &frame.hops);
-    let receipts: Vec<_> = hops.filter(|hop| hop.news == News::Event).collect();
+    let receipts: Vec<_> = hops.filter(|hop| hop.news == UpdateKind::Event).collect();
     assert_eq!(receipts.len(), 30);
     assert_eq!((receipts[0].node, receipts[0].from), (3, None));
     // Every other node received it from one that had it earlier.

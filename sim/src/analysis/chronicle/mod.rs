@@ -18,7 +18,9 @@ use crate::hosts::State;
 use crate::world::World;
 
 pub use incidents::{Accusation, Excuse, Incident};
-pub use ripples::{Hop, News, Ripples};
+#[doc(hidden)]
+pub use ripples::UpdateKind as News;
+pub use ripples::{Hop, Ripples, UpdateKind};
 pub use samples::{Cell, Sample};
 pub use spread::Spread;
 pub use tracer::Tracer;

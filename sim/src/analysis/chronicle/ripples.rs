@@ -18,7 +18,7 @@ pub struct Hop {
     /// The node.
     pub node: usize,
     /// The kind of update.
-    pub news: News,
+    pub news: UpdateKind,
     /// The member that it is about.
     pub about: usize,
 }
@@ -26,7 +26,7 @@ pub struct Hop {
 /// The kind of update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum News {
+pub enum UpdateKind {
     /// A user event.
     Event,
     /// A member is suspected.
@@ -75,7 +75,7 @@ impl Ripples {
         self.views.about(member) as usize
     }
 
-    fn note(&mut self, seen: &Observation<'_>, news: News, about: usize) {
+    fn note(&mut self, seen: &Observation<'_>, news: UpdateKind, about: usize) {
         if self.hops.len() == KEPT {
             self.hops.pop_front();
         }
@@ -100,14 +100,14 @@ impl Check for Ripples {
             What::Waits { until: None, .. } => self.views.forget(node),
             What::Done(Operation::Crash) => {
                 self.views.forget(node);
-                self.note(seen, News::Stopped, node);
+                self.note(seen, UpdateKind::Stopped, node);
             }
-            What::Done(Operation::Start) => self.note(seen, News::Started, node),
-            What::Event(Event::User(_)) => self.note(seen, News::Event, node),
-            What::Event(Event::Refuted { .. }) => self.note(seen, News::Refuted, node),
+            What::Done(Operation::Start) => self.note(seen, UpdateKind::Started, node),
+            What::Event(Event::User(_)) => self.note(seen, UpdateKind::Event, node),
+            What::Event(Event::Refuted { .. }) => self.note(seen, UpdateKind::Refuted, node),
             What::Event(Event::Suspected { member, .. }) => {
                 if let Some(about) = world.index_of(member.name()) {
-                    self.note(seen, News::Suspected, about);
+                    self.note(seen, UpdateKind::Suspected, about);
                 }
             }
             What::Event(Event::Member(change)) => {
@@ -117,9 +117,9 @@ impl Check for Ripples {
                 let failed = change.kind == MemberEventKind::Failed;
                 self.views.set(node, about, failed);
                 let news = match change.kind {
-                    MemberEventKind::Failed => News::Failed,
-                    MemberEventKind::Join => News::Joined,
-                    MemberEventKind::Leave => News::Left,
+                    MemberEventKind::Failed => UpdateKind::Failed,
+                    MemberEventKind::Join => UpdateKind::Joined,
+                    MemberEventKind::Leave => UpdateKind::Left,
                     _ => return Ok(()),
                 };
                 self.note(seen, news, about);

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::Postmortem;
 use super::outage::{Kind, Outage, Streams};
 use crate::scenario::{
-    Back, Cluster, Crash, Expect, Fault, Network, Nodes, Partition, Scenario, Settings, Share,
-    Span, Times, Traffic, Whom,
+    Affected, Back, Cluster, Crash, Expect, Fault, Network, Nodes, Partition, Scenario, Settings,
+    Share, Span, Times, Traffic,
 };
 
 /// Seconds before the first fault.
@@ -133,8 +133,8 @@ fn fault(outage: &Outage, zero: f64) -> Fault {
         ..Fault::default()
     };
     match outage.kind {
-        Kind::Pause => fault.pause = Some(Whom { nodes }),
-        Kind::PowerOff => fault.power_off = Some(Whom { nodes }),
+        Kind::Pause => fault.pause = Some(Affected { nodes }),
+        Kind::PowerOff => fault.power_off = Some(Affected { nodes }),
         Kind::Crash | Kind::Stop => {
             fault.crash = Some(Crash {
                 nodes,

@@ -2,7 +2,7 @@
 
 use super::{Draw, add, fault_at};
 use crate::scenario::fault::{
-    Back, Crash, Drift, Fault, ForceLeave, Narrow, Partition, Slow, Stutter, Traffic, Whom,
+    Affected, Back, Crash, Drift, Fault, ForceLeave, Narrow, Partition, Slow, Stutter, Traffic,
 };
 use crate::scenario::{Flap, Links, Node, Nodes, Poison, ReuseAddress, Scenario, Share, Slander};
 
@@ -17,7 +17,7 @@ impl Draw {
                 let back = self.pick(&[Back::Remembering, Back::Snapshot, Back::Empty]);
                 fault.crash = Some(Crash { nodes, back });
             }
-            1 => fault.pause = Some(Whom { nodes }),
+            1 => fault.pause = Some(Affected { nodes }),
             2 => {
                 let (stops, runs) = (self.span(50, 10_000), self.span(10, 2_000));
                 fault.stutter = Some(Stutter { nodes, stops, runs });
@@ -45,12 +45,13 @@ impl Draw {
             }
             6 | 7 | 14 => fault.partition = Some(self.partition(nodes)),
             8 => fault.network = Some(self.network()),
-            9 => fault.relocate = Some(Whom { nodes }),
-            10 => fault.rename = Some(Whom { nodes }),
+            9 => fault.relocate = Some(Affected { nodes }),
+            10 => fault.rename = Some(Affected { nodes }),
             11 => {
-                (fault.leave, fault.lasts) = (Some(Whom { nodes }), Some(self.span(10_000, 60_000)))
+                (fault.leave, fault.lasts) =
+                    (Some(Affected { nodes }), Some(self.span(10_000, 60_000)))
             }
-            12 => fault.block = Some(Whom { nodes }),
+            12 => fault.block = Some(Affected { nodes }),
             13 => self.forgery(&mut fault, nodes),
             15 => {
                 let back = Back::Snapshot;
@@ -77,7 +78,7 @@ impl Draw {
         self.nodes = scenario.cluster.nodes;
         if self.one_in(8) {
             let nodes = self.some();
-            add(&mut scenario.faults, self.period()).translate = Some(Whom { nodes });
+            add(&mut scenario.faults, self.period()).translate = Some(Affected { nodes });
         }
     }
 

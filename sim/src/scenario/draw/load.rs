@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Draw, add, repeated, workload};
 use crate::scenario::workload::{Message, Writes};
 use crate::scenario::{
-    Event, Nodes, Profile, Query, Scenario, Span, Trial, Whom, Work, Workload, effect,
+    Affected, Event, Nodes, Profile, Query, Scenario, Span, Trial, Work, Workload, effect,
 };
 
 /// Operations times nodes in one stream of work. This keeps large clusters quick to simulate.
@@ -59,7 +59,7 @@ impl Draw {
     fn conditions(&mut self, scenario: &mut Scenario) {
         if self.nodes > 1 && self.one_in(6) {
             let nodes = self.some();
-            add(&mut scenario.faults, self.period()).power_off = Some(Whom { nodes });
+            add(&mut scenario.faults, self.period()).power_off = Some(Affected { nodes });
         }
         if self.one_in(8) {
             // The UDP payload of a 1,280-byte IPv6 packet.

@@ -10,7 +10,8 @@ use crate::scenario::deployment::Deployment;
 use crate::scenario::host_fault::{HostFault, HostFaultKind, WallClock};
 use crate::scenario::run::TAIL;
 use crate::scenario::{
-    Back, Crash, Event, Join, Links, Nodes, Part, Restart, Scenario, Span, Trial, Whom, Workload,
+    Affected, Back, Crash, Event, Join, Links, Nodes, Part, Restart, Scenario, Span, Trial,
+    Workload,
 };
 
 /// The most faults in a large cluster, where each costs time quadratic in its size.
@@ -100,7 +101,7 @@ impl Draw {
         let stop = add(&mut scenario.faults, fault_at(Span(at.0 + duration.0)));
         let (back, leaves) = (Back::default(), self.one_in(2));
         match refused.clone() {
-            nodes if leaves => stop.leave = Some(Whom { nodes }),
+            nodes if leaves => stop.leave = Some(Affected { nodes }),
             nodes => stop.crash = Some(Crash { nodes, back }),
         }
         Some(Rule {
@@ -127,7 +128,7 @@ impl Draw {
             if self.nodes < 2 || !self.one_in(2) {
                 continue;
             } else if options.message.is_some() {
-                kind.full_queue = Some(Whom { nodes: self.some() });
+                kind.full_queue = Some(Affected { nodes: self.some() });
             } else if options.state.is_some() {
                 let offset = seconds(self.pick(&[5, 70, 3_600, 30 * 86_400]));
                 let ahead = !self.one_in(3);
@@ -145,7 +146,7 @@ impl Draw {
         }
         if self.nodes > 1 && self.one_in(6) {
             let (schedule, mut kind) = (self.period(), HostFaultKind::default());
-            kind.full_disk = Some(Whom { nodes: Nodes::All });
+            kind.full_disk = Some(Affected { nodes: Nodes::All });
             faults.push(HostFault { schedule, kind });
         }
         faults

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Draw, add, fault_at, repeated, seconds};
-use crate::scenario::fault::{Fault, Join, Whom};
+use crate::scenario::fault::{Affected, Fault, Join};
 use crate::scenario::work::{Churn, Event, Work};
 use crate::scenario::{Namesake, Nodes, Query, RotateKey, Scenario, Share, Span};
 
@@ -19,7 +19,7 @@ impl Draw {
         }
         if self.one_in(3) {
             let every = self.span(100, 10_000);
-            add(&mut work, until(150, every)).tags = Some(Whom { nodes: Nodes::All });
+            add(&mut work, until(150, every)).tags = Some(Affected { nodes: Nodes::All });
         }
         if self.one_in(3) {
             let every = self.span(500, 20_000);
@@ -32,7 +32,7 @@ impl Draw {
         }
         if self.one_in(8) {
             let every = self.span(100, 10_000);
-            add(&mut work, until(90, every)).leave = Some(Whom { nodes: self.some() });
+            add(&mut work, until(90, every)).leave = Some(Affected { nodes: self.some() });
         }
         work
     }
@@ -66,7 +66,7 @@ impl Draw {
             });
         } else {
             let (from, every) = (self.span(0, 30_000), self.span(10, 5_000));
-            add(work, repeated(every, from, seconds(90))).join = Some(Whom { nodes });
+            add(work, repeated(every, from, seconds(90))).join = Some(Affected { nodes });
         }
     }
 

@@ -1,13 +1,13 @@
 //! `block`: delays the messages of nodes in both directions, while their timers keep running.
 
-use super::{Case, Course, Kind, Whom};
+use super::{Affected, Case, Course, Kind};
 use crate::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 
 pub(super) enum Block {}
 
-impl Kind<Block> for Whom {
+impl Kind<Block> for Affected {
     const COURSE: Course = Course::Lasting;
     const COUNTED: &'static [&'static str] = &["blocks"];
 

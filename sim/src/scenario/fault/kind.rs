@@ -8,7 +8,7 @@ use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Node, Nodes, Span};
 
 /// A kind of fault: its validation, effect and counters. A type that several kinds share, such as
-/// [`Whom`](super::Whom), implements this once per marker type `Of`.
+/// [`Affected`](super::Affected), implements this once per marker type `Of`.
 pub(in crate::scenario) trait Kind<Of = Self> {
     /// How the fault evolves over time.
     const COURSE: Course;

@@ -1,13 +1,13 @@
 //! `leave`: nodes leave gracefully, and rejoin when the fault ends.
 
-use super::{Case, Course, Kind, Whom};
+use super::{Affected, Case, Course, Kind};
 use crate::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 
 pub(super) enum Leave {}
 
-impl Kind<Leave> for Whom {
+impl Kind<Leave> for Affected {
     const COURSE: Course = Course::Away;
     const COUNTED: &'static [&'static str] = &[];
 

@@ -69,7 +69,7 @@ use translate::Translate;
 /// The nodes that a fault affects.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Whom {
+pub struct Affected {
     /// The affected nodes.
     pub nodes: Nodes,
 }
@@ -161,11 +161,11 @@ faults! {
     /// Kills processes. They restart when the fault ends.
     "crash" crash: Crash as Crash,
     /// Powers hosts off. They restart when the fault ends.
-    "power_off" power_off: Whom as PowerOff,
+    "power_off" power_off: Affected as PowerOff,
     /// Suspends nodes while their inputs queue up.
-    "pause" pause: Whom as Pause,
+    "pause" pause: Affected as Pause,
     /// Delays messages in both directions while timers keep running.
-    "block" block: Whom as Block,
+    "block" block: Affected as Block,
     /// Pauses and resumes nodes repeatedly.
     "stutter" stutter: Stutter as Stutter,
     /// Adds processing time to every input.
@@ -175,17 +175,17 @@ faults! {
     /// Limits outgoing bandwidth.
     "narrow" narrow: Narrow as Narrow,
     /// Puts nodes behind a NAT that changes their source ports.
-    "translate" translate: Whom as Translate,
+    "translate" translate: Affected as Translate,
     /// Blocks traffic between two sets of nodes.
     "partition" partition: Partition as Partition,
     /// Replaces the properties of the whole network.
     "network" network: Network as Network,
     /// Restarts nodes under the same names at new addresses.
-    "move" relocate: Whom as Move,
+    "move" relocate: Affected as Move,
     /// Restarts nodes at the same addresses under new names.
-    "rename" rename: Whom as Rename,
+    "rename" rename: Affected as Rename,
     /// Makes nodes leave. They rejoin when the fault ends.
-    "leave" leave: Whom as Leave,
+    "leave" leave: Affected as Leave,
     /// Starts nodes and joins them to the cluster.
     "join" join: Join as Join,
     /// Makes a node force other members to leave.

@@ -1,13 +1,13 @@
 //! `pause`: suspends nodes while their inputs queue up.
 
-use super::{Case, Course, Kind, Whom};
+use super::{Affected, Case, Course, Kind};
 use crate::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 
 pub(super) enum Pause {}
 
-impl Kind<Pause> for Whom {
+impl Kind<Pause> for Affected {
     const COURSE: Course = Course::Lasting;
     const COUNTED: &'static [&'static str] = &["pauses"];
 

@@ -1,14 +1,14 @@
 //! `power_off`: stops hosts, so that connections time out instead of being refused. They restart
 //! when the fault ends.
 
-use super::{Case, Course, Kind, Whom};
+use super::{Affected, Case, Course, Kind};
 use crate::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 
 pub(super) enum PowerOff {}
 
-impl Kind<PowerOff> for Whom {
+impl Kind<PowerOff> for Affected {
     const COURSE: Course = Course::Away;
     const COUNTED: &'static [&'static str] = &["crashes"];
 

@@ -1,13 +1,13 @@
 //! `move`: nodes crash, and restart under the same names at new addresses.
 
-use super::{Course, Kind, Whom};
+use super::{Affected, Course, Kind};
 use crate::Op;
 use crate::scenario::Nodes;
 use crate::scenario::plan::Plan;
 
 pub(super) enum Move {}
 
-impl Kind<Move> for Whom {
+impl Kind<Move> for Affected {
     const COURSE: Course = Course::Replaced;
     const COUNTED: &'static [&'static str] = &["moves"];
 

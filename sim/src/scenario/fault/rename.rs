@@ -1,13 +1,13 @@
 //! `rename`: nodes crash, and restart at the same addresses under new names.
 
-use super::{Course, Kind, Whom};
+use super::{Affected, Course, Kind};
 use crate::Op;
 use crate::scenario::Nodes;
 use crate::scenario::plan::Plan;
 
 pub(super) enum Rename {}
 
-impl Kind<Rename> for Whom {
+impl Kind<Rename> for Affected {
     const COURSE: Course = Course::Replaced;
     const COUNTED: &'static [&'static str] = &["renames"];
 

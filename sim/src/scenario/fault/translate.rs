@@ -1,13 +1,13 @@
 //! `translate`: a NAT changes the source port of a node's datagrams.
 
-use super::{Course, Kind, Whom};
+use super::{Affected, Course, Kind};
 use crate::Op;
 use crate::scenario::Nodes;
 use crate::scenario::plan::Plan;
 
 pub(super) enum Translate {}
 
-impl Kind<Translate> for Whom {
+impl Kind<Translate> for Affected {
     const COURSE: Course = Course::Lasting;
     const COUNTED: &'static [&'static str] = &["translations"];
 
