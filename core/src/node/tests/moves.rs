@@ -9,7 +9,7 @@ use crate::wire::native::read_packet;
 
 impl Cluster {
     /// Replaces the member `of` by a new node with the same name and another address.
-    fn replace(&mut self, of: usize) -> usize {
+    pub(super) fn replace(&mut self, of: usize) -> usize {
         let n = self.nodes.len();
         let identity = Identity::new(name(of), addr(n));
         let params = Params::new(Config::lan()).expect("valid");
