@@ -38,6 +38,8 @@ impl Activity {
             .await
             .is_ok()
         {
+            // A member that has just joined is compared with its first version.
+            let first = Arc::clone(&snapshots.borrow().directory);
             if !before.hosts.is_empty() {
                 tokio::time::sleep(SETTLE).await;
             }
@@ -46,6 +48,7 @@ impl Activity {
             for host in &now.hosts {
                 let old = before
                     .host(&host.name)
+                    .or_else(|| first.host(&host.name))
                     .filter(|old| !Arc::ptr_eq(old, host));
                 for mut change in old.into_iter().flat_map(|old| changes(old, host)) {
                     change["time"] = format!("{:.3}", Timestamp::now()).into();

@@ -19,7 +19,7 @@ fn ask(agent: &Agent, method: &str, path: &str, headers: &[&str]) -> (u16, Strin
     (status.parse().unwrap(), body.to_owned())
 }
 
-fn get(agent: &Agent, path: &str) -> Result<Value, String> {
+pub(crate) fn get(agent: &Agent, path: &str) -> Result<Value, String> {
     match ask(agent, "GET", path, &[]) {
         (200, body) => Ok(serde_json::from_str(&body).unwrap()),
         refused => Err(format!("{refused:?}")),

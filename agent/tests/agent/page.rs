@@ -237,6 +237,11 @@ fn an_outage_comes_first_with_its_reason_also_if_it_began_before_the_page_was_op
         let output = agent.run(Which::Ours, command, args);
         assert!(output.status.success(), "{output:?}");
     };
+    // The instances that a member has when it first appears are no activity.
+    eventually("the catalogue lists the member", || {
+        let members = crate::http::get(&agent, "/v1/members")?.to_string();
+        members.contains("\"host\"").then_some(()).ok_or(members)
+    });
     for id in ["-id=blue", "-id=green"] {
         on(&host, "service", &["-add=web", id, "-port=80", "-ttl=1h"]);
     }

@@ -46,7 +46,7 @@ fn a_reused_address_merges_no_clusters_even_without_labels() {
 
 const VIEWS: &str = "all views agree within";
 const DELIVERY: &str = "user events are delivered to all, once";
-const NO_CATCH_UP: &str = "there are nodes that come back";
+const NO_CATCH_UP: &str = "there are returning nodes";
 const FAILURES: &str = "at most 0 running nodes";
 
 /// Each row has a built-in scenario, the overrides that take its mechanism away, and the check that
