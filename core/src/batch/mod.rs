@@ -33,7 +33,7 @@ use crate::intent::Intent;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::suspicion::accuser::Accuser;
-use crate::membership::table::record::State;
+use crate::membership::table::record::{Record, State};
 use crate::message::{Alive, Batch, Payload, RawName};
 use crate::time::Instant;
 
@@ -162,8 +162,21 @@ impl Batcher {
 
     /// Returns `true` if this node would not report an update, but broadcast it.
     pub(crate) fn is_first_root(&mut self, members: &Members, tree: &Broadcast, cx: &Cx) -> bool {
-        let root = self.roots.choose(members, tree);
+        let root = self.roots.candidates(members, tree).next();
         root.is_some_and(|(slot, _)| slot == cx.me)
+    }
+
+    /// Returns `true` if `name` is the first candidate that is not a suspect. Any other member is a root
+    /// only because it cannot reach that one, so its verdicts are not trusted.
+    pub(crate) fn trusts(
+        &mut self,
+        name: RawName<'_>,
+        members: &Members,
+        tree: &Broadcast,
+    ) -> bool {
+        let mut candidates = self.roots.candidates(members, tree).map(|it| it.1);
+        let first = candidates.find(|it| it.state() == State::Alive);
+        first.is_some_and(|it| name == it.profile.name)
     }
 
     /// Considers the member with this name hash as a root.
@@ -220,10 +233,10 @@ impl Batcher {
         self.on_received(false, self.pending.len(), cx);
 
         let root = match self.is_root {
-            true => Some((cx.me, &*members.own(cx).profile)),
-            false => self.roots.choose(members, tree),
+            true => Some((cx.me, members.own(cx))),
+            false => self.roots.candidates(members, tree).next(),
         };
-        let Some((root, profile)) = root else {
+        let Some((root, Record { profile, .. })) = root else {
             for (slot, kind) in mem::take(&mut self.pending) {
                 if let Kind::State(by) | Kind::Confirmation(by) = kind {
                     gossip.broadcast(slot, by, cx);

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::broadcast::Broadcast;
-use crate::member::{Profile, Slot};
+use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::table::record::Record;
 
@@ -22,15 +22,15 @@ const CANDIDATES: usize = 32;
 pub(super) struct Roots(Vec<(u64, Slot)>);
 
 impl Roots {
-    /// Returns the root, which may be this node. Returns `None` if no candidate is reachable.
-    pub(super) fn choose<'a>(
+    /// Returns the reachable candidates in order. The first is the root, which may be this node.
+    pub(super) fn candidates<'a>(
         &mut self,
         members: &'a Members,
         broadcast: &Broadcast,
-    ) -> Option<(Slot, &'a Profile)> {
-        let lookup = |&(id, slot): &(u64, Slot)| {
+    ) -> impl Iterator<Item = (Slot, &'a Record)> {
+        let lookup = move |&(id, slot): &(u64, Slot)| {
             let record = members.get(slot)?;
-            (record.profile.id == id && is_eligible(record)).then_some((slot, &*record.profile))
+            (record.profile.id == id && is_eligible(record)).then_some((slot, record))
         };
         if self.0.iter().filter_map(lookup).count() <= CANDIDATES * 3 / 4 {
             let eligible = members.table().iter().filter(|it| is_eligible(it.1));
@@ -41,8 +41,8 @@ impl Roots {
             self.0 = all[..all.len().min(CANDIDATES)].to_vec();
             self.0.sort_unstable();
         }
-        let mut candidates = self.0.iter().filter_map(lookup);
-        candidates.find(|(_, profile)| !broadcast.is_silent(profile.id))
+        let candidates = self.0.iter().filter_map(lookup);
+        candidates.filter(|(_, it)| !broadcast.is_silent(it.profile.id))
     }
 
     /// Considers a member that has become live.

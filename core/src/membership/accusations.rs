@@ -155,6 +155,11 @@ impl Members {
     pub(super) fn hasten_suspicion(&mut self, slot: Slot, cx: &mut Cx) {
         let record = self.table.get(slot);
         if record.is_some_and(|record| record.state() == State::Suspect && !record.is_confirmed()) {
+            // The root's verdict on a former address can be superseded before it is sent.
+            if self.suspicions.get(slot).is_none() {
+                let age = self.table.age(slot, cx.now);
+                self.time_suspicion(slot, Accuser::member(cx.me), Role::Judge(age), cx);
+            }
             self.suspicions
                 .update(slot, |it| it.hasten(&cx.params, cx.now));
             self.table.set_confirmed(slot, true);

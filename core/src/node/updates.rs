@@ -88,6 +88,7 @@ impl Node {
         };
         let (mut bytes, mut count) = (batch.updates, 0);
         let (mut name, mut accuser) = (Vec::new(), Vec::new());
+        let mut is_trusted = None;
         while let Some(update) = codec::decode(&mut bytes, &mut name) {
             count += 1;
             let mut from = batch.from;
@@ -96,7 +97,11 @@ impl Node {
                 by.apply_to(&mut accuser);
                 from = RawName::new(&accuser);
             }
-            self.on_update(RawName::new(&name), update, from, source);
+            let trusts = || self.batcher.trusts(from, &self.members, &self.broadcast);
+            let is_verdict = matches!(update, Update::Dead(..))
+                && !is_report
+                && *is_trusted.get_or_insert_with(trusts);
+            self.on_update(RawName::new(&name), update, from, source, is_verdict);
         }
         self.cx.counters.batches += u64::from(!is_report);
         self.cx.counters.dropped_malformed += u64::from(!bytes.is_empty());
@@ -109,6 +114,7 @@ impl Node {
         update: Update<'_>,
         by: RawName<'_>,
         source: Source,
+        is_verdict: bool,
     ) {
         let accusation = |incarnation, from| Accusation {
             incarnation,
@@ -141,8 +147,7 @@ impl Node {
             }
             Update::Dead(number, profile) => {
                 let is_meant = |it: &Record| fingerprint(&it.profile) == profile;
-                let is_verdict =
-                    source == Source::Tree && self.members.named(name).is_some_and(is_meant);
+                let is_verdict = is_verdict && self.members.named(name).is_some_and(is_meant);
                 self.apply_dead(&accusation(number, by), is_verdict, source);
             }
             Update::Left(number) => self.on_dead(&accusation(number, name), source),

@@ -3,6 +3,7 @@
 use super::*;
 use crate::Wires;
 use crate::batch::codec::{Encoder, Suffix, Update, fingerprint};
+use crate::context::timers::Timer;
 use crate::message::{Accusation, Batch};
 use crate::wire::CALLS;
 
@@ -58,12 +59,12 @@ fn total(cluster: &Cluster, counter: fn(&crate::Counters) -> u64) -> u64 {
     cluster.nodes.iter().map(|it| counter(it.counters())).sum()
 }
 
-/// Passes a root's batch with one update about node 7 to a node.
-fn receive(node: &mut Node, update: Update<'_>) {
-    let mut encoder = Encoder::default();
+/// Passes a batch with one update about node 7 to a node, from the root of this rank.
+fn receive(cluster: &mut Cluster, node: usize, rank: usize, update: Update<'_>) {
+    let (from, mut encoder) = (name(roots(cluster)[rank]), Encoder::default());
     encoder.push(b"node-7", update);
-    node.on_batch(&Batch {
-        from: "node-1".into(),
+    cluster.nodes[node].on_batch(&Batch {
+        from: (&from).into(),
         seq: Some(0),
         updates: &encoder.bytes,
     });
@@ -95,7 +96,7 @@ fn a_node_that_reaches_no_root_gossips() {
     let rounds = cluster.nodes[member].counters().gossip_rounds;
     // Without pings, whose checksums would start a repair.
     for node in &mut cluster.nodes {
-        node.cx.timers.stop(crate::context::timers::Timer::Probe);
+        node.cx.timers.stop(Timer::Probe);
     }
     assert_eq!(refute(&mut cluster, member, 5 * SECOND), NODES);
     assert!(cluster.nodes[member].counters().gossip_rounds > rounds);
@@ -117,20 +118,46 @@ fn only_a_few_members_ping_a_suspect_and_all_accept_the_verdict() {
 }
 
 #[test]
-fn a_verdict_counts_only_for_the_same_profile_and_after_a_suspicion_that_has_lasted() {
-    for (wait, run, status) in [
-        (0, "node-7", Status::Alive),
-        (3, "node-8", Status::Alive),
-        (3, "node-7", Status::Failed),
+fn a_verdict_counts_only_from_the_root_for_the_same_profile_and_after_a_lasting_suspicion() {
+    for (rank, wait, run, status) in [
+        (0, 0, 7, Status::Alive),
+        (0, 3, 8, Status::Alive),
+        (1, 3, 7, Status::Alive),
+        (0, 3, 7, Status::Failed),
     ] {
         let mut cluster = cluster();
-        let (node, by) = (&mut cluster.nodes[0], Suffix::new(b"node-2", b"node-7"));
-        receive(node, Update::Suspect(1, by));
-        node.cx.advance(cluster.now + wait * SECOND);
-        let profile = fingerprint(&node.member(run).unwrap().profile);
-        receive(node, Update::Dead(1, profile));
+        let by = Suffix::new(b"node-2", b"node-7");
+        receive(&mut cluster, 0, rank, Update::Suspect(1, by));
+        cluster.nodes[0].cx.advance(cluster.now + wait * SECOND);
+        let profile = fingerprint(&cluster.nodes[run].own_record().profile);
+        receive(&mut cluster, 0, rank, Update::Dead(1, profile));
         assert_eq!(cluster.status(0, 7), Some(status));
     }
+}
+
+#[test]
+fn a_suspect_that_is_announced_at_another_address_is_timed_without_a_verdict() {
+    let mut cluster = cluster();
+    let is_bystander = |n: &usize| {
+        let Node { members, cx, .. } = &cluster.nodes[0];
+        !members.is_observer_of(members.table().find((&name(*n)).into()).unwrap(), cx)
+    };
+    let moved = (1..NODES).find(is_bystander).unwrap();
+    let (record, name) = (cluster.nodes[moved].own_record().clone(), name(moved));
+    let Node { members, cx, .. } = &mut cluster.nodes[0];
+    let suspect = Accusation {
+        incarnation: 1,
+        name: (&name).into(),
+        from: "node-2".into(),
+    };
+    let _ = members.on_batched_suspect(&suspect, cx);
+    let mut alive = record.alive();
+    (alive.addr, alive.incarnation) = (addr(NODES), 2);
+    cluster.nodes[0].on_alive(&alive, crate::node::updates::Source::Tree);
+    cluster.nodes[0].cx.timers.stop(Timer::Probe);
+    cluster.down.extend(1..NODES);
+    cluster.run(10 * SECOND);
+    assert_eq!(cluster.status(0, moved), Some(Status::Failed));
 }
 
 #[test]
@@ -138,7 +165,7 @@ fn a_refutation_is_ignored_by_a_node_with_another_profile() {
     let mut cluster = cluster();
     let [other, own] = [8, 7].map(|n| fingerprint(&cluster.nodes[n].own_record().profile));
     for (profile, incarnation) in [(other, 1), (own, 5)] {
-        receive(&mut cluster.nodes[0], Update::Refutation(5, profile));
+        receive(&mut cluster, 0, 0, Update::Refutation(5, profile));
         let member = cluster.nodes[0].member("node-7").unwrap();
         assert_eq!(member.incarnation(), incarnation);
     }
@@ -148,7 +175,7 @@ fn a_refutation_is_ignored_by_a_node_with_another_profile() {
 fn a_notice_makes_only_its_member_react() {
     let mut cluster = cluster();
     for node in [0, 7] {
-        receive(&mut cluster.nodes[node], Update::Notice(1));
+        receive(&mut cluster, node, 0, Update::Notice(1));
     }
     let views = [0, 7].map(|n| cluster.nodes[n].member("node-7").unwrap());
     assert_eq!(
