@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::buffer;
+use super::buffer::{self, EventBuffer};
 use super::time_set::TimeSet;
 use crate::clock::LamportTime;
 use crate::limits::MAX_USER_EVENT;
@@ -123,10 +123,16 @@ impl GossipedEvents {
         oldest.map_or(LamportTime::ZERO, |(time, _)| *time)
     }
 
-    /// Writes the events that a requester lacks.
-    pub(crate) fn delta(&self, request: &Request, out: &mut Delta) {
-        for ((_, hash), event) in self.recent.range((LamportTime::new(request.since), 0)..) {
-            if request.version(*hash) == Some((0, 0)) {
+    /// Writes the events that a requester lacks, including those that only the buffer still has.
+    pub(crate) fn delta(&self, request: &Request, buffer: &EventBuffer, out: &mut Delta) {
+        let (since, floor) = (LamportTime::new(request.since), self.floor());
+        let older = buffer.iter().take_while(|it| it.ltime <= floor);
+        let older = older.map(|it| (key(it), it)).filter(|(key, _)| {
+            key.0 >= since && self.unclaimed.contains(key) && !self.recent.contains_key(key)
+        });
+        let recent = self.recent.range((since, 0)..).map(|(key, it)| (*key, it));
+        for ((_, hash), event) in older.chain(recent) {
+            if request.version(hash) == Some((0, 0)) {
                 out.push(&event.message());
             }
         }

@@ -21,6 +21,7 @@ impl Events {
     pub(crate) fn resume(&mut self, now: Instant) {
         self.buffer.restore(self.clock.time());
         self.log.raise_floor(self.buffer.floor(), now);
+        self.log.uncertain = self.log.uncertain.max(self.buffer.floor());
     }
 
     /// Resumes at the cursors, unless a later run has moved the clock past them.

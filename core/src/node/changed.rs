@@ -224,9 +224,9 @@ impl Node {
         self.forward_to_legacy(&Message::Alive(*alive));
     }
 
-    /// Queues a query for gossip.
+    /// Queues a query for gossip. Without peers it would wait, and reach them long after its timeout.
     pub(super) fn spread_query(&mut self, to_gossip: Option<QueuedQuery>) {
-        if let Some(to_gossip) = to_gossip {
+        if let Some(to_gossip) = to_gossip.filter(|_| self.members.table().live() > 1) {
             self.gossip.queue_query(to_gossip, &mut self.cx);
         }
     }

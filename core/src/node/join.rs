@@ -184,7 +184,7 @@ impl Node {
             any,
             is_first: !self.events.buffer.has_joined(),
         };
-        if mode.is_first && self.members.table().live() == 1 {
+        if mode.is_first && (self.members.table().len() == 1 || self.events.dialled_at.is_none()) {
             self.events.dialled_at = Some(self.cx.now);
         }
         self.joins.begin(id, mode, to);

@@ -324,7 +324,7 @@ impl Node {
                     .delta(&request()?, cx.params.gossip_interval, cx.now, &mut out)
             }
             Topic::State => self.states.delta(&request()?, members, cx.now, &mut out),
-            Topic::GossipedEvents => events.gossiped.delta(&request()?, &mut out),
+            Topic::GossipedEvents => events.gossiped.delta(&request()?, &events.buffer, &mut out),
             Topic::ClusterKeys => self.states.cluster_delta(&request()?, &mut out),
         }
         Some(out)

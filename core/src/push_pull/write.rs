@@ -69,7 +69,9 @@ pub(crate) fn write_state(
         history
             .log
             .delta(&recent, Duration::ZERO, cx.now, &mut events);
-        history.gossiped.delta(&recent, &mut gossiped);
+        history
+            .gossiped
+            .delta(&recent, &history.buffer, &mut gossiped);
         let extension = SyncExtension {
             from: (&cx.name).into(),
             checksums,

@@ -104,11 +104,11 @@ impl Gap {
 pub(crate) struct EventLog {
     checksum: u64,
     cursors: BTreeMap<u64, Cursor>,
-    /// Events before this time are never delivered: an earlier run may have delivered them.
+    /// Events before this time predate the node's membership.
     floor: LamportTime,
-    /// When the floor was set. A later event below it, from a sender whose clock lags, is reported.
+    /// When the floor was set. A later event below it, from a sender whose clock lags, still counts.
     floor_set: Instant,
-    /// An earlier run may have delivered gossiped copies of events before this time, so they are
+    /// Events before this time may have been delivered without a trace in the cursors, so they are
     /// reported instead.
     pub(crate) uncertain: LamportTime,
     gaps: BTreeMap<u64, Gap>,
@@ -178,7 +178,7 @@ impl EventLog {
         }
     }
 
-    /// Delivers no more events before `floor`.
+    /// Ignores the events before `floor` that were sent until `now`.
     pub(crate) fn raise_floor(&mut self, floor: LamportTime, now: Instant) {
         if floor > self.floor {
             (self.floor, self.floor_set) = (floor, now);
@@ -256,7 +256,7 @@ impl EventLog {
 
     fn release(&mut self, logged: Logged) {
         let (origin, time) = (logged.origin, logged.event.ltime);
-        if time < self.floor.max(self.uncertain) {
+        if time < self.uncertain || time < self.floor && logged.seen <= Some(self.floor_set) {
             self.lose(origin, time, logged.seen);
         } else if time > self.last(origin) {
             self.advance(origin, time);
@@ -320,6 +320,7 @@ impl EventLog {
             self.cursors.remove(&origin);
             self.checksum ^= share(origin, last);
             self.raise_floor(last.after(1), now);
+            self.uncertain = self.uncertain.max(last.after(1));
         }
     }
 

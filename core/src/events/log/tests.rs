@@ -130,22 +130,22 @@ fn a_forgotten_origin_can_go_on_but_is_not_delivered_twice() {
 }
 
 #[test]
-fn a_new_event_below_the_floor_is_reported() {
-    let mut log = peer(10, 20);
-    let now = Instant::ZERO + SECOND;
-    let mut event = UserEvent::new("name", b"");
-    event.ltime = LamportTime::new(11);
-    let previous = LamportTime::new(10);
-    log.insert(
-        Logged {
+fn a_new_event_below_the_floor_is_reported_only_if_it_may_be_a_duplicate() {
+    for (uncertain, expected) in [(0, Ok(11)), (20, Err(11..12))] {
+        let mut log = peer(10, 20);
+        log.uncertain = LamportTime::new(uncertain);
+        let now = Instant::ZERO + SECOND;
+        let mut event = UserEvent::new("name", b"");
+        event.ltime = LamportTime::new(11);
+        let logged = Logged {
             origin: 7,
-            previous,
+            previous: LamportTime::new(10),
             event,
             seen: Some(now),
-        },
-        now,
-    );
-    assert_eq!(released(&mut log), [Err(11..12)]);
+        };
+        log.insert(logged, now);
+        assert_eq!(released(&mut log), [expected]);
+    }
 }
 
 #[test]

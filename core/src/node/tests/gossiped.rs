@@ -85,3 +85,21 @@ fn a_report_of_later_times_does_not_cover_an_event_that_shares_an_earlier_one() 
     assert_eq!(repair(&mut cluster, 20), [Range { start: 10, end: 17 }]);
     assert_eq!(repair(&mut cluster, 5), [Range { start: 5, end: 6 }]);
 }
+
+#[test]
+fn a_push_pull_carries_the_whole_buffer_although_repair_keeps_fewer_events() {
+    let mut cluster = Cluster::joined(2, Config::lan());
+    let Node { events, cx, .. } = &mut cluster.nodes[0];
+    for n in 0..600_u64 {
+        let event = UserEvent {
+            ltime: LamportTime::new(1 + n / 3),
+            name: "gossiped",
+            payload: &n.to_le_bytes(),
+            coalesce: false,
+        };
+        events.on_gossiped_event(&event, cx);
+    }
+    cluster.nodes[1].join(&[addr(0)], cluster.now).unwrap();
+    cluster.run(SECOND / 10);
+    assert_eq!(cluster.nodes[1].counters().user_events, 600);
+}

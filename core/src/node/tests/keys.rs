@@ -496,3 +496,18 @@ fn a_peer_that_has_removed_the_old_key_is_not_suspected() {
     cluster.run(5 * SECOND);
     assert_eq!(cluster.nodes[0].counters().failed_probes, failed);
 }
+
+#[test]
+fn an_operation_of_a_lone_node_does_not_reach_its_later_peers() {
+    let mut cluster = cluster(&[1]);
+    cluster.operate(0, &KeyOperation::Install(key(2)));
+    let peer = node(1, Config::lan(), 1, cluster.now).with_keyring(Keyring::new(key(1)));
+    cluster.nodes.push(peer);
+    cluster.nodes[1]
+        .events
+        .buffer
+        .follow(crate::LamportTime::ZERO);
+    cluster.nodes[1].join(&[addr(0)], cluster.now).unwrap();
+    cluster.run(10 * SECOND);
+    assert_eq!(cluster.nodes[1].keyring().unwrap().keys().len(), 1);
+}
