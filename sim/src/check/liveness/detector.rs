@@ -47,19 +47,21 @@ impl Suspicions {
             return Ok(());
         };
         let is_lone = self.lone.applies(world);
+        let has_batches = world.node(node).is_some_and(|it| it.counters().batches > 0);
         let shortest = match &event.cause {
             Cause::SuspicionExpired { accusers } if is_first => {
                 self.judged_in_full += 1;
                 timeout(params, size, accusers.len().saturating_sub(1))
             }
             // A root has timed the suspicion, which reached this node later.
-            Cause::Declared { .. } if world.len() > FEW_SUSPECTS => params.probe_timeout / 2,
+            Cause::Declared { .. } if has_batches => params.probe_timeout / 2,
             _ if params.refusal_timeout.is_zero() => timeout(params, 1, 0),
             _ if size > FEW_SUSPECTS => Duration::ZERO,
             _ => timeout(params, 1, 0).min(params.refusal_timeout),
         };
-        // The last round of pings can begin at the deadline.
-        let longest = timeout(params, size, 0) + 3 * params.probe_timeout;
+        // The last round of pings can begin at the deadline or, without a timer, when the verdict arrives.
+        let verdict = params.probe_interval * u32::from(has_batches);
+        let longest = timeout(params, size, 0) + verdict + 3 * params.probe_timeout;
         let lasted = host.clock.local(seen.at).since(began);
         self.judged += 1;
         // The node rounds the scale and the timeout down.
