@@ -501,8 +501,8 @@ impl Node {
             (Role::Sync { .. }, Ok(StreamMessage::Sync(sync))) => {
                 self.merge(&sync, peer, wire, true)
             }
-            (Role::Identify { .. }, Ok(StreamMessage::Ack(ack))) => {
-                match identify::is_foreign(ack.payload, &self.members) {
+            (Role::Identify { target, .. }, Ok(StreamMessage::Ack(ack))) => {
+                match identify::is_foreign(ack.payload, target, &self.members) {
                     true if !self.redial.remembers(peer) => Err(StreamFailure::OtherCluster),
                     _ => Ok(()),
                 }

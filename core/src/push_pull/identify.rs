@@ -3,7 +3,7 @@
 //! A ping that names the member precedes the push/pull, so a node of another name does not answer. But
 //! names repeat between clusters, for example if they are derived from addresses. A node that has peers
 //! and does not know the dialler therefore lists some members in its ack, of which the dialler must
-//! know one.
+//! know one, or else the very process that answers.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -11,7 +11,7 @@ use core::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::context::Cx;
-use crate::member::Status;
+use crate::member::Name;
 use crate::membership::table::record::Record;
 use crate::membership::{Members, same_endpoint};
 use crate::message::{Ping, RawName};
@@ -57,13 +57,10 @@ pub(crate) fn references(ping: &Ping<'_>, members: &Members, cx: &Cx) -> Vec<u8>
         addr: ping.source,
         run_id: None,
     };
-    // A member that has moved is listed as failed, at its former address.
-    let is_lost = |it: &Record| it.status() == Status::Failed;
-    let is_known = dialler.is_known(members) || members.named(dialler.name).is_some_and(is_lost);
     let mut list = Vec::new();
-    if ping.seq == IDENTIFY_SEQ && members.table().live() > 1 && !is_known {
-        let peers = members.table().iter().filter(|(slot, _)| *slot != cx.me);
-        for (_, Record { profile, .. }) in peers.take(MAX_REFERENCES) {
+    if ping.seq == IDENTIFY_SEQ && members.table().live() > 1 && !dialler.is_known(members) {
+        let peers = members.table().iter().map(|it| it.1).take(MAX_REFERENCES);
+        for Record { profile, .. } in peers.chain([members.own(cx)]) {
             let reference = Reference {
                 name: (&profile.name).into(),
                 addr: profile.addr,
@@ -75,8 +72,13 @@ pub(crate) fn references(ping: &Ping<'_>, members: &Members, cx: &Cx) -> Vec<u8>
     list
 }
 
-/// Returns true if the payload of an ack shows that its sender is in another cluster.
-pub(crate) fn is_foreign(references: &[u8], members: &Members) -> bool {
-    let mut listed = Items::<Reference<'_>>::new(references).flatten();
-    !references.is_empty() && !listed.any(|it| it.is_known(members))
+/// Returns true if the payload of the ack from `target` shows that it is in another cluster.
+pub(crate) fn is_foreign(references: &[u8], target: &Name, members: &Members) -> bool {
+    let known = members.named(target.into());
+    let known_run = known.and_then(|it| run_id(it.profile.meta()));
+    let is_proof = |it: Reference<'_>| match it.name == *target {
+        true => known_run.is_some() && it.run_id == known_run,
+        false => it.is_known(members),
+    };
+    !references.is_empty() && !Items::new(references).flatten().any(is_proof)
 }

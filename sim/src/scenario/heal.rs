@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use serf_core::Node;
+use serf_core::{Member, Node};
 
 use crate::world::Truth;
 use crate::{Link, Op, World};
@@ -56,7 +56,9 @@ fn align_keyrings(world: &mut World) -> u64 {
 fn join_splits(world: &mut World) -> u64 {
     // A failed member is no way back if it may be reaped before it is dialled.
     let is_retained = world.settling_time() < Some(world.params.reconnect_timeout);
-    let finds = |node, peer| is_retained || world.lists_alive(node, peer);
+    let finds = |node, peer| {
+        world.lists_alive(node, peer) || is_retained && is_recognisable(world, node, peer)
+    };
     let (network, groups) = (
         Truth::of(world),
         Truth::by_knowledge(world, finds).clusters(),
@@ -81,4 +83,17 @@ fn join_splits(world: &mut World) -> u64 {
         }
     }
     count
+}
+
+/// Returns `true` if `node` can tell `peer` from a namesake in another cluster: it is alone, or the two
+/// have another member in common.
+fn is_recognisable(world: &World, node: usize, peer: usize) -> bool {
+    let (Some(node), Some(other)) = (world.node(node), world.node(peer)) else {
+        return false;
+    };
+    let is_common = |it: Member| {
+        let known = node.member(it.name());
+        it.name() != world.name(peer) && known.is_some_and(|known| known.addr() == it.addr())
+    };
+    other.alive_count() == 1 || other.members().any(is_common)
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use serf_core::{Member, Node, Status};
+use serf_core::{Node, Status};
 
 use super::World;
 use crate::check::{Views, Wrong};
@@ -60,8 +60,7 @@ impl Truth {
             let known = members.filter_map(|it| world.host_of(&it));
             let seeds = world.hosts.seed_addresses(index);
             let seeds = seeds.into_iter().filter_map(|it| world.node_at(it));
-            let is_found = |&it: &usize| finds(index, it) && is_recognisable(world, index, it);
-            for other in known.filter(is_found).chain(seeds) {
+            for other in known.filter(|&it| finds(index, it)).chain(seeds) {
                 let connected = reachable.parts[index] == reachable.parts[other];
                 if connected && world.hosts[other].is_up() && label(index) == label(other) {
                     *separate -= usize::from(sets.join(index, other));
@@ -168,22 +167,6 @@ impl Truth {
             surplus,
         })
     }
-}
-
-/// Returns `true` if `node` can tell `peer` from a namesake in another cluster: it is alone, misses
-/// `node`, or has another member in common with it.
-fn is_recognisable(world: &World, node: usize, peer: usize) -> bool {
-    let (Some(one), Some(other)) = (world.node(node), world.node(peer)) else {
-        return false;
-    };
-    let is_proof = |it: Member| {
-        let is_common = one
-            .member(it.name())
-            .is_some_and(|own| own.addr() == it.addr());
-        let is_missed = it.name() == world.name(node) && it.status() == Status::Failed;
-        is_missed || is_common && it.name() != world.name(peer)
-    };
-    other.alive_count() == 1 || world.lists_alive(node, peer) || other.members().any(is_proof)
 }
 
 /// Disjoint sets of nodes.

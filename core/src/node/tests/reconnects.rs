@@ -389,15 +389,36 @@ fn a_suspect_that_has_forgotten_the_cluster_is_found_by_push_pull() {
 }
 
 #[test]
-fn a_member_that_has_moved_is_recognised_by_the_only_peer_that_it_remembers() {
-    let mut cluster = Cluster::joined(3, Config::lan());
-    cluster.down.insert(2);
-    cluster.run(DETECTION);
-    let moved = cluster.replace(2);
-    let mut snapshot = State::new(false);
-    let (name, addr) = (name(1), addr(1));
-    snapshot.apply(&Record::Failed { name, addr });
-    cluster.nodes[moved].restore(&snapshot);
+fn a_node_that_knows_only_one_member_recognises_its_process() {
+    let mut cluster = Cluster::new(3, Config::lan());
+    for n in 0..3 {
+        cluster.start(n, node(n, Config::lan(), 1, cluster.now).with_run_id(1));
+    }
+    cluster.join_seeds(1, &[0]);
+    cluster.partition(&[2], &[0, 1]);
+    let known = cluster.nodes[1].own_record().clone();
+    cluster.nodes[2].on_alive(&known.alive(), crate::node::updates::Source::Local);
+    cluster.run(90 * SECOND);
+    assert_eq!(cluster.alive(), [2, 2, 1]);
+    cluster.heal();
     cluster.run(60 * SECOND);
-    assert_eq!(cluster.nodes[moved].alive_count(), 3);
+    assert_eq!(cluster.alive(), [3; 3]);
+}
+
+#[test]
+fn a_cluster_that_has_lost_a_namesake_of_the_dialler_stays_apart() {
+    let mut cluster = Cluster::new(4, Config::lan());
+    let namesake = cluster.replace(0);
+    for (node, seed) in [(1, 0), (2, 0), (namesake, 3)] {
+        cluster.join_seeds(node, &[seed]);
+    }
+    cluster.run(10 * SECOND);
+    cluster.down.insert(2);
+    cluster.run(90 * SECOND);
+    cluster.start(2, node(2, Config::lan(), 2, cluster.now));
+    cluster.join_seeds(2, &[3]);
+    cluster.run(10 * SECOND);
+    cluster.down.insert(namesake);
+    cluster.run(300 * SECOND);
+    assert_eq!(cluster.alive()[..4], [2; 4]);
 }
