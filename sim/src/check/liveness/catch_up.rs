@@ -122,9 +122,7 @@ impl CatchUp {
                 self.delivered += u64::from(event.delivered.contains(node));
                 self.missed += u64::from(event.missed.contains(node));
                 // The events can go down with the last peer that had them, or be out of reach.
-                // Only an event from the tree leaves a cursor in their snapshots.
-                let remembers = |&it: &usize| event.tree_only || world.is_up_since(it, event.at);
-                let mut peers = established_peers(world, node, at).filter(remembers);
+                let mut peers = established_peers(world, node, at);
                 if !event.accounted_for(node) && peers.any(|it| world.lists_alive(node, it)) {
                     bail!("node {node} came back at {at:?} and silently lost {event}");
                 }

@@ -20,8 +20,8 @@ pub(super) const SPREAD_TIME: Duration = Duration::from_secs(15);
 /// - **In order.** If all nodes use the broadcast tree, each delivers a sender's events in order.
 /// - **No silent loss.** Once the world has converged, every node that uses the tree, was in the
 ///   sender's cluster and stayed up has delivered the event or reported it in
-///   [`Event::EventsMissed`]. An event is exempt if every node that had it went down or, in a
-///   mixed cluster, its sender did. A report must not cover only delivered events.
+///   [`Event::EventsMissed`]. An event is exempt if every node that had it went down. A report must
+///   not cover only delivered events.
 /// - **On time.** An event that is sent in a [healed](World::healed_since) world reaches every node
 ///   within the [settling time](crate::check::settling_time), or [another bound](Self::within).
 ///   Gossip is exempt while more than half of `event_buffer` is in flight and, without an explicit
@@ -151,8 +151,7 @@ impl Delivery {
             self.open.push(id);
             let overdue = world.settling_time() < Some(world.now().since(event.at));
             let liable = |&node: &usize| world.uses_tree(node) && world.is_up_since(node, event.at);
-            let has_origin = event.by_tree && (event.tree_only || liable(&event.sender));
-            for node in owing.filter(|it| converged && overdue && has_origin && liable(it)) {
+            for node in owing.filter(|it| converged && overdue && event.by_tree && liable(it)) {
                 let mut holders = event.delivered.iter().filter(liable);
                 if let Some(holder) = holders.find(|&holder| world.lists_alive(node, holder)) {
                     bail!("node {node} silently lost {event}, which node {holder} delivered");

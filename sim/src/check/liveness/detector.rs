@@ -59,9 +59,8 @@ impl Suspicions {
             _ if size > FEW_SUSPECTS => Duration::ZERO,
             _ => timeout(params, 1, 0).min(params.refusal_timeout),
         };
-        // The last round of pings can begin at the deadline or, without a timer, when the verdict arrives.
-        let verdict = params.probe_interval * u32::from(has_batches);
-        let longest = timeout(params, size, 0) + verdict + 3 * params.probe_timeout;
+        // The last round of pings can begin at the deadline.
+        let longest = timeout(params, size, 0) + 3 * params.probe_timeout;
         let lasted = host.clock.local(seen.at).since(began);
         self.judged += 1;
         // The node rounds the scale and the timeout down.

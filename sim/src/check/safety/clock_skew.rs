@@ -22,8 +22,8 @@ const ROUNDING: Duration = Duration::from_secs(1);
 /// Checks cluster keys in a world with [wrong wall clocks](World::set_wall_clock_offset).
 ///
 /// - A write replaces the value at its node, whatever the clocks.
-/// - A node returns to a value that it has replaced only if the key has had concurrent writes, which a
-///   wrong clock may win or lose wrongly.
+/// - A node returns to a value that it has replaced only from one that was written concurrently and, by
+///   the writers' clocks, no later, give or take a minute. That corrects a write that won by overruling a wrong clock.
 /// - A node that takes a value from more than a minute ahead of its own clock emits
 ///   [`Event::ClockSkew`], unless it has done so in the last minute.
 /// - A reported lead is no larger than that of some write.
@@ -67,12 +67,14 @@ impl ClockSkew {
             if copy.get(name) == current.as_deref() {
                 continue;
             }
-            *current = copy.get(name).map(str::to_owned);
+            let replaced = mem::replace(current, copy.get(name).map(str::to_owned));
             let Some(text) = current else { continue };
             let Some(&Some(written)) = key.written.get(text) else {
                 continue;
             };
-            if !earlier.insert(text.clone()) && !key.has_concurrent_writes {
+            let replaced = replaced.and_then(|it| *key.written.get(&it)?);
+            let corrects = key.has_concurrent_writes && replaced <= Some(written + MAX_SKEW);
+            if !earlier.insert(text.clone()) && !corrects {
                 bail!("node {node} went back to {text:.12} for {name}");
             }
             let lead = written.saturating_sub(host.wall_time(now));

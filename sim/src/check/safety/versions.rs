@@ -100,7 +100,7 @@ impl Check for Incarnations {
 /// Checks that stale messages do not revive members.
 ///
 /// A failed or departed member may only return at a new address, or with a higher incarnation that
-/// it really had. A reaped member may return with any incarnation, unless the world has been healed, and no
+/// it really had. A reaped member may return with any incarnation, unless it has been down, and no
 /// datagram has been replayed, for the [settling time](crate::check::settling_time). A node that never
 /// started is never alive.
 #[derive(Debug, Clone, Default)]
@@ -117,10 +117,10 @@ pub struct Returns {
 
 /// Returns `true` if no node can still list a member as alive, and so announce it again.
 fn is_long_down(world: &World, member: usize) -> bool {
+    let (host, replayed) = (&world.hosts[member], world.network.replayed);
     let bound = world.settling_time().unwrap_or_default();
-    let bound = bound.max(Duration::from_secs(60));
-    let last_replay = world.network.replayed.unwrap_or_default();
-    !world.hosts[member].is_up() && world.is_healed_for(bound) && last_replay + bound < world.now()
+    let last_seen = host.ended.max(replayed.unwrap_or_default());
+    !host.is_up() && world.now().since(last_seen) > bound.max(Duration::from_secs(60))
 }
 
 impl Returns {
