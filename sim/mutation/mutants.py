@@ -25,8 +25,8 @@ ROOT = Path(__file__).resolve().parents[2]
 OUT = ROOT / "target/mutants"
 TREE = OUT / "tree"
 
-FEATURES = "batch broadcast clock context coordinates direct events gossip kv legacy membership probe push_pull queries repair"
-PROTOCOL = [f"{folder}/**" for folder in f"{FEATURES} keyring node snapshot transport".split()]
+FEATURES = "broadcast clock context coordinates direct events gossip kv legacy membership probe push_pull queries repair"
+PROTOCOL = [f"{folder}/**" for folder in f"{FEATURES} batch keyring node snapshot transport".split()]
 # What only the agent calls, parsers of operator input, journals and the invariants themselves.
 NOT_PROTOCOL = ["coalesce.rs", "lossy.rs", "pattern.rs"]
 NOT_PROTOCOL += [f"core/src/node/{name}.rs" for name in ("aliases", "invariants", "replay")]

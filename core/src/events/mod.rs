@@ -69,7 +69,7 @@ pub(crate) struct Events {
     pub(crate) gossiped: GossipedEvents,
     /// When this node joined without replay, perhaps reaching only itself or other new nodes.
     pub(crate) joined_at: Option<Instant>,
-    /// When this node last tried to join while it was new and had never had a peer.
+    /// When this node began its first join. A retry moves it while no other member is known.
     pub(crate) dialled_at: Option<Instant>,
     /// The origin of this run, and the time of its last event.
     own_chain: Option<(u64, LamportTime)>,
