@@ -32,7 +32,7 @@ use crate::event::Event;
 use crate::limits::check_user_event;
 use crate::membership::bans::Bans;
 use crate::message::{self, ChainedEvent, Sender};
-use crate::repair::watch_gaps;
+use crate::repair::{GAP_TIMEOUT_PROBES, watch_gaps};
 use crate::rng::Rng;
 use crate::time::Instant;
 use crate::user_event::UserEvent;
@@ -45,15 +45,15 @@ const HISTORY_PER_TIME: usize = 4096;
 /// when it repairs an event, but keeps its origin and age.
 const DATING: u64 = 0xffff;
 
-/// The events that predate a node's membership: those before an instant or, if that or their age is
-/// unknown, before a Lamport time.
+/// The events that predate a node's membership: those that are known to precede an instant or, without
+/// one, those before a Lamport time.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Past(pub(crate) LamportTime, pub(crate) Option<Instant>);
 
 impl Past {
     fn contains(self, time: LamportTime, age: Option<u32>, cx: &Cx) -> bool {
-        match self.1.and(age) {
-            Some(_) => seen_at(age, cx.now) < self.1,
+        match self.1 {
+            Some(_) => age.is_some() && seen_at(age, cx.now) < self.1,
             None => time < self.0,
         }
     }
@@ -205,6 +205,12 @@ impl Events {
 
     /// Applies a delta of the gossiped events, and reports those that are too old to be delivered.
     pub(crate) fn apply_gossiped(&mut self, delta: &[u8], cx: &mut Cx) {
+        // Repair brings the cluster's past soon after the join. What turns up later may be new, from a
+        // sender whose clock lags.
+        let repaired = |at| at + cx.params.probe_interval * GAP_TIMEOUT_PROBES < cx.now;
+        if self.joined_at.is_some_and(repaired) {
+            self.gossiped.start = LamportTime::ZERO;
+        }
         for event in Items::<message::UserEvent<'_>>::new(delta).flatten() {
             // One that is not delivered is still kept, or the checksums would never agree.
             if self.on_gossiped_event(&event, cx).is_none()
@@ -212,7 +218,7 @@ impl Events {
                 && self.gossiped.keep(UserEvent::from(&event))
             {
                 self.report_unseen_times(cx);
-                let is_old = (self.log.floor()..self.buffer.floor()).contains(&event.ltime);
+                let is_old = event.ltime < self.buffer.floor();
                 if !self.gossiped.is_accounted(&UserEvent::from(&event)) && is_old {
                     report_missed(event.ltime..event.ltime.after(1), cx);
                 }

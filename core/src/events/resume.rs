@@ -21,6 +21,7 @@ impl Events {
     pub(crate) fn resume(&mut self, now: Instant) {
         self.buffer.restore(self.clock.time());
         self.log.raise_floor(self.buffer.floor(), now);
+        self.gossiped.start = self.buffer.floor();
         self.log.uncertain = self.log.uncertain.max(self.buffer.floor());
     }
 

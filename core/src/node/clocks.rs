@@ -44,7 +44,7 @@ impl Node {
         let is_unknown = from.is_some_and(|from| self.members.named(from).is_none());
         let is_new = self.events.log.is_empty() || self.members.table().len() == 1;
         let meets_cluster = is_unknown && is_new && !enters && !replays;
-        let was_member = !self.events.buffer.has_joined() && self.members.table().len() > 1;
+        let was_member = enters && self.members.table().len() > 1;
         let dialled_at = self.events.dialled_at.filter(|_| was_member && skips);
         Arrival {
             enters,

@@ -112,7 +112,9 @@ impl Node {
         } else {
             LamportTime::ZERO
         };
-        let floor = extension.map_or(past, |it| it.floor.min(past));
+        // With an instant, the floor also covers the events whose age only repair can tell.
+        let listed = extension.filter(|_| arrival.skips_before.is_none());
+        let floor = listed.map_or(past, |it| it.floor.min(past));
         let since = arrival.skips_before.unwrap_or(self.cx.now);
         self.events.log.raise_floor(floor, since);
         self.events.gossiped.start = self.events.gossiped.start.max(past);

@@ -173,8 +173,14 @@ impl Node {
             RepairStep::Summary => {
                 if self.repair.may_request(topic, &self.cx)
                     && self.repair.may_serve(&mut self.cx)
-                    && let Some(request) = Request::comparing(self.entries(topic), body)
+                    && let Some(mut request) = Request::comparing(self.entries(topic), body)
                 {
+                    request.since = match topic {
+                        Topic::Members => self.member_clock.time().get(),
+                        Topic::Events => self.events.log.floor().get(),
+                        Topic::GossipedEvents => self.events.gossiped.floor().get(),
+                        Topic::State | Topic::ClusterKeys => 0,
+                    };
                     self.send_request(&peer, topic, request, body.len());
                 }
             }
@@ -220,17 +226,11 @@ impl Node {
     }
 
     /// `spent` is the size of the summary that has led to the request.
-    fn send_request(&mut self, to: &Peer, topic: Topic, mut request: Request, spent: usize) {
+    fn send_request(&mut self, to: &Peer, topic: Topic, request: Request, spent: usize) {
         let counters = &mut self.cx.counters;
         counters.differences += 1;
         counters.event_gaps += u64::from(matches!(topic, Topic::Events | Topic::GossipedEvents));
         counters.state_fetches += u64::from(topic == Topic::State);
-        request.since = match topic {
-            Topic::Members => self.member_clock.time().get(),
-            Topic::Events => self.events.log.floor().get(),
-            Topic::GossipedEvents => self.events.gossiped.floor().get(),
-            Topic::State | Topic::ClusterKeys => 0,
-        };
         let body = request.encode();
         let budget = self.repair.begin(topic, spent + body.len(), &self.cx);
         self.send_repair(to, topic, RepairStep::Request { budget }, &body);

@@ -164,8 +164,10 @@ impl EventLog {
         if last <= self.last(origin) {
             return;
         }
-        if evicted || last < self.floor {
-            self.skip(origin, last, seen_at(age, now), now);
+        // A restarted peer knows no ages, so others must tell whether the events predate the floor.
+        let seen = seen_at(age, now);
+        if evicted || last < self.floor && age.is_some() && seen <= Some(self.floor_set) {
+            self.skip(origin, last, seen, now);
         } else {
             let gap = self.gap(origin, now);
             gap.expected = gap.expected.max(last);

@@ -190,9 +190,10 @@ impl EventLog {
         self.cursors.iter().map(|(id, it)| (*id, it.last)).collect()
     }
 
-    /// Replaces the floor of a snapshot by its cursors.
+    /// Replaces the floor of a snapshot by its cursors. Nothing below the saved floor is ignored any more,
+    /// because the age of an event no longer shows whether it followed the join.
     pub(crate) fn restore(&mut self, saved: &EventCursors, now: Instant) {
-        (self.floor, self.uncertain) = (saved.floor, saved.gossiped.until);
+        (self.floor, self.uncertain) = (LamportTime::ZERO, saved.gossiped.until.max(saved.floor));
         for (&origin, &last) in &saved.origins {
             self.ignore(origin, last, None, now);
         }

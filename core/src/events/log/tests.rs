@@ -149,6 +149,20 @@ fn a_new_event_below_the_floor_is_reported_only_if_it_may_be_a_duplicate() {
 }
 
 #[test]
+fn an_event_of_unknown_age_below_a_saved_floor_is_reported() {
+    let mut log = EventLog::new(1000);
+    let saved = EventCursors {
+        event_clock: 0,
+        floor: LamportTime::new(5),
+        origins: BTreeMap::new(),
+        gossiped: Default::default(),
+    };
+    log.restore(&saved, Instant::ZERO);
+    add(&mut log, 7, 0, 2);
+    assert_eq!(released(&mut log), [Err(1..3)]);
+}
+
+#[test]
 fn a_gap_below_the_floor_is_reported_if_it_may_be_new() {
     let mut log = peer(10, 20);
     let now = Instant::ZERO + SECOND;
@@ -174,4 +188,15 @@ fn an_event_at_the_floor_that_one_peer_lacks_is_still_awaited() {
     repair(&mut log, &restarted);
     repair(&mut log, &peer(10, 0));
     assert_eq!(released(&mut log), [Ok(10)]);
+}
+
+#[test]
+fn events_below_the_floor_are_skipped_only_if_a_peer_knows_that_they_are_old() {
+    let (mut restarted, mut log) = (EventLog::new(1000), EventLog::new(1000));
+    restarted.ignore(7, LamportTime::new(10), None, Instant::ZERO);
+    log.raise_floor(LamportTime::new(20), Instant::ZERO);
+    repair(&mut log, &restarted);
+    assert!(log.has_gaps() && log.lacks(7, LamportTime::new(10)));
+    repair(&mut log, &peer(10, 0));
+    assert!(!log.has_gaps() && released(&mut log).is_empty());
 }

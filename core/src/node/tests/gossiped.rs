@@ -103,3 +103,14 @@ fn a_push_pull_carries_the_whole_buffer_although_repair_keeps_fewer_events() {
     cluster.run(SECOND / 10);
     assert_eq!(cluster.nodes[1].counters().user_events, 600);
 }
+
+#[test]
+fn an_event_from_a_lagging_clock_that_turns_up_long_after_the_join_is_reported() {
+    let mut cluster = Cluster::new(2, Config::lan());
+    assert!(cluster.nodes[0].events.clock.witness(LamportTime::new(19)));
+    cluster.nodes[1].join(&[addr(0)], cluster.now).unwrap();
+    cluster.run(SECOND);
+    assert!(repair(&mut cluster, 5).is_empty());
+    cluster.run(20 * SECOND);
+    assert_eq!(repair(&mut cluster, 6), [Range { start: 6, end: 7 }]);
+}
