@@ -162,7 +162,9 @@ impl Repair {
         }
         schedule.paused_until = cx.now + backoff.min(cx.params.probe_interval * MAX_BACKOFF_PROBES);
         let [own, theirs, _] = schedule.difference;
-        schedule.fruitless = schedule.fruitless.saturating_add(u8::from(own != theirs));
+        // After an empty delta this node may be ahead, and its peers need its checksum to find out.
+        let is_behind = own != theirs && bytes > 0;
+        schedule.fruitless = schedule.fruitless.saturating_add(is_behind.into());
         if schedule.fruitless >= STUCK_REPAIRS {
             schedule.stuck_until = cx.now + cx.params.push_pull_interval * STUCK_INTERVALS;
         }

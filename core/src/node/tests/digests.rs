@@ -131,7 +131,7 @@ fn probes_spread_the_query_clock() {
 }
 
 #[test]
-fn late_copies_of_a_delta_do_not_suspend_repair() {
+fn late_copies_of_a_delta_and_empty_ones_do_not_suspend_repair() {
     let (cx, mut repair) = (Cx::alone(Config::lan()), Repair::default());
     let checksums = |sum| Checksums {
         topics: [sum; 5],
@@ -145,12 +145,14 @@ fn late_copies_of_a_delta_do_not_suspend_repair() {
     repair.on_progress(Topic::Events, 0);
     assert!(differs(&mut repair));
     for _ in 0..10 {
-        repair.on_no_progress(Topic::Events, 0, &cx);
+        repair.on_no_progress(Topic::Events, 100, &cx);
     }
     assert!(differs(&mut repair));
-    for _ in 0..3 {
-        repair.begin(Topic::Events, 0, &cx);
-        repair.on_no_progress(Topic::Events, 0, &cx);
+    for (bytes, continues) in [(0, true), (100, false)] {
+        for _ in 0..3 {
+            repair.begin(Topic::Events, 0, &cx);
+            repair.on_no_progress(Topic::Events, bytes, &cx);
+        }
+        assert_eq!(differs(&mut repair), continues);
     }
-    assert!(!differs(&mut repair));
 }
