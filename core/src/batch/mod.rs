@@ -179,6 +179,12 @@ impl Batcher {
         first.is_some_and(|it| name == it.profile.name)
     }
 
+    /// Makes this node broadcast its refutation if the root is the accuser. The root may be the one in
+    /// trouble, with a verdict queued ahead of anything that it relays. Many suspects would flood the tree.
+    pub(crate) fn on_accused(&mut self, by: RawName<'_>, members: &Members, tree: &Broadcast) {
+        self.is_root |= members.has_few_suspects() && self.trusts(by, members, tree);
+    }
+
     /// Considers the member with this name hash as a root.
     pub(crate) fn on_arrival(&mut self, id: u64, slot: Slot) {
         self.roots.on_arrival(id, slot);

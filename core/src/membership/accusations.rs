@@ -55,8 +55,14 @@ impl Members {
         }
     }
 
-    /// Applies a suspicion from a batch. The root times it, and only a few observers ping the suspect.
-    pub(crate) fn on_batched_suspect(&mut self, suspect: &Accusation<'_>, cx: &mut Cx) -> Change {
+    /// Applies a suspicion from a batch. The root times it, and only a few observers ping the suspect:
+    /// those that its name selects, and this node if it `observes` the whole batch.
+    pub(crate) fn on_batched_suspect(
+        &mut self,
+        suspect: &Accusation<'_>,
+        observes: bool,
+        cx: &mut Cx,
+    ) -> Change {
         let Some((slot, state, known)) = self.accused(suspect, cx) else {
             return Change::None;
         };
@@ -72,7 +78,7 @@ impl Members {
         let by = self.unknown_names.accuser(suspect.from, &self.table);
         let by = by.unwrap_or(Accuser::member(cx.me));
         self.transition(slot, Transition::Suspect { incarnation }, cx);
-        if self.is_observer_of(slot, cx) {
+        if observes || self.is_observer_of(slot, cx) {
             self.time_suspicion(slot, by, Role::Observer, cx);
         }
         Change::Suspected { slot, by }
@@ -141,11 +147,8 @@ impl Members {
     pub(crate) fn on_reported_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> Change {
         let change = self.on_suspect(dead, cx);
         let slot = self.table.find(dead.name);
-        let meant = |slot: &Slot| {
-            let record = self.table.get(*slot);
-            record.is_some_and(|record| record.incarnation == dead.incarnation)
-        };
-        if let Some(slot) = slot.filter(meant) {
+        let known = |slot| self.table.get(slot).map(|it| it.incarnation);
+        if let Some(slot) = slot.filter(|&it| known(it) == Some(dead.incarnation)) {
             self.hasten_suspicion(slot, cx);
         }
         change

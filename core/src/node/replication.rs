@@ -4,6 +4,7 @@
 //! For repair, each topic provides a checksum, its entries, a delta and a way to apply one.
 
 use alloc::vec::Vec;
+use core::net::SocketAddr;
 
 use super::Node;
 use crate::context::peer::Peer;
@@ -29,15 +30,15 @@ impl Node {
             match Payload::decode(bytes) {
                 Some(Payload::Fragment(fragment) | Payload::BatchFragment(fragment)) => {
                     if let Some(whole) = self.broadcast.reassemble(&fragment, &self.cx) {
-                        self.on_payload(Payload::decode(&whole));
+                        self.on_payload(Payload::decode(&whole), hop.source);
                     }
                 }
-                payload => self.on_payload(payload),
+                payload => self.on_payload(payload, hop.source),
             }
         }
     }
 
-    fn on_payload(&mut self, payload: Option<Payload<'_>>) {
+    fn on_payload(&mut self, payload: Option<Payload<'_>>, relay: SocketAddr) {
         let Self {
             cx,
             members,
@@ -70,7 +71,7 @@ impl Node {
                     self.flush_state();
                 }
             }
-            Some(Payload::Batch(batch)) => self.on_batch(&batch),
+            Some(Payload::Batch(batch)) => self.on_batch(&batch, relay),
             Some(Payload::Tags(alive)) => self.on_tags(&alive),
             Some(Payload::Repair(message)) => self.on_repair(&message),
             Some(Payload::Direct(message, kind)) => self.on_linked_message(&message, kind),

@@ -1,6 +1,8 @@
 //! Membership updates: applies those that arrive, and passes on those that are new.
 
+use alloc::borrow::ToOwned;
 use alloc::vec::Vec;
+use core::net::SocketAddr;
 
 use super::Node;
 use crate::batch::codec::{self, Update, fingerprint};
@@ -78,8 +80,8 @@ impl Node {
         self.changed(change, source);
     }
 
-    /// Applies a report or a batch.
-    pub(super) fn on_batch(&mut self, batch: &Batch<'_>) {
+    /// Applies a report or a batch that `relay` has passed to this node.
+    pub(super) fn on_batch(&mut self, batch: &Batch<'_>, relay: SocketAddr) {
         let is_report = batch.seq.is_none();
         let source = if is_report {
             Source::Local
@@ -88,75 +90,68 @@ impl Node {
         };
         let (mut bytes, mut count) = (batch.updates, 0);
         let (mut name, mut accuser) = (Vec::new(), Vec::new());
-        let mut is_trusted = None;
+        let (mut is_trusted, mut is_direct) = (None, None);
         while let Some(update) = codec::decode(&mut bytes, &mut name) {
             count += 1;
-            let mut from = batch.from;
-            if let Update::Suspect(_, by) = update {
-                accuser.clone_from(&name);
-                by.apply_to(&mut accuser);
-                from = RawName::new(&accuser);
+            let (name, members) = (RawName::new(&name), &self.members);
+            let accusation = |incarnation, from| Accusation {
+                incarnation,
+                name,
+                from,
+            };
+            match update {
+                Update::Suspect(number, by) => {
+                    name.as_bytes().clone_into(&mut accuser);
+                    by.apply_to(&mut accuser);
+                    let suspect = accusation(number, RawName::new(&accuser));
+                    if is_report {
+                        self.on_suspect(&suspect);
+                        continue;
+                    }
+                    // A batch may get no further than the root's children, or than a split of the keys.
+                    let root = || members.named(batch.from).map(|it| it.profile.addr);
+                    let observes = *is_direct.get_or_insert_with(|| root() == Some(relay))
+                        || self.transport.envelope.key_for(relay) > 0;
+                    let Self { members, cx, .. } = self;
+                    let change = members.on_batched_suspect(&suspect, observes, cx);
+                    self.changed(change, source);
+                }
+                Update::Dead(number, profile) => {
+                    let is_meant = |it: &Record| fingerprint(&it.profile) == profile;
+                    let trusts = || self.batcher.trusts(batch.from, members, &self.broadcast);
+                    let is_verdict = !is_report
+                        && members.named(name).is_some_and(is_meant)
+                        && *is_trusted.get_or_insert_with(trusts);
+                    self.apply_dead(&accusation(number, batch.from), is_verdict, source);
+                }
+                Update::Left(number) => self.on_dead(&accusation(number, name), source),
+                Update::Notice(number) if name == self.cx.name => {
+                    self.on_suspect(&accusation(number, name));
+                }
+                Update::Notice(number) if is_report => self.notify(name, number),
+                Update::Notice(_) => {}
+                Update::Alive(alive) => self.on_alive(&Alive { name, ..alive }, source),
+                Update::Refutation(number, profile) => {
+                    self.on_refutation(name, number, profile, source);
+                }
+                Update::Intent(intent) => self.on_intent(name, intent, false, source),
             }
-            let trusts = || self.batcher.trusts(from, &self.members, &self.broadcast);
-            let is_verdict = matches!(update, Update::Dead(..))
-                && !is_report
-                && *is_trusted.get_or_insert_with(trusts);
-            self.on_update(RawName::new(&name), update, from, source, is_verdict);
         }
         self.cx.counters.batches += u64::from(!is_report);
         self.cx.counters.dropped_malformed += u64::from(!bytes.is_empty());
         self.batcher.on_received(is_report, count, &self.cx);
     }
 
-    fn on_update(
-        &mut self,
-        name: RawName<'_>,
-        update: Update<'_>,
-        by: RawName<'_>,
-        source: Source,
-        is_verdict: bool,
-    ) {
-        let accusation = |incarnation, from| Accusation {
-            incarnation,
-            name,
-            from,
-        };
-        match update {
-            Update::Alive(alive) => self.on_alive(&Alive { name, ..alive }, source),
-            Update::Refutation(incarnation, profile) => {
-                if let Some(slot) = self.members.table().find(name)
-                    && let Some(record) = self.members.get(slot)
-                    && (record.incarnation < incarnation && fingerprint(&record.profile) == profile)
-                {
-                    let record = record.clone();
-                    let alive = Alive {
-                        incarnation,
-                        ..record.alive()
-                    };
-                    let change = self.members.on_alive(slot, &alive, &mut self.cx);
-                    self.changed(change, source);
-                }
-            }
-            Update::Suspect(number, _) if source == Source::Local => {
-                self.on_suspect(&accusation(number, by));
-            }
-            Update::Suspect(number, _) => {
-                let suspect = accusation(number, by);
-                let change = self.members.on_batched_suspect(&suspect, &mut self.cx);
-                self.changed(change, source);
-            }
-            Update::Dead(number, profile) => {
-                let is_meant = |it: &Record| fingerprint(&it.profile) == profile;
-                let is_verdict = is_verdict && self.members.named(name).is_some_and(is_meant);
-                self.apply_dead(&accusation(number, by), is_verdict, source);
-            }
-            Update::Left(number) => self.on_dead(&accusation(number, name), source),
-            Update::Notice(number) if name == self.cx.name => {
-                self.on_suspect(&accusation(number, by));
-            }
-            Update::Notice(number) if source == Source::Local => self.notify(name, number),
-            Update::Notice(_) => {}
-            Update::Intent(intent) => self.on_intent(name, intent, false, source),
+    fn on_refutation(&mut self, name: RawName<'_>, number: u32, profile: [u8; 2], source: Source) {
+        if let Some(slot) = self.members.table().find(name)
+            && let Some(record) = self.members.get(slot)
+            && (record.incarnation < number && fingerprint(&record.profile) == profile)
+        {
+            let record = record.clone();
+            let mut alive = record.alive();
+            alive.incarnation = number;
+            let change = self.members.on_alive(slot, &alive, &mut self.cx);
+            self.changed(change, source);
         }
     }
 
@@ -182,7 +177,13 @@ impl Node {
             Change::Suspected { slot, by }
             | Change::Confirmed { slot, by }
             | Change::Gone { slot, by, .. } => (slot, by, source),
-            Change::RefutedHere { .. } => (self.cx.me, me, Source::Local),
+            Change::RefutedHere { ref accuser } => {
+                if let Some(accuser) = accuser.as_ref().filter(|_| self.uses_batches()) {
+                    let (members, tree) = (&self.members, &self.broadcast);
+                    self.batcher.on_accused(accuser.into(), members, tree);
+                }
+                (self.cx.me, me, Source::Local)
+            }
             Change::None | Change::Claimed { .. } | Change::Intent { .. } => return,
         };
         if !self.uses_batches() {

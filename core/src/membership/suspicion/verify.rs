@@ -205,7 +205,7 @@ impl Members {
         (Stage::Pinged { isolated }, cx.now + cx.params.probe_timeout)
     }
 
-    fn has_few_suspects(&self) -> bool {
+    pub(crate) fn has_few_suspects(&self) -> bool {
         self.table.count(State::Suspect) <= FEW_SUSPECTS
     }
 

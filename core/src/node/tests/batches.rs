@@ -63,11 +63,14 @@ fn total(cluster: &Cluster, counter: fn(&crate::Counters) -> u64) -> u64 {
 fn receive(cluster: &mut Cluster, node: usize, rank: usize, update: Update<'_>) {
     let (from, mut encoder) = (name(roots(cluster)[rank]), Encoder::default());
     encoder.push(b"node-7", update);
-    cluster.nodes[node].on_batch(&Batch {
-        from: (&from).into(),
-        seq: Some(0),
-        updates: &encoder.bytes,
-    });
+    cluster.nodes[node].on_batch(
+        &Batch {
+            from: (&from).into(),
+            seq: Some(0),
+            updates: &encoder.bytes,
+        },
+        addr(NODES),
+    );
 }
 
 #[test]
@@ -150,7 +153,7 @@ fn a_suspect_that_is_announced_at_another_address_is_timed_without_a_verdict() {
         name: (&name).into(),
         from: "node-2".into(),
     };
-    let _ = members.on_batched_suspect(&suspect, cx);
+    let _ = members.on_batched_suspect(&suspect, false, cx);
     let mut alive = record.alive();
     (alive.addr, alive.incarnation) = (addr(NODES), 2);
     cluster.nodes[0].on_alive(&alive, crate::node::updates::Source::Tree);
@@ -158,6 +161,75 @@ fn a_suspect_that_is_announced_at_another_address_is_timed_without_a_verdict() {
     cluster.down.extend(1..NODES);
     cluster.run(10 * SECOND);
     assert_eq!(cluster.status(0, moved), Some(Status::Failed));
+}
+
+/// Returns a node that is not among the observers of node 7.
+fn bystander(cluster: &Cluster) -> usize {
+    let observes = |n: &usize| {
+        let Node { members, cx, .. } = &cluster.nodes[*n];
+        members.is_observer_of(members.table().find("node-7".into()).unwrap(), cx)
+    };
+    (8..NODES).find(|n| !observes(n)).unwrap()
+}
+
+/// Has `relay` pass the root's suspicion of node 7 to one node only.
+fn suspect(cluster: &mut Cluster, node: usize, relay: SocketAddr) {
+    let (from, mut encoder) = (name(roots(cluster)[0]), Encoder::default());
+    let by = Suffix::new(b"node-2", b"node-7");
+    encoder.push(b"node-7", Update::Suspect(1, by));
+    let batch = Batch {
+        from: (&from).into(),
+        seq: Some(0),
+        updates: &encoder.bytes,
+    };
+    cluster.nodes[node].on_batch(&batch, relay);
+}
+
+#[test]
+fn a_suspicion_that_reaches_only_the_root_s_children_is_refuted() {
+    let mut cluster = cluster();
+    let (root, child) = (roots(&cluster)[0], bystander(&cluster));
+    suspect(&mut cluster, child, addr(root));
+    cluster.run(3 * SECOND);
+    assert_eq!(cluster.nodes[7].counters().refutations, 1);
+}
+
+#[test]
+fn a_node_that_gets_a_suspicion_under_another_key_observes_it() {
+    let [old, new] = [1, 2].map(|fill| crate::keyring::Key::new(&[fill; 32]).unwrap());
+    let mut cluster = cluster();
+    let bystander = bystander(&cluster);
+    let relay = roots(&cluster)[1];
+    for (n, node) in cluster.nodes.iter_mut().enumerate() {
+        let mut keys = crate::keyring::Keyring::new(old.clone());
+        keys.install(new.as_bytes()).unwrap();
+        if n == relay {
+            keys.use_key(new.as_bytes()).unwrap();
+        }
+        node.set_keyring(keys, cluster.now);
+    }
+    cluster.nodes[relay]
+        .send(&name(bystander), b"", cluster.now)
+        .unwrap();
+    cluster.run(SECOND / 10);
+    suspect(&mut cluster, bystander, addr(relay));
+    cluster.run(3 * SECOND);
+    assert_eq!(cluster.nodes[7].counters().refutations, 1);
+}
+
+#[test]
+fn a_refutation_of_the_root_s_own_suspicion_does_not_depend_on_the_root() {
+    let mut cluster = cluster();
+    let (root, accused) = (roots(&cluster)[0], name(7));
+    cluster.down.insert(root);
+    cluster.nodes[7].on_suspect(&Accusation {
+        incarnation: 1,
+        name: (&accused).into(),
+        from: (&name(root)).into(),
+    });
+    cluster.run(SECOND / 50);
+    let knows = |node: &&Node| node.member(&accused).unwrap().incarnation() == 2;
+    assert!(cluster.nodes.iter().filter(knows).count() > NODES / 2);
 }
 
 #[test]
