@@ -201,11 +201,10 @@ impl Node {
                 SyncState::Suspect
                     if state == Some(State::Suspect) && incarnation == Some(alive.incarnation) => {}
                 SyncState::Suspect | SyncState::Dead => {
-                    // A suspect is still a member. It must be added, or later updates about it
-                    // would be ignored. It evicts no departed member: two of those would then
-                    // bring each other back forever.
-                    let has_room = self.members.table().len() < self.cx.params.max_members as usize;
-                    let is_unknown = incarnation.map_or(has_room, |it| it == 0);
+                    // A new node adds a suspect, which is still a member. Any other may have reaped it,
+                    // and two nodes would bring it back to each other forever.
+                    let is_new = !self.events.buffer.has_joined();
+                    let is_unknown = incarnation.map_or(is_new, |it| it == 0);
                     if is_unknown && entry.state == SyncState::Suspect {
                         self.on_alive(&alive, Source::Local);
                     }
@@ -222,10 +221,8 @@ impl Node {
             }
             if entry.intent != Intent::NONE
                 && let Some(slot) = self.members.table().find(alive.name)
-                && self
-                    .members
-                    .get(slot)
-                    .is_some_and(|r| entry.intent > r.intent)
+                && let Some(record) = self.members.get(slot)
+                && entry.intent > record.intent
             {
                 self.on_exchanged_intent(slot, entry.intent);
             }

@@ -130,6 +130,17 @@ fn a_newcomer_learns_of_members_that_are_suspected_and_of_none_that_is_dead() {
     assert_eq!(newcomer.counters().suspicions, 1);
 }
 
+/// It may have reaped the member, and would pass it back to the peer after that has reaped it too.
+#[test]
+fn a_node_that_has_joined_adds_no_unknown_suspect() {
+    let mut member = node(0, Config::lan(), 1, Instant::ZERO);
+    member.events.buffer.follow(member.events.clock.time());
+    exchange(&mut member, SyncState::Suspect);
+    assert_eq!(member.member(&name(1)), None);
+    exchange(&mut member, SyncState::Alive);
+    assert!(member.member(&name(1)).is_some());
+}
+
 /// The suspect may be a member that this node has just evicted.
 #[test]
 fn an_unknown_suspect_evicts_no_departed_member() {
