@@ -82,6 +82,8 @@ pub(crate) struct Members {
     unconfirmed: BTreeSet<Slot>,
     /// The members that the snapshot listed as alive have lower slots.
     restored_alive: Slot,
+    /// This node's address in the snapshot.
+    pub(crate) former_addr: Option<SocketAddr>,
     /// Members to be pruned once they have left, with their expected time of departure.
     prunes: Vec<(Instant, Name)>,
 }
@@ -148,12 +150,13 @@ impl Members {
             excluded: Excluded::default(),
             unconfirmed: BTreeSet::new(),
             restored_alive: 0,
+            former_addr: None,
             prunes: Vec::new(),
         }
     }
 
     /// Returns a copy for another node.
-    pub(crate) fn twin(&self) -> Self {
+    pub(crate) fn fork(&self) -> Self {
         Self {
             pool: self.pool.clone(),
             table: self.table.fork(self.pool.as_ref()),

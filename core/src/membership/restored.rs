@@ -22,6 +22,7 @@ impl Members {
             self.restore_member(name, addr, cx);
         }
         self.restored_alive = self.table.slots();
+        self.former_addr = snapshot.alive().get(&cx.name).copied();
         for (name, &addr) in snapshot.failed() {
             self.restore_member(name, addr, cx);
         }

@@ -321,19 +321,19 @@ impl Node {
             versions: profile.versions,
             label: self.transport.envelope.label().clone(),
         };
-        let mut twin = Self::unannounced(identity, self.cx.params.clone(), seed, now).ok()?;
-        twin.cx.me = me;
-        twin.members = self.members.twin();
-        twin.member_clock = self.member_clock.clone();
-        twin.events = self.events.fork();
-        twin.queries.clock = self.queries.clock.clone();
-        twin.queries.buffer = self.queries.buffer.clone();
-        twin.members.watch_suspicions(&mut twin.cx);
-        twin.push_pull.schedule_first(&twin.members, &mut twin.cx);
-        twin.redial.schedule(&twin.members, &mut twin.cx);
+        let mut fork = Self::unannounced(identity, self.cx.params.clone(), seed, now).ok()?;
+        fork.cx.me = me;
+        fork.members = self.members.fork();
+        fork.member_clock = self.member_clock.clone();
+        fork.events = self.events.fork();
+        fork.queries.clock = self.queries.clock.clone();
+        fork.queries.buffer = self.queries.buffer.clone();
+        fork.members.watch_suspicions(&mut fork.cx);
+        fork.push_pull.schedule_first(&fork.members, &mut fork.cx);
+        fork.redial.schedule(&fork.members, &mut fork.cx);
         match self.keyring() {
-            Some(keys) => Some(twin.with_keyring(keys.clone())),
-            None => Some(twin),
+            Some(keys) => Some(fork.with_keyring(keys.clone())),
+            None => Some(fork),
         }
     }
 

@@ -502,7 +502,7 @@ impl Node {
                 self.merge(&sync, peer, wire, true)
             }
             (Role::Identify { target, .. }, Ok(StreamMessage::Ack(ack))) => {
-                match identify::is_foreign(ack.payload, target, &self.members) {
+                match identify::is_foreign(ack.payload, target, &self.members, &self.cx) {
                     true if !self.redial.remembers(peer) => Err(StreamFailure::OtherCluster),
                     _ => Ok(()),
                 }

@@ -3,7 +3,7 @@
 //! A ping that names the member precedes the push/pull, so a node of another name does not answer. But
 //! names repeat between clusters, for example if they are derived from addresses. A node that has peers
 //! and does not know the dialler therefore lists some members in its ack, of which the dialler must
-//! know one, or else the very process that answers.
+//! know one, or else the very process that answers. The dialler itself counts, at its former address.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -73,12 +73,12 @@ pub(crate) fn references(ping: &Ping<'_>, members: &Members, cx: &Cx) -> Vec<u8>
 }
 
 /// Returns true if the payload of the ack from `target` shows that it is in another cluster.
-pub(crate) fn is_foreign(references: &[u8], target: &Name, members: &Members) -> bool {
+pub(crate) fn is_foreign(references: &[u8], target: &Name, members: &Members, cx: &Cx) -> bool {
     let known = members.named(target.into());
     let known_run = known.and_then(|it| run_id(it.profile.meta()));
     let is_proof = |it: Reference<'_>| match it.name == *target {
         true => known_run.is_some() && it.run_id == known_run,
-        false => it.is_known(members),
+        false => it.is_known(members) || it.name == cx.name && Some(it.addr) == members.former_addr,
     };
     !references.is_empty() && !Items::new(references).flatten().any(is_proof)
 }

@@ -56,7 +56,7 @@ impl Hosts {
         let seed = derive(seed, Domain::Node, index as u64, host.starts);
         host.reset(now);
         let (wall_time, now) = (host.wall_time(now), host.clock.local(now));
-        let twin = match memory {
+        let fork = match memory {
             Memory::Of(template) => template.clone_as(&host.identity.name, seed, now),
             Memory::Empty | Memory::Snapshot(_) => None,
         };
@@ -64,7 +64,7 @@ impl Hosts {
             Some(_) => Node::recorded,
             None => Node::new,
         };
-        let mut node = twin.unwrap_or_else(|| {
+        let mut node = fork.unwrap_or_else(|| {
             let node = create(host.identity.clone(), host.params.clone(), seed, now)
                 .expect("a world's identities are valid")
                 .with_pool(self.profiles.clone());

@@ -350,6 +350,20 @@ fn a_joining_node_that_loses_its_first_peer_delivers_the_events_since_its_start(
 }
 
 #[test]
+fn a_seed_that_answers_after_another_new_node_hides_no_event_since_the_start() {
+    let mut cluster = Cluster::new(3, Config::lan());
+    cluster.absent_hosts_are_silent = true;
+    let seeds = [addr(1), addr(9)];
+    cluster.nodes[2].join(&seeds, cluster.now).unwrap();
+    cluster.run(SECOND);
+    cluster.send_event(0, "later");
+    cluster.run(SECOND);
+    cluster.nodes[2].join(&[addr(0)], cluster.now).unwrap();
+    cluster.run(5 * SECOND);
+    assert_eq!(cluster.user_events(2), ["later"]);
+}
+
+#[test]
 fn a_crash_during_a_partition_hides_no_event_of_the_other_side() {
     // Whether the near and the far event come from legacy members, and the outcome for the far one.
     for (near, far, delivered, reported) in [
@@ -395,4 +409,47 @@ fn a_node_that_meets_the_cluster_by_gossip_skips_no_event_since_its_start() {
     cluster.nodes[2].join(&[addr(0)], cluster.now).unwrap();
     cluster.run(SECOND);
     assert_eq!(cluster.user_events(2), ["later"]);
+}
+
+#[test]
+fn a_restarted_peer_hides_no_event_that_was_sent_during_a_slow_join() {
+    let mut cluster = cluster(3);
+    cluster.down.insert(2);
+    cluster.run(SECOND);
+    cluster.start(2, node(2, Config::lan(), 2, cluster.now));
+    cluster.partition(&[2], &[0, 1]);
+    cluster.join_seeds(2, &[0]);
+    let names = [name(0), name(1)];
+    let met = alive_message(1, addr(1), 1, &names);
+    cluster.nodes[2].handle_datagram(addr(1), &met, cluster.now);
+    cluster.run(SECOND);
+    cluster.send_event(1, "deploy");
+    cluster.run(7 * SECOND);
+    let cursors = cluster.nodes[0].events.save(1).unwrap();
+    let snapshot = cluster.snapshot(0);
+    let mut restarted = node(0, Config::lan(), 2, cluster.now);
+    restarted.restore(&snapshot);
+    restarted.restore_event_cursors(&cursors);
+    cluster.start(0, restarted);
+    cluster.heal();
+    cluster.join_seeds(2, &[0]);
+    cluster.run(30 * SECOND);
+    assert_eq!(cluster.user_events(2), ["deploy"]);
+}
+
+#[test]
+fn a_node_that_has_moved_is_recognised_by_its_former_address() {
+    let mut cluster = cluster(3);
+    let mut snapshot = State::new(false);
+    for n in 0..2 {
+        let (name, addr) = (name(n), addr(n));
+        snapshot.apply(&Record::Alive { name, addr });
+    }
+    cluster.down.insert(0);
+    cluster.run(DETECTION);
+    let moved = cluster.replace(0);
+    cluster.nodes[moved].restore(&snapshot);
+    cluster.nodes[moved].rejoin(cluster.now).unwrap();
+    cluster.run(10 * SECOND);
+    assert_eq!(cluster.nodes[moved].alive_count(), 3);
 }
