@@ -21,31 +21,24 @@ impl Members {
     /// Returns the departed members whose reap timeout has passed.
     pub(crate) fn expired(&mut self, cx: &Cx) -> Vec<Slot> {
         self.intents.expire(cx.now);
-        if self.table.len() == self.table.live() {
-            return Vec::new();
-        }
-        let members = self.table.iter().filter(|&(slot, record)| {
+        let members = self.table.departed().filter(|&(slot, record)| {
             let limit = match record.status() {
                 Status::Left => cx.params.tombstone_timeout,
                 _ => cx.params.reconnect_timeout,
             };
-            slot != cx.me && self.table.gone_for(slot, limit, cx.now)
+            slot != cx.me && self.table.age(slot, cx.now) >= limit
         });
         members.map(|(slot, _)| slot).collect()
     }
 
     /// Returns the members to evict before an insertion: none if there is capacity, and `None` if
-    /// all are live. The search scans the table, so a batch is evicted to amortise it.
+    /// all are live. The search sorts them all, so a batch is evicted to amortise it.
     pub(crate) fn room(&self, cx: &Cx) -> Option<Vec<Slot>> {
         let most = cx.params.max_members as usize;
         if self.table.len() < most {
             return Some(Vec::new());
         }
-        if self.table.len() == self.table.live() {
-            return None;
-        }
-        let others = self.table.iter().filter(|&(slot, _)| slot != cx.me);
-        let gone = others.filter(|(_, record)| !record.state().is_live());
+        let gone = self.table.departed().filter(|&(slot, _)| slot != cx.me);
         let mut gone: Vec<_> = gone
             .map(|(slot, _)| (Reverse(self.table.age(slot, cx.now)), slot))
             .collect();

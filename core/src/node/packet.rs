@@ -91,10 +91,7 @@ impl Packer<'_> {
         let name = notify.map(|_| self.cx.name.clone());
         let notify = notify.zip(name.as_ref());
         let accusation = notify.and_then(|(notify, name)| {
-            let record = self
-                .members
-                .table()
-                .get(self.members.table().find(notify.into())?)?;
+            let record = self.members.named(notify.into())?;
             let by = match record.state() {
                 State::Alive | State::Suspect => return self.members.leave_notice(notify.into()),
                 State::Dead => name,

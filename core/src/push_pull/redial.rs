@@ -19,7 +19,7 @@ use crate::context::dest::given_or;
 use crate::context::timers::Timer;
 use crate::event::Event;
 use crate::member::{Name, Status};
-use crate::membership::table::record::{Record, State};
+use crate::membership::table::record::Record;
 use crate::membership::{Members, same_endpoint};
 use crate::message::Ping;
 use crate::time::{Instant, nanos};
@@ -188,11 +188,8 @@ impl Redial {
 
     /// Dials the failed members that are due. Those that failed earlier never delay a later one.
     fn dial_failed(&self, members: &Members, streams: &mut Streams, cx: &mut Cx) {
-        if members.table().count(State::Dead) == 0 {
-            return;
-        }
         let table = members.table();
-        let failed = table.iter().filter(|it| is_candidate(it.1, cx));
+        let failed = table.departed().filter(|it| is_candidate(it.1, cx));
         let mut failed: Vec<_> = failed.map(|it| (table.age(it.0, cx.now), it.1)).collect();
         failed.sort_by_key(|(age, _)| *age);
         for (rank, (age, record)) in failed.into_iter().enumerate() {

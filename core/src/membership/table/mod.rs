@@ -23,6 +23,7 @@ pub(crate) mod record;
 #[cfg(test)]
 mod tests;
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hash::{BuildHasher, Hasher};
@@ -31,7 +32,6 @@ use core::{iter, mem};
 use foldhash::quality::FixedState;
 use serde::{Deserialize, Serialize};
 
-use self::ages::Changes;
 use self::census::Census;
 use self::digests::Digests;
 use self::index::Index;
@@ -39,7 +39,7 @@ use self::page::{PAGE, Page};
 use self::pool::ProfilePool;
 use self::record::{Record, State};
 use crate::intent::Intent;
-use crate::member::{Profile, Slot, Versions};
+use crate::member::{Profile, Slot, Status, Versions};
 use crate::message::RawName;
 use crate::time::Instant;
 
@@ -73,7 +73,8 @@ pub(crate) struct Table {
     /// Slots ever used.
     slots: u32,
     free: Vec<Slot>,
-    changes: Changes,
+    /// See `ages`.
+    changes: BTreeMap<Slot, u32>,
     census: Census,
     digests: Digests,
     /// Interns the pages and rings of a fork.
@@ -93,7 +94,7 @@ impl Table {
             slots: 0,
             counts: [0; 4],
             leaving: 0,
-            changes: Changes::default(),
+            changes: BTreeMap::new(),
             census: Census::default(),
             digests: Digests::default(),
         }
@@ -181,7 +182,7 @@ impl Table {
         let key = hash(&self.hasher, (&record.profile.name).into());
         self.index.remove(key, slot);
         self.write(slot, None);
-        self.changes.remove(slot);
+        self.changes.remove(&slot);
         self.free.push(slot);
         Some(record)
     }
@@ -192,9 +193,11 @@ impl Table {
             return;
         };
         if record.state() != state {
+            let had_left = record.status() == Status::Left;
             record.set_state(state);
             match state {
-                State::Alive => self.changes.remove(slot),
+                State::Alive => drop(self.changes.remove(&slot)),
+                State::Left if had_left => {}
                 _ => self.reset_age(slot, now),
             }
         } else if state == State::Suspect && record.incarnation != incarnation {
@@ -272,10 +275,7 @@ impl Table {
 
     /// Records whether a suspicion has all its confirmations.
     pub(crate) fn set_confirmed(&mut self, slot: Slot, confirmed: bool) {
-        if self
-            .get(slot)
-            .is_some_and(|it| it.is_confirmed() != confirmed)
-        {
+        if self.get(slot).map(Record::is_confirmed) == Some(!confirmed) {
             self.update(slot, |record| record.set_confirmed(confirmed));
         }
     }

@@ -3,6 +3,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use proptest::prelude::*;
 
@@ -152,4 +153,14 @@ fn ages_are_right_across_the_wrap_of_the_stored_time() {
         age.abs_diff(Duration::from_secs(86_400)) < Duration::from_millis(300),
         "{age:?}"
     );
+}
+
+#[test]
+fn a_second_notice_of_a_leave_does_not_delay_reaping() {
+    let (mut table, later) = (Table::new(7), Instant::ZERO + Duration::from_secs(60));
+    let slot = table.insert(record("member", State::Alive));
+    table.set_intent(slot, Intent::leave(LamportTime::new(1)), Instant::ZERO);
+    table.set_state(slot, State::Dead, 1, Instant::ZERO);
+    table.set_state(slot, State::Left, 1, later);
+    assert!(table.age(slot, later) >= Duration::from_secs(59));
 }
