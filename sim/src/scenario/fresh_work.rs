@@ -109,7 +109,8 @@ impl FreshWork<'_> {
         let (node, peer) = (self.any_node(), self.any_node());
         let size = self.pick(&[1, 200, 2_000]);
         let (name, value) = (self.world.name(node).clone(), "x".repeat(size));
-        let mut tags = self.world.hosts[node].identity.tags.clone();
+        let tags = self.world.node(node).map(|it| it.local().tags());
+        let mut tags = tags.unwrap_or_default();
         tags.insert("fresh".to_owned(), "tag".to_owned());
         self.world.apply(Op::SetTags { node, tags });
         for scope in [StateScope::Local, StateScope::Cluster] {
@@ -165,6 +166,10 @@ impl FreshWork<'_> {
         let name = self.world.name(victim).clone();
         self.nodes.retain(|&it| it != victim);
         self.world.apply(stop(victim));
+        // Without push/pull, a node that gossip has missed finds out in its next round of probes.
+        if self.world.params.push_pull_interval.is_zero() {
+            self.limit += self.world.params.probe_interval * 2 * self.nodes.len() as u32;
+        }
         self.until_all("all nodes notice that a node has stopped", |_, node| {
             node.member(&name)
                 .is_none_or(|it| matches!(it.status(), Status::Failed | Status::Left))

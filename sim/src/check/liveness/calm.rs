@@ -69,6 +69,7 @@ struct Sample {
     at: Instant,
     work_bytes: u64,
     counters: Vec<Counters>,
+    scores: Vec<u8>,
 }
 
 impl Sample {
@@ -92,10 +93,14 @@ impl Sample {
     fn verify_probes(&self, world: &World) -> Verdict {
         let elapsed = world.now().since(self.at);
         let expected = elapsed.div_duration_f64(world.params.probe_interval);
-        for ((index, node), before) in world.nodes().zip(&self.counters) {
+        for (((index, node), before), &score) in world.nodes().zip(&self.counters).zip(&self.scores)
+        {
             let probes = node.counters().probes - before.probes;
-            // A healthy clock may be off by a hundredth.
-            if node.alive_count() > 1 && (probes as f64 - expected).abs() > 1.0 + expected / 50.0 {
+            // A healthy clock may be off by a hundredth. A health score stretches each interval by
+            // its value, and falls by one with each probe.
+            let stretched = f64::from(score) * (f64::from(score) + 3.0) / 2.0;
+            let allowed = 1.0 + expected / 50.0 + stretched;
+            if node.alive_count() > 1 && (probes as f64 - expected).abs() > allowed {
                 bail!("node {index} sent {probes} probes in {elapsed:?}");
             }
         }
@@ -210,6 +215,7 @@ impl Check for Calm {
             at: world.now(),
             work_bytes: self.work_bytes,
             counters: world.nodes().map(|it| *it.1.counters()).collect(),
+            scores: world.nodes().map(|it| it.1.health_score()).collect(),
         };
         // With short timeouts, a fault can come and go between two calls.
         self.steady.take_if(|it| Some(it.at) < world.healed_since());

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serf_core::Instant;
 
 use super::delivery::SPREAD_TIME;
-use crate::check::{Ledger, Observation, Operation, Verdict, What};
+use crate::check::{Ledger, Observation, Operation, Sent, Verdict, What};
 use crate::node_set::NodeSet;
 use crate::world::World;
 
@@ -96,8 +96,9 @@ impl CatchUp {
 
     fn expect(&mut self, ledger: &Ledger, seen: &Observation<'_>, after: Option<u64>) {
         if let Some(mut events) = history(ledger, seen, after) {
-            let joined = self.joined.get(&seen.node).filter(|_| after.is_some());
-            events.retain(|&id| joined < Some(&ledger.events[id].at));
+            let joined = self.joined.get(&seen.node);
+            let is_owed = |it: &Sent| joined < Some(&it.at) && !it.joining.contains(seen.node);
+            events.retain(|&id| after.is_none() || is_owed(&ledger.events[id]));
             self.pending.push_back(Return {
                 node: seen.node,
                 at: seen.at,
@@ -118,12 +119,13 @@ impl CatchUp {
                 continue;
             }
             self.returns += 1;
-            for event in it.events.iter().map(|&id| &ledger.events[id]) {
+            for (id, event) in it.events.iter().map(|&id| (id, &ledger.events[id])) {
                 self.delivered += u64::from(event.delivered.contains(node));
                 self.missed += u64::from(event.missed.contains(node));
                 // The events can go down with the last peer that had them, or be out of reach.
                 let mut peers = established_peers(world, node, at);
-                if !event.accounted_for(node) && peers.any(|it| world.lists_alive(node, it)) {
+                let is_lost = !event.accounted_for(node) && ledger.is_traceable(world, id, node);
+                if is_lost && peers.any(|it| world.lists_alive(node, it)) {
                     bail!("node {node} came back at {at:?} and silently lost {event}");
                 }
             }

@@ -22,8 +22,8 @@ const ROUNDING: Duration = Duration::from_secs(1);
 /// Checks cluster keys in a world with [wrong wall clocks](World::set_wall_clock_offset).
 ///
 /// - A write replaces the value at its node, whatever the clocks.
-/// - A node returns to a value that it has replaced only from one that was written concurrently and, by
-///   the writers' clocks, no later, give or take a minute. That corrects a write that won by overruling a wrong clock.
+/// - A node returns to a value that it has replaced only after concurrent writes, and only from an older
+///   one: one that the writer had seen or, by the writers' clocks, wrote no later, give or take a minute.
 /// - A node that takes a value from more than a minute ahead of its own clock emits
 ///   [`Event::ClockSkew`], unless it has done so in the last minute.
 /// - A reported lead is no larger than that of some write.
@@ -47,6 +47,8 @@ pub struct ClockSkew {
 struct Key {
     /// The wall time at which each value was written, or `None` if it was written twice.
     written: BTreeMap<String, Option<Duration>>,
+    /// For each value, those that its writer had shown.
+    overrules: BTreeMap<String, BTreeSet<String>>,
     /// The value of the latest write.
     latest: Option<String>,
     /// Whether a node has written the key without showing the latest write.
@@ -72,8 +74,10 @@ impl ClockSkew {
             let Some(&Some(written)) = key.written.get(text) else {
                 continue;
             };
+            let follows = replaced.iter().any(|it| key.overrules[text].contains(it));
             let replaced = replaced.and_then(|it| *key.written.get(&it)?);
-            let corrects = key.has_concurrent_writes && replaced <= Some(written + MAX_SKEW);
+            let is_later = follows || replaced <= Some(written + MAX_SKEW);
+            let corrects = key.has_concurrent_writes && is_later;
             if !earlier.insert(text.clone()) && !corrects {
                 bail!("node {node} went back to {text:.12} for {name}");
             }
@@ -115,6 +119,8 @@ impl Check for ClockSkew {
                     key.latest = text.map(str::to_owned);
                     let written = &mut key.written;
                     if let Some(text) = text.map(str::to_owned) {
+                        let known = key.shown.entry(node).or_default().1.clone();
+                        key.overrules.insert(text.clone(), known);
                         let entry = written.entry(text).and_modify(|time| *time = None);
                         entry.or_insert(Some(wall_time));
                     }

@@ -13,6 +13,9 @@ use crate::check::Observation;
 use crate::node_set::NodeSet;
 use crate::world::World;
 
+/// The gossiped events that a node keeps for repair.
+const KEPT_GOSSIP: usize = 512;
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ledger {
     /// In sending order. An event's id is its index.
@@ -181,13 +184,23 @@ impl Ledger {
         missed || !covered
     }
 
-    /// Forgets what a restarted node delivered, except what its files cover.
+    /// Returns `true` if a node can find out that it lacks an event. No cursor records a gossiped one. It
+    /// takes a holder that stayed up, and an empty Lamport time unless both can still repair the event.
+    pub(crate) fn is_traceable(&self, world: &World, id: usize, node: usize) -> bool {
+        let event = &self.events[id];
+        let masks = |it: &Sent| it.ltime == event.ltime && it.delivered.contains(node);
+        let is_kept = self.events.len() - id <= KEPT_GOSSIP && world.uses_tree(node);
+        let shows = |it| is_kept && world.uses_tree(it) || !self.events.iter().any(masks);
+        let mut holders = event.delivered.iter();
+        event.by_tree || holders.any(|it| world.is_up_since(it, event.at) && shows(it))
+    }
+
+    /// Forgets what a restarted node delivered, except what its files cover. A report stays made.
     pub(crate) fn restart(&mut self, node: usize, snapshot_clock: Option<u64>) {
         for event in &mut self.events {
             event.passed.remove(node);
             if Some(event.ltime.get()) > snapshot_clock || event.unsaved.contains(node) {
                 event.delivered.remove(node);
-                event.missed.remove(node);
             }
         }
     }

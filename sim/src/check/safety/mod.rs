@@ -18,4 +18,4 @@ mod versions;
 
 pub use self::{admission::*, clock_skew::*, cluster_keys::*, false_failures::*, key_values::*};
 pub use self::{limits::*, member_events::*, messages::*, metrics::*, queries::*, versions::*};
-pub(crate) use ledger::{Ledger, Receipt};
+pub(crate) use ledger::{Ledger, Receipt, Sent};
