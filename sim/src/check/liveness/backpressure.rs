@@ -54,9 +54,8 @@ impl Check for Backpressure {
     }
 
     fn verify(&mut self, world: &World) -> Verdict {
-        let bound = world
-            .settling_time()
-            .filter(|_| world.phase() >= Phase::Converged);
+        let converged = world.phase() >= Phase::Converged;
+        let bound = world.settling_time().filter(|_| converged);
         for (&(node, _), &sent) in &self.in_flight {
             if world.hosts[node].is_up() && bound.is_some_and(|it| sent + it < world.now()) {
                 bail!("a message that node {node} sent at {sent:?} has not ended");

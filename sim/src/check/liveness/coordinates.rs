@@ -44,11 +44,8 @@ impl Check for Coordinates {
                 .hosts
                 .iter()
                 .all(|it| it.params == *params && it.apart == 0);
-        let Some((first, node)) = world
-            .nodes()
-            .next()
-            .filter(|_| settled && params.coordinates)
-        else {
+        let first = world.nodes().next();
+        let Some((first, node)) = first.filter(|_| settled && params.coordinates) else {
             return Ok(());
         };
         let error = |peer| {

@@ -140,11 +140,8 @@ impl Ledger {
         }
         sent.delivered.insert(node);
         sent.missed.remove(node);
-        if seen.world.hosts[node]
-            .disk
-            .as_ref()
-            .is_some_and(|it| it.full)
-        {
+        let disk = seen.world.hosts[node].disk.as_ref();
+        if disk.is_some_and(|it| it.full) {
             sent.unsaved.insert(node);
         }
         if sent.awaits(seen.world, node) {
@@ -184,15 +181,17 @@ impl Ledger {
         missed || !covered
     }
 
-    /// Returns `true` if a node can find out that it lacks an event. No cursor records a gossiped one. It
-    /// takes a holder that stayed up, and an empty Lamport time unless both can still repair the event.
+    /// Returns `true` if a node can find out that it lacks an event. Without a peer's cursor, that takes
+    /// a holder that stayed up, and an empty Lamport time unless both can still repair the event.
     pub(crate) fn is_traceable(&self, world: &World, id: usize, node: usize) -> bool {
         let event = &self.events[id];
         let masks = |it: &Sent| it.ltime == event.ltime && it.delivered.contains(node);
         let is_kept = self.events.len() - id <= KEPT_GOSSIP && world.uses_tree(node);
         let shows = |it| is_kept && world.uses_tree(it) || !self.events.iter().any(masks);
         let mut holders = event.delivered.iter();
-        event.by_tree || holders.any(|it| world.is_up_since(it, event.at) && shows(it))
+        let has_cursor = |it| event.by_tree && world.uses_tree(it) && event.accounted_for(it);
+        world.running().any(has_cursor)
+            || holders.any(|it| world.is_up_since(it, event.at) && shows(it))
     }
 
     /// Forgets what a restarted node delivered, except what its files cover. A report stays made.

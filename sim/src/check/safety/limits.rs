@@ -20,33 +20,25 @@ impl Check for Bounds {
     describe!("queues and tables stay within bounds", WAITS);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let Some(node) = seen.world.node(seen.node) else {
+        let (world, index) = (seen.world, seen.node);
+        let Some(node) = world.node(index) else {
             return Ok(());
         };
-        let (params, members) = (&seen.world.hosts[seen.node].params, node.member_count());
+        let (params, members) = (&world.hosts[index].params, node.member_count());
         let queued = node.queued_messages().into_iter().fold(0, usize::max);
-        let (score, scores) = (
-            node.health_score().into(),
-            usize::from(params.awareness_max),
-        );
+        let (score, scores) = (node.health_score(), params.awareness_max as usize);
+        let dropped = node.counters().dropped_actions as usize;
         self.inspections += 1;
         self.most_members = self.most_members.max(members as u64);
         for (what, count, limit) in [
             ("members", members, node.params().max_members as usize),
             ("queued updates", node.queued_broadcasts(), members),
             ("queued messages of one kind", queued, MAX_QUEUED),
-            ("points of health score", score, scores - 1),
-            (
-                "dropped actions",
-                node.counters().dropped_actions as usize,
-                0,
-            ),
+            ("points of health score", score.into(), scores - 1),
+            ("dropped actions", dropped, 0),
         ] {
             if count > limit {
-                bail!(
-                    "node {} has {count} {what}; the limit is {limit}",
-                    seen.node
-                );
+                bail!("node {index} has {count} {what}; the limit is {limit}");
             }
         }
         Ok(())
@@ -70,15 +62,12 @@ impl Check for Packets {
     describe!("datagrams fit in the packet budget", DATAGRAMS);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        if let (What::Datagram { to, bytes }, Some(node)) = (seen.what, seen.world.node(seen.node))
-        {
+        let index = seen.node;
+        if let (What::Datagram { to, bytes }, Some(node)) = (seen.what, seen.world.node(index)) {
             let (len, limit) = (bytes.len(), node.params().packet_budget);
             self.packets += 1;
             if !(1..=limit).contains(&len) {
-                bail!(
-                    "node {} sent {len} bytes to {to}, not 1 to {limit}",
-                    seen.node
-                );
+                bail!("node {index} sent {len} bytes to {to}, not 1 to {limit}");
             }
         }
         Ok(())
@@ -102,13 +91,10 @@ impl Check for Deadlines {
     describe!("a drained node asks for a future deadline", WAITS);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        if let What::Waits { until, ticked } = seen.what {
+        if let (What::Waits { until, ticked }, index) = (seen.what, seen.node) {
             self.ticks += u64::from(ticked);
             if let Some(until) = until.filter(|&until| ticked && until <= seen.at) {
-                bail!(
-                    "after a tick, node {} set its deadline to {until:?}",
-                    seen.node
-                );
+                bail!("after a tick, node {index} set its deadline to {until:?}");
             }
         }
         Ok(())

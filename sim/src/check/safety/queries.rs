@@ -123,10 +123,8 @@ impl Check for Queries {
             if disturbed || filtered || !world.hosts.answering || !bound_by(&requester) {
                 continue;
             }
-            let took = query
-                .responded
-                .iter()
-                .map(|(name, it)| (name, it.since(*at)));
+            let responses = query.responded.iter();
+            let took = responses.map(|(name, it)| (name, it.since(*at)));
             let in_time: BTreeMap<_, _> = took.filter(|it| it.1 <= bound).collect();
             for peer in world.running().filter(bound_by).map(|it| world.name(it)) {
                 let acked = !query.params.request_ack || query.acked.contains(peer);
