@@ -221,7 +221,7 @@ pub struct Config {
     pub max_members: u32,
     /// The maximum number of concurrent indirect probes on behalf of peers.
     pub max_helper_probes: usize,
-    /// The number of pending actions above which new ones may be dropped.
+    /// The number of pending actions, beyond one per member, above which new ones may be dropped.
     pub max_pending_actions: usize,
 }
 

@@ -179,6 +179,8 @@ pub(crate) struct Outbox {
     #[serde(skip)]
     queue: VecDeque<Output>,
     limit: usize,
+    /// Raises the limit, because a single join reports every member.
+    pub(crate) members: usize,
 }
 
 /// The capacity that is kept after a burst.
@@ -189,13 +191,14 @@ impl Outbox {
         Self {
             queue: VecDeque::new(),
             limit,
+            members: 0,
         }
     }
 
     /// Queues an action. Returns `false` if it was dropped because the queue is full.
     #[inline(always)]
     pub(crate) fn push(&mut self, output: Output) -> bool {
-        if self.queue.len() >= self.limit && output.may_be_dropped() {
+        if self.queue.len() >= self.limit + self.members && output.may_be_dropped() {
             return false;
         }
         self.queue.push_back(output);

@@ -125,6 +125,7 @@ impl Node {
     /// Emits a member event.
     pub(super) fn report(&mut self, slot: Slot, kind: MemberEventKind, cause: Cause) {
         if let Some(record) = self.members.get(slot) {
+            self.cx.outbox.members = self.members.table().len();
             self.cx.member_event(record, kind, cause);
             if !matches!(kind, MemberEventKind::Join | MemberEventKind::Update) {
                 let (peer, why) = (Some(&record.profile.name), StreamFailure::MemberGone);

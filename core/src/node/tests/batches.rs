@@ -273,3 +273,18 @@ fn members_without_batches_get_updates_from_gateways_or_else_by_gossip() {
         assert_eq!(refute(&mut cluster, 50, SECOND / 5), NODES);
     }
 }
+
+#[test]
+fn a_join_reports_all_members_although_they_outnumber_the_pending_actions() {
+    let config = Config {
+        max_pending_actions: 64,
+        ..Config::lan()
+    };
+    let mut cluster = cluster();
+    cluster.nodes.push(node(NODES, config, 1, cluster.now));
+    cluster.nodes[NODES].join(&[addr(0)], cluster.now).unwrap();
+    cluster.run(SECOND);
+    for member in 0..NODES {
+        assert_eq!(cluster.kinds(NODES, member), [MemberEventKind::Join]);
+    }
+}
