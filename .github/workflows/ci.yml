@@ -57,6 +57,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: cargo test --locked -p serf-test-sim --test sim -- --ignored at_full_size
+      - run: .ci/run scale
 
   faults:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
