@@ -135,12 +135,11 @@ impl Node {
 
     /// Starts a push/pull with a random live member.
     fn push_pull(&mut self) {
+        // Checksums do not cover the event clock, and gossiped events are refused if their time lags.
+        let agreed = self.repair.has_agreed(&self.cx) && self.sends_by_tree();
         let Self { cx, members, .. } = self;
         let busy = self.transport.streams.count(Purpose::Periodic) > 0;
-        if let Some(partner) =
-            self.push_pull
-                .next_partner(members, busy, self.repair.has_agreed(cx), cx)
-        {
+        if let Some(partner) = self.push_pull.next_partner(members, busy, agreed, cx) {
             self.exchange(Purpose::Periodic, partner);
         }
     }

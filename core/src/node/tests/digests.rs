@@ -156,3 +156,16 @@ fn late_copies_of_a_delta_and_empty_ones_do_not_suspend_repair() {
         assert_eq!(differs(&mut repair), continues);
     }
 }
+
+#[test]
+fn nodes_that_gossip_their_events_keep_their_event_clocks_together() {
+    let config = Config {
+        gossip_burst: 0,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(2, config);
+    cluster.run(60 * SECOND);
+    assert!(cluster.nodes[0].events.clock.witness(LamportTime::new(19)));
+    cluster.run(60 * SECOND);
+    assert_eq!(cluster.nodes[1].event_time(), LamportTime::new(20));
+}
