@@ -23,7 +23,7 @@ const ROUNDING: Duration = Duration::from_secs(1);
 ///
 /// - A write replaces the value at its node, whatever the clocks.
 /// - A node returns to a value that it has replaced only after concurrent writes, and only from an older
-///   one: one that the writer had seen or, by the writers' clocks, wrote no later, give or take a minute.
+///   one: by the writers' clocks, give or take a minute, it is no later than that value or one that it overruled.
 /// - A node that takes a value from more than a minute ahead of its own clock emits
 ///   [`Event::ClockSkew`], unless it has done so in the last minute.
 /// - A reported lead is no larger than that of some write.
@@ -47,8 +47,8 @@ pub struct ClockSkew {
 struct Key {
     /// The wall time at which each value was written, or `None` if it was written twice.
     written: BTreeMap<String, Option<Duration>>,
-    /// For each value, those that its writer had shown.
-    overrules: BTreeMap<String, BTreeSet<String>>,
+    /// For each value, the latest wall time of itself and of all that its writer had seen.
+    ranks: BTreeMap<String, Duration>,
     /// The value of the latest write.
     latest: Option<String>,
     /// Whether a node has written the key without showing the latest write.
@@ -74,9 +74,8 @@ impl ClockSkew {
             let Some(&Some(written)) = key.written.get(text) else {
                 continue;
             };
-            let follows = replaced.iter().any(|it| key.overrules[text].contains(it));
             let replaced = replaced.and_then(|it| *key.written.get(&it)?);
-            let is_later = follows || replaced <= Some(written + MAX_SKEW);
+            let is_later = replaced <= Some(key.ranks[text] + MAX_SKEW);
             let corrects = key.has_concurrent_writes && is_later;
             if !earlier.insert(text.clone()) && !corrects {
                 bail!("node {node} went back to {text:.12} for {name}");
@@ -119,8 +118,10 @@ impl Check for ClockSkew {
                     key.latest = text.map(str::to_owned);
                     let written = &mut key.written;
                     if let Some(text) = text.map(str::to_owned) {
-                        let known = key.shown.entry(node).or_default().1.clone();
-                        key.overrules.insert(text.clone(), known);
+                        let known = key.shown.entry(node).or_default().1.iter();
+                        let ranks = known.filter_map(|it| key.ranks.get(it).copied());
+                        let rank = ranks.fold(wall_time, Duration::max);
+                        key.ranks.insert(text.clone(), rank);
                         let entry = written.entry(text).and_modify(|time| *time = None);
                         entry.or_insert(Some(wall_time));
                     }

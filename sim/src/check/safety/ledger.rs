@@ -190,7 +190,7 @@ impl Ledger {
         let shows = |it| is_kept && world.uses_tree(it) || !self.events.iter().any(masks);
         let mut holders = event.delivered.iter();
         let has_cursor = |it| event.by_tree && world.uses_tree(it) && event.accounted_for(it);
-        world.running().any(has_cursor)
+        world.uses_tree(node) && world.running().any(has_cursor)
             || holders.any(|it| world.is_up_since(it, event.at) && shows(it))
     }
 
