@@ -76,9 +76,11 @@ pub(crate) fn references(ping: &Ping<'_>, members: &Members, cx: &Cx) -> Vec<u8>
 pub(crate) fn is_foreign(references: &[u8], target: &Name, members: &Members, cx: &Cx) -> bool {
     let known = members.named(target.into());
     let known_run = known.and_then(|it| run_id(it.profile.meta()));
+    let former = members.former_addr;
+    let was_own = |addr| former.is_some_and(|it| same_endpoint(it, addr));
     let is_proof = |it: Reference<'_>| match it.name == *target {
         true => known_run.is_some() && it.run_id == known_run,
-        false => it.is_known(members) || it.name == cx.name && Some(it.addr) == members.former_addr,
+        false => it.is_known(members) || it.name == cx.name && was_own(it.addr),
     };
     !references.is_empty() && !Items::new(references).flatten().any(is_proof)
 }

@@ -61,16 +61,24 @@ fn total(cluster: &Cluster, counter: fn(&crate::Counters) -> u64) -> u64 {
 
 /// Passes a batch with one update about node 7 to a node, from the root of this rank.
 fn receive(cluster: &mut Cluster, node: usize, rank: usize, update: Update<'_>) {
+    receive_from(cluster, node, rank, update, addr(NODES));
+}
+
+fn receive_from(
+    cluster: &mut Cluster,
+    node: usize,
+    rank: usize,
+    update: Update<'_>,
+    relay: SocketAddr,
+) {
     let (from, mut encoder) = (name(roots(cluster)[rank]), Encoder::default());
     encoder.push(b"node-7", update);
-    cluster.nodes[node].on_batch(
-        &Batch {
-            from: (&from).into(),
-            seq: Some(0),
-            updates: &encoder.bytes,
-        },
-        addr(NODES),
-    );
+    let batch = Batch {
+        from: (&from).into(),
+        seq: Some(0),
+        updates: &encoder.bytes,
+    };
+    cluster.nodes[node].on_batch(&batch, relay);
 }
 
 #[test]
@@ -174,15 +182,8 @@ fn bystander(cluster: &Cluster) -> usize {
 
 /// Has `relay` pass the root's suspicion of node 7 to one node only.
 fn suspect(cluster: &mut Cluster, node: usize, relay: SocketAddr) {
-    let (from, mut encoder) = (name(roots(cluster)[0]), Encoder::default());
     let by = Suffix::new(b"node-2", b"node-7");
-    encoder.push(b"node-7", Update::Suspect(1, by));
-    let batch = Batch {
-        from: (&from).into(),
-        seq: Some(0),
-        updates: &encoder.bytes,
-    };
-    cluster.nodes[node].on_batch(&batch, relay);
+    receive_from(cluster, node, 0, Update::Suspect(1, by), relay);
 }
 
 #[test]
