@@ -166,10 +166,6 @@ impl FreshWork<'_> {
         let name = self.world.name(victim).clone();
         self.nodes.retain(|&it| it != victim);
         self.world.apply(stop(victim));
-        // Without push/pull, a node that gossip has missed finds out in its next round of probes.
-        if self.world.params.push_pull_interval.is_zero() {
-            self.limit += self.world.params.probe_interval * 2 * self.nodes.len() as u32;
-        }
         self.until_all("all nodes notice that a node has stopped", |_, node| {
             node.member(&name)
                 .is_none_or(|it| matches!(it.status(), Status::Failed | Status::Left))

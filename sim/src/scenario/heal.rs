@@ -23,11 +23,10 @@ pub(super) fn heal(world: &mut World, base: Link) -> Interventions {
             ..Link::lan()
         });
     }
-    let (duplicates, keyrings) = (stop_duplicates(world), align_keyrings(world));
     [
-        ("duplicates stopped", duplicates),
-        ("keyrings replaced", keyrings),
-        ("splits joined", join_splits(world, keyrings > 0)),
+        ("duplicates stopped", stop_duplicates(world)),
+        ("keyrings replaced", align_keyrings(world)),
+        ("splits joined", join_splits(world)),
     ]
 }
 
@@ -54,10 +53,9 @@ fn align_keyrings(world: &mut World) -> u64 {
     count
 }
 
-fn join_splits(world: &mut World, has_new_keys: bool) -> u64 {
-    // A failed member is no way back if it may be reaped before it is dialled. A node that was locked
-    // out reaps those of its snapshot at its first push/pull.
-    let is_retained = !has_new_keys && world.settling_time() < Some(world.params.reconnect_timeout);
+fn join_splits(world: &mut World) -> u64 {
+    // A failed member is no way back if it may be reaped before it is dialled.
+    let is_retained = world.settling_time() < Some(world.params.reconnect_timeout);
     let finds = |node, peer| {
         world.lists_alive(node, peer) || is_retained && is_recognisable(world, node, peer)
     };

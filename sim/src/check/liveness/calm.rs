@@ -99,8 +99,8 @@ impl Sample {
             // A healthy clock may be off by a hundredth. A health score stretches each interval by
             // its value, and falls by one with each probe.
             let stretched = f64::from(score) * (f64::from(score) + 3.0) / 2.0;
-            let allowed = 1.0 + expected / 50.0 + stretched;
-            if node.alive_count() > 1 && (probes as f64 - expected).abs() > allowed {
+            let (missing, slack) = (expected - probes as f64, 1.0 + expected / 50.0);
+            if node.alive_count() > 1 && !(-slack..=slack + stretched).contains(&missing) {
                 bail!("node {index} sent {probes} probes in {elapsed:?}");
             }
         }

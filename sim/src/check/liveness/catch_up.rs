@@ -119,13 +119,12 @@ impl CatchUp {
                 continue;
             }
             self.returns += 1;
-            for (id, event) in it.events.iter().map(|&id| (id, &ledger.events[id])) {
+            for event in it.events.iter().map(|&id| &ledger.events[id]) {
                 self.delivered += u64::from(event.delivered.contains(node));
                 self.missed += u64::from(event.missed.contains(node));
                 // The events can go down with the last peer that had them, or be out of reach.
                 let mut peers = established_peers(world, node, at);
-                let is_lost = !event.accounted_for(node) && ledger.is_traceable(world, id, node);
-                if is_lost && peers.any(|it| world.lists_alive(node, it)) {
+                if !event.accounted_for(node) && peers.any(|it| world.lists_alive(node, it)) {
                     bail!("node {node} came back at {at:?} and silently lost {event}");
                 }
             }

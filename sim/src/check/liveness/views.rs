@@ -74,8 +74,7 @@ const MAX_VIEWS: usize = 8;
 /// update.
 ///
 /// It skips worlds that use the memberlist wire format or a `retransmit_mult` of 1. It also ignores
-/// whether a member has failed, which each node verifies itself, and members that a node with a full
-/// table has dropped, for which repair rests.
+/// whether a member has failed, which each node verifies itself.
 #[derive(Debug, Clone, Default)]
 pub struct Differences {
     /// Each node's member checksum, and when it last changed.
@@ -93,9 +92,8 @@ fn missed_update(world: &World, ahead: &Node, behind: &Node) -> Option<Member> {
         };
         let current = member.status() == Status::Alive && !member.suspected();
         let host = world.host_of(member).filter(|_| current);
-        let had_room = behind.counters().dropped_table_full == 0;
-        let held = behind.member(member.name());
-        host.is_some_and(|it| !world.hosts[it].refused) && held.map_or(had_room, outdated)
+        host.is_some_and(|it| !world.hosts[it].refused)
+            && behind.member(member.name()).is_none_or(outdated)
     })
 }
 

@@ -22,8 +22,8 @@ const ROUNDING: Duration = Duration::from_secs(1);
 /// Checks cluster keys in a world with [wrong wall clocks](World::set_wall_clock_offset).
 ///
 /// - A write replaces the value at its node, whatever the clocks.
-/// - A node returns to a value that it has replaced only after concurrent writes, and only from an older
-///   one: by the writers' clocks, give or take a minute, it is no later than that value or one that it overruled.
+/// - A node returns to a value that it has replaced only from one that was written concurrently and, by
+///   the writers' clocks, no later, give or take a minute. That corrects a write that won by overruling a wrong clock.
 /// - A node that takes a value from more than a minute ahead of its own clock emits
 ///   [`Event::ClockSkew`], unless it has done so in the last minute.
 /// - A reported lead is no larger than that of some write.
@@ -47,8 +47,6 @@ pub struct ClockSkew {
 struct Key {
     /// The wall time at which each value was written, or `None` if it was written twice.
     written: BTreeMap<String, Option<Duration>>,
-    /// For each value, the latest wall time of itself and of all that its writer had seen.
-    ranks: BTreeMap<String, Duration>,
     /// The value of the latest write.
     latest: Option<String>,
     /// Whether a node has written the key without showing the latest write.
@@ -75,8 +73,7 @@ impl ClockSkew {
                 continue;
             };
             let replaced = replaced.and_then(|it| *key.written.get(&it)?);
-            let is_later = replaced <= Some(key.ranks[text] + MAX_SKEW);
-            let corrects = key.has_concurrent_writes && is_later;
+            let corrects = key.has_concurrent_writes && replaced <= Some(written + MAX_SKEW);
             if !earlier.insert(text.clone()) && !corrects {
                 bail!("node {node} went back to {text:.12} for {name}");
             }
@@ -118,10 +115,6 @@ impl Check for ClockSkew {
                     key.latest = text.map(str::to_owned);
                     let written = &mut key.written;
                     if let Some(text) = text.map(str::to_owned) {
-                        let known = key.shown.entry(node).or_default().1.iter();
-                        let ranks = known.filter_map(|it| key.ranks.get(it).copied());
-                        let rank = ranks.fold(wall_time, Duration::max);
-                        key.ranks.insert(text.clone(), rank);
                         let entry = written.entry(text).and_modify(|time| *time = None);
                         entry.or_insert(Some(wall_time));
                     }

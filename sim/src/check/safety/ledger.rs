@@ -13,9 +13,6 @@ use crate::check::Observation;
 use crate::node_set::NodeSet;
 use crate::world::World;
 
-/// The gossiped events that a node keeps for repair.
-const KEPT_GOSSIP: usize = 512;
-
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ledger {
     /// In sending order. An event's id is its index.
@@ -179,19 +176,6 @@ impl Ledger {
             }
         }
         missed || !covered
-    }
-
-    /// Returns `true` if a node can find out that it lacks an event. Without a peer's cursor, that takes
-    /// a holder that stayed up, and an empty Lamport time unless both can still repair the event.
-    pub(crate) fn is_traceable(&self, world: &World, id: usize, node: usize) -> bool {
-        let event = &self.events[id];
-        let masks = |it: &Sent| it.ltime == event.ltime && it.delivered.contains(node);
-        let is_kept = self.events.len() - id <= KEPT_GOSSIP && world.uses_tree(node);
-        let shows = |it| is_kept && world.uses_tree(it) || !self.events.iter().any(masks);
-        let mut holders = event.delivered.iter();
-        let has_cursor = |it| event.by_tree && world.uses_tree(it) && event.accounted_for(it);
-        world.uses_tree(node) && world.running().any(has_cursor)
-            || holders.any(|it| world.is_up_since(it, event.at) && shows(it))
     }
 
     /// Forgets what a restarted node delivered, except what its files cover. A report stays made.
