@@ -171,6 +171,7 @@ impl EventLog {
         } else {
             let gap = self.gap(origin, now);
             gap.expected = gap.expected.max(last);
+            gap.expected_seen = gap.expected_seen.max(seen);
         }
         self.enforce_bounds(now);
     }

@@ -85,6 +85,8 @@ struct Gap {
     held: BTreeMap<LamportTime, Logged>,
     /// An event that a peer knows of but does not have.
     expected: LamportTime,
+    /// When that event was first seen, if a peer knows.
+    expected_seen: Option<Instant>,
 }
 
 impl Gap {
@@ -94,9 +96,10 @@ impl Gap {
         first.map_or(self.expected, |(_, held)| held.previous)
     }
 
-    /// Returns when the event after the first missing run was seen. The run is no newer.
+    /// Returns an instant by which the first missing run had been seen.
     fn end_seen(&self) -> Option<Instant> {
-        self.held.first_key_value().and_then(|(_, held)| held.seen)
+        let first = self.held.first_key_value();
+        first.map_or(self.expected_seen, |(_, held)| held.seen)
     }
 }
 

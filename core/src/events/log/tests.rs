@@ -200,3 +200,27 @@ fn events_below_the_floor_are_skipped_only_if_a_peer_knows_that_they_are_old() {
     repair(&mut log, &peer(10, 0));
     assert!(!log.has_gaps() && released(&mut log).is_empty());
 }
+
+#[test]
+fn a_new_event_below_the_floor_that_no_peer_supplies_is_reported() {
+    let (now, mut log, mut peer) = (
+        Instant::ZERO + SECOND,
+        EventLog::new(1000),
+        EventLog::new(1000),
+    );
+    log.raise_floor(LamportTime::new(20), Instant::ZERO);
+    peer.ignore(7, LamportTime::new(10), Some(now), now);
+    let mut delta = Delta::new(usize::MAX);
+    peer.delta(
+        &Request::everything(vec![]),
+        Duration::ZERO,
+        now,
+        &mut delta,
+    );
+    let Some(Ok(LogItem::Omitted(omitted))) = Items::new(&delta.list).next() else {
+        panic!("the peer has only a cursor");
+    };
+    log.on_omitted(omitted, now);
+    log.expire(SECOND, now + SECOND);
+    assert_eq!(released(&mut log), [Err(1..11)]);
+}
