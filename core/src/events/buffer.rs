@@ -6,7 +6,7 @@
 //! [`MAX_PER_TIME`] and [`MAX_BYTES`] bound floods. A flood of distinct times raises the floor, so
 //! that evicted events are not delivered twice. A flood of one time is refused.
 //!
-//! Only events advance the clock, so a time that leaves the window without an event was missed.
+//! Only events advance the clock, so a time that stays without an event was missed.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -53,6 +53,8 @@ pub(crate) struct EventBuffer {
     digest: u64,
     /// The missed times that have not been reported yet.
     missed: Vec<Range<LamportTime>>,
+    /// Earlier times have an event, or have been recorded as missed.
+    expired: LamportTime,
 }
 
 impl EventBuffer {
@@ -65,6 +67,8 @@ impl EventBuffer {
             bytes: 0,
             digest: 0,
             missed: Vec::new(),
+            // Clocks begin at 1.
+            expired: LamportTime::new(1),
         }
     }
 
@@ -180,24 +184,27 @@ impl EventBuffer {
 
     /// Raises the floor to `time`, and forgets what is before it.
     fn advance_floor(&mut self, time: LamportTime) {
-        // Clocks begin at 1.
-        let mut from = self.window.floor().max(LamportTime::ZERO.after(1));
+        self.expire(time);
         while let Some(oldest) = self.by_time.first_entry()
             && *oldest.key() < time
         {
-            let (had, events) = oldest.remove_entry();
-            self.miss(from..had);
-            from = had.after(1);
+            let events = oldest.remove();
             self.bytes -= total(&events);
             self.digest = self.digest.wrapping_sub(digest(&events));
         }
-        self.miss(from..time);
+
         self.window.raise(time);
     }
 
-    fn miss(&mut self, times: Range<LamportTime>) {
-        if self.contact != Contact::Never && !times.is_empty() {
-            self.missed.push(times);
+    /// Records the times before `until` that have no event as missed. A late event is still accepted.
+    pub(crate) fn expire(&mut self, until: LamportTime) {
+        while self.expired < until {
+            let next = self.by_time.range(self.expired..until).next();
+            let end = next.map_or(until, |(time, _)| *time);
+            if self.has_joined() && self.expired < end {
+                self.missed.push(self.expired..end);
+            }
+            self.expired = until.min(end.after(1));
         }
     }
 

@@ -73,6 +73,8 @@ pub(crate) struct Events {
     pub(crate) dialled_at: Option<Instant>,
     /// The origin of this run, and the time of its last event.
     own_chain: Option<(u64, LamportTime)>,
+    /// The deadline for the gossiped events before a time.
+    awaited: (Instant, LamportTime),
 }
 
 impl Events {
@@ -86,6 +88,7 @@ impl Events {
             joined_at: None,
             dialled_at: None,
             own_chain: None,
+            awaited: Default::default(),
         }
     }
 
@@ -289,17 +292,32 @@ impl Events {
         released.collect()
     }
 
+    /// Reports the times for which neither gossip nor a push/pull has brought an event. A quiet cluster
+    /// would otherwise keep them in the buffer's window for good. Call it periodically.
+    pub(crate) fn expire_gossip(&mut self, cx: &mut Cx) {
+        let (deadline, until) = self.awaited;
+        if deadline <= cx.now && self.buffer.has_joined() && !self.log.has_gaps() {
+            self.awaited = (cx.now + cx.params.push_pull_interval, self.clock.time());
+            self.buffer.expire(until);
+            self.report_unseen_until(until, cx);
+        }
+    }
+
     /// Reports the times that have left the buffer without an event, if they may belong to gossiped
     /// events. The others wait until the log explains them, or until a gossiped event turns up.
     fn report_unseen_times(&mut self, cx: &mut Cx) {
-        for times in self.buffer.take_missed() {
-            self.gossiped.unseen.insert(times);
-        }
         let until = match self.gossiped.newest() {
             _ if self.log.is_empty() => self.buffer.floor(),
             Some(newest) => newest.after(cx.params.event_buffer),
-            None => return,
+            None => LamportTime::ZERO,
         };
+        self.report_unseen_until(until, cx);
+    }
+
+    fn report_unseen_until(&mut self, until: LamportTime, cx: &mut Cx) {
+        for times in self.buffer.take_missed() {
+            self.gossiped.unseen.insert(times);
+        }
         while let Some(times) = self.gossiped.unseen.pop_until(until) {
             self.gossiped.reported.insert(times.clone());
             report_missed(times, cx);

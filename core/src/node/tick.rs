@@ -159,6 +159,9 @@ impl Node {
             self.members.rest();
         }
         self.broadcast.reap(&self.cx);
+        if self.members.table().legacy() > 0 || !self.sends_by_tree() {
+            self.events.expire_gossip(&mut self.cx);
+        }
         let expired = self.members.expired(&self.cx);
         self.forget(&expired, &Cause::Expired);
     }

@@ -114,3 +114,20 @@ fn an_event_from_a_lagging_clock_that_turns_up_long_after_the_join_is_reported()
     cluster.run(20 * SECOND);
     assert_eq!(repair(&mut cluster, 6), [Range { start: 6, end: 7 }]);
 }
+
+#[test]
+fn an_event_that_no_peer_has_any_more_is_reported_once_in_a_quiet_cluster() {
+    let config = Config {
+        wires: crate::Wires::Memberlist,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(2, config);
+    cluster.send(0, "delivered");
+    // A restart keeps the clock, and loses the events.
+    assert!(cluster.nodes[0].events.clock.witness(LamportTime::new(2)));
+    cluster.send(0, "delivered too");
+    cluster.run(25 * SECOND);
+    assert!(reported(&mut cluster).is_empty());
+    cluster.run(200 * SECOND);
+    assert_eq!(reported(&mut cluster), [Range { start: 2, end: 3 }]);
+}

@@ -124,7 +124,8 @@ impl CatchUp {
                 self.missed += u64::from(event.missed.contains(node));
                 // The events can go down with the last peer that had them, or be out of reach.
                 let mut peers = established_peers(world, node, at);
-                if !event.accounted_for(node) && peers.any(|it| world.lists_alive(node, it)) {
+                let is_lost = !event.accounted_for(node) && !ledger.is_masked(world, event, node);
+                if is_lost && peers.any(|it| world.lists_alive(node, it)) {
                     bail!("node {node} came back at {at:?} and silently lost {event}");
                 }
             }

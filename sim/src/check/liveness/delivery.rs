@@ -27,7 +27,8 @@ pub(super) const SPREAD_TIME: Duration = Duration::from_secs(15);
 ///   Gossip is exempt while more than half of `event_buffer` is in flight and, without an explicit
 ///   bound, if `retransmit_mult` is 1.
 /// - **Catch-up.** Once the world has converged, a node that restarted from a snapshot, or joined
-///   with replay, has delivered or reported the events that all other nodes had.
+///   with replay, has delivered or reported the events that all other nodes had. Gossip cannot show
+///   the loss of an event that shares its Lamport time with a delivered one.
 #[derive(Debug, Clone, Default)]
 pub struct Delivery {
     within: Option<Duration>,

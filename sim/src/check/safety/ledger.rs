@@ -178,6 +178,15 @@ impl Ledger {
         missed || !covered
     }
 
+    /// Returns `true` if a node cannot know that it lacks an event. Without a cursor or a repair, only an
+    /// empty Lamport time shows that.
+    pub(crate) fn is_masked(&self, world: &World, event: &Sent, node: usize) -> bool {
+        let holds = |it| world.uses_tree(it) && world.is_up_since(it, event.at);
+        let is_repaired = event.by_tree || event.delivered.iter().any(holds);
+        let masks = |it: &Sent| it.ltime == event.ltime && it.delivered.contains(node);
+        !(is_repaired && world.uses_tree(node)) && self.events.iter().any(masks)
+    }
+
     /// Forgets what a restarted node delivered, except what its files cover. A report stays made.
     pub(crate) fn restart(&mut self, node: usize, snapshot_clock: Option<u64>) {
         for event in &mut self.events {
