@@ -55,10 +55,9 @@ impl ClusterKeys {
                 (StateScope::Both, Some(_)) if is_own() => (None, version.before(1)),
                 _ => continue,
             };
-            let previous = self.state.latest(key).map(|it| it.stamp);
             changes.push(ClusterChange {
                 key,
-                stamp: previous.unwrap_or_default().next(cx.wall_micros()),
+                stamp: self.state.next_stamp(key, cx.wall_micros()),
                 value: text.map(|text| (cx.name.as_str(), text)),
                 version,
                 deleter: text.is_none().then_some(cx.name.as_str()),

@@ -58,8 +58,8 @@ pub type ClusterValue<'a> = (&'a Name, &'a StateValue);
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Register {
     stamp: Stamp,
-    /// Whether the stamp was ahead of this node's clock when it arrived.
-    was_ahead: bool,
+    /// The last stamp that was not ahead of this node's clock when it arrived.
+    plausible: Stamp,
     is_deleted: bool,
     /// `None` in a tombstone from an older release.
     writer: Option<Name>,
@@ -213,6 +213,13 @@ impl ClusterState {
         Some(self.registers.get(key)?.change(key))
     }
 
+    /// Returns the stamp for a write to a key.
+    pub(crate) fn next_stamp(&self, key: &str, wall: Option<u64>) -> Stamp {
+        let stamps = self.registers.get(key).map(|it| (it.stamp, it.plausible));
+        let (latest, plausible) = stamps.unwrap_or_default();
+        latest.next(plausible, wall)
+    }
+
     /// Returns the latest write to each key, with its entry for repair.
     pub(crate) fn changes(&self) -> impl Iterator<Item = (Entry, ClusterChange<'_>)> {
         self.registers.iter().map(|(key, it)| {
@@ -244,10 +251,12 @@ impl ClusterState {
             return None;
         }
         let known = register.map_or(*change, |it| it.change(change.key));
-        let trusted_wall = wall.filter(|_| register.is_some_and(|it| !it.was_ahead));
-        let mut winner = if known.stamp.outlasts(change.stamp, trusted_wall) {
+        let plausible = register.map_or(Stamp::default(), |it| it.plausible);
+        let trusted_wall = wall.filter(|_| plausible == known.stamp);
+        let writes = change.version.get().saturating_sub(known.version.get());
+        let mut winner = if known.stamp.outlasts(change.stamp, trusted_wall, writes) {
             known
-        } else if change.stamp.outlasts(known.stamp, None) {
+        } else if change.stamp.outlasts(known.stamp, None, 0) {
             *change
         } else {
             core::cmp::max_by_key(known, *change, |it| (it.stamp, it.value, it.deleter))
@@ -255,13 +264,14 @@ impl ClusterState {
         winner.stamp.epoch = known.stamp.epoch.max(change.stamp.epoch);
         winner.version = known.version.max(change.version);
         let text = winner.value.map(|(_, text)| text);
+        let is_ahead = winner.stamp.is_ahead_of(wall);
         let hashed = ClusterChange {
             deleter: None,
             ..winner
         };
         (register.is_none() || winner != known).then_some(Register {
             stamp: winner.stamp,
-            was_ahead: winner.stamp.is_ahead_of(wall),
+            plausible: if is_ahead { plausible } else { winner.stamp },
             is_deleted: text.is_none(),
             writer: winner.author().map(Name::new).transpose().ok()?,
             value: StateValue::new(text, winner.version, None),

@@ -33,8 +33,13 @@ impl Stamp {
     }
 
     /// Returns the stamp of a write that replaces this one. Without a wall time, it is a Lamport clock.
-    pub(crate) fn next(self, wall: Option<u64>) -> Self {
+    ///
+    /// `plausible` is the latest write that was not ahead. A delayed copy of it must not be promoted.
+    pub(crate) fn next(self, plausible: Self, wall: Option<u64>) -> Self {
         let (mut epoch, mut micros) = (self.epoch, wall.unwrap_or(0));
+        if !plausible.is_ahead_of(wall) {
+            micros = micros.max(plausible.micros.saturating_add(1));
+        }
         if self.is_ahead_of(wall) || (1..*TIMED_EPOCHS.start()).contains(&epoch) {
             epoch = epoch_after(self.micros).max(epoch.saturating_add(1));
         } else {
@@ -47,8 +52,10 @@ impl Stamp {
     /// overruled: either the epoch overruled an earlier time, or one that is still in the future.
     ///
     /// The second test needs `wall`. Pass it only if this write was not ahead when it arrived.
-    pub(crate) fn outlasts(self, higher: Self, wall: Option<u64>) -> bool {
-        let is_future = |now| self.micros <= now && epoch_after(now) < higher.epoch;
+    /// `writes` bounds the writes between the two, of which every second may have incremented the epoch.
+    pub(crate) fn outlasts(self, higher: Self, wall: Option<u64>, writes: u64) -> bool {
+        let overruled = higher.epoch.saturating_sub(writes / 2);
+        let is_future = |now| self.micros <= now && epoch_after(now).max(self.epoch) < overruled;
         // An epoch that was merely incremented does not tell what it overruled.
         higher.epoch > self.epoch.max(*TIMED_EPOCHS.start()).saturating_add(1)
             && self.micros > higher.micros

@@ -303,3 +303,34 @@ fn two_full_islands_merge_and_then_refuse_only_growth() {
     );
     assert_eq!(write(page(0, 1)), Ok(()));
 }
+
+#[test]
+fn overruling_a_wrong_clock_does_not_bring_back_the_value_before_it() {
+    let now = YEAR * 56;
+    let mut cluster = Cluster::with_clocks(&[now, now + YEAR, now + 30 * SECOND]);
+    cluster.join_first();
+    cluster.write_max(2, "first");
+    cluster.down.insert(2);
+    cluster.write_max(1, "skewed");
+    cluster.write_max(0, "corrected");
+    cluster.run(6 * SECOND);
+    cluster.down.clear();
+    cluster.join_to(2, 0);
+    cluster.assert_max("corrected");
+}
+
+#[test]
+fn a_value_that_was_overruled_many_times_does_not_return_from_its_writers_snapshot() {
+    let (now, fast) = (YEAR * 56, YEAR * 56 + 2 * MINUTE);
+    let mut cluster = Cluster::with_clocks(&[now, fast, fast]);
+    cluster.join_to(1, 0);
+    cluster.write_max(1, "saved");
+    let saved = cluster.keys(1);
+    for _ in 0..10 {
+        cluster.write_max(1, "skewed");
+        cluster.write_max(0, "corrected");
+    }
+    cluster.nodes[2].restore_cluster_state(&saved, cluster.now);
+    cluster.join_to(2, 0);
+    cluster.assert_max("corrected");
+}

@@ -22,8 +22,8 @@ const ROUNDING: Duration = Duration::from_secs(1);
 /// Checks cluster keys in a world with [wrong wall clocks](World::set_wall_clock_offset).
 ///
 /// - A write replaces the value at its node, whatever the clocks.
-/// - A node returns to a value that it has replaced only from one that was written concurrently and, by
-///   the writers' clocks, no later, give or take a minute. That corrects a write that won by overruling a wrong clock.
+/// - A node returns to a value that it has replaced only after concurrent writes, and only from a value that
+///   is no later by the writers' clocks, give or take a minute, or that a write has overruled.
 /// - A node that takes a value from more than a minute ahead of its own clock emits
 ///   [`Event::ClockSkew`], unless it has done so in the last minute.
 /// - A reported lead is no larger than that of some write.
@@ -47,6 +47,8 @@ pub struct ClockSkew {
 struct Key {
     /// The wall time at which each value was written, or `None` if it was written twice.
     written: BTreeMap<String, Option<Duration>>,
+    /// The latest wall time of a value that was replaced while it was more than a minute ahead.
+    overruled: Option<Duration>,
     /// The value of the latest write.
     latest: Option<String>,
     /// Whether a node has written the key without showing the latest write.
@@ -73,8 +75,8 @@ impl ClockSkew {
                 continue;
             };
             let replaced = replaced.and_then(|it| *key.written.get(&it)?);
-            let corrects = key.has_concurrent_writes && replaced <= Some(written + MAX_SKEW);
-            if !earlier.insert(text.clone()) && !corrects {
+            let yields = replaced <= key.overruled.max(Some(written + MAX_SKEW));
+            if !earlier.insert(text.clone()) && !(key.has_concurrent_writes && yields) {
                 bail!("node {node} went back to {text:.12} for {name}");
             }
             let lead = written.saturating_sub(host.wall_time(now));
@@ -113,6 +115,9 @@ impl Check for ClockSkew {
                     let shown = key.shown.get(&node).and_then(|it| it.0.as_deref());
                     key.has_concurrent_writes |= shown != key.latest.as_deref();
                     key.latest = text.map(str::to_owned);
+                    let replaced = shown.and_then(|it| *key.written.get(it)?);
+                    let ahead = replaced.filter(|it| *it > wall_time + MAX_SKEW);
+                    key.overruled = key.overruled.max(ahead.map(|it| it + ROUNDING));
                     let written = &mut key.written;
                     if let Some(text) = text.map(str::to_owned) {
                         let entry = written.entry(text).and_modify(|time| *time = None);
