@@ -45,7 +45,7 @@ impl World {
     /// Lasting faults are partitions, uplink limits and their backlogs, and links that are too lossy
     /// or slow for the settings. So is a node that is paused, slow, leaving, refused, behind a NAT or
     /// out of queue space, or that has another node's name. In a scenario with a heal step, so is a
-    /// node that lacks a peer's primary key.
+    /// node that lacks a peer's primary key, has a table full of stale members, or has the highest health score.
     #[must_use]
     pub fn healed_since(&self) -> Option<Instant> {
         let mut since = self.network.disturbed.max(self.network.busy_until());
@@ -57,6 +57,7 @@ impl World {
             let queue_full = host.queue_full_until.unwrap_or_default();
             since = since.max(host.disturbed).max(host.ended).max(queue_full);
         }
+        since = since.max(self.hosts.saturated);
         let locked_out = self.hosts.attended && !self.can_all_decrypt();
         let healed = self.network.is_usable(&self.params) && !locked_out;
         (healed && since <= self.now()).then_some(since)

@@ -49,6 +49,8 @@ pub(crate) struct Hosts {
     pub(crate) answering: bool,
     /// Whether an operator will give locked-out nodes their keys.
     pub(crate) attended: bool,
+    /// When a node was last [saturated](Self::note_saturation).
+    pub(crate) saturated: Instant,
 }
 
 impl Deref for Hosts {
@@ -76,11 +78,31 @@ impl Hosts {
             clusters: Clusters::default(),
             answering: false,
             attended: false,
+            saturated: Instant::ZERO,
         }
     }
 
     pub(crate) fn push(&mut self, identity: Identity, params: Params) {
         self.all.push(Host::new(identity, params));
+    }
+
+    /// Records whether a node still works off a fault at one of its limits: stale members fill its table,
+    /// or it probes at the highest health score. The settling time assumes neither.
+    pub(crate) fn note_saturation(&mut self, now: Instant) {
+        let is_saturated = |node: &Node| {
+            let (members, params) = (node.alive_count(), node.params());
+            let is_full = members > self.len() && members >= params.max_members as usize;
+            let score = node.health_score();
+            is_full || members > 1 && score > 0 && score + 1 == params.awareness_max
+        };
+        if self.attended
+            && self
+                .iter()
+                .filter_map(|it| it.node.as_deref())
+                .any(is_saturated)
+        {
+            self.saturated = now;
+        }
     }
 
     /// Declares these nodes a cluster of their own.

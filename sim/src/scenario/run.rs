@@ -223,9 +223,16 @@ impl Trial {
             run.until(total.min(run.passed() + STEP))?;
         }
 
-        // Convergence, without help.
+        // Convergence, without help. Time in which a node was saturated is granted once more.
         let (calm, bound) = (run.passed(), self.expect.converged_within.map(|it| it.0));
         run.report.converged_after = run.converge(bound.unwrap_or(total.saturating_sub(calm)))?;
+        let saturated = run
+            .since_start(run.world.hosts.saturated)
+            .saturating_sub(calm);
+        if run.report.converged_after.is_none() && !saturated.is_zero() {
+            let before = (run.passed() - calm).as_secs_f64();
+            run.report.converged_after = run.converge(saturated)?.map(|it| before + it);
+        }
         let mut failure = None;
         if run.report.converged_after.is_some() {
             *count(run.report, WRONG_AGAIN) = 0;
@@ -255,6 +262,11 @@ impl Trial {
             .map_or(Ok(()), Err)?;
         let settling = run.world.settling_time().or(bound).unwrap_or(JOINING);
         run.until(total.max(run.passed() + settling + TAIL))?;
+        run.until(run.since_start(run.world.hosts.saturated) + settling + TAIL)?;
+        if run.world.now() < run.world.hosts.saturated + TAIL && !run.report.stopped {
+            let found = "a node still has a full table or the highest health score";
+            return Err(run.world.failure("all nodes recover", found.to_owned()));
+        }
         match run.report.stopped {
             true => Ok(()),
             false => fresh_work::run(run.world, joining_time(run.world)),
@@ -303,8 +315,11 @@ struct Run<'a> {
 
 impl Run<'_> {
     fn passed(&self) -> Duration {
-        self.start
-            .map_or(Duration::ZERO, |it| self.world.now().since(it))
+        self.since_start(self.world.now())
+    }
+
+    fn since_start(&self, at: Instant) -> Duration {
+        self.start.map_or(Duration::ZERO, |it| at.since(it))
     }
 
     fn report_progress(&mut self) {

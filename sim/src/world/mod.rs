@@ -142,6 +142,7 @@ impl World {
 
     fn sample(&mut self) {
         self.hosts.note_reunions();
+        self.hosts.note_saturation(self.engine.now());
         let full = self.observers.count_sample();
         self.run_checks(|checks, world| {
             checks.sample(world);
