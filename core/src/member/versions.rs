@@ -141,3 +141,43 @@ impl VersionRange {
             && self.delegate_spoken.1 <= self.delegate.1
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn versions(min: u8, max: u8, cur: u8) -> Versions {
+        Versions {
+            protocol_min: min,
+            protocol_max: max,
+            protocol_cur: cur,
+            ..Versions::CURRENT
+        }
+    }
+
+    #[test]
+    fn members_with_overlapping_ranges_are_compatible() {
+        let mut range = VersionRange::EMPTY;
+        range.add(versions(1, 5, 2), true);
+        range.add(versions(2, 7, 3), true);
+        assert!(range.is_compatible());
+    }
+
+    #[test]
+    fn a_member_that_speaks_what_another_does_not_understand_is_incompatible() {
+        let mut range = VersionRange::EMPTY;
+        range.add(versions(1, 5, 2), true);
+        range.add(versions(1, 9, 6), true);
+        assert!(!range.is_compatible());
+    }
+
+    #[test]
+    fn a_dead_member_does_not_narrow_the_range_but_must_lie_in_it() {
+        let mut range = VersionRange::EMPTY;
+        range.add(versions(1, 5, 2), true);
+        range.add(versions(2, 2, 2), false);
+        assert!(range.is_compatible());
+        range.add(versions(1, 9, 9), false);
+        assert!(!range.is_compatible());
+    }
+}

@@ -34,14 +34,13 @@ impl Members {
             return Change::None;
         }
         let same = state == State::Suspect && suspect.incarnation == known;
-        let record = self.table.get(slot);
         // The most frequent case: a copy of a fully confirmed suspicion.
-        if same && record.is_some_and(Record::is_confirmed) {
+        if same && self.is_confirmed(slot) {
             return Change::None;
         }
         // The higher incarnation came from another address. The suspect at this address has not
         // refuted, so its timer keeps running.
-        let claimed = record.is_some_and(Record::is_claimed);
+        let claimed = self.table.get(slot).is_some_and(Record::is_claimed);
         if claimed && state == State::Suspect && !same {
             return Change::None;
         }
@@ -119,6 +118,11 @@ impl Members {
         change
     }
 
+    fn is_confirmed(&self, slot: Slot) -> bool {
+        let suspicion = self.suspicions.get(slot);
+        suspicion.is_some_and(Suspicion::is_confirmed)
+    }
+
     /// Starts a suspicion of a live member.
     fn suspect(&mut self, slot: Slot, incarnation: u32, by: Accuser, cx: &mut Cx) -> Change {
         self.transition(slot, Transition::Suspect { incarnation }, cx);
@@ -128,10 +132,10 @@ impl Members {
 
     /// Adds a confirmation, which shortens the suspicion.
     fn confirm(&mut self, slot: Slot, by: Accuser, cx: &mut Cx) -> Change {
-        let confirm = |it: &mut Suspicion| (it.confirm(by, &cx.params, cx.now), it.is_confirmed());
+        let confirm = |it: &mut Suspicion| it.confirm(by, &cx.params, cx.now);
         match self.suspicions.update(slot, confirm) {
-            Some((false, _)) => return Change::None,
-            Some((true, is_last)) => self.table.set_confirmed(slot, is_last),
+            Some(false) => return Change::None,
+            Some(true) => {}
             // The suspicion came in a batch, and has no timer here yet.
             None => {
                 let age = self.table.age(slot, cx.now);
@@ -157,7 +161,8 @@ impl Members {
     /// Shortens a running suspicion to the minimum timeout.
     pub(super) fn hasten_suspicion(&mut self, slot: Slot, cx: &mut Cx) {
         let record = self.table.get(slot);
-        if record.is_some_and(|record| record.state() == State::Suspect && !record.is_confirmed()) {
+        if record.is_some_and(|record| record.state() == State::Suspect) && !self.is_confirmed(slot)
+        {
             // The root's verdict on a former address can be superseded before it is sent.
             if self.suspicions.get(slot).is_none() {
                 let age = self.table.age(slot, cx.now);
@@ -165,7 +170,6 @@ impl Members {
             }
             self.suspicions
                 .update(slot, |it| it.hasten(&cx.params, cx.now));
-            self.table.set_confirmed(slot, true);
             self.watch_suspicions(cx);
         }
     }

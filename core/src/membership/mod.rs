@@ -245,7 +245,6 @@ impl Members {
                 self.suspicions.remove(slot);
                 self.table
                     .set_state(slot, State::Suspect, incarnation, cx.now);
-                self.table.set_confirmed(slot, false);
             }
             Transition::Gone { state, incarnation } => {
                 self.suspicions.remove(slot);

@@ -7,7 +7,7 @@ use crate::context::Cx;
 use crate::events::Events;
 use crate::member::VersionRange;
 use crate::membership::Members;
-use crate::membership::table::record::{Record, sync_state};
+use crate::membership::table::record::{Record, State, sync_state};
 use crate::message::{Checksums, Clocks, SyncExtension};
 use crate::repair::reconcile::{Delta, Request};
 use crate::wire::native;
@@ -24,7 +24,9 @@ pub(crate) fn write_sync(
     cx: &mut Cx,
 ) {
     let mut versions = VersionRange::EMPTY;
-    members.table().census().survey(&mut versions);
+    for (_, record) in members.table().iter() {
+        versions.add(record.profile.versions, record.state() == State::Alive);
+    }
     let budget = cx
         .params
         .max_stream_message

@@ -97,7 +97,6 @@ impl Members {
         if role != Role::Observer && !self.has_few_suspects() {
             suspicion.enter(Stage::Waiting, suspicion.last_round(&cx.params).max(cx.now));
         }
-        self.table.set_confirmed(slot, suspicion.is_confirmed());
         self.suspicions.insert(slot, suspicion);
         self.watch_suspicions(cx);
     }

@@ -14,7 +14,6 @@
 //! - No probe order is stored. Targets come from `Order`, a keyed permutation of the slots.
 
 mod ages;
-mod census;
 mod digests;
 pub(crate) mod index;
 mod page;
@@ -32,14 +31,13 @@ use core::{iter, mem};
 use foldhash::quality::FixedState;
 use serde::{Deserialize, Serialize};
 
-use self::census::Census;
 use self::digests::Digests;
 use self::index::Index;
 use self::page::{PAGE, Page};
 use self::pool::ProfilePool;
 use self::record::{Record, State};
 use crate::intent::Intent;
-use crate::member::{Profile, Slot, Status, Versions};
+use crate::member::{Profile, Slot, Status};
 use crate::message::RawName;
 use crate::time::Instant;
 
@@ -75,7 +73,6 @@ pub(crate) struct Table {
     free: Vec<Slot>,
     /// See `ages`.
     changes: BTreeMap<Slot, u32>,
-    census: Census,
     digests: Digests,
     /// Interns the pages and rings of a fork.
     #[serde(skip)]
@@ -95,7 +92,6 @@ impl Table {
             counts: [0; 4],
             leaving: 0,
             changes: BTreeMap::new(),
-            census: Census::default(),
             digests: Digests::default(),
         }
     }
@@ -244,40 +240,22 @@ impl Table {
     /// Replaces a record, and keeps the counts and digests consistent with it.
     fn write(&mut self, slot: Slot, record: Option<Record>) {
         let (old, new) = (self.get(slot), record.as_ref());
-        let [before, after] = [old, new].map(|it| it.map(Class::of));
+        let [before, after] = [old, new].map(|it| it.map(|it| (it.state(), it.is_leaving())));
         let [old, new] = [old, new].map(|it| it.map(|it| Digests::of(slot, it)));
         self.digests
             .replace(old.unwrap_or_default(), new.unwrap_or_default());
-        if before != after {
-            after.into_iter().for_each(|it| self.add_to_counts(it));
-            before
-                .into_iter()
-                .for_each(|it| self.remove_from_counts(it));
+        if let Some((state, is_leaving)) = before {
+            self.counts[state as usize] -= 1;
+            self.leaving -= u32::from(is_leaving);
+        }
+        if let Some((state, is_leaving)) = after {
+            self.counts[state as usize] += 1;
+            self.leaving += u32::from(is_leaving);
         }
         let slots = self.slots as usize;
         let pool = self.pool.as_ref().filter(|_| slots >= MIN_POOLED);
         let page = &mut self.pages[slot as usize / STEP];
         Page::write(page, slot as usize % STEP, record, pool.zip(Some(slots)));
-    }
-
-    fn add_to_counts(&mut self, class: Class) {
-        self.counts[class.state as usize] += 1;
-        self.leaving += u32::from(class.leaving);
-        self.census.add(class.versions, class.state == State::Alive);
-    }
-
-    fn remove_from_counts(&mut self, class: Class) {
-        self.counts[class.state as usize] -= 1;
-        self.leaving -= u32::from(class.leaving);
-        self.census
-            .remove(class.versions, class.state == State::Alive);
-    }
-
-    /// Records whether a suspicion has all its confirmations.
-    pub(crate) fn set_confirmed(&mut self, slot: Slot, confirmed: bool) {
-        if self.get(slot).map(Record::is_confirmed) == Some(!confirmed) {
-            self.update(slot, |record| record.set_confirmed(confirmed));
-        }
     }
 
     /// Notes that another address claims the name of a member, until the member's status changes.
@@ -365,28 +343,6 @@ impl Table {
     /// Returns a number that grows whenever the live members, their positions or their capabilities change.
     pub(crate) fn epoch(&self) -> u64 {
         self.digests.epoch
-    }
-
-    pub(crate) fn census(&self) -> &Census {
-        &self.census
-    }
-}
-
-/// The properties by which a table counts its members.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Class {
-    state: State,
-    leaving: bool,
-    versions: Versions,
-}
-
-impl Class {
-    fn of(record: &Record) -> Self {
-        Self {
-            state: record.state(),
-            leaving: record.is_leaving(),
-            versions: record.profile.versions,
-        }
     }
 }
 

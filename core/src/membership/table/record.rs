@@ -35,7 +35,7 @@ pub(crate) struct Record {
     /// The latest join or leave intent.
     pub(crate) intent: Intent,
     pub(crate) incarnation: u32,
-    /// State in bits 0 and 1, [`CONFIRMED`] and [`CLAIMED`].
+    /// State in bits 0 and 1, and [`CLAIMED`].
     packed: u32,
 }
 
@@ -49,10 +49,8 @@ const _: () = assert!(
 );
 
 const STATE_MASK: u32 = 0b11;
-/// Set if the member's suspicion has all its confirmations.
-const CONFIRMED: u32 = 0b100;
 /// Set if another address has claimed its name since its status last changed.
-const CLAIMED: u32 = 0b1000;
+const CLAIMED: u32 = 0b100;
 
 impl Record {
     pub(crate) const fn new(profile: Arc<Profile>, incarnation: u32, state: State) -> Self {
@@ -64,7 +62,7 @@ impl Record {
         }
     }
 
-    /// Changes the state and clears the flags. In a table, only the table calls this.
+    /// Changes the state and clears the claim. In a table, only the table calls this.
     pub(crate) const fn set_state(&mut self, state: State) {
         self.packed = state as u32;
     }
@@ -76,15 +74,6 @@ impl Record {
             2 => State::Dead,
             _ => State::Left,
         }
-    }
-
-    /// Returns `true` if the member's suspicion has all its confirmations.
-    pub(crate) const fn is_confirmed(&self) -> bool {
-        self.packed & CONFIRMED != 0
-    }
-
-    pub(super) fn set_confirmed(&mut self, confirmed: bool) {
-        self.packed = (self.packed & !CONFIRMED) | if confirmed { CONFIRMED } else { 0 };
     }
 
     /// True if another address has claimed its name since its status last changed.
