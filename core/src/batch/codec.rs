@@ -26,6 +26,8 @@ pub(crate) enum Update<'a> {
     /// A peer lists the member as dead. Only the member reacts, with a refutation.
     Notice(u32),
     Intent(Intent),
+    /// A verdict that may be out of date when it arrives. Each receiver verifies it.
+    LateVerdict(u32),
 }
 
 /// A name, relative to another one.

@@ -162,7 +162,7 @@ impl Batcher {
 
     /// Returns `true` if this node would not report an update, but broadcast it.
     pub(crate) fn is_first_root(&mut self, members: &Members, tree: &Broadcast, cx: &Cx) -> bool {
-        let root = self.roots.candidates(members, tree).next();
+        let root = self.roots.candidates(members, tree, cx).next();
         root.is_some_and(|(slot, _)| slot == cx.me)
     }
 
@@ -173,16 +173,23 @@ impl Batcher {
         name: RawName<'_>,
         members: &Members,
         tree: &Broadcast,
+        cx: &Cx,
     ) -> bool {
-        let mut candidates = self.roots.candidates(members, tree).map(|it| it.1);
+        let mut candidates = self.roots.candidates(members, tree, cx).map(|it| it.1);
         let first = candidates.find(|it| it.state() == State::Alive);
         first.is_some_and(|it| name == it.profile.name)
     }
 
     /// Makes this node broadcast its refutation if the root is the accuser. The root may be the one in
     /// trouble, with a verdict queued ahead of anything that it relays. Many suspects would flood the tree.
-    pub(crate) fn on_accused(&mut self, by: RawName<'_>, members: &Members, tree: &Broadcast) {
-        self.is_root |= members.has_few_suspects() && self.trusts(by, members, tree);
+    pub(crate) fn on_accused(
+        &mut self,
+        by: RawName<'_>,
+        members: &Members,
+        tree: &Broadcast,
+        cx: &Cx,
+    ) {
+        self.is_root |= members.has_few_suspects() && self.trusts(by, members, tree, cx);
     }
 
     /// Considers the member with this name hash as a root.
@@ -209,7 +216,7 @@ impl Batcher {
         cx: &mut Cx,
     ) {
         if let Some(unacked) = self.unacked.take() {
-            if broadcast.is_silent(unacked.root) {
+            if broadcast.is_unresponsive(unacked.root, cx) {
                 self.pending.splice(..0, unacked.updates);
                 (self.hold, self.held_until) = (Duration::ZERO, cx.now);
             } else if broadcast.is_sending(unacked.root) && cx.now < unacked.deadline {
@@ -240,7 +247,7 @@ impl Batcher {
 
         let root = match self.is_root {
             true => Some((cx.me, members.own(cx))),
-            false => self.roots.candidates(members, tree).next(),
+            false => self.roots.candidates(members, tree, cx).next(),
         };
         let Some((root, Record { profile, .. })) = root else {
             for (slot, kind) in mem::take(&mut self.pending) {
@@ -255,7 +262,7 @@ impl Batcher {
         let mut arrivals: Vec<_> = arrivals.map(|it| it.0).collect();
         arrivals.sort_unstable();
         arrivals.dedup();
-        let (updates, count) = encode(&mut self.pending, is_report, members, cx);
+        let (updates, count) = encode(&mut self.pending, is_report, members, tree, cx);
         let rest = self.pending.split_off(count);
         let sent = mem::replace(&mut self.pending, rest);
         self.is_root &= !self.pending.is_empty();
@@ -303,6 +310,7 @@ fn encode(
     pending: &mut [(Slot, Kind)],
     is_report: bool,
     members: &Members,
+    tree: &Broadcast,
     cx: &Cx,
 ) -> (Vec<u8>, usize) {
     let name = |slot| members.get(slot).map(|it| it.profile.name.as_bytes());
@@ -348,6 +356,7 @@ fn encode(
                 let by = members.name_of(by).unwrap_or(&cx.name);
                 Update::Suspect(incarnation, Suffix::new(by.as_bytes(), name))
             }
+            (State::Dead, _) if tree.is_lagging() => Update::LateVerdict(incarnation),
             (State::Dead, _) => Update::Dead(incarnation, fingerprint(&record.profile)),
             (State::Left, _) => Update::Left(incarnation),
         };

@@ -1,6 +1,6 @@
 //! The choice of the root: the member that collects updates and broadcasts them.
 //!
-//! It is the live member with the lowest name hash that acknowledges this node's reports. Nodes with
+//! It is the live member with the lowest name hash that acknowledges reports promptly. Nodes with
 //! equal views choose the same one, and so does each side of a partition. Several roots at once cost
 //! traffic, and nothing else.
 
@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::broadcast::Broadcast;
+use crate::context::Cx;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::table::record::Record;
@@ -27,6 +28,7 @@ impl Roots {
         &mut self,
         members: &'a Members,
         broadcast: &Broadcast,
+        cx: &Cx,
     ) -> impl Iterator<Item = (Slot, &'a Record)> {
         let lookup = move |&(id, slot): &(u64, Slot)| {
             let record = members.get(slot)?;
@@ -42,7 +44,7 @@ impl Roots {
             self.0.sort_unstable();
         }
         let candidates = self.0.iter().filter_map(lookup);
-        candidates.filter(|(_, it)| !broadcast.is_silent(it.profile.id))
+        candidates.filter(|(_, it)| !broadcast.is_unresponsive(it.profile.id, cx))
     }
 
     /// Considers a member that has become live.

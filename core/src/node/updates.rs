@@ -118,11 +118,20 @@ impl Node {
                 }
                 Update::Dead(number, profile) => {
                     let is_meant = |it: &Record| fingerprint(&it.profile) == profile;
-                    let trusts = || self.batcher.trusts(batch.from, members, &self.broadcast);
+                    // Across a split of the keys, a verdict can arrive although its refutation cannot.
+                    let trusts = || {
+                        !self.transport.envelope.sees_other_keys(self.cx.now)
+                            && self
+                                .batcher
+                                .trusts(batch.from, members, &self.broadcast, &self.cx)
+                    };
                     let is_verdict = !is_report
                         && members.named(name).is_some_and(is_meant)
                         && *is_trusted.get_or_insert_with(trusts);
                     self.apply_dead(&accusation(number, batch.from), is_verdict, source);
+                }
+                Update::LateVerdict(number) => {
+                    self.on_dead(&accusation(number, batch.from), source)
                 }
                 Update::Left(number) => self.on_dead(&accusation(number, name), source),
                 Update::Notice(number) if name == self.cx.name => {
@@ -180,7 +189,8 @@ impl Node {
             Change::RefutedHere { ref accuser } => {
                 if let Some(accuser) = accuser.as_ref().filter(|_| self.uses_batches()) {
                     let (members, tree) = (&self.members, &self.broadcast);
-                    self.batcher.on_accused(accuser.into(), members, tree);
+                    self.batcher
+                        .on_accused(accuser.into(), members, tree, &self.cx);
                 }
                 (self.cx.me, me, Source::Local)
             }
