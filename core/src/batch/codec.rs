@@ -28,6 +28,8 @@ pub(crate) enum Update<'a> {
     Intent(Intent),
     /// A verdict that may be out of date when it arrives. Each receiver verifies it.
     LateVerdict(u32),
+    /// One of very many suspicions. The root counts as the accuser, which halves the size.
+    SuspectOfRoot(u32),
 }
 
 /// A name, relative to another one.

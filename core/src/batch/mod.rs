@@ -54,6 +54,9 @@ const MAX_ARRIVALS: usize = 256;
 const MEMBERS_PER_INTERVAL: usize = 2_000;
 const MAX_HOLD: usize = 5;
 
+/// With more suspects than this, a batch does not name their accusers.
+const MAX_ACCUSERS: usize = 64;
+
 /// Gossip intervals without member repair after a large batch. More batches usually follow.
 const SETTLING_INTERVALS: u32 = 2;
 
@@ -316,6 +319,7 @@ fn encode(
     let name = |slot| members.get(slot).map(|it| it.profile.name.as_bytes());
     // Numbered names sort by their number, which is usually the order of the table.
     pending.sort_by_cached_key(|it| name(it.0).map(|name| (name.len(), name)));
+    let is_outage = !is_report && members.table().count(State::Suspect) > MAX_ACCUSERS;
     let (mut out, mut count) = (Encoder::default(), 0);
     for changes in pending.chunk_by(|one, other| one.0 == other.0) {
         if out.bytes.len() >= MAX_BATCH {
@@ -352,6 +356,7 @@ fn encode(
             (_, None) => continue,
             (State::Alive, _) if in_full => continue,
             (State::Alive, _) => Update::Refutation(incarnation, fingerprint(&record.profile)),
+            (State::Suspect, _) if is_outage => Update::SuspectOfRoot(incarnation),
             (State::Suspect, Some(by)) => {
                 let by = members.name_of(by).unwrap_or(&cx.name);
                 Update::Suspect(incarnation, Suffix::new(by.as_bytes(), name))

@@ -100,10 +100,13 @@ impl Node {
                 from,
             };
             match update {
-                Update::Suspect(number, by) => {
-                    name.as_bytes().clone_into(&mut accuser);
-                    by.apply_to(&mut accuser);
-                    let suspect = accusation(number, RawName::new(&accuser));
+                Update::Suspect(number, _) | Update::SuspectOfRoot(number) => {
+                    let mut suspect = accusation(number, batch.from);
+                    if let Update::Suspect(_, by) = update {
+                        name.as_bytes().clone_into(&mut accuser);
+                        by.apply_to(&mut accuser);
+                        suspect.from = RawName::new(&accuser);
+                    }
                     if is_report {
                         self.on_suspect(&suspect);
                         continue;
