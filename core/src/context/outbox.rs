@@ -15,7 +15,7 @@ use super::dest::Dest;
 use super::peer::{Peer, PeerId};
 use super::query::{QueuedQuery, ReplyTo, Response};
 use crate::action::{CommandId, Outcome, StreamId};
-use crate::event::Event;
+use crate::event::{Event, MemberEvent};
 use crate::member::{Name, Slot};
 use crate::message::HopAck;
 use crate::query::{Answer, QueryKey, QuerySummary};
@@ -114,6 +114,8 @@ pub(crate) enum Output {
     CloseStream { id: StreamId, abort: bool },
     /// Deliver an event to the application.
     Event(Box<Event>),
+    /// The same without an allocation, because a batch can cause thousands.
+    Member(MemberEvent),
     /// Complete a command.
     Done {
         id: CommandId,

@@ -6,14 +6,15 @@ use super::Members;
 use super::table::record::Record;
 use crate::context::Cx;
 use crate::context::dest::Dest;
-use crate::event::{Cause, Event, MemberEvent, MemberEventKind};
+use crate::context::outbox::Output;
+use crate::event::{Cause, MemberEvent, MemberEventKind};
 use crate::message::{RawName, Sync, SyncEntry};
 use crate::wire::{Wire, memberlist, native};
 
 impl Cx {
     pub(crate) fn member_event(&mut self, record: &Record, kind: MemberEventKind, cause: Cause) {
         let member = record.to_member(self.params.wires);
-        self.event(Event::Member(MemberEvent {
+        self.push(Output::Member(MemberEvent {
             kind,
             member,
             cause,

@@ -12,6 +12,7 @@ use crate::action::Action;
 use crate::context::Phase;
 use crate::context::dest::Dest;
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
+use crate::event::Event;
 use crate::gossip::accusation;
 use crate::legacy::push_pull::{write_memberlist_state, write_memberlist_sync};
 use crate::legacy::write_versions;
@@ -67,7 +68,7 @@ impl Node {
     #[inline(never)]
     fn next_action(&mut self, buf: &mut Vec<u8>) -> Action {
         loop {
-            // Pings and acks dominate, so they avoid moving a whole `Output`.
+            // Pings, acks and events dominate, so they avoid moving a whole `Output`.
             let sent = match self.cx.outbox.pop() {
                 Some(Output::Ping {
                     seq,
@@ -87,6 +88,8 @@ impl Node {
                     let sums = to.tree.then(|| self.advertised_checksums()).flatten();
                     self.pack(|it| it.write_ack(seq, to, notify.as_ref(), sums, forwarded, buf))
                 }
+                Some(Output::Member(event)) => return Action::Event(Event::Member(event)),
+                Some(Output::Event(event)) => return Action::Event(*event),
                 Some(other) => match self.render(other, buf) {
                     Some(action) => return action,
                     None => continue,
@@ -247,8 +250,7 @@ impl Node {
             }
             Output::CloseStream { id, abort } => Some(Action::CloseStream { id, abort }),
             // Handled by the caller.
-            Output::Ping { .. } | Output::Ack { .. } => None,
-            Output::Event(event) => Some(Action::Event(*event)),
+            Output::Ping { .. } | Output::Ack { .. } | Output::Member(_) | Output::Event(_) => None,
             Output::Done { id, outcome } => Some(Action::Done {
                 id,
                 outcome: *outcome,

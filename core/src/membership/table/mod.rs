@@ -47,6 +47,10 @@ const STEP: usize = 64;
 /// Smaller tables are not worth interning.
 const MIN_POOLED: usize = 256;
 
+/// After this many consecutive writes to a page, the next ones go to a private copy. That is cheaper than
+/// a cache miss for each pooled version.
+const MAX_POOLED_WRITES: usize = 6;
+
 /// A slab of records with an index by name.
 ///
 /// Records live in pages that clones of a node share until one of them writes; the index maps a
@@ -77,6 +81,9 @@ pub(crate) struct Table {
     /// Interns the pages and rings of a fork.
     #[serde(skip)]
     pool: Option<ProfilePool>,
+    /// The page of the last write, and the number of consecutive writes to it.
+    #[serde(skip)]
+    run: (usize, usize),
 }
 
 impl Table {
@@ -86,6 +93,7 @@ impl Table {
             index: Index::default(),
             base: Index::default(),
             pool: None,
+            run: (0, 0),
             hasher: FixedState::with_seed(hash_key),
             free: Vec::new(),
             slots: 0,
@@ -252,10 +260,26 @@ impl Table {
             self.counts[state as usize] += 1;
             self.leaving += u32::from(is_leaving);
         }
-        let slots = self.slots as usize;
-        let pool = self.pool.as_ref().filter(|_| slots >= MIN_POOLED);
-        let page = &mut self.pages[slot as usize / STEP];
-        Page::write(page, slot as usize % STEP, record, pool.zip(Some(slots)));
+        let (slots, page) = (self.slots as usize, slot as usize / STEP);
+        let pool = self
+            .pool
+            .as_ref()
+            .filter(|_| slots >= MIN_POOLED)
+            .zip(Some(slots));
+        let (last, writes) = self.run;
+        if last != page && writes > MAX_POOLED_WRITES {
+            Page::share(&mut self.pages[last], pool);
+        }
+        self.run = (
+            page,
+            if last == page {
+                writes.saturating_add(1)
+            } else {
+                1
+            },
+        );
+        let pool = pool.filter(|_| self.run.1 <= MAX_POOLED_WRITES);
+        Page::write(&mut self.pages[page], slot as usize % STEP, record, pool);
     }
 
     /// Notes that another address claims the name of a member, until the member's status changes.

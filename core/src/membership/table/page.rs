@@ -53,8 +53,15 @@ impl Page {
         }
         let own = Arc::make_mut(page);
         (own.hash, own.records[at]) = (sum, record);
-        if let Some((pool, members)) = pool {
-            pool.add_page(page, members);
+        Self::share(page, pool);
+    }
+
+    /// Replaces a page by the equal one in the pool, or adds it there.
+    pub(super) fn share(page: &mut Arc<Self>, pool: Option<(&ProfilePool, usize)>) {
+        let Some((pool, members)) = pool else { return };
+        match pool.page(page.hash) {
+            Some(shared) => *page = shared,
+            None => pool.add_page(page, members),
         }
     }
 }

@@ -164,3 +164,17 @@ fn a_second_notice_of_a_leave_does_not_delay_reaping() {
     table.set_state(slot, State::Left, 1, later);
     assert!(table.age(slot, later) >= Duration::from_secs(59));
 }
+
+#[test]
+fn a_page_with_many_writes_is_shared_again_at_the_next_write_elsewhere() {
+    let (mut table, pool) = (Table::new(7), ProfilePool::new());
+    for n in 0..MIN_POOLED {
+        table.insert(record(&format!("member-{n}"), State::Alive));
+    }
+    let [one, other] = [(); 2].map(|()| {
+        let mut fork = table.fork(Some(&pool));
+        (0..70).for_each(|slot| fork.set_state(slot, State::Dead, 1, Instant::ZERO));
+        fork
+    });
+    assert!(Arc::ptr_eq(&one.pages[0], &other.pages[0]));
+}
