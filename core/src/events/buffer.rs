@@ -17,6 +17,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::clock::LamportTime;
 use crate::clock::window::{Refused, Window};
+use crate::membership::table::pool::ProfilePool;
 use crate::message::{self, EventId};
 use crate::user_event::UserEvent;
 
@@ -55,6 +56,8 @@ pub(crate) struct EventBuffer {
     missed: Vec<Range<LamportTime>>,
     /// Earlier times have an event, or have been recorded as missed.
     expired: LamportTime,
+    #[serde(skip)]
+    pub(crate) pool: Option<ProfilePool>,
 }
 
 impl EventBuffer {
@@ -69,6 +72,7 @@ impl EventBuffer {
             missed: Vec::new(),
             // Clocks begin at 1.
             expired: LamportTime::new(1),
+            pool: None,
         }
     }
 
@@ -102,7 +106,10 @@ impl EventBuffer {
         if !self.make_room(size, event.ltime) {
             return Err(Refused::Full);
         }
-        let event = UserEvent::from(event);
+        let mut event = UserEvent::from(event);
+        if let Some(pool) = &self.pool {
+            pool.share_event(&mut event);
+        }
         self.bytes += size;
         self.digest = self.digest.wrapping_add(hash(&event));
         let events = self.by_time.entry(event.ltime).or_default();

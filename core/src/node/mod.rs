@@ -269,9 +269,10 @@ impl Node {
         }
     }
 
-    /// Interns member profiles in `pool`, so that nodes in one process share them.
+    /// Interns member profiles and user events in `pool`, so that nodes in one process share them.
     #[must_use]
     pub fn with_pool(mut self, pool: ProfilePool) -> Self {
+        self.events.buffer.pool = Some(pool.clone());
         self.members.share(pool);
         self
     }

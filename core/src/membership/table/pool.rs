@@ -12,8 +12,9 @@ use spin::Mutex;
 use super::page::Page;
 use crate::member::{Name, Profile, Slot};
 use crate::message::Alive;
+use crate::user_event::UserEvent;
 
-/// Interns member profiles and member tables for the nodes of one process.
+/// Interns member profiles, member tables and user events for the nodes of one process.
 ///
 /// Without a pool, each node of a simulation stores every member's name, address and tags. Sharing
 /// a pool does not affect behaviour. Clones refer to the same pool, and unused entries are freed
@@ -25,6 +26,8 @@ pub struct ProfilePool(Arc<Sets>);
 struct Sets {
     profiles: Mutex<Set<Profile>>,
     pages: Mutex<Set<Page>>,
+    names: Mutex<Set<str>>,
+    payloads: Mutex<Set<[u8]>>,
     rings: Mutex<BTreeMap<u64, Arc<Vec<Slot>>>>,
 }
 
@@ -45,6 +48,12 @@ impl ProfilePool {
             let rehash = |profile: &Profile| hash(&*profile.name);
             pool.insert(key, Arc::new(profile(name.clone(), alive)), rehash)
         })
+    }
+
+    /// Replaces an event's name and payload by the pooled ones.
+    pub(crate) fn share_event(&self, event: &mut UserEvent) {
+        self.0.names.lock().share(&mut event.name);
+        self.0.payloads.lock().share(&mut event.payload);
     }
 
     /// Returns the pooled page with this hash.
@@ -78,13 +87,13 @@ const MIN_SWEEP: usize = 64;
 
 /// A set of interned values.
 #[derive(Debug)]
-struct Set<T> {
+struct Set<T: ?Sized> {
     table: HashTable<Arc<T>>,
     /// The size at which unused values are freed.
     sweep_at: usize,
 }
 
-impl<T> Default for Set<T> {
+impl<T: ?Sized> Default for Set<T> {
     fn default() -> Self {
         Self {
             table: HashTable::new(),
@@ -93,7 +102,7 @@ impl<T> Default for Set<T> {
     }
 }
 
-impl<T> Set<T> {
+impl<T: ?Sized> Set<T> {
     fn find(&self, key: u64, same: impl Fn(&T) -> bool) -> Option<Arc<T>> {
         self.table.find(key, |value| same(value)).cloned()
     }
@@ -106,6 +115,14 @@ impl<T> Set<T> {
         let rehash = |value: &Arc<T>| rehash(value);
         self.table.insert_unique(key, Arc::clone(&value), rehash);
         value
+    }
+}
+
+impl<T: ?Sized + Hash + Eq> Set<T> {
+    fn share(&mut self, value: &mut Arc<T>) {
+        let key = hash(&**value);
+        let found = self.find(key, |it| *it == **value);
+        *value = found.unwrap_or_else(|| self.insert(key, Arc::clone(value), hash));
     }
 }
 
