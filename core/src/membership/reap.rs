@@ -21,14 +21,16 @@ impl Members {
     /// Returns the departed members whose reap timeout has passed.
     pub(crate) fn expired(&mut self, cx: &Cx) -> Vec<Slot> {
         self.intents.expire(cx.now);
-        let members = self.table.departed().filter(|&(slot, record)| {
+        let shortest = cx.params.tombstone_timeout.min(cx.params.reconnect_timeout);
+        let members = self.table.departed(shortest, cx.now);
+        let members = members.filter(|&(age, slot, record)| {
             let limit = match record.status() {
                 Status::Left => cx.params.tombstone_timeout,
                 _ => cx.params.reconnect_timeout,
             };
-            slot != cx.me && self.table.age(slot, cx.now) >= limit
+            slot != cx.me && age >= limit
         });
-        members.map(|(slot, _)| slot).collect()
+        members.map(|(_, slot, _)| slot).collect()
     }
 
     /// Returns the members to evict before an insertion: none if there is capacity, and `None` if
@@ -38,10 +40,9 @@ impl Members {
         if self.table.len() < most {
             return Some(Vec::new());
         }
-        let gone = self.table.departed().filter(|&(slot, _)| slot != cx.me);
-        let mut gone: Vec<_> = gone
-            .map(|(slot, _)| (Reverse(self.table.age(slot, cx.now)), slot))
-            .collect();
+        let gone = self.table.departed(Duration::ZERO, cx.now);
+        let mut gone: Vec<_> = gone.map(|(age, slot, _)| (Reverse(age), slot)).collect();
+        gone.retain(|&(_, slot)| slot != cx.me);
         gone.sort_unstable();
         gone.truncate((most / FORGOTTEN_AT_ONCE).max(1));
         (!gone.is_empty()).then(|| gone.into_iter().map(|(_, slot)| slot).collect())

@@ -188,11 +188,10 @@ impl Redial {
 
     /// Dials the failed members that are due. Those that failed earlier never delay a later one.
     fn dial_failed(&self, members: &Members, streams: &mut Streams, cx: &mut Cx) {
-        let table = members.table();
-        let failed = table.departed().filter(|it| is_candidate(it.1, cx));
-        let mut failed: Vec<_> = failed.map(|it| (table.age(it.0, cx.now), it.1)).collect();
-        failed.sort_by_key(|(age, _)| *age);
-        for (rank, (age, record)) in failed.into_iter().enumerate() {
+        let departed = members.table().departed(Duration::ZERO, cx.now);
+        let mut failed: Vec<_> = departed.filter(|it| is_candidate(it.2, cx)).collect();
+        failed.sort_by_key(|(age, ..)| *age);
+        for (rank, (age, _, record)) in failed.into_iter().enumerate() {
             // One more turn for every two intervals, up to one dial per interval.
             let age = nanos(age) / nanos(cx.params.reconnect_interval) / 2;
             let backoff = age.min(u64::from(TURNS_PER_INTERVAL) - 1);

@@ -21,8 +21,7 @@ impl Table {
     /// Returns the time since a member's status changed, to within a step; zero if it is alive.
     pub(crate) fn age(&self, slot: Slot, now: Instant) -> Duration {
         let changed = self.changes.get(&slot);
-        let steps = changed.map_or(0, |at| steps(now).wrapping_sub(*at));
-        Duration::from_nanos(u64::from(steps) << STEP_BITS)
+        changed.map_or(Duration::ZERO, |at| elapsed(*at, now))
     }
 
     /// Returns `true` if a member has been dead or left for at least `limit`.
@@ -30,16 +29,25 @@ impl Table {
         self.get(slot).is_some_and(|it| !it.state().is_live()) && self.age(slot, now) >= limit
     }
 
-    /// Returns the members that are dead or have left, in slot order. It visits no alive member.
-    pub(crate) fn departed(&self) -> impl Iterator<Item = (Slot, &Record)> {
-        let records = self
-            .changes
-            .keys()
-            .filter_map(|&slot| Some((slot, self.get(slot)?)));
-        records.filter(|(_, record)| !record.state().is_live())
+    /// Returns the members that have been dead or left for `min_age`, with their ages, in slot order. It
+    /// reads no other record, except those of suspects.
+    pub(crate) fn departed(
+        &self,
+        min_age: Duration,
+        now: Instant,
+    ) -> impl Iterator<Item = (Duration, Slot, &Record)> {
+        self.changes.iter().filter_map(move |(&slot, &at)| {
+            let age = Some(elapsed(at, now)).filter(|age| *age >= min_age)?;
+            let record = self.get(slot).filter(|it| !it.state().is_live())?;
+            Some((age, slot, record))
+        })
     }
 }
 
 const fn steps(now: Instant) -> u32 {
     (now.as_nanos() >> STEP_BITS) as u32
+}
+
+fn elapsed(since: u32, now: Instant) -> Duration {
+    Duration::from_nanos(u64::from(steps(now).wrapping_sub(since)) << STEP_BITS)
 }
