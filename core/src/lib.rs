@@ -132,6 +132,7 @@ mod membership;
 pub mod message;
 mod name;
 mod node;
+mod packet;
 mod probe;
 mod push_pull;
 mod queries;

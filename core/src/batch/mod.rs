@@ -11,10 +11,11 @@
 //! update once. Repair recovers a lost report or batch.
 //!
 //! - `roots`: the choice of the root
-//! - `codec`: the encoding of reports and batches
+//! - `write`, `codec`: the content and the encoding of reports and batches
 
 pub(crate) mod codec;
 mod roots;
+mod write;
 
 use alloc::vec::Vec;
 use core::mem;
@@ -22,19 +23,19 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use self::codec::{Encoder, Suffix, Update, fingerprint};
 use self::roots::Roots;
+pub(crate) use self::write::Kind;
+use self::write::encode;
 use crate::broadcast::Broadcast;
 use crate::context::Cx;
 use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
 use crate::gossip::Gossip;
-use crate::intent::Intent;
 use crate::member::Slot;
-use crate::membership::Members;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::{Record, State};
-use crate::message::{Alive, Batch, Payload, RawName};
+use crate::membership::{Change, Members};
+use crate::message::{Batch, Payload, RawName};
 use crate::time::Instant;
 
 /// Up to this many live members, one gossip packet holds an update about each.
@@ -43,9 +44,6 @@ const SMALL_CLUSTER: usize = 32;
 /// Gateways can serve one member without batches in this many.
 const MEMBERS_PER_UNBATCHED: usize = 16;
 
-/// A batch ends after this many bytes. The rest follows in the next one.
-const MAX_BATCH: usize = 256 << 10;
-
 /// The new members to which a root sends a batch directly. If there are more, they use repair.
 const MAX_ARRIVALS: usize = 256;
 
@@ -53,9 +51,6 @@ const MAX_ARRIVALS: usize = 256;
 /// for this many members, up to [`MAX_HOLD`] intervals.
 const MEMBERS_PER_INTERVAL: usize = 2_000;
 const MAX_HOLD: usize = 5;
-
-/// With more suspects than this, a batch does not name their accusers.
-const MAX_ACCUSERS: usize = 64;
 
 /// Gossip intervals without member repair after a large batch. More batches usually follow.
 const SETTLING_INTERVALS: u32 = 2;
@@ -70,22 +65,6 @@ pub(crate) fn is_enabled(members: &Members, cx: &Cx) -> bool {
         && cx.params.lifeguard.suspicion
         && cx.params.gossip_burst > 0
         && !cx.params.push_pull_interval.is_zero()
-}
-
-/// What has changed about a member. The content is read from the table when the batch is written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Kind {
-    /// It is new, or its profile has changed.
-    Profile,
-    /// Its state or incarnation has changed, according to this accuser.
-    State(Accuser),
-    /// This accuser confirms the suspicion. Only the root needs to know.
-    Confirmation(Accuser),
-    /// A peer lists it as dead.
-    Notice,
-    Intent,
-    /// It has become live, so most nodes cannot route the batch through it yet.
-    Arrival,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -122,6 +101,30 @@ impl Batcher {
         }
         cx.timers
             .set_earlier(Timer::Batch, self.held_until.max(cx.now));
+    }
+
+    /// Queues the updates for a change of a member that the rest of the cluster may lack.
+    pub(crate) fn on_change(&mut self, slot: Slot, by: Accuser, change: &Change, cx: &mut Cx) {
+        match *change {
+            Change::Alive {
+                before, updated, ..
+            } => {
+                // Some nodes never knew, or have reaped, a member that has left here.
+                let joins = before.is_none_or(|it| it == State::Left);
+                self.push(slot, Kind::State(by), !joins, cx);
+                if updated || joins {
+                    self.push(slot, Kind::Profile, !joins, cx);
+                }
+                if before.is_none_or(|it| !it.is_live()) {
+                    self.push(slot, Kind::Arrival, !joins, cx);
+                }
+            }
+            Change::Confirmed { .. } => self.push(slot, Kind::Confirmation(by), true, cx),
+            Change::Gone { .. } => {
+                self.push(slot, Kind::State(by), by != Accuser::member(slot), cx)
+            }
+            _ => self.push(slot, Kind::State(by), true, cx),
+        }
     }
 
     /// Returns the number of queued updates.
@@ -306,66 +309,4 @@ impl Batcher {
 
 fn shortest_hold(cx: &Cx) -> Duration {
     cx.params.gossip_interval / 8
-}
-
-/// Sorts and encodes updates. Returns the bytes, and how many of the updates they cover.
-fn encode(
-    pending: &mut [(Slot, Kind)],
-    is_report: bool,
-    members: &Members,
-    tree: &Broadcast,
-    cx: &Cx,
-) -> (Vec<u8>, usize) {
-    let name = |slot| members.get(slot).map(|it| it.profile.name.as_bytes());
-    // Numbered names sort by their number, which is usually the order of the table.
-    pending.sort_by_cached_key(|it| name(it.0).map(|name| (name.len(), name)));
-    let is_outage = !is_report && members.table().count(State::Suspect) > MAX_ACCUSERS;
-    let (mut out, mut count) = (Encoder::default(), 0);
-    for changes in pending.chunk_by(|one, other| one.0 == other.0) {
-        if out.bytes.len() >= MAX_BATCH {
-            break;
-        }
-        count += changes.len();
-        let Some(record) = members.get(changes[0].0) else {
-            continue;
-        };
-        let (name, incarnation) = (record.profile.name.as_bytes(), record.incarnation);
-        let has = |kind| changes.iter().any(|it| it.1 == kind);
-        let by = changes.iter().find_map(|it| match it.1 {
-            Kind::State(by) => Some(by),
-            Kind::Confirmation(by) if is_report => Some(by),
-            _ => None,
-        });
-        let is_alive = record.state() == State::Alive;
-        // The root may not know the profile, or the member.
-        let in_full = has(Kind::Profile) || is_report && is_alive && by.is_some();
-        if in_full && record.state().is_live() {
-            let alive = Alive {
-                name: RawName::new(&[]),
-                ..record.alive()
-            };
-            out.push(name, Update::Alive(alive));
-        }
-        if (has(Kind::Intent) || has(Kind::Profile)) && record.intent != Intent::NONE {
-            out.push(name, Update::Intent(record.intent));
-        }
-        let update = match (record.state(), by) {
-            (State::Alive | State::Suspect, None) if has(Kind::Notice) => {
-                Update::Notice(incarnation)
-            }
-            (_, None) => continue,
-            (State::Alive, _) if in_full => continue,
-            (State::Alive, _) => Update::Refutation(incarnation, fingerprint(&record.profile)),
-            (State::Suspect, _) if is_outage => Update::SuspectOfRoot(incarnation),
-            (State::Suspect, Some(by)) => {
-                let by = members.name_of(by).unwrap_or(&cx.name);
-                Update::Suspect(incarnation, Suffix::new(by.as_bytes(), name))
-            }
-            (State::Dead, _) if tree.is_lagging() => Update::LateVerdict(incarnation),
-            (State::Dead, _) => Update::Dead(incarnation, fingerprint(&record.profile)),
-            (State::Left, _) => Update::Left(incarnation),
-        };
-        out.push(name, update);
-    }
-    (out.bytes, count)
 }

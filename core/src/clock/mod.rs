@@ -84,6 +84,15 @@ impl LamportClock {
         self.time
     }
 
+    /// Advances to a peer's clock. Returns `false` if that is implausible. A `newcomer` allows any leap.
+    pub(crate) fn follow(&mut self, peer: LamportTime, newcomer: bool) -> bool {
+        match newcomer {
+            _ if peer == LamportTime::ZERO => true,
+            true => self.adopt(peer.before(1)),
+            false => self.witness(peer.before(1)),
+        }
+    }
+
     /// Returns the current time, and advances the clock by one.
     pub(crate) fn tick(&mut self) -> LamportTime {
         let now = self.time;

@@ -13,7 +13,7 @@ use crate::clock::LamportTime;
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::member::Slot;
-use crate::message::{Alive, SyncEntry};
+use crate::message::{Alive, SyncEntry, SyncState};
 use crate::repair::reconcile::{Delta, Entry, Request, Version};
 
 /// One item of a delta.
@@ -67,6 +67,18 @@ impl Members {
             }
         }
         out.push(&MemberItem::Clock(clock));
+    }
+
+    /// Returns `true` if the local announcement is at least as new as the entry's, so that
+    /// [`on_alive`](Self::on_alive) would change nothing. This holds for nearly every entry.
+    pub(crate) fn is_stale(&self, slot: Slot, entry: &SyncEntry<'_>, cx: &Cx) -> bool {
+        entry.state == SyncState::Alive
+            && slot != cx.me
+            && self.table.get(slot).is_some_and(|record| {
+                entry.alive.incarnation <= record.incarnation
+                    && entry.alive.addr == record.profile.addr
+                    && entry.intent <= record.intent
+            })
     }
 
     /// Sends a member its announcement if a peer has other tags under the same incarnation.

@@ -70,6 +70,20 @@ impl Members {
         self.transition(cx.me, Transition::Intent(intent), cx);
     }
 
+    /// Returns the name of a pinging member that is dead or leaving here, so that the ack can
+    /// notify it. This extends Lifeguard's buddy system.
+    #[inline]
+    pub(crate) fn name_if_departed(&self, name: RawName<'_>, cx: &Cx) -> Option<Name> {
+        let table = &self.table;
+        let gone = cx.params.lifeguard.buddy && table.len() > table.live();
+        if !gone && table.leaving() == 0 {
+            return None;
+        }
+        let record = table.get(table.find(name)?)?;
+        let notify = record.is_leaving() || (gone && !record.state().is_live());
+        notify.then(|| record.profile.name.clone())
+    }
+
     /// Returns the leave intent of a live member, to be piggybacked on packets to it. If the intent
     /// is stale, the member corrects it without waiting for a push/pull.
     pub(crate) fn leave_notice<'a>(&self, name: RawName<'a>) -> Option<Message<'a>> {

@@ -152,7 +152,7 @@ impl Node {
         for &slot in slots {
             self.gossip.forget(slot);
             if let Some(record) = self.members.get(slot) {
-                self.redial.forget(record);
+                self.push_pull.redial.forget(record);
             }
             if self.detector.probes(slot) {
                 self.abandon_probe();

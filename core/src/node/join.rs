@@ -10,11 +10,10 @@ use crate::action::{CommandId, StreamFailure};
 use crate::error::CommandError;
 use crate::journal::Input;
 use crate::member::{Name, Status};
-use crate::membership::order::Order;
 use crate::message::Ping;
 use crate::push_pull::identify;
-use crate::push_pull::join::{JoinMode, MAX_SEEDS};
-use crate::push_pull::redial::{Seeds, is_candidate, max_exchanges};
+use crate::push_pull::join::JoinMode;
+use crate::push_pull::redial::{Seeds, max_exchanges};
 use crate::snapshot::{EventCursors, State as Snapshot};
 use crate::time::Instant;
 use crate::transport::streams::{Purpose, Role};
@@ -101,7 +100,7 @@ impl Node {
     /// [`reconnect_interval`](crate::Config::reconnect_interval). Larger clusters share that work.
     pub fn set_seeds(&mut self, seeds: Seeds) {
         self.tape.input(None, || Input::SetSeeds(seeds.clone()));
-        self.redial.seeds = seeds;
+        self.push_pull.redial.seeds = seeds;
     }
 
     /// Answers [`Event::ResolveSeeds`](crate::Event::ResolveSeeds) with the current addresses of a
@@ -110,7 +109,8 @@ impl Node {
         self.begin_input(now, || Input::DialSeeds(Cow::Borrowed(addrs)));
         if self.cx.is_running() {
             let streams = &mut self.transport.streams;
-            self.redial
+            self.push_pull
+                .redial
                 .dial_seeds(addrs, &self.members, streams, &mut self.cx);
         }
     }
@@ -152,14 +152,8 @@ impl Node {
     /// Fails if there are no failed members, or for the same reasons as [`join`](Self::join).
     pub fn rejoin(&mut self, now: Instant) -> Result<CommandId, CommandError> {
         self.begin_input(now, || Input::Rejoin);
-        let order = Order::new(self.push_pull.draw(), self.members.table().slots());
-        let is_failed = |slot: &_| {
-            let record = self.members.get(*slot);
-            record.is_some_and(|it| is_candidate(it, &self.cx))
-        };
-        let mut failed: Vec<_> = order.filter(is_failed).collect();
-        failed.sort_by_key(|slot| !self.members.was_alive_in_snapshot(*slot));
-        failed.truncate(MAX_SEEDS);
+        let failed = self.push_pull.rejoin_order(&self.members, &self.cx);
+
         let id = self.take_join_id(failed.len())?;
         let records = failed.iter().filter_map(|slot| self.members.get(*slot));
         let seeds = records.map(|it| {
@@ -174,7 +168,7 @@ impl Node {
 
     fn take_join_id(&mut self, seeds: usize) -> Result<CommandId, CommandError> {
         self.cx.check_running()?;
-        self.joins.check(seeds)?;
+        self.push_pull.joins.check(seeds)?;
         Ok(self.cx.take_command())
     }
 
@@ -187,16 +181,20 @@ impl Node {
         if mode.is_first && (self.members.table().len() == 1 || self.events.dialled_at.is_none()) {
             self.events.dialled_at = Some(self.cx.now);
         }
-        self.joins.begin(id, mode, to);
+        self.push_pull.joins.begin(id, mode, to);
         self.advance_joins(false);
     }
 
     pub(super) fn advance_joins(&mut self, on_timer: bool) {
         let (members, streams) = (&self.members, &mut self.transport.streams);
-        for join in self.joins.advance(on_timer, members, streams, &mut self.cx) {
+        for join in self
+            .push_pull
+            .joins
+            .advance(on_timer, members, streams, &mut self.cx)
+        {
             if join.succeeded() && self.cx.is_running() {
                 if !join.mode.any {
-                    self.redial.remember(join.tried(), &self.members);
+                    self.push_pull.redial.remember(join.tried(), &self.members);
                 }
                 self.announce_join();
                 self.push_pull.exchange_soon(&mut self.cx);
@@ -210,7 +208,7 @@ impl Node {
         let name = ping.source_name;
         if self.members.table().find(name).is_none() {
             if !self.admission.as_ref().is_some_and(|it| it.refuses(name)) {
-                self.redial.on_unknown_prober(ping, from, wire);
+                self.push_pull.redial.on_unknown_prober(ping, from, wire);
             }
         } else if !self.events.buffer.has_joined() {
             self.push_pull.exchange_soon(&mut self.cx);
@@ -244,10 +242,12 @@ impl Node {
     ) {
         match (purpose, result) {
             (Purpose::Join(id), _) => {
-                self.joins.on_result(id, peer, result);
+                self.push_pull.joins.on_result(id, peer, result);
                 self.advance_joins(false);
             }
-            (Purpose::Seed, Some(result)) => self.redial.on_seed_result(peer, result, &self.cx),
+            (Purpose::Seed, Some(result)) => {
+                self.push_pull.redial.on_seed_result(peer, result, &self.cx)
+            }
             _ => {}
         }
     }

@@ -152,7 +152,7 @@ impl Node {
     pub(super) fn stop(&mut self) {
         self.cx.phase = Phase::Stopped;
         self.transport.streams.abandon_all(&mut self.cx);
-        for join in self.joins.take() {
+        for join in self.push_pull.joins.take() {
             self.cx.done(join.id, join.outcome());
         }
         while let Some(sent) = self.gossip.next_given_up(&mut self.cx) {

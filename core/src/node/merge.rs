@@ -4,19 +4,16 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Node;
-use super::clocks::Arrival;
 use super::updates::Source;
 use crate::action::StreamFailure;
 use crate::batch::Kind;
-use crate::clock::LamportTime;
 use crate::event::Cause;
-use crate::events::Past;
 use crate::intent::Intent;
 use crate::limits::user_event_fits;
-use crate::member::Slot;
-use crate::membership::lookup::sync_entries;
 use crate::membership::table::record::{Record, State};
 use crate::message::{Accusation, StateEntry, Sync, SyncEntry, SyncState};
+use crate::push_pull::arrival::Arrival;
+use crate::push_pull::identify;
 use crate::wire::{Wire, memberlist, native};
 
 /// The minimum size of a push/pull entry in either wire format, in bytes.
@@ -47,20 +44,18 @@ impl Node {
         let extension = (wire == Wire::Native && self.cx.tree)
             .then(|| native::sync_extension(sync.user_state))
             .flatten();
-        // Only a join can come from outside the cluster. Anything else is meant for an earlier owner of
-        // this node's address, or comes from a later owner of the peer's.
-        let is_member = |SyncEntry { alive, .. }| {
-            let known = self.members.named(alive.name);
-            alive.name == self.cx.name || known.is_some_and(|it| it.profile.addr == alive.addr)
-        };
-        if !sync.join && !sync_entries(sync, peer, wire, &self.cx).any(is_member) {
+        if identify::is_misdirected(sync, peer, wire, &self.members, &self.cx) {
             return Err(StreamFailure::OtherCluster);
         }
-        let arrival = self.arrival(sync, peer, extension.map(|it| it.from), dialled);
-        let Arrival {
-            enters, newcomer, ..
-        } = arrival;
-        if newcomer {
+        let (from, members, events) = (
+            (peer, extension.map(|it| it.from)),
+            &self.members,
+            &self.events,
+        );
+        let arrival = self
+            .push_pull
+            .arrival(from, dialled, sync.join, members, events);
+        if arrival.newcomer {
             // Bounds the peer's member count by the size of its message.
             let most =
                 (sync.entries.len() / SHORTEST_ENTRY).min(self.cx.params.max_members as usize);
@@ -106,22 +101,8 @@ impl Node {
         // A peer that supports the tree may have been dialled in the memberlist format after a reset.
         let tree_peer = extension.is_some() || self.cx.tree && self.members.table().legacy() == 0;
         self.merge_state(sync, wire, arrival, tree_peer);
-        // The past is exactly what the peer has seen. If it does not list that, it is all earlier times.
-        let past = if enters {
-            self.events.buffer.floor()
-        } else {
-            LamportTime::ZERO
-        };
-        // With an instant, the floor also covers the events whose age only repair can tell.
-        let listed = extension.filter(|_| arrival.skips_before.is_none());
-        let floor = listed.map_or(past, |it| it.floor.min(past));
-        let since = arrival.skips_before.unwrap_or(self.cx.now);
-        self.events.log.raise_floor(floor, since);
-        self.events.gossiped.start = self.events.gossiped.start.max(past);
+        arrival.merge_events(extension, &mut self.events, &mut self.cx);
         if let Some(extension) = &extension {
-            let past = Past(past, arrival.skips_before);
-            self.events.apply_log(extension.events, past, &mut self.cx);
-            self.events.apply_gossiped(extension.gossiped, &mut self.cx);
             if dialled && self.admission.as_ref().is_some_and(|it| it.is_waiting()) {
                 self.states.defer_sync(extension.from, extension.key_values);
             } else if self.members.named(extension.from).is_some() {
@@ -185,7 +166,7 @@ impl Node {
                 }
                 let dead = state == Some(State::Dead);
                 has_returned |= dead && entry.state == SyncState::Alive;
-                if self.is_stale(slot, &entry) {
+                if self.members.is_stale(slot, &entry, &self.cx) {
                     self.members.dispute_tags(slot, &alive, &mut self.cx);
                     continue;
                 }
@@ -229,18 +210,6 @@ impl Node {
         }
         self.settle(&accusations, has_returned);
         has_compatible || !has_incompatible
-    }
-
-    /// Returns `true` if the local announcement is at least as new as the entry's, so that
-    /// [`on_alive`](Self::on_alive) would change nothing. This holds for nearly every entry.
-    fn is_stale(&self, slot: Slot, entry: &SyncEntry<'_>) -> bool {
-        entry.state == SyncState::Alive
-            && slot != self.cx.me
-            && self.members.table().get(slot).is_some_and(|record| {
-                entry.alive.incarnation <= record.incarnation
-                    && entry.alive.addr == record.profile.addr
-                    && entry.intent <= record.intent
-            })
     }
 
     /// Applies the peer's accusations of members that are alive here. `has_returned` is true if the

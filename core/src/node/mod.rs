@@ -13,7 +13,7 @@
 //! - `changed`: the consequences of a change
 //! - `replication`: dispatching broadcast payloads, and the steps of a repair
 //! - `merge`, `clocks`: merging a push/pull
-//! - `output`, `packet`: encoding actions and datagrams
+//! - `output`: turning pending outputs into actions
 //! - `replay`: applying journals
 //! - `invariants`: what the simulator verifies inside a node
 //! - `aliases`: released names of renamed methods
@@ -28,7 +28,6 @@ mod join;
 mod lifecycle;
 mod merge;
 mod output;
-mod packet;
 mod receive;
 mod replay;
 mod replication;
@@ -74,7 +73,6 @@ use crate::membership::table::pool::ProfilePool;
 use crate::membership::table::record::{Record, State};
 use crate::probe::Detector;
 use crate::push_pull::PushPull;
-use crate::push_pull::join::Joins;
 use crate::push_pull::redial::Redial;
 use crate::queries::{Queries, QueryHandler};
 use crate::repair::Repair;
@@ -116,8 +114,6 @@ pub struct Node {
     legacy: Legacy,
     broadcast: Broadcast,
     push_pull: PushPull,
-    joins: Joins,
-    redial: Redial,
     direct: Direct,
     batcher: Batcher,
     leave: Option<Leave>,
@@ -234,9 +230,7 @@ impl Node {
             repair: Repair::default(),
             legacy: Legacy::default(),
             broadcast: Broadcast::default(),
-            push_pull: PushPull::new(&cx.params, seed),
-            joins: Joins::default(),
-            redial,
+            push_pull: PushPull::new(&cx.params, seed, redial),
             direct,
             batcher: Batcher::default(),
             admission: None,
@@ -331,7 +325,7 @@ impl Node {
         fork.queries.buffer = self.queries.buffer.clone();
         fork.members.watch_suspicions(&mut fork.cx);
         fork.push_pull.schedule_first(&fork.members, &mut fork.cx);
-        fork.redial.schedule(&fork.members, &mut fork.cx);
+        fork.push_pull.redial.schedule(&fork.members, &mut fork.cx);
         match self.keyring() {
             Some(keys) => Some(fork.with_keyring(keys.clone())),
             None => Some(fork),

@@ -7,7 +7,6 @@ use core::time::Duration;
 use zeroize::Zeroizing;
 
 use super::Node;
-use super::packet::{Fill, Packer};
 use crate::action::Action;
 use crate::context::Phase;
 use crate::context::dest::Dest;
@@ -20,6 +19,7 @@ use crate::limits::RESPONSE_PACKET;
 use crate::message::{
     Ack, IndirectPing, Message, Nack, Payload, Ping, RawName, Relay, SerfMessage, StreamMessage,
 };
+use crate::packet::{Fill, Packer};
 use crate::push_pull::write::{write_state, write_sync};
 use crate::queries::respond::relayed;
 use crate::time::Instant;
@@ -162,7 +162,7 @@ impl Node {
                 accused,
                 counts,
             } => {
-                let fill = if counts { Fill::Sent } else { Fill::Untold };
+                let fill = if counts { Fill::Sent } else { Fill::Uncounted };
                 let by = accused.and_then(|slot| self.gossip.accuser_of(slot));
                 let by = by.and_then(|by| self.members.name_of(by).cloned());
                 let by = by.as_ref().unwrap_or(&name);

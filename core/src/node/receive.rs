@@ -15,7 +15,6 @@ use crate::context::{Cx, Phase};
 use crate::intent::Intent;
 use crate::journal::Input;
 use crate::legacy::{Legacy, answer_versions};
-use crate::member::Name;
 use crate::message::{
     Ack, Direct, DirectKind, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage,
     StateDelta, StreamMessage,
@@ -252,7 +251,7 @@ impl Node {
         if self.bans.blocks_name(ping.source_name, from, &mut self.cx) {
             return;
         }
-        let notify = self.name_if_departed(ping.source_name);
+        let notify = self.members.name_if_departed(ping.source_name, &self.cx);
         let to = given_or(ping.source, from);
         let (checksums, digest) = (self.repair.received.take(), self.legacy.digest.take());
         // Matching checksums save the lookup of the sender.
@@ -307,20 +306,6 @@ impl Node {
         });
     }
 
-    /// Returns the name of a pinging member that is dead or leaving here, so that the ack can
-    /// notify it. This extends Lifeguard's buddy system.
-    #[inline]
-    fn name_if_departed(&self, name: RawName<'_>) -> Option<Name> {
-        let table = self.members.table();
-        let gone = self.cx.params.lifeguard.buddy && table.len() > table.live();
-        if !gone && table.leaving() == 0 {
-            return None;
-        }
-        let record = table.get(table.find(name)?)?;
-        let notify = record.is_leaving() || (gone && !record.state().is_live());
-        notify.then(|| record.profile.name.clone())
-    }
-
     fn on_indirect_ping(&mut self, from: SocketAddr, wire: Wire, ping: &IndirectPing<'_>) {
         let Self { cx, members, .. } = self;
         let requester = given_or(ping.source, from);
@@ -338,7 +323,7 @@ impl Node {
                 if coordinates.on_ack(slot, sent, wire, ack.payload, cx)
                     && let Some(record) = self.members.get(slot)
                 {
-                    self.redial.on_idle_member(record, cx);
+                    self.push_pull.redial.on_idle_member(record, cx);
                 }
                 self.broadcast.on_probe(self.cx.now.since(sent));
                 if let Some(theirs) = checksums {
@@ -503,7 +488,9 @@ impl Node {
             }
             (Role::Identify { target, .. }, Ok(StreamMessage::Ack(ack))) => {
                 match identify::is_foreign(ack.payload, target, &self.members, &self.cx) {
-                    true if !self.redial.remembers(peer) => Err(StreamFailure::OtherCluster),
+                    true if !self.push_pull.redial.remembers(peer) => {
+                        Err(StreamFailure::OtherCluster)
+                    }
                     _ => Ok(()),
                 }
             }

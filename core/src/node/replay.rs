@@ -92,53 +92,31 @@ impl Input<'_> {
             Self::JoinAny { seeds, replay } => drop(node.join_any(seeds, *replay, now)),
             Self::SetSeeds(seeds) => node.set_seeds(seeds.clone()),
             Self::DialSeeds(addrs) => node.dial_seeds(addrs, now),
-            Self::Rejoin => {
-                let _ = node.rejoin(now);
-            }
+            Self::Rejoin => drop(node.rejoin(now)),
             Self::Restore(state) => node.restore(state),
-            Self::Leave => {
-                let _ = node.leave(now);
-            }
-            Self::ForceLeave { name, prune } => {
-                let _ = node.force_leave(name, *prune, now);
-            }
-            Self::SetTags(tags) => {
-                let _ = node.set_tags(tags, now);
-            }
-            Self::SetState { key, value, ttl } => {
-                let _ = node.set_state(key, value, *ttl, now);
-            }
-            Self::RemoveState { key } => {
-                let _ = node.remove_state(key, now);
-            }
+            Self::Leave => drop(node.leave(now)),
+            Self::ForceLeave { name, prune } => drop(node.force_leave(name, *prune, now)),
+            Self::SetTags(tags) => drop(node.set_tags(tags, now)),
+            Self::SetState { key, value, ttl } => drop(node.set_state(key, value, *ttl, now)),
+            Self::RemoveState { key } => drop(node.remove_state(key, now)),
             Self::RestoreEventCursors(cursors) => node.restore_event_cursors(cursors),
             Self::CancelSend(command) => node.cancel_send(*command, now),
             Self::PauseMessages(paused) => node.pause_messages(*paused),
             Self::WallTime(time) => node.set_wall_time(*time, now),
-            Self::WriteState(scope, batch) => {
-                let _ = node.write_state(*scope, batch, now);
-            }
-            Self::StateDefaults(defaults) => {
-                let _ = node.set_state_defaults(defaults, now);
-            }
+            Self::WriteState(scope, batch) => drop(node.write_state(*scope, batch, now)),
+            Self::StateDefaults(defaults) => drop(node.set_state_defaults(defaults, now)),
             Self::RestoreClusterState(saved) => node.restore_cluster_state(saved, now),
-            Self::RestoreState(saved) => {
-                let _ = node.restore_state(saved, now);
-            }
+            Self::RestoreState(saved) => drop(node.restore_state(saved, now)),
             Self::UserEvent {
                 name,
                 payload,
                 coalesce,
-            } => {
-                let _ = node.user_event(name, payload, *coalesce, now);
-            }
+            } => drop(node.user_event(name, payload, *coalesce, now)),
             Self::Query {
                 name,
                 payload,
                 params,
-            } => {
-                let _ = node.query(name, payload, params, now);
-            }
+            } => drop(node.query(name, payload, params, now)),
             Self::EndQuery(query) => node.end_query(*query, now),
             Self::Decline { query, why } => {
                 let _ = node.decline(*query, *why, now);
@@ -157,17 +135,15 @@ impl Input<'_> {
                 }
             }
             Self::InstallKey(mark) => {
-                let _ = node.key_operation(&KeyOperation::Install(mark.find(keys)?), now);
+                drop(node.key_operation(&KeyOperation::Install(mark.find(keys)?), now))
             }
             Self::UseKey(mark) => {
-                let _ = node.key_operation(&KeyOperation::Use(mark.find(keys)?), now);
+                drop(node.key_operation(&KeyOperation::Use(mark.find(keys)?), now))
             }
             Self::RemoveKey(mark) => {
-                let _ = node.key_operation(&KeyOperation::Remove(mark.find(keys)?), now);
+                drop(node.key_operation(&KeyOperation::Remove(mark.find(keys)?), now))
             }
-            Self::ListKeys => {
-                let _ = node.key_operation(&KeyOperation::List, now);
-            }
+            Self::ListKeys => drop(node.key_operation(&KeyOperation::List, now)),
             Self::WithSavedKeyring => node.save_keyring(),
             Self::KeyringSaved { changes, failure } => {
                 node.keyring_saved(*changes, *failure, now);
@@ -183,9 +159,7 @@ impl Input<'_> {
             Self::Call(member, payload, kind) => {
                 drop(node.send_direct((*member, *payload, *kind), now))
             }
-            Self::Send { member, payload } => {
-                let _ = node.send(member, payload, now);
-            }
+            Self::Send { member, payload } => drop(node.send(member, payload, now)),
         }
         Ok(())
     }

@@ -68,7 +68,7 @@ impl Node {
             }
             Timer::PushPull => self.push_pull(),
             Timer::Join => self.advance_joins(true),
-            Timer::Redial => self.redial.on_timer(members, streams, cx),
+            Timer::Redial => self.push_pull.redial.on_timer(members, streams, cx),
             Timer::Reap => self.reap(),
             Timer::Broadcast => self.expire_awaited(),
             Timer::Prune => self.expire_prunes(),

@@ -11,7 +11,7 @@ use crate::gossip::accusation;
 use crate::intent::QueuedIntent;
 use crate::member::{Name, Slot};
 use crate::membership::suspicion::accuser::Accuser;
-use crate::membership::table::record::{Record, State};
+use crate::membership::table::record::Record;
 use crate::membership::{Change, Novelty};
 use crate::message::{Accusation, Alive, Batch, Message, RawName};
 
@@ -204,28 +204,7 @@ impl Node {
         }
         let is_confirmation = matches!(change, Change::Confirmed { .. });
         if source == Source::Local {
-            let urgent = match *change {
-                Change::Alive { before, .. } => !matches!(before, None | Some(State::Left)),
-                Change::Gone { .. } => by != Accuser::member(slot),
-                _ => true,
-            };
-            let mut push = |kind| self.batcher.push(slot, kind, urgent, &mut self.cx);
-            match is_confirmation {
-                true => push(Kind::Confirmation(by)),
-                false => push(Kind::State(by)),
-            }
-            if let Change::Alive {
-                before, updated, ..
-            } = *change
-            {
-                // Some nodes never knew, or have reaped, a member that is gone here.
-                if updated || before.is_none_or(|it| it == State::Left) {
-                    push(Kind::Profile);
-                }
-                if before.is_none_or(|it| !it.is_live()) {
-                    push(Kind::Arrival);
-                }
-            }
+            self.batcher.on_change(slot, by, change, &mut self.cx);
         }
         let Self { cx, members, .. } = self;
         if members.table().unbatched() > 0

@@ -12,10 +12,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::context::Cx;
 use crate::member::Name;
+use crate::membership::lookup::sync_entries;
 use crate::membership::table::record::Record;
 use crate::membership::{Members, same_endpoint};
-use crate::message::{Ping, RawName};
+use crate::message::{Ping, RawName, Sync, SyncEntry};
 use crate::transport::streams::{IDENTIFY_SEQ, Purpose, Role};
+use crate::wire::Wire;
 use crate::wire::native::{Items, append_item};
 use crate::wire::run_id;
 
@@ -83,4 +85,20 @@ pub(crate) fn is_foreign(references: &[u8], target: &Name, members: &Members, cx
         false => it.is_known(members) || it.name == cx.name && was_own(it.addr),
     };
     !references.is_empty() && !Items::new(references).flatten().any(is_proof)
+}
+
+/// Returns true if a push/pull is meant for an earlier owner of this node's address, or comes from a later
+/// owner of the peer's. Only a join can come from outside the cluster.
+pub(crate) fn is_misdirected(
+    sync: &Sync<'_>,
+    peer: SocketAddr,
+    wire: Wire,
+    members: &Members,
+    cx: &Cx,
+) -> bool {
+    let is_member = |SyncEntry { alive, .. }| {
+        let known = members.named(alive.name);
+        alive.name == cx.name || known.is_some_and(|it| it.profile.addr == alive.addr)
+    };
+    !sync.join && !sync_entries(sync, peer, wire, cx).any(is_member)
 }

@@ -5,21 +5,28 @@
 //! - `join`: joins in flight
 //! - `redial`: lost seeds and failed members
 //! - `identify`: whether a dialled node is still the lost member
+//! - `arrival`: whether a push/pull is the first, and which events it skips
 //! - `write`: encoding this node's state
 
+pub(crate) mod arrival;
 pub(crate) mod identify;
 pub(crate) mod join;
 pub(crate) mod redial;
 pub(crate) mod write;
 
+use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use self::join::{Joins, MAX_SEEDS};
+use self::redial::{Redial, is_candidate};
 use crate::config::Params;
 use crate::context::Cx;
 use crate::context::timers::Timer;
+use crate::member::Slot;
+use crate::membership::order::Order;
 use crate::membership::table::record::{Record, State};
 use crate::membership::{Members, same_endpoint, scaling};
 use crate::message::RawName;
@@ -27,7 +34,7 @@ use crate::rng::{Purpose, Rng};
 use crate::time::{Instant, nanos};
 use crate::wire::Wire;
 
-/// The schedule of periodic push/pulls.
+/// The joins, the redials and the schedule of periodic push/pulls.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(crate) struct PushPull {
@@ -37,15 +44,19 @@ pub(crate) struct PushPull {
     next_recovery: Instant,
     next_namesake: Instant,
     rng: Rng,
+    pub(crate) joins: Joins,
+    pub(crate) redial: Redial,
 }
 
 impl PushPull {
-    pub(crate) fn new(params: &Params, seed: [u8; 32]) -> Self {
+    pub(crate) fn new(params: &Params, seed: [u8; 32], redial: Redial) -> Self {
         Self {
             early: params.push_pull_interval,
             next_recovery: Instant::ZERO,
             next_namesake: Instant::ZERO,
             rng: Rng::new(seed, Purpose::Sync),
+            joins: Joins::default(),
+            redial,
         }
     }
 
@@ -139,6 +150,19 @@ impl PushPull {
             self.next_namesake = cx.now + cx.params.push_pull_interval;
         }
         due
+    }
+
+    /// Returns the failed members in the order in which a rejoin dials them.
+    pub(crate) fn rejoin_order(&mut self, members: &Members, cx: &Cx) -> Vec<Slot> {
+        let order = Order::new(self.draw(), members.table().slots());
+        let is_failed = |slot: &_| {
+            let record = members.get(*slot);
+            record.is_some_and(|it| is_candidate(it, cx))
+        };
+        let mut failed: Vec<_> = order.filter(is_failed).collect();
+        failed.sort_by_key(|slot| !members.was_alive_in_snapshot(*slot));
+        failed.truncate(MAX_SEEDS);
+        failed
     }
 
     /// Returns a random number for choosing a peer.

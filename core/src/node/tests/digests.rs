@@ -3,7 +3,7 @@
 use super::*;
 use crate::context::Cx;
 use crate::message::{Checksums, Clocks, Topic};
-use crate::node::clocks::Arrival;
+use crate::push_pull::arrival::Arrival;
 use crate::repair::Repair;
 use crate::wire::native::read_packet;
 use crate::{Counters, LamportTime, QueryParams, Wires};

@@ -20,20 +20,20 @@ use crate::transport::writer::Writer;
 use crate::wire::{Wire, memberlist, native};
 
 /// The parts that contribute to a datagram, borrowed while one is written.
-pub(super) struct Packer<'a> {
-    pub(super) members: &'a Members,
-    pub(super) coordinates: &'a Coordinates,
-    pub(super) queries: &'a Queries,
-    pub(super) states: &'a mut States,
-    pub(super) gossip: &'a mut Gossip,
-    pub(super) transport: &'a mut Transport,
-    pub(super) cx: &'a mut Cx,
+pub(crate) struct Packer<'a> {
+    pub(crate) members: &'a Members,
+    pub(crate) coordinates: &'a Coordinates,
+    pub(crate) queries: &'a Queries,
+    pub(crate) states: &'a mut States,
+    pub(crate) gossip: &'a mut Gossip,
+    pub(crate) transport: &'a mut Transport,
+    pub(crate) cx: &'a mut Cx,
 }
 
 impl Packer<'_> {
     /// Writes a ping, with the suspicion if its target is a suspect. Like the other `write_`
     /// methods, it returns the destination.
-    pub(super) fn write_ping(
+    pub(crate) fn write_ping(
         &mut self,
         seq: u32,
         target: &Name,
@@ -69,7 +69,7 @@ impl Packer<'_> {
 
     /// Writes an ack, with the local coordinate unless it is forwarded, and with the local view of
     /// `notify`.
-    pub(super) fn write_ack(
+    pub(crate) fn write_ack(
         &mut self,
         seq: u32,
         to: Dest,
@@ -117,7 +117,7 @@ impl Packer<'_> {
 
     /// Writes a ping with the suspicion. Nothing is piggybacked: the receiver is probably dead.
     #[inline(never)]
-    pub(super) fn write_verification(
+    pub(crate) fn write_verification(
         &mut self,
         seq: u32,
         suspect: Slot,
@@ -137,7 +137,7 @@ impl Packer<'_> {
 
     /// Writes a member's announcement, if it is alive.
     #[inline(never)]
-    pub(super) fn write_announcement(
+    pub(crate) fn write_announcement(
         &mut self,
         member: Slot,
         to: Dest,
@@ -149,7 +149,7 @@ impl Packer<'_> {
     }
 
     /// Writes a packet of a link.
-    pub(super) fn write_transmission(
+    pub(crate) fn write_transmission(
         &mut self,
         Transmission { to, seq, content }: Transmission,
         buf: &mut Vec<u8>,
@@ -195,7 +195,7 @@ impl Packer<'_> {
     }
 
     /// Writes a packet with one message and piggybacked gossip.
-    pub(super) fn packet(
+    pub(crate) fn packet(
         &mut self,
         to: Dest,
         buf: &mut Vec<u8>,
@@ -208,7 +208,7 @@ impl Packer<'_> {
     /// piggybacking would waste its retransmissions.
     ///
     /// `sealed` forces encryption, regardless of the settings.
-    pub(super) fn lone_packet(
+    pub(crate) fn lone_packet(
         &mut self,
         to: Dest,
         buf: &mut Vec<u8>,
@@ -225,7 +225,7 @@ impl Packer<'_> {
     fn must_encrypt(&self, gossip: bool, fill: Fill) -> bool {
         match fill {
             Fill::Sealed => true,
-            Fill::Sent | Fill::Untold => gossip && self.gossip.has_key_operation(),
+            Fill::Sent | Fill::Uncounted => gossip && self.gossip.has_key_operation(),
             Fill::Ack | Fill::Not => false,
         }
     }
@@ -234,7 +234,7 @@ impl Packer<'_> {
     /// not sent if it is empty.
     // Inlining with the messages known halves the cost of a ping.
     #[inline(always)]
-    pub(super) fn filled_packet(
+    pub(crate) fn filled_packet(
         &mut self,
         to: Dest,
         buf: &mut Vec<u8>,
@@ -334,7 +334,7 @@ impl Packer<'_> {
         let counts = match fill {
             Fill::Sent => true,
             Fill::Ack if self.gossip.fills_ack(self.cx) => true,
-            Fill::Untold => false,
+            Fill::Uncounted => false,
             Fill::Ack | Fill::Not | Fill::Sealed => return,
         };
         // Gossip and acks also go to failed members and unknown peers, which must not get keys.
@@ -362,13 +362,13 @@ fn push(writer: &mut impl Writer, message: &Message<'_>) -> bool {
 
 /// What is piggybacked on a packet.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Fill {
+pub(crate) enum Fill {
     /// Gossip, which counts as transmitted.
     Sent,
     /// Like `Sent`, unless too many recent acks have carried gossip.
     Ack,
     /// Gossip, which does not count as transmitted.
-    Untold,
+    Uncounted,
     /// Nothing. The packet is a response, which may exceed the packet budget.
     Not,
     /// Like `Not`, and the packet is always encrypted.

@@ -1,0 +1,86 @@
+//! Decides whether a node is new to a cluster, and which events therefore predate it.
+
+use core::net::SocketAddr;
+
+use super::PushPull;
+use crate::clock::LamportTime;
+use crate::context::Cx;
+use crate::events::{Events, Past};
+use crate::membership::Members;
+use crate::message::{RawName, SyncExtension};
+use crate::time::Instant;
+
+/// Describes whether a push/pull is this node's first contact with a cluster.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Arrival {
+    /// The node was not in the peer's cluster before.
+    pub(crate) enters: bool,
+    /// It enters by a join without replay.
+    pub(crate) skips_past: bool,
+    /// When it began to join, if that was before this push/pull: it has since been alone, or has met
+    /// members through their gossip only.
+    pub(crate) skips_before: Option<Instant>,
+    /// It dialled the peer and knew no other member, so it trusts the peer's clocks.
+    pub(crate) newcomer: bool,
+}
+
+impl PushPull {
+    /// Classifies a push/pull before it is merged. `from` is the peer's name, if it states one.
+    pub(crate) fn arrival(
+        &self,
+        (peer, from): (SocketAddr, Option<RawName<'_>>),
+        dialled: bool,
+        join: bool,
+        members: &Members,
+        events: &Events,
+    ) -> Arrival {
+        let mut profiles = members.table().iter().map(|(_, it)| &it.profile);
+        // During its first join, a node may reach itself or other new nodes before the cluster.
+        let enters = !events.buffer.has_joined()
+            || dialled
+                && join
+                && self.joins.any(|it| it.is_first && !it.replay)
+                && !profiles.any(|it| it.addr == peer || from.is_some_and(|from| from == it.name));
+        let (seeds, replays) = (&self.redial.seeds, self.joins.any(|it| it.replay));
+        let skips =
+            self.joins.any(|it| !it.replay) || !(seeds.is_empty() || seeds.replay || replays);
+        let is_unknown = from.is_some_and(|from| members.named(from).is_none());
+        let is_new = events.log.is_empty() || members.table().len() == 1;
+        let meets_cluster = is_unknown && is_new && !enters && !replays;
+        let was_member = enters && members.table().len() > 1;
+        let dialled_at = events.dialled_at.filter(|_| was_member && skips);
+        Arrival {
+            enters,
+            skips_past: enters && skips,
+            skips_before: dialled_at.or(events.joined_at.filter(|_| meets_cluster)),
+            newcomer: dialled && members.table().len() <= 1,
+        }
+    }
+}
+
+impl Arrival {
+    /// Skips the past, and applies the other events of a peer that supports the tree. The clocks must have
+    /// been merged.
+    pub(crate) fn merge_events(
+        self,
+        peer: Option<SyncExtension<'_>>,
+        events: &mut Events,
+        cx: &mut Cx,
+    ) {
+        // The past is exactly what the peer has seen. If it does not list that, it is all earlier times.
+        let past = match self.enters {
+            true => events.buffer.floor(),
+            false => LamportTime::ZERO,
+        };
+        // With an instant, the floor also covers the events whose age only repair can tell.
+        let listed = peer.filter(|_| self.skips_before.is_none());
+        let floor = listed.map_or(past, |it| it.floor.min(past));
+        let since = self.skips_before.unwrap_or(cx.now);
+        events.log.raise_floor(floor, since);
+        events.gossiped.start = events.gossiped.start.max(past);
+        if let Some(peer) = peer {
+            events.apply_log(peer.events, Past(past, self.skips_before), cx);
+            events.apply_gossiped(peer.gossiped, cx);
+        }
+    }
+}
