@@ -1,7 +1,8 @@
 //! The encoding of a batch: a list of updates, each with the name of its member.
 //!
-//! Each name is written as the length of the prefix that it shares with the previous one, and the
-//! rest. Names in a cluster are similar, so a sorted batch takes about eight bytes per verdict.
+//! Each name is written without the prefix that it shares with the previous one, after a varint: the
+//! length of that rest, and from bit 9 on the XOR of both names' lengths. Names in a cluster are similar,
+//! so a sorted batch takes about seven bytes per verdict.
 
 use alloc::vec::Vec;
 
@@ -10,6 +11,8 @@ use serde::{Deserialize, Serialize};
 use crate::intent::Intent;
 use crate::member::Profile;
 use crate::message::{Alive, RawName};
+
+const LENGTH_BITS: u32 = 9;
 
 /// An update about one member. The order of the variants is part of the wire format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,10 +75,16 @@ pub(crate) struct Encoder<'a> {
 
 impl<'a> Encoder<'a> {
     pub(crate) fn push(&mut self, name: &'a [u8], update: Update<'_>) {
-        let entry = (Suffix::new(name, self.previous), update);
-        let bytes = postcard::to_extend(&entry, core::mem::take(&mut self.bytes));
-        self.bytes = bytes.expect("writing to a vector cannot fail");
+        let rest = Suffix::new(name, self.previous).rest.as_bytes();
+        self.append(&((name.len() ^ self.previous.len()) << LENGTH_BITS | rest.len()));
+        self.bytes.extend_from_slice(rest);
+        self.append(&update);
         self.previous = name;
+    }
+
+    fn append(&mut self, value: &impl Serialize) {
+        let bytes = postcard::to_extend(value, core::mem::take(&mut self.bytes));
+        self.bytes = bytes.expect("writing to a vector cannot fail");
     }
 }
 
@@ -83,9 +92,13 @@ impl<'a> Encoder<'a> {
 /// Returns `None` at the end, and leaves malformed input in `bytes`.
 #[inline]
 pub(crate) fn decode<'a>(bytes: &mut &'a [u8], name: &mut Vec<u8>) -> Option<Update<'a>> {
-    let ((suffix, update), rest) = postcard::take_from_bytes::<(Suffix<'_>, _)>(bytes).ok()?;
-    *bytes = rest;
-    suffix.apply_to(name);
+    let (header, input) = postcard::take_from_bytes::<usize>(bytes).ok()?;
+    let (rest, input) = input.split_at_checked(header % (1 << LENGTH_BITS))?;
+    let shared = (name.len() ^ header >> LENGTH_BITS).checked_sub(rest.len())?;
+    let (shared, rest) = (u8::try_from(shared).ok()?, RawName::new(rest));
+    let (update, input) = postcard::take_from_bytes(input).ok()?;
+    *bytes = input;
+    Suffix { shared, rest }.apply_to(name);
     Some(update)
 }
 
@@ -104,7 +117,7 @@ mod tests {
             Update::Suspect(1, Suffix::new(b"web-7", b"web-12")),
         );
         encoder.push(b"web-12", Update::Refutation(2, [8, 9]));
-        let expected = b"\0\x06web-10\x04\x03\x05\x012\x02\x01\x04\x017\x06\0\x01\x02\x08\x09";
+        let expected = b"\x86\x18web-10\x04\x03\x012\x02\x01\x04\x017\0\x01\x02\x08\x09";
         assert_eq!(encoder.bytes, expected);
     }
 
