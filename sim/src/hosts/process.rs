@@ -69,9 +69,9 @@ impl Hosts {
                 .expect("a world's identities are valid")
                 .with_pool(self.profiles.clone());
             // Like an agent, a deployed node tells its runs apart.
-            match host.seeds {
-                Some(_) => node.with_run_id(host.starts as u32),
-                None => node,
+            match self.attended || host.seeds.is_some() {
+                true => node.with_run_id(host.starts as u32),
+                false => node,
             }
         });
         if let Some(keys) = &host.keyring {
