@@ -95,12 +95,8 @@ impl Hosts {
             let score = node.health_score();
             is_full || members > 1 && score > 0 && score + 1 == params.awareness_max
         };
-        if self.attended
-            && self
-                .iter()
-                .filter_map(|it| it.node.as_deref())
-                .any(is_saturated)
-        {
+        let running = self.iter().filter(|it| self.attended && it.is_up());
+        if running.flat_map(|it| it.node.as_deref()).any(is_saturated) {
             self.saturated = now;
         }
     }
