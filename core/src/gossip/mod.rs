@@ -4,7 +4,7 @@
 //! Each message is sent O(log n) times. Member updates are read from the table when a packet is
 //! written. Large clusters spread them in [batches](crate::batch) instead.
 //!
-//! - `broadcasts`, `tiers`: a queue, and its order
+//! - `broadcasts`: a queue, and its order
 //! - `queues`: the queues of intents, queries and events
 //! - `pace`: the time between rounds
 //! - `fill`: filling the free space of packets
@@ -15,7 +15,6 @@ mod broadcasts;
 mod fill;
 mod pace;
 mod queues;
-mod tiers;
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -200,12 +199,6 @@ impl Gossip {
     /// Returns the statistics of all queues. Takes linear time.
     pub(crate) fn report(&self, now: Instant) -> QueueReport {
         self.queues.report(self.updates.stats(now), now)
-    }
-
-    /// Rebuilds the indexes, which are not saved.
-    pub(crate) fn reindex(&mut self) {
-        self.updates.reindex();
-        self.queues.reindex();
     }
 }
 

@@ -45,13 +45,6 @@ impl Queues {
         self.events.shrink_if_idle();
     }
 
-    pub(super) fn reindex(&mut self) {
-        self.intents.reindex();
-        self.queries.reindex();
-        self.keys.reindex();
-        self.events.reindex();
-    }
-
     pub(super) fn is_empty(&self) -> bool {
         self.intents.is_empty()
             && self.queries.is_empty()

@@ -423,7 +423,6 @@ impl Node {
     pub(crate) fn resume(saved: &[u8], keys: Option<Keyring>) -> Option<Self> {
         let mut node: Self = postcard::from_bytes(saved).ok()?;
         node.members.reindex();
-        node.gossip.reindex();
         node.coordinates.reindex();
         if let Some(keys) = keys {
             node.transport.envelope.set_keys(keys);

@@ -7,15 +7,12 @@
 #[cfg(test)]
 mod tests;
 
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
-use core::hash::{BuildHasher, Hash};
 
-use foldhash::quality::FixedState;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use super::tiers::Offer;
-use super::tiers::{Index, Place, Placed, Tiers};
-use crate::membership::table::index;
 use crate::stats::QueueStats;
 use crate::time::Instant;
 
@@ -23,51 +20,56 @@ use crate::time::Instant;
 /// its most transmitted messages.
 pub(crate) const MAX_QUEUED: usize = 4096;
 
+/// The number of consecutive messages that a fill skips for their size before it gives up.
+const MAX_MISSES: u32 = 8;
+
+/// The capacity that an empty queue keeps after a burst.
+const KEEP: usize = 64;
+
 /// A message that can be queued.
 pub(crate) trait Broadcast {
     /// The key by which messages supersede each other.
-    type Subject: Clone + Eq + Hash;
+    type Subject: Clone + Ord + Serialize + DeserializeOwned;
 
     /// Returns the subject, or `None` if no later message supersedes this one.
     fn subject(&self) -> Option<&Self::Subject>;
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
-struct Entry<M> {
-    /// `None` if the entry is free.
-    message: Option<M>,
-    place: Place,
-    queued: Instant,
+/// The result of offering a message to a packet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Offer {
+    /// It is in the packet.
+    Packed,
+    /// It does not fit, but a shorter one may.
+    TooLong,
+    /// The packet is full.
+    Full,
 }
 
-impl<M> Placed for Vec<Entry<M>> {
-    fn place(&self, index: Index) -> Place {
-        self[index as usize].place
-    }
-
-    fn set_place(&mut self, index: Index, place: Place) {
-        self[index as usize].place = place;
-    }
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Entry<M> {
+    message: M,
+    transmissions: u32,
+    queued: Instant,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(bound(serialize = "M: Serialize", deserialize = "M: Deserialize<'de>"))]
 pub(crate) struct Broadcasts<M: Broadcast> {
-    /// A slab; an entry is in a tier, or free.
-    entries: Vec<Entry<M>>,
-    free: Vec<Index>,
-    tiers: Tiers,
-    #[serde(skip)]
-    by_subject: index::Index,
+    /// A slab. The index of a removed entry can stay in its tier, so only a sweep frees it.
+    entries: Vec<Option<Entry<M>>>,
+    free: Vec<usize>,
+    /// The indexes by number of transmissions, the newest last.
+    tiers: Vec<VecDeque<usize>>,
+    by_subject: BTreeMap<M::Subject, usize>,
     len: usize,
     limit: usize,
     displaced: u64,
+    /// A reusable list of the entries offered to a packet, and whether each was packed.
+    #[serde(skip)]
+    offered: Vec<(usize, bool)>,
     #[serde(skip)]
     finished: Vec<M::Subject>,
-}
-
-fn hash<S: Hash>(subject: &S) -> u64 {
-    FixedState::with_seed(0).hash_one(subject)
 }
 
 impl<M: Broadcast> Broadcasts<M> {
@@ -76,83 +78,57 @@ impl<M: Broadcast> Broadcasts<M> {
         Self {
             entries: Vec::new(),
             free: Vec::new(),
-            tiers: Tiers::new(),
-            by_subject: index::Index::default(),
+            tiers: Vec::new(),
+            by_subject: BTreeMap::new(),
             len: 0,
             limit,
             displaced: 0,
+            offered: Vec::new(),
             finished: Vec::new(),
-        }
-    }
-
-    /// Rebuilds the index, which is not saved.
-    pub(crate) fn reindex(&mut self) {
-        self.by_subject = index::Index::default();
-        let subjects = self.entries.iter().enumerate();
-        for (index, entry) in subjects {
-            if let Some(subject) = entry.message.as_ref().and_then(M::subject) {
-                let rehash = |other| subject_of(&self.entries, other).map_or(0, hash);
-                self.by_subject
-                    .insert(hash(subject), index as Index, rehash);
-            }
         }
     }
 
     /// Queues a message. It replaces one with the same subject, or evicts one if the queue is full.
     pub(crate) fn push(&mut self, message: M, now: Instant) {
-        let same = message.subject().and_then(|subject| self.find(subject));
-        let index = match same {
-            Some(index) => {
-                self.tiers.remove(&mut self.entries, index);
-                index
-            }
-            None => {
-                if self.len >= self.limit {
-                    self.displace();
-                }
-                self.len += 1;
-                let index = self.free.pop().unwrap_or(self.entries.len() as Index);
-                if let Some(subject) = message.subject() {
-                    let entries = &self.entries;
-                    let rehash = |other| subject_of(entries, other).map_or(0, hash);
-                    self.by_subject.insert(hash(subject), index, rehash);
-                }
-                index
-            }
-        };
-        let entry = Entry {
-            message: Some(message),
-            place: Place::NONE,
-            queued: now,
-        };
-        match self.entries.get_mut(index as usize) {
-            Some(place) => *place = entry,
-            None => self.entries.push(entry),
+        let index = self.allocate();
+        if let Some(subject) = message.subject()
+            && let Some(replaced) = self.by_subject.insert(subject.clone(), index)
+        {
+            self.entries[replaced] = None;
+            self.len -= 1;
         }
-        self.tiers.insert(&mut self.entries, index, 0);
+        while self.len >= self.limit
+            && let Some(last) = self.tiers.iter_mut().rev().find_map(VecDeque::pop_front)
+        {
+            self.displaced += u64::from(self.release(last).is_some());
+        }
+        self.entries[index] = Some(Entry {
+            message,
+            transmissions: 0,
+            queued: now,
+        });
+        self.len += 1;
+        self.enqueue(index, 0);
     }
 
     /// Returns the transmissions of a subject's message, or `None` if it is not queued.
     pub(crate) fn transmissions(&self, subject: &M::Subject) -> Option<u32> {
-        let index = self.find(subject)?;
-        Some(self.entries[index as usize].place.transmits())
+        self.find(subject).map(|it| it.transmissions)
     }
 
     pub(crate) fn get(&self, subject: &M::Subject) -> Option<&M> {
-        self.entries[self.find(subject)? as usize].message.as_ref()
+        self.find(subject).map(|it| &it.message)
     }
 
     pub(crate) fn remove(&mut self, subject: &M::Subject) {
-        if let Some(index) = self.find(subject) {
-            self.tiers.remove(&mut self.entries, index);
+        if let Some(&index) = self.by_subject.get(subject) {
             self.release(index);
         }
     }
 
     /// Returns all messages. Their subjects must not be changed.
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut M> {
-        let entries = self.entries.iter_mut();
-        entries.filter_map(|entry| entry.message.as_mut())
+        self.entries.iter_mut().flatten().map(|it| &mut it.message)
     }
 
     pub(crate) const fn len(&self) -> usize {
@@ -165,14 +141,12 @@ impl<M: Broadcast> Broadcasts<M> {
 
     /// Returns all messages, in arbitrary order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &M> {
-        let entries = self.entries.iter();
-        entries.filter_map(|entry| entry.message.as_ref())
+        self.entries.iter().flatten().map(|it| &it.message)
     }
 
     /// Returns the queue's statistics. Takes linear time.
     pub(crate) fn stats(&self, now: Instant) -> QueueStats {
-        let waiting = self.entries.iter().filter(|entry| entry.message.is_some());
-        let ages = waiting.map(|entry| now.since(entry.queued));
+        let ages = self.entries.iter().flatten().map(|it| now.since(it.queued));
         QueueStats {
             depth: self.len,
             age: ages.max().unwrap_or_default(),
@@ -180,27 +154,42 @@ impl<M: Broadcast> Broadcasts<M> {
         }
     }
 
-    /// Offers messages to a packet, least transmitted first. A packed message counts as transmitted
-    /// unless `limit` is `None`. At the limit it is removed, and its subject is reported by
-    /// [`Self::take_finished`].
+    /// Offers messages to a packet: the least transmitted first, and among those the newest. A packed
+    /// message counts as transmitted unless `limit` is `None`. At the limit it is removed, and its subject
+    /// is reported by [`Self::take_finished`].
     pub(crate) fn fill(&mut self, limit: Option<u32>, mut offer: impl FnMut(&M) -> Offer) {
-        if self.is_empty() {
-            return;
+        let mut misses = 0;
+        'full: for tier in &mut self.tiers {
+            while let Some(&index) = tier.back() {
+                if let Some(entry) = &self.entries[index] {
+                    misses = match offer(&entry.message) {
+                        Offer::Packed => 0,
+                        Offer::TooLong if misses < MAX_MISSES => misses + 1,
+                        Offer::TooLong | Offer::Full => break 'full,
+                    };
+                    self.offered.push((index, misses == 0));
+                }
+                tier.pop_back();
+            }
         }
-        let mut over = Vec::new();
-        self.tiers.fill(
-            &mut self.entries,
-            limit,
-            |entries, index| {
-                let message = entries[index as usize].message.as_ref();
-                message.map_or(Offer::TooLong, &mut offer)
-            },
-            |_, index| over.push(index),
-        );
-        for index in over {
-            let message = self.release(index);
-            let subject = message.as_ref().and_then(M::subject);
-            self.finished.extend(subject.cloned());
+        self.requeue(limit);
+    }
+
+    /// Puts the offered entries back, which earlier would have packed them twice. Doing so in reverse
+    /// preserves their order.
+    fn requeue(&mut self, limit: Option<u32>) {
+        while let Some((index, is_packed)) = self.offered.pop()
+            && let Some(entry) = &mut self.entries[index]
+        {
+            let limit = limit.filter(|_| is_packed);
+            entry.transmissions += u32::from(limit.is_some());
+            let tier = entry.transmissions;
+            if limit.is_none_or(|limit| tier < limit) {
+                self.enqueue(index, tier as usize);
+            } else {
+                self.finished.extend(entry.message.subject().cloned());
+                self.release(index);
+            }
         }
     }
 
@@ -216,44 +205,42 @@ impl<M: Broadcast> Broadcasts<M> {
 
     /// Releases the memory of an empty queue after a burst.
     pub(crate) fn shrink_if_idle(&mut self) {
-        const KEEP: usize = 64;
         if self.is_empty() && self.entries.capacity() > KEEP {
-            let finished = core::mem::take(&mut self.finished);
-            *self = Self {
-                finished,
-                displaced: self.displaced,
-                ..Self::new(self.limit)
-            };
+            (self.entries, self.free, self.tiers) = Default::default();
         }
     }
 
-    fn find(&self, subject: &M::Subject) -> Option<Index> {
-        let same = |index| subject_of(&self.entries, index) == Some(subject);
-        self.by_subject.find(hash(subject), same)
+    fn find(&self, subject: &M::Subject) -> Option<&Entry<M>> {
+        self.entries[*self.by_subject.get(subject)?].as_ref()
     }
 
-    /// Evicts the oldest of the most transmitted messages.
-    fn displace(&mut self) {
-        let Some(index) = self.tiers.last(&self.entries) else {
-            return;
-        };
-        self.tiers.remove(&mut self.entries, index);
-        self.release(index);
-        self.displaced += 1;
+    fn enqueue(&mut self, index: usize, tier: usize) {
+        if tier == self.tiers.len() {
+            self.tiers.push(VecDeque::new());
+        }
+        self.tiers[tier].push_back(index);
     }
 
-    /// Frees the entry of a message that is in no tier.
-    fn release(&mut self, index: Index) -> Option<M> {
-        let message = self.entries[index as usize].message.take()?;
+    /// Returns an unused index. It sweeps only a slab that is half empty, which amortises the cost.
+    fn allocate(&mut self) -> usize {
+        if self.free.is_empty() && self.entries.len() > 2 * self.len {
+            let is_used = |index: &usize| self.entries[*index].is_some();
+            self.tiers.iter_mut().for_each(|tier| tier.retain(is_used));
+            self.free
+                .extend((0..self.entries.len()).filter(|it| !is_used(it)));
+        }
+        self.free.pop().unwrap_or_else(|| {
+            self.entries.push(None);
+            self.entries.len() - 1
+        })
+    }
+
+    fn release(&mut self, index: usize) -> Option<M> {
+        let Entry { message, .. } = self.entries[index].take()?;
         if let Some(subject) = message.subject() {
-            self.by_subject.remove(hash(subject), index);
+            self.by_subject.remove(subject);
         }
-        self.free.push(index);
         self.len -= 1;
         Some(message)
     }
-}
-
-fn subject_of<M: Broadcast>(entries: &[Entry<M>], index: Index) -> Option<&M::Subject> {
-    entries[index as usize].message.as_ref()?.subject()
 }

@@ -228,3 +228,15 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn replaced_updates_do_not_accumulate() {
+    let mut queue = Broadcasts::new(usize::MAX);
+    (0..1_000).for_each(|n| queue.push(alive(n % 10), Instant::ZERO));
+    assert!(queue.entries.len().max(queue.tiers[0].len()) <= 21);
+    assert!(
+        packet(&mut queue, 3, 1_000, |_| 10)
+            .into_iter()
+            .eq((0..10).rev())
+    );
+}
