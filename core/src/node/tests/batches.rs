@@ -289,3 +289,48 @@ fn a_join_reports_all_members_although_they_outnumber_the_pending_actions() {
         assert_eq!(cluster.kinds(NODES, member), [MemberEventKind::Join]);
     }
 }
+
+/// Returns the status of node 7 at node 0 after a lasting suspicion and a verdict of the root.
+fn status_after_verdict(mut cluster: Cluster, is_late: bool) -> Option<Status> {
+    receive(&mut cluster, 0, 0, Update::SuspectOfRoot(1));
+    cluster.nodes[0].cx.advance(cluster.now + 3 * SECOND);
+    let verdict = match is_late {
+        true => Update::LateVerdict(1),
+        false => Update::Dead(1, fingerprint(&cluster.nodes[7].own_record().profile)),
+    };
+    receive(&mut cluster, 0, 0, verdict);
+    cluster.status(0, 7)
+}
+
+#[test]
+fn a_late_verdict_is_verified() {
+    assert_eq!(status_after_verdict(cluster(), false), Some(Status::Failed));
+    assert_eq!(status_after_verdict(cluster(), true), Some(Status::Alive));
+}
+
+#[test]
+fn a_node_that_cannot_decrypt_a_peer_verifies_the_verdicts() {
+    let mut cluster = cluster();
+    let Node { transport, cx, .. } = &mut cluster.nodes[0];
+    transport.envelope.not_decrypted(addr(1), cx);
+    assert_eq!(status_after_verdict(cluster, false), Some(Status::Alive));
+}
+
+#[test]
+fn a_root_with_a_slow_uplink_notices_that_and_is_passed_over() {
+    let mut cluster = cluster();
+    let (root, member) = (roots(&cluster)[0], roots(&cluster)[50]);
+    for node in &mut cluster.nodes {
+        node.cx.timers.stop(Timer::Probe);
+    }
+    cluster.lagging = Some(root);
+    // Both links adapt their timeouts, so neither counts as silent.
+    for (from, to) in [(root, member), (member, root)] {
+        cluster.nodes[from]
+            .send(&name(to), b"", cluster.now)
+            .unwrap();
+    }
+    cluster.run(10 * SECOND);
+    assert!(cluster.nodes[root].broadcast.is_lagging());
+    assert_eq!(refute(&mut cluster, member, SECOND / 2), NODES);
+}

@@ -87,6 +87,8 @@ struct Cluster {
     sent: u64,
     /// Directed pairs whose datagrams are lost.
     deaf: BTreeSet<(usize, usize)>,
+    /// A node whose datagrams take two seconds longer.
+    lagging: Option<usize>,
     /// Directed pairs whose connections are refused.
     refusing: BTreeSet<(usize, usize)>,
     /// Nodes that are down. They refuse connections.
@@ -164,6 +166,7 @@ impl Cluster {
             queue: BTreeMap::new(),
             sent: 0,
             deaf: BTreeSet::new(),
+            lagging: None,
             refusing: BTreeSet::new(),
             down: BTreeSet::new(),
             peers: BTreeMap::new(),
@@ -298,8 +301,10 @@ impl Cluster {
 
     fn later(&mut self, delivery: Delivery) {
         self.sent += 1;
-        self.queue
-            .insert((self.now + Duration::from_millis(1), self.sent), delivery);
+        let lags =
+            matches!(delivery, Delivery::Datagram { from, .. } if Some(from) == self.lagging);
+        let at = self.now + Duration::from_millis(if lags { 2_001 } else { 1 });
+        self.queue.insert((at, self.sent), delivery);
     }
 
     fn deliver(&mut self, delivery: Delivery) {
