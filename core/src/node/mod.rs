@@ -362,6 +362,8 @@ impl Node {
     /// Drain the node and call [`take_journal`](Self::take_journal) first; the next call then
     /// yields the start of the new journal. Returns `false` if the node is not recording or has
     /// pending actions.
+    // Inline, so that only a program that records journals compiles the serialiser of a node.
+    #[inline]
     pub fn restart_journal(&mut self) -> bool {
         if !self.cx.outbox.is_empty() || !self.tape.is_recording() {
             return false;
@@ -385,6 +387,7 @@ impl Node {
     }
 
     /// Serialises a drained node, except for its keys and its profile pool.
+    #[inline]
     pub(crate) fn save(&self) -> Vec<u8> {
         /// A dynamic sink, so that the serialiser is compiled once for both passes.
         struct Output<'a>(&'a mut dyn Sink);

@@ -99,6 +99,8 @@ impl<'a> Replay<'a> {
     /// # Errors
     /// Returns [`Stop::Damage`], [`Stop::NoStart`], [`Stop::Start`], [`Stop::Checkpoint`] or
     /// [`Stop::MissingKey`].
+    // Inline, so that only a program that replays journals compiles the deserialiser of a node.
+    #[inline]
     pub fn new(journal: &'a [u8], keys: Vec<Key>) -> Result<Self, Stop> {
         let mut reader = Reader::new(journal);
         let (node, began) = match reader.next().map_err(Stop::Damage)? {

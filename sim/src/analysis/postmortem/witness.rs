@@ -70,8 +70,12 @@ impl Witness {
     ///
     /// # Errors
     /// Fails if the replay cannot start; see [`Replay::new`].
+    #[inline]
     pub fn read(journal: &[u8], keys: Vec<Key>) -> Result<(Self, Option<Stop>), Stop> {
-        let mut replay = Replay::new(journal, keys)?;
+        Replay::new(journal, keys).map(Self::of_replay)
+    }
+
+    fn of_replay(mut replay: Replay<'_>) -> (Self, Option<Stop>) {
         let local = replay.node().local();
         let began = nanos(replay.began());
         let mut it = Self {
@@ -159,7 +163,7 @@ impl Witness {
             *from = from.filter(|from| it.names.contains_key(from));
         }
         it.received.sort_unstable();
-        Ok((it, stop))
+        (it, stop)
     }
 
     fn silence(&mut self, from: Nanos, until: Nanos) {
