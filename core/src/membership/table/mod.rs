@@ -201,7 +201,7 @@ impl Table {
             record.set_state(state);
             match state {
                 State::Alive => drop(self.changes.remove(&slot)),
-                State::Left if had_left => {}
+                _ if had_left && record.status() == Status::Left => {}
                 _ => self.reset_age(slot, now),
             }
         } else if state == State::Suspect && record.incarnation != incarnation {

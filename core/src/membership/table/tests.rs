@@ -162,6 +162,7 @@ fn a_second_notice_of_a_leave_does_not_delay_reaping() {
     table.set_intent(slot, Intent::leave(LamportTime::new(1)), Instant::ZERO);
     table.set_state(slot, State::Dead, 1, Instant::ZERO);
     table.set_state(slot, State::Left, 1, later);
+    table.set_state(slot, State::Dead, 2, later);
     assert!(table.age(slot, later) >= Duration::from_secs(59));
 }
 
