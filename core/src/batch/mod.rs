@@ -55,12 +55,13 @@ const MAX_HOLD: usize = 5;
 /// Gossip intervals without member repair after a large batch. More batches usually follow.
 const SETTLING_INTERVALS: u32 = 2;
 
-/// Returns `true` if this node spreads updates in batches, and `false` if it gossips them.
+/// Returns `true` if this node spreads updates in batches, and `false` if it gossips them. `departed`
+/// members still count, so that a verdict takes the same path as its suspicion.
 #[inline]
-pub(crate) fn is_enabled(members: &Members, cx: &Cx) -> bool {
+pub(crate) fn is_enabled(members: &Members, departed: usize, cx: &Cx) -> bool {
     let table = members.table();
-    table.live() > SMALL_CLUSTER
-        && table.unbatched() * MEMBERS_PER_UNBATCHED <= table.live()
+    table.live() + departed > SMALL_CLUSTER
+        && table.unbatched() * MEMBERS_PER_UNBATCHED <= table.live() + departed
         && cx.tree
         && cx.params.lifeguard.suspicion
         && cx.params.gossip_burst > 0

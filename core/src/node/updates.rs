@@ -9,7 +9,7 @@ use crate::batch::codec::{self, Update, fingerprint};
 use crate::batch::{self, Kind};
 use crate::gossip::accusation;
 use crate::intent::QueuedIntent;
-use crate::member::{Name, Slot};
+use crate::member::{Name, Slot, Status};
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::Record;
 use crate::membership::{Change, Novelty};
@@ -178,7 +178,7 @@ impl Node {
     }
 
     pub(super) fn uses_batches(&self) -> bool {
-        batch::is_enabled(&self.members, &self.cx)
+        batch::is_enabled(&self.members, 0, &self.cx)
     }
 
     /// Passes a change of a member's state on, by gossip or in a batch.
@@ -199,7 +199,14 @@ impl Node {
             }
             Change::None | Change::Claimed { .. } | Change::Intent { .. } => return,
         };
-        if !self.uses_batches() {
+        let departed = matches!(
+            change,
+            Change::Gone {
+                before: Status::Alive,
+                ..
+            }
+        );
+        if !batch::is_enabled(&self.members, departed.into(), &self.cx) {
             return self.gossip.broadcast(slot, by, &mut self.cx);
         }
         let is_confirmation = matches!(change, Change::Confirmed { .. });

@@ -334,3 +334,13 @@ fn a_root_with_a_slow_uplink_notices_that_and_is_passed_over() {
     assert!(cluster.nodes[root].broadcast.is_lagging());
     assert_eq!(refute(&mut cluster, member, SECOND / 2), NODES);
 }
+
+#[test]
+fn the_verdict_that_makes_a_cluster_small_is_still_batched() {
+    let mut cluster = Cluster::joined(33, Config::lan());
+    let rounds = total(&cluster, |it| it.gossip_rounds);
+    cluster.down.insert(7);
+    cluster.run(15 * SECOND);
+    assert_eq!(cluster.status(0, 7), Some(Status::Failed));
+    assert_eq!(total(&cluster, |it| it.gossip_rounds), rounds);
+}
