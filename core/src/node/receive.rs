@@ -328,6 +328,9 @@ impl Node {
                 self.broadcast.on_probe(self.cx.now.since(sent));
                 if let Some(theirs) = checksums {
                     self.on_checksums(theirs, |node| node.members.get(slot));
+                } else if !self.events.buffer.has_joined() {
+                    // Repair begins only after the first push/pull.
+                    self.push_pull.exchange_soon(&mut self.cx);
                 }
             }
             Acked::Indirect { stream } => {

@@ -4,6 +4,7 @@ use alloc::string::ToString;
 
 use super::*;
 use crate::Exclusion;
+use crate::context::timers::Timer;
 use crate::message::RawName;
 
 fn announce(name: RawName<'_>, n: usize, versions: Versions) -> Vec<u8> {
@@ -61,4 +62,19 @@ fn a_member_with_an_invalid_name_is_excluded_and_reported() {
     };
     assert_eq!(*name, "caf\u{fffd}");
     assert!(why.to_string().contains("UTF-8"), "{why}");
+}
+
+#[test]
+fn a_node_that_knows_a_peer_only_from_gossip_soon_exchanges_state_without_being_probed() {
+    for run in 0..10 {
+        let mut cluster = Cluster::new(2, Config::lan());
+        cluster.nodes[0] = node(0, Config::lan(), run, cluster.now);
+        for timer in [Timer::Probe, Timer::PushPull, Timer::Redial] {
+            cluster.nodes[1].cx.timers.stop(timer);
+        }
+        let peer = cluster.nodes[1].own_record().clone();
+        cluster.nodes[0].members.insert(peer);
+        cluster.run(9 * SECOND);
+        assert!(cluster.nodes[0].events.buffer.has_joined(), "run {run}");
+    }
 }
