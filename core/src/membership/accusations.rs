@@ -158,8 +158,20 @@ impl Members {
         change
     }
 
+    /// Verifies a member's address within the minimum timeout. Unlike probes, that works for many members at
+    /// once. The suspicion is not spread, because peers have probably accepted the move.
+    pub(super) fn suspect_former_address(&mut self, slot: Slot, cx: &mut Cx) {
+        let record = self.table.get(slot).filter(|it| it.state() == State::Alive);
+        if let Some(record) = record.filter(|_| cx.params.lifeguard.suspicion) {
+            let by = Accuser::member(cx.me);
+            let _ = self.suspect(slot, record.incarnation, by, cx);
+            self.report_suspect(slot, by, cx);
+        }
+        self.hasten_suspicion(slot, cx);
+    }
+
     /// Shortens a running suspicion to the minimum timeout.
-    pub(super) fn hasten_suspicion(&mut self, slot: Slot, cx: &mut Cx) {
+    fn hasten_suspicion(&mut self, slot: Slot, cx: &mut Cx) {
         let record = self.table.get(slot);
         if record.is_some_and(|record| record.state() == State::Suspect) && !self.is_confirmed(slot)
         {
@@ -250,6 +262,7 @@ impl Members {
     }
 
     pub(crate) fn report_suspect(&self, slot: Slot, by: Accuser, cx: &mut Cx) {
+        cx.counters.suspicions += 1;
         if let (Some(by), Some(record)) = (self.name_of(by), self.table.get(slot)) {
             let (by, member) = (by.clone(), record.to_member(cx.params.wires));
             cx.event(Event::Suspected { member, by });

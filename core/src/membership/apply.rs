@@ -66,7 +66,7 @@ impl Members {
         if moved && !self.may_move(slot, cx) {
             // A refutation from another address suggests a move: the old process would refute too.
             if alive.incarnation > known {
-                self.hasten_suspicion(slot, cx);
+                self.suspect_former_address(slot, cx);
             }
             self.table.claim(slot);
             let claimant = alive.addr;

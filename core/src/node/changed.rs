@@ -31,10 +31,7 @@ impl Node {
                 updated,
                 cause,
             } => self.on_announced(slot, before, updated, cause),
-            Change::Suspected { slot, by } => {
-                self.cx.counters.suspicions += 1;
-                self.members.report_suspect(slot, by, &mut self.cx);
-            }
+            Change::Suspected { slot, by } => self.members.report_suspect(slot, by, &mut self.cx),
             Change::Gone {
                 slot,
                 before,
@@ -111,7 +108,9 @@ impl Node {
         let Some(record) = self.members.get(slot) else {
             return;
         };
-        let live = record.state() == State::Alive;
+        // An earlier suspect has been probed already.
+        let live =
+            record.state().is_live() && self.members.table().age(slot, self.cx.now).is_zero();
         let holder = record.to_member(self.cx.params.wires);
         self.cx.event(Event::NameConflict { holder, claimant });
         if slot == self.cx.me {
