@@ -8,6 +8,7 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use serf_core::{Answer, Node, Outcome, QueryParams, StateBatch, StateScope, Status};
 
+use crate::check::Phase;
 use crate::engine::rng::{Domain, below, generator};
 use crate::world::Truth;
 use crate::{Cut, Failure, Op, World};
@@ -17,6 +18,9 @@ const PAUSE: Duration = Duration::from_secs(5);
 
 /// The most bytes in a burst: half of the smallest event history that is drawn.
 const BURST_BYTES: usize = 32 * 1024;
+
+/// The legacy members that any gateway serves.
+const GATEWAY_FOLLOWERS: usize = 4;
 
 const FIRST_PROTOCOL_WITH_QUERIES: u8 = 4;
 
@@ -99,8 +103,22 @@ impl FreshWork<'_> {
         }
         // Gossip with so few retransmissions is not meant to reach every node.
         let reaches_all = is_tree || self.world.params.retransmit_mult > 1;
-        self.until_all("fresh events reach all nodes", |index, node| {
-            !reaches_all || before[index].map(|it| it + count as u64) <= Some(delivered(node))
+        // Gateways serve a few legacy members without the help of gossip or push/pull.
+        let legacy = self
+            .nodes
+            .iter()
+            .filter(|&&it| !self.world.uses_tree(it))
+            .count();
+        let has_gateways = (1..=GATEWAY_FOLLOWERS).contains(&legacy)
+            && self.nodes.len() > legacy + 1
+            && self.world.uses_tree(senders[0])
+            && self.world.phase() == Phase::Steady;
+        let limit = if has_gateways { PAUSE } else { self.limit };
+        let has_all = |world: &World, index: usize| {
+            before[index].map(|it| it + count as u64) <= world.node(index).map(delivered)
+        };
+        wait(self.world, limit, "fresh events reach all nodes", |world| {
+            !reaches_all || self.nodes.iter().all(|&it| has_all(world, it))
         })
     }
 
@@ -156,7 +174,20 @@ impl FreshWork<'_> {
             true => "all nodes answer a query whose first copies were lost",
             false => "all nodes answer a fresh query",
         };
-        wait(self.world, self.limit, what, answered)
+        wait(self.world, self.limit, what, answered)?;
+        let has_ended = |world: &World| {
+            let mut ended = world.hosts[node].ended_queries.iter();
+            ended.any(|it| Ok(it.0) == query)
+        };
+        wait(
+            self.world,
+            Duration::ZERO,
+            "a query ends with its last response",
+            has_ended,
+        )?;
+        self.until_all("all query clocks pass a fresh query", |_, node| {
+            query.as_ref().is_ok_and(|it| it.ltime < node.query_time())
+        })
     }
 
     /// Stops one node permanently, and prunes it once all have detected that.
