@@ -61,7 +61,7 @@ pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
         let one = find(&left, name).unwrap_or_default();
         let other = find(&right, name).unwrap_or_default();
         let (one, other) = ((&one, a.numbers.seeds), (&other, b.numbers.seeds));
-        rows.extend(about(heading(name), one, other));
+        rows.extend(about(&heading(name), one, other));
     }
     if a.means.is_some() || b.means.is_some() {
         let (one, other) = (a.means(), b.means());

@@ -108,7 +108,7 @@ fn print_requirements(scenarios: &Scenarios) {
     };
     outln!("\nrequirements of each seed:");
     for what in trial.requirements() {
-        outln!("  {what}");
+        outln!("  {}", crate::table::heading(&what));
     }
 }
 

@@ -213,7 +213,7 @@ impl Results {
         let mut rows = Vec::new();
         for (name, of) in numbers.named(numbers.fault_names()) {
             let tail = of.tail().into_iter().flatten().map(number);
-            let start = [heading(name).to_owned(), share(of.seeds, numbers.seeds)];
+            let start = [heading(name), share(of.seeds, numbers.seeds)];
             rows.push(start.into_iter().chain(tail).collect());
         }
         outln!("\nfrequency and distribution over {} seeds:", numbers.seeds);

@@ -143,7 +143,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
     if report.held() {
         outln!("requirements and results:");
         let required = scenario.required(report).into_iter();
-        let required = required.map(|it| format!("  {}: {}\n", it.what, it.found));
+        let required = required.map(|it| format!("  {}: {}\n", heading(&it.what), it.found));
         outln!("{}", required.collect::<String>());
         let missed = scenario.missed(report);
         if !missed.is_empty() {
@@ -151,7 +151,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
         }
     }
     let totals = report.totals().into_iter();
-    let totals = totals.map(|(name, value)| vec![heading(name).to_owned(), number(value)]);
+    let totals = totals.map(|(name, value)| vec![heading(name), number(value)]);
     let faults = report.faults.iter();
     let faults = faults.map(|(name, count)| vec![name.clone(), count.to_string()]);
     out!("{}", columns(&totals.chain(faults).collect::<Vec<_>>()));

@@ -143,7 +143,7 @@ fn names(args: &Args, points: &[Point]) -> Result<Vec<String>, BadInput> {
     let matches = |name: &str, words: &str| name.contains(words) || heading(name).contains(words);
     let has = |words: &String| all.iter().any(|name| matches(name, words));
     if let Some(words) = args.show.iter().find(|words| !has(words)) {
-        let all: Vec<&str> = all.iter().map(|it| heading(it)).collect();
+        let all: Vec<_> = all.iter().map(|it| heading(it)).collect();
         return Err(BadInput(format!(
             "--show is {words:?}, which matches none of: {}",
             all.join(", ")
@@ -194,7 +194,7 @@ fn print(args: &Args, points: &[Point], names: &[String]) {
     }
     if let (false, Some(point)) = (alike.is_empty(), points.first()) {
         let most = |name: &str| optional(point.tail(name).pop().flatten());
-        let row = |name: &String| vec![heading(name).to_owned(), most(name)];
+        let row = |name: &String| vec![heading(name), most(name)];
         let heads = ["the same with all values", "most"];
         out!("\n{}", table(heads, alike.into_iter().map(row)));
     }
@@ -251,7 +251,7 @@ fn plot(args: &Args, points: &[Point], names: &[String]) -> String {
                 (*label, line)
             });
             charts.push(Variation {
-                title: heading(name).to_owned(),
+                title: heading(name),
                 note: pairs.collect::<Vec<_>>().join(", "),
                 key: key.clone(),
                 values: values.clone(),

@@ -40,14 +40,10 @@ pub(crate) fn seconds(value: Option<f64>) -> String {
     optional(value) + value.map_or("", |_| " s")
 }
 
-/// Returns the heading of a statistic. It can differ from the JSON key, which never changes.
-pub(crate) fn heading(key: &str) -> &str {
-    match key {
-        "running nodes taken for failed" => "running nodes marked as failed",
-        "taken for failed for no known reason" => "marked as failed for no known reason",
-        "events that did not reach everybody" => "events that did not reach all nodes",
-        _ => key,
-    }
+/// Returns the heading of a statistic or a requirement. It can differ from the JSON key, which never changes.
+pub(crate) fn heading(key: &str) -> String {
+    key.replace("taken for failed", "marked as failed")
+        .replace("everybody", "all nodes")
 }
 
 /// Formats a number with a precision that suits its magnitude.

@@ -101,7 +101,7 @@ impl Page<'_> {
             return String::new();
         }
         let required = self.scenario.required(self.report).into_iter();
-        let rows = required.map(|it| row(&it.what, &escaped(&it.found)));
+        let rows = required.map(|it| row(&heading(&it.what), &escaped(&it.found)));
         let rows: String = rows.collect();
         format!(
             "<figure class=\"wide\"><h2>Requirements and results</h2>\n<table \
@@ -114,7 +114,7 @@ impl Page<'_> {
         let totals = self.report.totals().into_iter();
         let tiles: String = totals
             .map(|(name, value)| {
-                let name = heading(name);
+                let name = &*heading(name);
                 let (name, unit) = match name.strip_suffix(" [s]") {
                     Some(name) => (name, " s"),
                     None => (name, ""),
