@@ -263,7 +263,8 @@ impl Node {
                     .filter(|it| it.profile.addr == to)
             });
             may_be_unknown |= differ;
-            if differ
+            // Checksums do not cover addresses, so they can match during a name conflict.
+            if (differ || self.cx.counters.name_conflicts > 0)
                 && self.push_pull.should_dial_namesake(
                     ping.source_name,
                     to,

@@ -120,3 +120,18 @@ fn a_random_scenario_is_deterministic() {
         assert_eq!(run(), run());
     }
 }
+
+#[test]
+fn the_namesake_of_the_smaller_side_stops_after_a_partition() {
+    let builtin = builtins().iter().find(|it| it.name == "s14-equal-halves");
+    let unequal = [
+        ("fault.0.partition.side", "0..6"),
+        ("fault.0.partition.other", "6..20"),
+        ("expect.down_at_end", "1"),
+    ];
+    let trial = Trial::parse_with(builtin.unwrap().toml, &unequal).unwrap();
+    for seed in 0..10 {
+        let report = trial.run(seed);
+        assert!(report.held(), "{report}");
+    }
+}
