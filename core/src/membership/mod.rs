@@ -75,8 +75,6 @@ pub(crate) struct Members {
     unknown_names: UnknownAccusers,
     /// Intents about members that are not known yet.
     intents: Intents,
-    #[serde(skip)]
-    pool: Option<ProfilePool>,
     excluded: Excluded,
     /// Members from the snapshot that no peer has confirmed in this run.
     unconfirmed: BTreeSet<Slot>,
@@ -146,7 +144,6 @@ impl Members {
             pings: Pings::default(),
             unknown_names: UnknownAccusers::default(),
             intents: Intents::new(MAX_INTENTS),
-            pool: None,
             excluded: Excluded::default(),
             unconfirmed: BTreeSet::new(),
             restored_alive: 0,
@@ -158,8 +155,7 @@ impl Members {
     /// Returns a copy for another node.
     pub(crate) fn fork(&self) -> Self {
         Self {
-            pool: self.pool.clone(),
-            table: self.table.fork(self.pool.as_ref()),
+            table: self.table.fork(),
             intents: self.intents.clone(),
             suspicions: self.suspicions.clone(),
             unknown_names: self.unknown_names.clone(),
@@ -201,13 +197,13 @@ impl Members {
         self.unknown_names.name(by, &self.table)
     }
 
-    /// Interns future profiles in `pool`.
+    /// Interns future profiles, pages and rings in `pool`.
     pub(crate) fn share(&mut self, pool: ProfilePool) {
-        self.pool = Some(pool);
+        self.table.pool = Some(pool);
     }
 
     fn intern(&self, name: &Name, alive: &Alive<'_>) -> Arc<Profile> {
-        match &self.pool {
+        match &self.table.pool {
             Some(pool) => pool.intern(name, alive),
             None => Arc::new(pool::profile(name.clone(), alive)),
         }

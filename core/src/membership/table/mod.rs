@@ -78,9 +78,9 @@ pub(crate) struct Table {
     /// See `ages`.
     changes: BTreeMap<Slot, u32>,
     digests: Digests,
-    /// Interns the pages and rings of a fork.
+    /// Interns the pages and rings.
     #[serde(skip)]
-    pool: Option<ProfilePool>,
+    pub(super) pool: Option<ProfilePool>,
     /// The page of the last write, and the number of consecutive writes to it.
     #[serde(skip)]
     run: (usize, usize),
@@ -104,13 +104,12 @@ impl Table {
         }
     }
 
-    /// Returns a copy whose memory grows only with its differences from the other forks in `pool`.
-    pub(crate) fn fork(&self, pool: Option<&ProfilePool>) -> Self {
+    /// Returns a copy whose memory grows only with its differences from the other forks in its pool.
+    pub(crate) fn fork(&self) -> Self {
         let mut fork = self.clone();
         if fork.base.len() == 0 {
             fork.base = mem::take(&mut fork.index);
         }
-        fork.pool = pool.cloned();
         fork
     }
 

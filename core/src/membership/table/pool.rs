@@ -72,7 +72,8 @@ impl ProfilePool {
     /// Returns the pooled ring with this digest, sorting it if necessary.
     pub(super) fn ring(&self, digest: u64, sort: impl FnOnce() -> Vec<Slot>) -> Arc<Vec<Slot>> {
         let mut rings = self.0.rings.lock();
-        if !rings.contains_key(&digest) {
+        // In a cold start each relay has a ring of its own, so only some new ones pay for a sweep.
+        if digest.is_multiple_of(RINGS_PER_SWEEP) && !rings.contains_key(&digest) {
             rings.retain(|_, ring| Arc::strong_count(ring) > 1);
         }
         Arc::clone(rings.entry(digest).or_insert_with(|| Arc::new(sort())))
@@ -84,6 +85,7 @@ fn hash<T: Hash + ?Sized>(value: &T) -> u64 {
 }
 
 const MIN_SWEEP: usize = 64;
+const RINGS_PER_SWEEP: u64 = 16;
 
 /// A set of interned values.
 #[derive(Debug)]

@@ -109,11 +109,12 @@ fn a_clone_shares_pages_until_one_side_writes() {
 
 #[test]
 fn forks_share_memory_while_their_views_agree() {
-    let (mut table, pool) = (Table::new(7), ProfilePool::new());
+    let mut table = Table::new(7);
+    table.pool = Some(ProfilePool::new());
     for n in 0..MIN_POOLED {
         table.insert(record(&format!("member-{n}"), State::Alive));
     }
-    let mut forks = [table.fork(Some(&pool)), table.fork(Some(&pool))];
+    let mut forks = [table.fork(), table.fork()];
     for (fork, millis) in forks.iter_mut().zip([1_000, 9_000]) {
         fork.set_state(70, State::Dead, 1, Instant::from_millis(millis));
     }
@@ -133,7 +134,7 @@ fn a_fork_indexes_only_its_own_changes() {
     let mut table = Table::new(7);
     let slot = table.insert(record("old", State::Alive));
     table.insert(record("kept", State::Alive));
-    let mut fork = table.fork(None);
+    let mut fork = table.fork();
     fork.remove(slot);
     assert_eq!(fork.insert(record("new", State::Alive)), slot);
     let found = ["old", "new", "kept"].map(|name| fork.find(name.into()));
@@ -168,12 +169,13 @@ fn a_second_notice_of_a_leave_does_not_delay_reaping() {
 
 #[test]
 fn a_page_with_many_writes_is_shared_again_at_the_next_write_elsewhere() {
-    let (mut table, pool) = (Table::new(7), ProfilePool::new());
+    let mut table = Table::new(7);
+    table.pool = Some(ProfilePool::new());
     for n in 0..MIN_POOLED {
         table.insert(record(&format!("member-{n}"), State::Alive));
     }
     let [one, other] = [(); 2].map(|()| {
-        let mut fork = table.fork(Some(&pool));
+        let mut fork = table.fork();
         (0..70).for_each(|slot| fork.set_state(slot, State::Dead, 1, Instant::ZERO));
         fork
     });
