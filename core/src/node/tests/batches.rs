@@ -322,6 +322,7 @@ fn a_root_with_a_slow_uplink_notices_that_and_is_passed_over() {
     let (root, member) = (roots(&cluster)[0], roots(&cluster)[50]);
     for node in &mut cluster.nodes {
         node.cx.timers.stop(Timer::Probe);
+        node.cx.timers.stop(Timer::PushPull);
     }
     cluster.lagging = Some(root);
     // Both links adapt their timeouts, so neither counts as silent.

@@ -72,6 +72,10 @@ fn a_node_that_knows_a_peer_only_from_gossip_soon_exchanges_state_without_being_
         for timer in [Timer::Probe, Timer::PushPull, Timer::Redial] {
             cluster.nodes[1].cx.timers.stop(timer);
         }
+        cluster.nodes[1]
+            .events
+            .buffer
+            .follow(crate::LamportTime::ZERO);
         let peer = cluster.nodes[1].own_record().clone();
         cluster.nodes[0].members.insert(peer);
         cluster.run(9 * SECOND);

@@ -76,7 +76,8 @@ impl ClockSkew {
             };
             let replaced = replaced.and_then(|it| *key.written.get(&it)?);
             let yields = replaced <= key.overruled.max(Some(written + MAX_SKEW));
-            if !earlier.insert(text.clone()) && !(key.has_concurrent_writes && yields) {
+            let corrects = key.has_concurrent_writes && yields;
+            if !earlier.insert(text.clone()) && !corrects {
                 bail!("node {node} went back to {text:.12} for {name}");
             }
             let lead = written.saturating_sub(host.wall_time(now));
