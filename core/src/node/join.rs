@@ -153,7 +153,6 @@ impl Node {
     pub fn rejoin(&mut self, now: Instant) -> Result<CommandId, CommandError> {
         self.begin_input(now, || Input::Rejoin);
         let failed = self.push_pull.rejoin_order(&self.members, &self.cx);
-
         let id = self.take_join_id(failed.len())?;
         let records = failed.iter().filter_map(|slot| self.members.get(*slot));
         let seeds = records.map(|it| {

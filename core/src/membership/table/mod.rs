@@ -259,25 +259,19 @@ impl Table {
             self.counts[state as usize] += 1;
             self.leaving += u32::from(is_leaving);
         }
+        self.write_page(slot, record);
+    }
+
+    /// Stores a record in a pooled page, or in a private one during a long run of writes to that page.
+    fn write_page(&mut self, slot: Slot, record: Option<Record>) {
         let (slots, page) = (self.slots as usize, slot as usize / STEP);
-        let pool = self
-            .pool
-            .as_ref()
-            .filter(|_| slots >= MIN_POOLED)
-            .zip(Some(slots));
-        let (last, writes) = self.run;
-        if last != page && writes > MAX_POOLED_WRITES {
-            Page::share(&mut self.pages[last], pool);
+        let pool = self.pool.as_ref().filter(|_| slots >= MIN_POOLED);
+        let (pool, (last, writes)) = (pool.zip(Some(slots)), &mut self.run);
+        if *last != page && mem::take(writes) > MAX_POOLED_WRITES {
+            Page::share(&mut self.pages[*last], pool);
         }
-        self.run = (
-            page,
-            if last == page {
-                writes.saturating_add(1)
-            } else {
-                1
-            },
-        );
-        let pool = pool.filter(|_| self.run.1 <= MAX_POOLED_WRITES);
+        (*last, *writes) = (page, writes.saturating_add(1));
+        let pool = pool.filter(|_| *writes <= MAX_POOLED_WRITES);
         Page::write(&mut self.pages[page], slot as usize % STEP, record, pool);
     }
 
