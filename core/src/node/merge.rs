@@ -47,14 +47,10 @@ impl Node {
         if identify::is_misdirected(sync, peer, wire, &self.members, &self.cx) {
             return Err(StreamFailure::OtherCluster);
         }
-        let (from, members, events) = (
-            (peer, extension.map(|it| it.from)),
-            &self.members,
-            &self.events,
-        );
+        let (from, parts) = (extension.map(|it| it.from), (&self.members, &self.events));
         let arrival = self
             .push_pull
-            .arrival(from, dialled, sync.join, members, events);
+            .arrival((peer, from), dialled, sync.join, parts, &self.cx);
         if arrival.newcomer {
             // Bounds the peer's member count by the size of its message.
             let most =

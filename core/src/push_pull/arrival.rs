@@ -31,8 +31,8 @@ impl PushPull {
         (peer, from): (SocketAddr, Option<RawName<'_>>),
         dialled: bool,
         join: bool,
-        members: &Members,
-        events: &Events,
+        (members, events): (&Members, &Events),
+        cx: &Cx,
     ) -> Arrival {
         let mut profiles = members.table().iter().map(|(_, it)| &it.profile);
         // During its first join, a node may reach itself or other new nodes before the cluster.
@@ -47,7 +47,9 @@ impl PushPull {
         let is_unknown = from.is_some_and(|from| members.named(from).is_none());
         let is_new = events.log.is_empty() || members.table().len() == 1;
         let meets_cluster = is_unknown && is_new && !enters && !replays;
-        let was_member = enters && members.table().len() > 1;
+        // The gossip that a node's only request causes can overtake the reply, which is still exact.
+        let is_only_reply = dialled && cx.counters.syncs_started == 1;
+        let was_member = enters && members.table().len() > 1 && !is_only_reply;
         let dialled_at = events.dialled_at.filter(|_| was_member && skips);
         Arrival {
             enters,

@@ -462,7 +462,26 @@ fn a_join_without_replay_skips_the_past_even_if_the_peer_dials_first() {
     assert_eq!(cluster.event_names(2), ["present"]);
 }
 
-/// The same happens when one seed of a join answers much later than another.
+#[test]
+fn a_join_skips_the_past_although_the_gossip_of_its_seed_overtakes_the_reply() {
+    let mut cluster = Cluster::new(2, Config::lan());
+    cluster.send(0, "past");
+    cluster.nodes[1].join(&[addr(0)], cluster.now).unwrap();
+    while cluster.nodes[0].alive_count() == 1 {
+        cluster.run(SECOND / 2_000);
+    }
+    let reply = core::mem::take(&mut cluster.queue);
+    let gossip = cluster.nodes[0].own_record().clone();
+    cluster.nodes[1].on_alive(&gossip.alive(), crate::node::updates::Source::Local);
+    cluster.run(SECOND / 50);
+    reply.into_values().for_each(|it| cluster.later(it));
+    cluster.run(SECOND);
+    cluster.send(0, "present");
+    cluster.run(SECOND);
+    assert_eq!(cluster.event_names(1), ["present"]);
+}
+
+/// One seed of a join can answer much later than another, which amounts to a second join.
 #[test]
 fn a_member_that_joins_again_skips_no_gossiped_event() {
     let config = Config {
