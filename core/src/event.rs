@@ -41,7 +41,8 @@ pub enum Event {
     /// that predate the node's join or snapshot are not reported.
     ///
     /// For gossiped events, such as those from HashiCorp's agents, the report is approximate: it
-    /// covers the Lamport times that left the `event_buffer` window without any event.
+    /// covers the Lamport times that stay without any event for a push/pull period, or until they leave the
+    /// `event_buffer` window. A late event can still follow it.
     EventsMissed {
         /// The start of the range, inclusive.
         from: LamportTime,
@@ -52,7 +53,8 @@ pub enum Event {
     Suspected {
         /// The suspect.
         member: Member,
-        /// The accuser. This is the local node if its own probe failed.
+        /// The accuser: usually the node whose probe failed, which may be the local one. In a large outage
+        /// it is the node that broadcast the suspicion.
         by: Name,
     },
     /// This node refuted a claim that it had failed.

@@ -37,6 +37,8 @@ pub(crate) struct GossipedEvents {
     restored: BTreeSet<u32>,
     /// Times that have left the event buffer without an event, and that the log has not explained yet.
     pub(crate) unseen: TimeSet,
+    /// The times that the log has reported as missed, so that they do not become `unseen` later.
+    pub(crate) given_up: TimeSet,
 }
 
 impl GossipedEvents {

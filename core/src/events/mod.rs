@@ -31,6 +31,7 @@ use crate::error::CommandError;
 use crate::event::Event;
 use crate::limits::check_user_event;
 use crate::membership::bans::Bans;
+use crate::membership::scaling;
 use crate::message::{self, ChainedEvent, Sender};
 use crate::repair::{GAP_TIMEOUT_PROBES, watch_gaps};
 use crate::rng::Rng;
@@ -285,6 +286,8 @@ impl Events {
                 }
                 Released::Missed(times) => {
                     self.gossiped.unseen.remove(times.clone());
+                    self.gossiped.given_up.remove(times.clone());
+                    self.gossiped.given_up.insert(times.clone());
                     report_missed(times, cx);
                     None
                 }
@@ -294,10 +297,12 @@ impl Events {
 
     /// Reports the times for which neither gossip nor a push/pull has brought an event. A quiet cluster
     /// would otherwise keep them in the buffer's window for good. Call it periodically.
-    pub(crate) fn expire_gossip(&mut self, cx: &mut Cx) {
+    pub(crate) fn expire_gossip(&mut self, members: usize, cx: &mut Cx) {
         let (deadline, until) = self.awaited;
         if deadline <= cx.now && self.buffer.has_joined() && !self.log.has_gaps() {
-            self.awaited = (cx.now + cx.params.push_pull_interval, self.clock.time());
+            let period = scaling::push_pull_interval(cx.params.push_pull_interval, members);
+            let wait = period.max(cx.params.probe_interval * GAP_TIMEOUT_PROBES);
+            self.awaited = (cx.now + wait, self.clock.time());
             self.buffer.expire(until);
             self.report_unseen_until(until, cx);
         }
@@ -316,7 +321,10 @@ impl Events {
 
     fn report_unseen_until(&mut self, until: LamportTime, cx: &mut Cx) {
         for times in self.buffer.take_missed() {
-            self.gossiped.unseen.insert(times);
+            self.gossiped.unseen.insert(times.clone());
+            for reported in self.gossiped.given_up.overlapping(times) {
+                self.gossiped.unseen.remove(reported);
+            }
         }
         while let Some(times) = self.gossiped.unseen.pop_until(until) {
             self.gossiped.reported.insert(times.clone());

@@ -32,6 +32,16 @@ impl TimeSet {
         before.is_some_and(|(_, end)| time < *end)
     }
 
+    /// Returns the parts of `times` that are in the set.
+    pub(crate) fn overlapping(
+        &self,
+        times: Range<LamportTime>,
+    ) -> impl Iterator<Item = Range<LamportTime>> {
+        let earlier = self.ranges.range(..times.end).rev();
+        let clipped = earlier.map(move |(start, end)| times.start.max(*start)..times.end.min(*end));
+        clipped.take_while(|it| !it.is_empty())
+    }
+
     /// Removes whichever of these times are in the set.
     pub(crate) fn remove(&mut self, times: Range<LamportTime>) {
         while let Some((&start, &end)) = self.ranges.range(..times.end).next_back()

@@ -159,8 +159,10 @@ impl Node {
             self.members.rest();
         }
         self.broadcast.reap(&self.cx);
-        if self.members.table().legacy() > 0 || !self.sends_by_tree() {
-            self.events.expire_gossip(&mut self.cx);
+        // The sender may be gone. Only at a node that has skipped a past can an empty time be no loss.
+        let table = self.members.table();
+        if table.legacy() > 0 || !self.sends_by_tree() || self.events.joined_at.is_none() {
+            self.events.expire_gossip(table.live(), &mut self.cx);
         }
         let expired = self.members.expired(&self.cx);
         self.forget(&expired, &Cause::Expired);

@@ -131,3 +131,30 @@ fn an_event_that_no_peer_has_any_more_is_reported_once_in_a_quiet_cluster() {
     cluster.run(200 * SECOND);
     assert_eq!(reported(&mut cluster), [Range { start: 2, end: 3 }]);
 }
+
+#[test]
+fn such_an_event_is_also_reported_after_the_last_legacy_member_has_gone() {
+    let mut cluster = Cluster::joined(2, Config::lan());
+    // As after a restart, which skips no events.
+    cluster.nodes[1].events.joined_at = None;
+    assert!(cluster.nodes[0].events.clock.witness(LamportTime::new(1)));
+    cluster.send(0, "delivered");
+    cluster.run(200 * SECOND);
+    assert_eq!(reported(&mut cluster), [Range { start: 1, end: 2 }]);
+}
+
+#[test]
+fn an_event_in_flight_is_not_reported_when_push_pull_is_off() {
+    let config = Config {
+        wires: crate::Wires::Memberlist,
+        push_pull_interval: Duration::ZERO,
+        reap_interval: SECOND / 10,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(2, config);
+    cluster.lagging = Some(0);
+    assert!(cluster.nodes[1].events.clock.witness(LamportTime::new(1)));
+    cluster.send(0, "slow");
+    cluster.run(60 * SECOND);
+    assert!(reported(&mut cluster).is_empty());
+}
