@@ -56,7 +56,7 @@ const MAX_HOLD: usize = 5;
 const SETTLING_INTERVALS: u32 = 2;
 
 /// Returns `true` if this node spreads updates in batches, and `false` if it gossips them. `departed`
-/// members still count, so that a verdict takes the same path as its suspicion.
+/// members still count, so that the verdict that makes a cluster small follows its suspicion.
 #[inline]
 pub(crate) fn is_enabled(members: &Members, departed: usize, cx: &Cx) -> bool {
     let table = members.table();
