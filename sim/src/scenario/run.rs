@@ -263,8 +263,8 @@ impl Trial {
         let settling = run.world.settling_time().or(bound).unwrap_or(JOINING);
         run.until(total.max(run.passed() + settling + TAIL))?;
         run.until(run.since_start(run.world.hosts.saturated) + settling + TAIL)?;
-        if run.world.now() < run.world.hosts.saturated + TAIL && !run.report.stopped {
-            let found = "a node still has a full table or the highest health score";
+        if run.world.now() < run.world.hosts.saturated + settling && !run.report.stopped {
+            let found = "a node keeps having a full table or the highest health score";
             return Err(run.world.failure("all nodes recover", found.to_owned()));
         }
         match run.report.stopped {

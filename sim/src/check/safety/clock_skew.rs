@@ -23,7 +23,7 @@ const ROUNDING: Duration = Duration::from_secs(1);
 ///
 /// - A write replaces the value at its node, whatever the clocks.
 /// - A node returns to a value that it has replaced only after concurrent writes, and only from a value that
-///   is no later by the writers' clocks, give or take a minute, or that a write has overruled.
+///   is no later by the writers' clocks, give or take a minute, or that came from the future.
 /// - A node that takes a value from more than a minute ahead of its own clock emits
 ///   [`Event::ClockSkew`], unless it has done so in the last minute.
 /// - A reported lead is no larger than that of some write.
@@ -47,8 +47,8 @@ pub struct ClockSkew {
 struct Key {
     /// The wall time at which each value was written, or `None` if it was written twice.
     written: BTreeMap<String, Option<Duration>>,
-    /// The latest wall time of a value that was replaced while it was more than a minute ahead.
-    overruled: Option<Duration>,
+    /// The values that were more than a minute ahead of some node's clock when they were written or replaced.
+    ahead: BTreeSet<String>,
     /// The value of the latest write.
     latest: Option<String>,
     /// Whether a node has written the key without showing the latest write.
@@ -74,8 +74,9 @@ impl ClockSkew {
             let Some(&Some(written)) = key.written.get(text) else {
                 continue;
             };
+            let was_ahead = replaced.as_ref().is_some_and(|it| key.ahead.contains(it));
             let replaced = replaced.and_then(|it| *key.written.get(&it)?);
-            let yields = replaced <= key.overruled.max(Some(written + MAX_SKEW));
+            let yields = was_ahead || replaced <= Some(written + MAX_SKEW);
             let corrects = key.has_concurrent_writes && yields;
             if !earlier.insert(text.clone()) && !corrects {
                 bail!("node {node} went back to {text:.12} for {name}");
@@ -107,6 +108,8 @@ impl Check for ClockSkew {
             What::Wrote { scope, batch } if scope != StateScope::Local => {
                 let wall_time = host.wall_time(seen.at);
                 self.latest_wall_time = self.latest_wall_time.max(wall_time);
+                let mut clocks = seen.world.hosts.iter().map(|it| it.wall_time(seen.at));
+                let leads = clocks.any(|it| it + MAX_SKEW < wall_time);
                 let writes = batch.iter().filter(|it| it.2.is_none());
                 for (key, text) in BTreeMap::from_iter(writes.map(|it| (it.0, it.1))) {
                     if copy_at(seen.world, node).get(key) != text {
@@ -116,9 +119,11 @@ impl Check for ClockSkew {
                     let shown = key.shown.get(&node).and_then(|it| it.0.as_deref());
                     key.has_concurrent_writes |= shown != key.latest.as_deref();
                     key.latest = text.map(str::to_owned);
-                    let replaced = shown.and_then(|it| *key.written.get(it)?);
-                    let ahead = replaced.filter(|it| *it > wall_time + MAX_SKEW);
-                    key.overruled = key.overruled.max(ahead.map(|it| it + ROUNDING));
+                    let is_ahead =
+                        |it: &&str| key.written.get(*it) > Some(&Some(wall_time + MAX_SKEW));
+                    let values = [shown.filter(is_ahead), text.filter(|_| leads)];
+                    key.ahead
+                        .extend(values.into_iter().flatten().map(str::to_owned));
                     let written = &mut key.written;
                     if let Some(text) = text.map(str::to_owned) {
                         let entry = written.entry(text).and_modify(|time| *time = None);
