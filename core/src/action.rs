@@ -111,7 +111,7 @@ impl fmt::Debug for CommandId {
 /// An input for [`Node::handle_stream`](crate::Node::handle_stream).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamInput<'a> {
-    /// A stream asked for by [`Action::OpenStream`] is connected.
+    /// The stream requested by [`Action::OpenStream`] is connected.
     Opened,
     /// Data was received. It need not end at a message boundary.
     Data(&'a [u8]),

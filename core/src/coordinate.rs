@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) const ZERO_THRESHOLD: f64 = 1e-6;
 /// The minimum height, in seconds.
 pub(crate) const MIN_HEIGHT: f64 = 1e-5;
-/// The most that a height moves, as a multiple of the force. Without a limit, two nodes at nearly
+/// The maximum change of a height, as a multiple of the force. Without a limit, two nodes at nearly
 /// the same position would get heights of many times their round trip.
 pub(crate) const MAX_HEIGHT_LEVER: f64 = 4.0;
 /// The maximum and initial error.
@@ -75,8 +75,8 @@ impl Coordinate {
         magnitude(&difference(&self.vec, &other.vec)) + self.height + other.height
     }
 
-    /// This coordinate after a push away from `other`, or towards it if `force` (in seconds) is
-    /// negative. If both are at the same place the push is in a random direction.
+    /// Returns this coordinate moved away from `other`, or towards it if `force` (in seconds) is
+    /// negative. If their positions are equal, the direction is random.
     pub(crate) fn pushed(&self, force: f64, other: &Self, draw: impl FnMut() -> u64) -> Self {
         let away = difference(&self.vec, &other.vec);
         let distance = magnitude(&away);

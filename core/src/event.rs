@@ -147,7 +147,7 @@ pub enum Event {
     /// A member, possibly this node, sent a request. Answer it with [`Node::reply`](crate::Node::reply).
     Request(Request),
     /// The [send time](UserEvent::sent_micros) of a coalesced event that was delivered without one,
-    /// because a legacy member had relayed it. This is no second delivery: pass it to
+    /// because a legacy member had relayed it. This is not a second delivery: pass it to
     /// [`UserCoalescer::date`](crate::coalesce::UserCoalescer::date), or ignore it.
     UserEventDated(UserEvent),
 }
@@ -259,7 +259,7 @@ pub enum Cause {
     Departed,
     /// A failed member was marked as left, but had rejoined after that leave and before it failed.
     LeaveWithdrawn,
-    /// It was accused and did not refute within the suspicion timeout of this node.
+    /// It was suspected, and did not refute before this node's suspicion timeout.
     SuspicionExpired {
         /// The first accuser, then those who confirmed independently.
         accusers: Vec<Name>,
@@ -271,10 +271,10 @@ pub enum Cause {
     },
     /// An operator forced the member to leave.
     ForceLeft {
-        /// The member at which the operator asked.
+        /// The member on which the operator ran the command.
         by: Name,
     },
-    /// It stayed failed or gone past the configured time.
+    /// It had failed or left, and its retention period expired.
     Expired,
     /// The member table was full, and this member had been gone longest.
     Evicted,

@@ -21,7 +21,7 @@ pub(crate) const DEFAULT_QUERY_RESPONSE: usize = 1024;
 /// The highest limit on responses that can be configured.
 pub(crate) const MAX_QUERY_RESPONSE: usize = 9216;
 
-/// The largest packet with a response, including label and seal.
+/// The maximum size of a response packet, including the label and encryption overhead.
 pub(crate) const RESPONSE_PACKET: usize = MAX_QUERY_RESPONSE + 512;
 
 /// The size limit of a direct message, which must fit in one journal record.

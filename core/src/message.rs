@@ -1,7 +1,7 @@
 //! The messages of the gossip protocol as plain values (wire-protocol reference, section 3).
 //!
-//! The state machine reads and writes these; only [`wire`](crate::wire) knows bytes. Fields
-//! borrow from the received packet, so that looking at a message allocates nothing.
+//! The state machine reads and writes these; [`wire`](crate::wire) encodes them. Fields borrow from
+//! the received packet, so decoding does not allocate.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -224,7 +224,7 @@ pub struct Accusation<'a> {
     pub from: RawName<'a>,
 }
 
-/// A member's announcement of itself.
+/// An alive message: a member's address, versions and metadata at one incarnation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alive<'a> {
     /// The incarnation number, at least 1.

@@ -11,7 +11,7 @@ use smol_str::SmolStr;
 
 /// The name of a member: UTF-8 of 1 to [`Name::MAX_LEN`] bytes, cheap to clone.
 ///
-/// It compares with strings, and is found by them in maps.
+/// It can be compared with strings, and looked up by `&str` in maps.
 ///
 /// ```
 /// use std::collections::HashMap;
@@ -126,17 +126,17 @@ impl fmt::Debug for Name {
     }
 }
 
-/// A name that cannot be used.
+/// The reason why a name is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum InvalidName {
-    /// No characters.
+    /// The name is empty.
     #[error("a node name must not be empty")]
     Empty,
-    /// Not UTF-8.
+    /// The name is not UTF-8.
     #[error("a node name must be UTF-8")]
     NotUtf8,
-    /// More than [`Name::MAX_LEN`] bytes.
+    /// The name exceeds [`Name::MAX_LEN`] bytes.
     #[error("a node name has at most {} bytes, this one has {len}", Name::MAX_LEN)]
     TooLong {
         /// The length in bytes.

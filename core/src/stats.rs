@@ -148,9 +148,10 @@ counters! {
     messages,
     /// Duplicate direct messages received.
     duplicate_messages,
-    /// Attempts to deliver a direct message that were refused because the application had no room.
+    /// Attempts to deliver a direct message that were refused because the application's queue was full.
     refused_messages,
-    /// Coordinates of peers refused: damaged, not finite, absurd, or after too long a round trip.
+    /// Coordinates of peers refused: malformed, not finite, out of range, or with too long a round
+    /// trip.
     dropped_coordinates,
     /// Round-trip samples from direct probes, if coordinates are enabled.
     round_trips,
@@ -182,7 +183,7 @@ counters! {
     burials,
     /// Probes that timed out.
     failed_probes,
-    /// Of the failed probes, those in which the member's machine refused connections, also to others.
+    /// Failed probes in which the member's host refused connections from this node and its helpers.
     refused_probes,
     /// Batches of membership updates received.
     batches,

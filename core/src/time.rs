@@ -1,4 +1,4 @@
-//! Time as the protocol sees it: a value that the caller passes in.
+//! Protocol time, which the caller supplies.
 
 use core::fmt;
 use core::ops::{Add, Sub};

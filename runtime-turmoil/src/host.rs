@@ -1,4 +1,5 @@
-//! What a node asks of its host: the address, name resolution, the wall time and a seed.
+//! The services that a node needs from its host: the address, name resolution, the wall time and a
+//! seed.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

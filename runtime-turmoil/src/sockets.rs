@@ -33,7 +33,8 @@ impl adapter::Simulated for Turmoil {
         };
         let udp_failed = failed("UDP", addr);
         let host = host::address(addr.ip()).await.map_err(udp_failed)?;
-        // turmoil binds only wildcard and loopback addresses, but a host has no other than its own.
+        // turmoil binds only wildcard and loopback addresses, but each host has a single address
+        // anyway.
         let ip = match addr.ip() {
             ip if ip == host => host::wildcard(ip),
             ip => ip,

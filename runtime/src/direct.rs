@@ -17,8 +17,9 @@ impl Handle {
     /// go over UDP, and a larger message uses a TCP connection. Concurrent messages may
     /// arrive in any order.
     ///
-    /// `Ok` means that the message is queued for the member's application and will not be evicted; see
-    /// [`Events`](crate::Events). If you drop the future, the message is given up as soon as another needs its slot.
+    /// `Ok` means that the message is queued for the member's application and will not be evicted;
+    /// see [`Events`](crate::Events). If you drop the future, the message is cancelled as soon as
+    /// another needs its slot.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {

@@ -197,7 +197,7 @@ impl Handle {
         else {
             unreachable!("a join ends with its own kind of outcome");
         };
-        // Without a success, only the node's end leaves addresses untried.
+        // A failed join leaves addresses untried only if the node has stopped.
         if contacted.is_empty() && unreached.len() < targets.len() {
             return Err(CallError::Refused(CommandError::NotRunning).into());
         }

@@ -202,7 +202,7 @@ mod tests {
             assert!(error.to_string().contains(&taken.to_string()), "{error}");
         }
 
-        // What is sent to a single address arrives there, the rest at the one that has them all.
+        // A datagram goes to the socket that is bound to its address, or else to the wildcard socket.
         let sender = UdpSocket::bind("127.0.91.9:0").unwrap();
         for (to, sockets) in [(2, &single), (3, &other), (4, &every)] {
             sender.send_to(&[to], at([127, 0, 91, to])).unwrap();
@@ -229,8 +229,7 @@ mod tests {
         assert_eq!(sockets.tcp.local_addr().unwrap(), sockets.addr);
     }
 
-    /// With so many ports taken, one of so many tries meets one of them: not once in 100,000 runs is
-    /// there none.
+    /// With 128 ports taken, the chance that none of 3,000 binds collides is below 1 in 100,000.
     #[test]
     fn every_address_has_those_of_ipv6_also_if_the_first_port_is_taken_there() {
         let _taken: Vec<_> = (0..128)

@@ -25,7 +25,8 @@ use crate::wire::Wire;
 /// A pending action. Large, rare variants are boxed, because every output is moved twice.
 #[derive(Debug, Clone)]
 pub(crate) enum Output {
-    /// Probe a member; `suspected` is the incarnation to accuse it at in the same packet.
+    /// Probe a member. If `suspected` is set, the packet carries a suspect message for that
+    /// incarnation.
     Ping {
         seq: u32,
         target: Name,
@@ -46,7 +47,7 @@ pub(crate) enum Output {
     Ack {
         seq: u32,
         to: Dest,
-        /// The receiver, if it must be notified that it is dead or leaving here.
+        /// The receiver, if it must be notified that this node lists it as dead or leaving.
         notify: Option<Name>,
         forwarded: bool,
     },
@@ -114,7 +115,7 @@ pub(crate) enum Output {
     CloseStream { id: StreamId, abort: bool },
     /// Deliver an event to the application.
     Event(Box<Event>),
-    /// The same without an allocation, because a batch can cause thousands.
+    /// Deliver a member event without allocating, because a batch can cause thousands.
     Member(MemberEvent),
     /// Complete a command.
     Done {
@@ -123,7 +124,7 @@ pub(crate) enum Output {
     },
 }
 
-/// The stream to which a message is written, and in which form.
+/// The stream to which a message is written, with its wire format and key.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct StreamWrite {
     pub(crate) id: StreamId,

@@ -135,7 +135,7 @@ impl Timers {
         self.set(timer, first.unwrap_or(Instant::FAR_FUTURE));
     }
 
-    /// Sets the timer, unless it is due before that anyway.
+    /// Sets the timer, unless it is already due earlier.
     pub(crate) fn set_earlier(&mut self, timer: Timer, at: Instant) {
         let before = self.due[timer as usize];
         self.set(timer, at.min(before));

@@ -83,7 +83,7 @@ impl CoordinateClient {
         Ok(())
     }
 
-    /// Vivaldi itself: a spring between the two nodes that is as long as the round trip.
+    /// Applies the Vivaldi update: a spring between the two nodes whose rest length is the round trip.
     fn spring(&mut self, other: &Coordinate, rtt: f64, draw: impl FnMut() -> u64) {
         let distance = self.own.distance_to(other).as_secs_f64();
         let rtt = rtt.max(ZERO_THRESHOLD);

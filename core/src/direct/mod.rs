@@ -1,9 +1,10 @@
 //! Acknowledged messages, requests and replies to one member.
 //!
-//! A small message goes over the peer's link, which retransmits it. If no receipt arrives, or the message
-//! is large, or the peer runs an older release, it goes over a stream, whose result is final. The receiver
-//! discards duplicates, and acknowledges only what its application has room for. A request stays in
-//! flight until its reply arrives. All of the sender's limits are per peer.
+//! A small message goes over the peer's link, which retransmits it. If no receipt arrives, or the
+//! message is large, or the peer runs an older release, it goes over a stream, whose result is
+//! final. The receiver discards duplicates, and acknowledges a message only if the application's
+//! queue can hold it. A request stays in flight until its reply arrives. All of the sender's limits
+//! are per peer.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -31,7 +32,7 @@ use crate::message::{self, DirectKind, Payload, StreamMessage};
 use crate::time::Instant;
 use crate::transport::streams::{Role, Streams};
 
-/// The largest message on a link, and the bytes in flight to a peer above which none uses it.
+/// The maximum size of a message on a link. Above this many bytes in flight to a peer, all use streams.
 const LINK_MESSAGE: usize = 16 << 10;
 const LINK_BYTES: usize = 1 << 20;
 
@@ -58,7 +59,7 @@ pub(crate) struct Direct {
     in_flight: BTreeMap<u64, Outgoing>,
     /// The streams of finished messages. The timer closes them, and opens the next.
     released: Vec<StreamId>,
-    /// True while the application has no room for messages.
+    /// True while the application's message queue is full.
     pub(crate) paused: bool,
     /// Hashes of received messages: the current generation and the previous one.
     received: [BTreeSet<u64>; 2],
@@ -71,7 +72,7 @@ pub(crate) struct Outgoing {
     addr: SocketAddr,
     kind: DirectKind,
     payload: Arc<[u8]>,
-    /// From when it needs a stream. Never, while it has one or awaits its reply.
+    /// When to fall back to a stream. The far future while it has one or awaits its reply.
     due: Instant,
     stream: Option<StreamId>,
     attempts: u32,
@@ -192,13 +193,13 @@ impl Direct {
                 release(outgoing, &mut self.released, cx);
             }
             Err(StreamFailure::Reset) if outgoing.attempts < MAX_ATTEMPTS => {
-                // Nothing is dialled in its place right away, which relieves the peer.
+                // The next stream is not opened immediately, which reduces the load on the peer.
                 let backoff = cx.params.probe_timeout / 16 * (1 << outgoing.attempts);
                 (outgoing.due, outgoing.stream) = (cx.now + backoff, None);
                 cx.timers.set_earlier(Timer::Direct, outgoing.due);
             }
             Err(why @ StreamFailure::TimedOut) => {
-                // Otherwise each waiting message would sit out a timeout of its own, in turn.
+                // Otherwise each waiting message would time out separately, one after another.
                 let (to, now) = (outgoing.to.clone(), cx.now);
                 outgoing.due = now;
                 self.fail_if(Some(&to), |it| it.due <= now, why, cx);
@@ -262,7 +263,7 @@ impl Direct {
         }
     }
 
-    /// Delivers a message unless it is a duplicate. `Ok` means that it is to be acknowledged.
+    /// Delivers a message unless it is a duplicate. Returns `Ok` if it must be acknowledged.
     pub(crate) fn receive(
         &mut self,
         message: &message::Direct<'_>,
@@ -293,7 +294,7 @@ impl Direct {
                 timeout,
                 id,
             }),
-            // A reply ends its request, so it is idempotent and needs no room.
+            // A reply ends its request, so it is idempotent and is never queued.
             DirectKind::Reply { request, handled } => {
                 let result = handled.then_some(payload).ok_or(StreamFailure::NoHandler);
                 if self.in_flight.get(&request).is_some_and(|it| it.to == from) {

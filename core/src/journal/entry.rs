@@ -58,7 +58,7 @@ pub struct Start {
     pub label: String,
     /// Its settings.
     pub config: Config,
-    /// The seed of its randomness.
+    /// The seed of its random number generators.
     pub seed: [u8; 32],
     /// The creation time in nanoseconds, on the node's clock.
     pub at: u64,
@@ -122,7 +122,7 @@ pub enum Input<'a> {
     },
     /// [`Node::handle_stream`](crate::Node::handle_stream) with [`StreamInput::Opened`].
     Opened(u64),
-    /// [`Node::handle_stream`](crate::Node::handle_stream) with [`StreamInput::Data`], as it came.
+    /// [`Node::handle_stream`](crate::Node::handle_stream) with [`StreamInput::Data`], as received.
     Data(u64, &'a [u8]),
     /// [`Node::handle_stream`](crate::Node::handle_stream) with [`StreamInput::Finished`].
     Finished(u64),
@@ -143,9 +143,9 @@ pub enum Input<'a> {
     Leave,
     /// [`Node::force_leave`](crate::Node::force_leave).
     ForceLeave {
-        /// The member that is gone.
+        /// The member to mark as left.
         name: &'a str,
-        /// Whether to forget it, too.
+        /// Whether to remove it from the member table.
         prune: bool,
     },
     /// [`Node::set_tags`](crate::Node::set_tags).
@@ -179,14 +179,14 @@ pub enum Input<'a> {
     },
     /// [`Node::respond`](crate::Node::respond).
     Respond {
-        /// Which query.
+        /// The query's key.
         query: QueryKey,
         /// The answer.
         payload: &'a [u8],
     },
-    /// [`Node::with_keyring`](crate::Node::with_keyring), with marks in the place of the keys.
+    /// [`Node::with_keyring`](crate::Node::with_keyring), with fingerprints instead of keys.
     WithKeyring(Vec<KeyMark>),
-    /// [`Node::set_keyring`](crate::Node::set_keyring), with marks in the place of the keys.
+    /// [`Node::set_keyring`](crate::Node::set_keyring), with fingerprints instead of keys.
     SetKeyring(Vec<KeyMark>),
     /// [`Node::key_operation`](crate::Node::key_operation) with [`KeyOperation::Install`].
     InstallKey(KeyMark),
@@ -345,7 +345,7 @@ impl KeyMark {
         Self(seal::key_check_value(key))
     }
 
-    /// The marks of a ring, the primary first.
+    /// Returns the fingerprints of a keyring, starting with the primary key's.
     pub(crate) fn all(ring: &Keyring) -> Vec<Self> {
         ring.keys().iter().map(Self::of).collect()
     }

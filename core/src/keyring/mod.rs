@@ -121,18 +121,19 @@ impl Keyring {
         &self.0
     }
 
-    /// Adds a key at the end. Returns false if it was there.
+    /// Adds a key at the end. Returns `false` if it was already installed.
     ///
     /// # Errors
-    /// [`KeyringError::KeySize`] or [`KeyringError::Full`]; nothing has changed.
+    /// Returns [`KeyringError::KeySize`] or [`KeyringError::Full`], and leaves the keyring unchanged.
     pub fn install(&mut self, key: &[u8]) -> Result<bool, KeyringError> {
         self.push(Key::new(key)?)
     }
 
-    /// Makes a key the primary; the others keep their order. Returns false if it was that already.
+    /// Makes a key the primary; the others keep their order. Returns `false` if it already was the
+    /// primary.
     ///
     /// # Errors
-    /// [`KeyringError::Absent`]; nothing has changed.
+    /// Returns [`KeyringError::Absent`], and leaves the keyring unchanged.
     pub fn use_key(&mut self, key: &[u8]) -> Result<bool, KeyringError> {
         let position = self.position(key).ok_or(KeyringError::Absent)?;
         self.0[..=position].rotate_right(1);

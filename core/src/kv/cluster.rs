@@ -20,7 +20,7 @@ use crate::repair::reconcile::{Delta, Entry, Request};
 use crate::time::Instant;
 use crate::wire::native::{Items, append_item};
 
-/// Tombstones do not expire, so no absence is too long. Only their number is limited.
+/// Tombstones do not expire, so a node may be offline for any time. Only their number is limited.
 const MAX_TOMBSTONES: usize = 10_000;
 
 const SKEW_REPORT_INTERVAL: Duration = Duration::from_secs(60);

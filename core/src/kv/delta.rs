@@ -21,10 +21,10 @@ use crate::repair::watch_gaps;
 use crate::time::Instant;
 use crate::wire::native::append_item;
 
-/// Bytes of changes that may wait for an earlier one. Repair recovers any that do not fit.
+/// The size limit of buffered out-of-order changes, in bytes. Repair recovers any that do not fit.
 const MAX_HELD_BYTES: usize = 1 << 20;
 
-/// Bytes of bookkeeping that a held change counts for.
+/// The overhead charged per buffered change, in bytes.
 const HELD_OVERHEAD: usize = 96;
 
 /// A node starts one generation per probe interval, after a burst of this many. Two nodes that share

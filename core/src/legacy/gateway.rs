@@ -1,4 +1,4 @@
-//! Passes tree broadcasts on to legacy members.
+//! Forwards tree broadcasts to legacy members.
 //!
 //! With all members ordered by the hash of their names, a node is the gateway of the legacy members
 //! that follow it, and the backup for those of the next gateway. It sends them ordinary gossip
@@ -27,7 +27,7 @@ use crate::wire::native::Items;
 const MIN_FOLLOWERS: usize = 4;
 const MAX_FOLLOWERS: usize = 8;
 
-/// A gateway with this many followers is no backup for more.
+/// A gateway with this many followers does not also act as a backup.
 const MAX_WITH_BACKUP: usize = 3;
 
 /// In larger tables, followers are looked up at most once per gossip interval.
@@ -43,8 +43,8 @@ pub(crate) struct Gateway<const BATCHES: bool = false> {
 }
 
 impl Gateway {
-    /// Arranges a push/pull with the followers, for an event that no packet can take. Several such
-    /// events in a row share one.
+    /// Arranges a push/pull with the followers, for an event that does not fit in a packet. Several
+    /// such events in a row share one.
     pub(crate) fn schedule_sync(cx: &mut Cx) {
         cx.timers
             .set_earlier(Timer::LargeEvent, cx.now + cx.params.gossip_interval);
@@ -78,7 +78,7 @@ impl<const BATCHES: bool> Gateway<BATCHES> {
             }),
             other => other,
         };
-        // Fewer copies than gossip would send, to pay for the pings.
+        // Send fewer copies than gossip would, to offset the cost of the pings.
         let copies = scaling::retransmit_limit(cx.params.retransmit_mult, members.table().live());
         for follower in self
             .followers

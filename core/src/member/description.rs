@@ -41,7 +41,7 @@ impl Member {
     /// Returns the member with these tags.
     ///
     /// # Errors
-    /// They are larger than a member can announce.
+    /// Fails if the encoded tags exceed the metadata limit.
     pub fn with_tags(self, tags: &Tags) -> Result<Self, CommandError> {
         let run_id = self.run_id();
         self.announcing(tags, Versions::CURRENT, Wires::Auto, run_id)

@@ -91,10 +91,10 @@ impl Versions {
 /// 5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionRange {
-    /// Largest minimum and smallest maximum among the alive.
+    /// The highest minimum and the lowest maximum version of the live members.
     protocol: (u8, u8),
     delegate: (u8, u8),
-    /// Smallest and largest version spoken among all.
+    /// The lowest and the highest version that any member uses.
     protocol_spoken: (u8, u8),
     delegate_spoken: (u8, u8),
 }

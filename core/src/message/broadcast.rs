@@ -62,7 +62,7 @@ pub(crate) struct HopItem<'a> {
     pub(crate) payload: &'a [u8],
 }
 
-/// What links carry. The order of the variants is part of the wire format.
+/// A payload on a link. The order of the variants is part of the wire format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Payload<'a> {
     Fragment(#[serde(borrow)] Fragment<'a>),
@@ -82,7 +82,7 @@ pub(crate) enum Payload<'a> {
     },
     /// A message to one member.
     Direct(Direct<'a>, DirectKind),
-    /// The receiver's application has taken the message with this id.
+    /// The receiver's application has accepted the message with this id.
     Receipt(#[serde(with = "postcard::fixint::le")] u64),
     Batch(Batch<'a>),
     BatchFragment(Fragment<'a>),

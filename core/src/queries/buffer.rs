@@ -63,7 +63,7 @@ impl QueryBuffer {
         }
     }
 
-    /// The time before which queries are refused.
+    /// Returns the time before which queries are refused.
     #[cfg(test)]
     pub(crate) const fn minimum(&self) -> LamportTime {
         self.window.floor()

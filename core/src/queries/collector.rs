@@ -135,7 +135,7 @@ impl Collectors {
         })
     }
 
-    /// When to [`expire`](Self::expire) next.
+    /// Returns when to call [`expire`](Self::expire) next.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.by_deadline.first().map(|(deadline, _)| *deadline)
     }

@@ -3,7 +3,7 @@
 //! Each claimant asks the cluster which address holds the name, and pings the other claimant. It
 //! stops only if the other one answers and has a clear majority, so a node that has moved is not
 //! stopped by stale views. Each member votes for one address, so both cannot lose. Without a
-//! majority both stay, and keep reporting the conflict.
+//! majority both keep running and reporting the conflict.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -112,7 +112,7 @@ impl QueryHandler<'_> {
         None
     }
 
-    /// The vote is over. Returns whether this node lost it, or `None` if the query was no vote.
+    /// Ends the vote. Returns whether this node lost it, or `None` if the query was not a vote.
     pub(super) fn end_vote(&mut self, query: QueryKey) -> Option<bool> {
         let vote = self.state.vote.take_if(|vote| vote.query == query)?;
         let Vote {

@@ -104,7 +104,7 @@ impl Record {
             return Err(SkipReason::Nul);
         }
         if let Some(rest) = line.strip_prefix(FAILED.as_bytes()) {
-            // Other readers treat it as a comment, so a malformed one is no error.
+            // Other readers treat it as a comment, so a malformed one is not an error.
             let failed = parse_member(rest).map(|(name, addr)| Self::Failed { name, addr });
             return Ok(failed.ok());
         }

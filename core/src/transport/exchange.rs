@@ -223,7 +223,7 @@ impl Transport {
         self.close_stream(id, Err(fault), cx)
     }
 
-    /// Ends a stream and returns it, unless its exchange is retried on the other wire.
+    /// Ends a stream and returns it, unless its exchange is retried in the other wire format.
     #[must_use]
     pub(crate) fn close_stream(
         &mut self,
@@ -291,7 +291,7 @@ fn shortened(text: &str) -> &str {
     &text[..end.unwrap_or(0)]
 }
 
-/// Decodes a stream message. Also returns the wire on which to answer it.
+/// Decodes a stream message. Also returns the wire format for the response.
 pub(crate) fn decode<'a>(
     bytes: &'a [u8],
     peer: SocketAddr,

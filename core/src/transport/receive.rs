@@ -21,7 +21,7 @@ impl Transport {
 }
 
 impl Cx {
-    /// Counts a packet that is not native. Returns whether to read it as one of memberlist.
+    /// Counts a packet that is not native. Returns whether to decode it in memberlist's format.
     pub(crate) fn accept_memberlist(&mut self, bytes: &[u8]) -> bool {
         let wire = self.wire_of(bytes);
         let counters = &mut self.counters;

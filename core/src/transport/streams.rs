@@ -183,8 +183,8 @@ impl Streams {
         Some(stream)
     }
 
-    /// Restarts the timeout. Connecting, sending and receiving each get the whole of it, so that a slow
-    /// request leaves enough time for the response.
+    /// Restarts the timeout. Connecting, sending and receiving each get the full timeout, so that a
+    /// slow request leaves enough time for the response.
     pub(super) fn begin_phase(&mut self, id: StreamId, cx: &mut Cx) {
         if let Some(stream) = self.open.get_mut(&id.0) {
             let deadline = cx.now + cx.params.stream_timeout;

@@ -139,7 +139,7 @@ pub(crate) const TREE: u8 = 0xd2;
 /// Advertises batches of membership updates, direct messages on links, and requests.
 pub(crate) const CALLS: u8 = 0xd3;
 
-/// The bytes of a run id. Each holds seven bits, so that none can be taken for a capability.
+/// The bytes of a run id. Each holds seven bits, so that none can be mistaken for a capability.
 const RUN_ID_LEN: usize = 5;
 
 /// Appends the capability list to encoded tags. Returns `false` and leaves `meta` unchanged if it

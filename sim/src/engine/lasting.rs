@@ -43,7 +43,7 @@ impl Lasting {
 /// listed apply to the whole network.
 fn kind(op: &Op) -> (Discriminant<Op>, usize) {
     match op {
-        // A node is down until the last of its absences ends, whatever their causes.
+        // A node stays down until all faults that stopped it have ended, whatever their kind.
         Op::Leave(node) | Op::PowerOff(node) | Op::ShutDown(node) => {
             (discriminant(&Op::Crash(0)), *node)
         }

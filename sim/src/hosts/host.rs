@@ -110,7 +110,7 @@ impl Host {
     pub(crate) const SOCKET_BUFFER: usize = 256;
     /// The largest clock drift of a healthy node, in parts per million.
     pub(crate) const TOLERATED_PPM: u32 = 10_000;
-    /// Inputs that an adapter reads before it looks at the clock again.
+    /// The number of inputs that an adapter reads before it checks the clock again.
     pub(crate) const INPUTS_PER_WAKE: usize = 128;
 
     pub(crate) fn new(identity: Identity, params: Params) -> Self {

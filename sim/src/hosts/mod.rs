@@ -47,7 +47,7 @@ pub(crate) struct Hosts {
     pub(crate) clusters: Clusters,
     /// Whether every node responds to each query with its name.
     pub(crate) answering: bool,
-    /// Whether an operator will give locked-out nodes their keys.
+    /// Whether the run has a heal step, in which locked-out nodes get their keys.
     pub(crate) attended: bool,
     /// When a node was last [saturated](Self::note_saturation).
     pub(crate) saturated: Instant,
@@ -86,8 +86,8 @@ impl Hosts {
         self.all.push(Host::new(identity, params));
     }
 
-    /// Records whether a node still works off a fault at one of its limits: stale members fill its table,
-    /// or it probes at the highest health score. The settling time assumes neither.
+    /// Records whether a node is still saturated after a fault: stale members fill its table, or it
+    /// probes at the highest health score. The settling time assumes neither.
     pub(crate) fn note_saturation(&mut self, now: Instant) {
         let is_saturated = |node: &Node| {
             let (members, params) = (node.alive_count(), node.params());

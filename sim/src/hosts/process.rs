@@ -68,7 +68,7 @@ impl Hosts {
             let node = create(host.identity.clone(), host.params.clone(), seed, now)
                 .expect("a world's identities are valid")
                 .with_pool(self.profiles.clone());
-            // Like an agent, a deployed node tells its runs apart.
+            // Like an agent, a deployed node advertises a run id.
             match self.attended || host.seeds.is_some() {
                 true => node.with_run_id(host.starts as u32),
                 false => node,

@@ -36,8 +36,8 @@ impl Rejoin {
 
 impl Hosts {
     /// Returns the best node to rejoin through: the first reachable one in the largest connected
-    /// part of the cluster. This passes over nodes that have just restarted and are still alone.
-    /// Falls back to the [first peer](Hosts::first_peer).
+    /// part of the cluster. This skips nodes that have just restarted and are still alone. Falls
+    /// back to the [first peer](Hosts::first_peer).
     pub(crate) fn live_peer(&self, node: usize, network: &Network) -> usize {
         let mut best = None;
         for other in (0..self.len()).filter(|other| *other != node) {

@@ -69,6 +69,6 @@ impl Cut {
     }
 }
 
-/// Names a [`Cut`] for [`World::heal`](crate::World::heal).
+/// Identifies a [`Cut`] for [`World::heal`](crate::World::heal).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CutId(pub(super) u32);

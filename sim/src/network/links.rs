@@ -54,7 +54,7 @@ impl Route {
     }
 }
 
-/// Names a [`Route`] for [`World::remove_route`](crate::World::remove_route).
+/// Identifies a [`Route`] for [`World::remove_route`](crate::World::remove_route).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RouteId(u32);
 

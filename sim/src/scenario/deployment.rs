@@ -1,4 +1,4 @@
-//! `[deployment]`: what each node is given to find its way back.
+//! `[deployment]`: the seeds and snapshots from which nodes rejoin.
 
 use serde::{Deserialize, Serialize};
 

@@ -33,9 +33,9 @@ pub struct Report {
     pub began_at: f64,
     /// The time to converge after the last fault ended and uplink queues drained.
     pub converged_after: Option<f64>,
-    /// How long it took until the first node noticed each crash.
+    /// The time until the first node detected each crash.
     pub noticed_first: Vec<f64>,
-    /// How long it took until the last one did.
+    /// The time until the last node detected each crash.
     pub noticed_last: Vec<f64>,
     /// The latency of each user event that reached all nodes that stayed up.
     pub delivered_after: Vec<f64>,
@@ -47,7 +47,7 @@ pub struct Report {
     pub bytes_per_node_per_second: f64,
     /// A node's mean datagram rate over the same period.
     pub datagrams_per_node_per_second: f64,
-    /// How often each fault really happened; those that did not are left out.
+    /// How often each fault occurred. Faults that never did are omitted.
     pub faults: BTreeMap<String, u64>,
     /// Each check's counters.
     pub checks: BTreeMap<String, BTreeMap<String, u64>>,

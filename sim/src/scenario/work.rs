@@ -143,7 +143,7 @@ impl Work {
         }
     }
 
-    /// Returns when the work is done, and by which of `count` nodes.
+    /// Returns the time of each operation, and which of `count` nodes performs it.
     pub(super) fn turns(
         &self,
         count: usize,

@@ -177,7 +177,7 @@ impl Workload {
         Ok(())
     }
 
-    /// Has a node of a scratch world send the query, to find filters that are invalid or too large.
+    /// Sends the query in a scratch world, to find filters that are invalid or too large.
     pub(super) fn try_query(
         &self,
         key: &str,

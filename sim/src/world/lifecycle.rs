@@ -309,8 +309,8 @@ impl World {
         }
     }
 
-    /// Sets a host's wall clock ahead by `millis`, or behind if that is negative. It stays so across
-    /// restarts. Timers are unaffected.
+    /// Sets a host's wall clock ahead by `millis`, or behind if that is negative. The offset
+    /// persists across restarts. Timers are unaffected.
     pub fn set_wall_clock_offset(&mut self, node: usize, millis: i64) {
         self.network.faults.wrong_wall_clocks += u64::from(millis != 0);
         let host = &mut self.hosts[node];
@@ -318,9 +318,8 @@ impl World {
         host.sync_wall_clock(self.engine.now());
     }
 
-    /// Sets whether a node's application lacks room for direct messages. It stays so across
-    /// restarts. Senders retry, and then fail with
-    /// [`QueueFull`](serf_core::StreamFailure::QueueFull).
+    /// Sets whether a node's queue of direct messages is full. This persists across restarts.
+    /// Senders retry, and then fail with [`QueueFull`](serf_core::StreamFailure::QueueFull).
     pub fn set_queue_full(&mut self, node: usize, full: bool) {
         let (now, host) = (self.engine.now(), &mut self.hosts[node]);
         if full == host.is_queue_full() {

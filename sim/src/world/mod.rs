@@ -5,7 +5,7 @@
 //! - `setup`, `lifecycle`: configuring hosts; starting, stopping and slowing their nodes
 //! - `commands`, `operations`: commands to nodes; network faults and scheduled operations
 //! - `inspect`, `facts`, `truth`: read-only access, for users and for the checks
-//! - `builder`, `observers`, `failure`: types of their own
+//! - `builder`, `observers`, `failure`: the builder, the checks and event log, and the error type
 
 mod builder;
 mod commands;

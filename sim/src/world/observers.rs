@@ -1,4 +1,4 @@
-//! What watches a world: its checks, the first failure, and the event log.
+//! The observers of a world: its checks, the first failure, and the event log.
 
 use std::collections::VecDeque;
 use std::time::Duration;

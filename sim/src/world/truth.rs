@@ -22,7 +22,7 @@ pub(crate) struct Truth {
 impl Truth {
     /// Divides the nodes by the network's partitions.
     pub(crate) fn of(world: &World) -> Self {
-        // No partition separates the nodes of a group, so its first node stands for all.
+        // No partition separates the nodes of a group, so its first node represents it.
         let (groups, mut sets) = (world.network.groups(world.len()), Sets::new(world.len()));
         let mut firsts = BTreeMap::new();
         for (node, &group) in groups.iter().enumerate() {

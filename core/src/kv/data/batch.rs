@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use super::value::text_of;
 
-/// Whose keys a write changes.
+/// The scope of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum StateScope {
-    /// This node's own. Peers see the whole batch or none of it, and batches in order.
+    /// This node's keys. Peers see the whole batch or none of it, and batches in order.
     Local,
-    /// The cluster's. They outlive this node and have no TTL. Each key replicates independently.
+    /// The cluster's keys. They outlive this node and have no TTL. Each key replicates independently.
     Cluster,
     /// Both, except that a value with a TTL is only local. When any node deletes the cluster's key,
     /// this node removes its own copy.
@@ -40,7 +40,7 @@ impl StateBatch {
         Self::default()
     }
 
-    /// Sets a key to a text.
+    /// Sets a key to a string.
     pub fn set(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.writes.insert(key.into(), Some(value.into()));
         self

@@ -245,7 +245,7 @@ impl ClusterState {
 
     fn merged(&self, change: &ClusterChange<'_>, wall: Option<u64>) -> Option<Register> {
         let register = self.registers.get(change.key);
-        // An epoch near the end of the numbers would leave no room for later writes.
+        // An epoch near the maximum could not be superseded by later writes.
         let leap = (change.stamp.epoch).saturating_sub(register.map_or(0, |it| it.stamp.epoch));
         if !(1..=MAX_KEY).contains(&change.key.len()) || leap > MAX_LEAP {
             return None;

@@ -39,7 +39,7 @@ use crate::time::Instant;
 /// The maximum length of a key, in bytes.
 pub(crate) const MAX_KEY: usize = 256;
 
-/// Bytes that each entry counts for besides its key and value. No encoded change needs more.
+/// The overhead charged per entry, in bytes. No encoded change needs more.
 const OVERHEAD: usize = 32;
 
 /// The number of tombstones that a member's state keeps.
@@ -247,7 +247,7 @@ impl FromIterator<(String, String, LamportTime)> for NodeState {
     }
 }
 
-/// Returns the bytes that an entry counts for.
+/// Returns the size charged for an entry, in bytes.
 pub(crate) fn size(key: &str, text: Option<&str>) -> usize {
     key.len() + text.map_or(0, str::len) + OVERHEAD
 }

@@ -56,7 +56,7 @@ impl Stamp {
     pub(crate) fn outlasts(self, higher: Self, wall: Option<u64>, writes: u64) -> bool {
         let overruled = higher.epoch.saturating_sub(writes / 2);
         let is_future = |now| self.micros <= now && epoch_after(now).max(self.epoch) < overruled;
-        // An epoch that was merely incremented does not tell what it overruled.
+        // An epoch that was merely incremented does not identify the time that it overruled.
         higher.epoch > self.epoch.max(*TIMED_EPOCHS.start()).saturating_add(1)
             && self.micros > higher.micros
             && (epoch_after(self.micros) > higher.epoch || wall.is_some_and(is_future))

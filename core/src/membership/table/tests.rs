@@ -27,7 +27,7 @@ fn state(n: u8) -> State {
 }
 
 proptest! {
-    /// Against a model: a map from name to state.
+    /// Compares the table with a map from name to state.
     #[test]
     fn lookups_and_counts_follow_any_history(ops: Vec<(u8, u8, u8)>) {
         let mut table = Table::new(7);

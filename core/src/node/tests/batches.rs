@@ -42,7 +42,7 @@ fn roots(cluster: &Cluster) -> Vec<usize> {
     nodes
 }
 
-/// Has `member` refute a suspicion, and returns how many nodes know that after `time`.
+/// Makes `member` refute a suspicion, and returns how many nodes know that after `time`.
 fn refute(cluster: &mut Cluster, member: usize, time: Duration) -> usize {
     let accused = name(member);
     cluster.nodes[member].on_suspect(&Accusation {
@@ -180,7 +180,7 @@ fn bystander(cluster: &Cluster) -> usize {
     (8..NODES).find(|n| !observes(n)).unwrap()
 }
 
-/// Has `relay` pass the root's suspicion of node 7 to one node only.
+/// Makes `relay` forward the root's suspicion of node 7 to one node only.
 fn suspect(cluster: &mut Cluster, node: usize, relay: SocketAddr) {
     let by = Suffix::new(b"node-2", b"node-7");
     receive_from(cluster, node, 0, Update::Suspect(1, by), relay);

@@ -32,7 +32,7 @@ fn packet(event: message::UserEvent<'_>) -> Vec<u8> {
 }
 
 impl Cluster {
-    /// The names of the user events that `at` had, in the order of delivery.
+    /// Returns the names of the user events that `at` delivered, in the order of delivery.
     pub(super) fn event_names(&self, at: usize) -> Vec<&str> {
         let arrived = self.events.iter().filter(|(n, _)| *n == at);
         arrived

@@ -26,7 +26,7 @@ impl Cluster {
             .expect("the event is accepted");
     }
 
-    /// How many large events `at` has had.
+    /// Returns the number of large events that `at` has delivered.
     fn had(&self, at: usize) -> usize {
         let events = self.events.iter().filter(|(n, _)| *n == at);
         let large = |event: &Event| matches!(event, Event::User(it) if it.payload.len() == 9_000);

@@ -19,7 +19,7 @@ fn config(lifeguard: Lifeguard) -> Config {
     }
 }
 
-/// Accuses `accused` at incarnation 1 towards node 0, in the name of `accuser`.
+/// Sends node 0 a suspect message from `accuser` about `accused`, at incarnation 1.
 fn accuse(cluster: &mut Cluster, accused: usize, accuser: usize) {
     let (accused, from) = (name(accused), name(accuser));
     let accusation = Accusation {

@@ -372,7 +372,7 @@ impl Cluster {
             .map(|member| member.status())
     }
 
-    /// The kinds of membership events that `at` had about `of`.
+    /// Returns the kinds of member events that `at` emitted about `of`.
     fn kinds(&self, at: usize, of: usize) -> Vec<MemberEventKind> {
         let about = |event: &Event| match event {
             Event::Member(event) if *event.member.name() == name(of) => Some(event.kind),

@@ -122,7 +122,7 @@ impl Joining {
     }
 }
 
-/// What another node answers.
+/// Returns another node's response.
 fn answer_to(frame: &[u8]) -> Vec<u8> {
     let mut peer = node(1, Config::lan(), 1, Instant::ZERO);
     let id = peer.accept_stream(addr(0), Instant::ZERO).expect("room");

@@ -20,7 +20,7 @@ impl Cluster {
         assert_eq!(self.nodes[n].remove_state(key, now), Ok(true));
     }
 
-    /// What a node knows of the state of another one.
+    /// Returns one node's copy of another's state.
     fn state(&self, at: usize, of: usize) -> BTreeMap<String, String> {
         let state = self.nodes[at].state(&name(of)).unwrap_or_default();
         let values = state.iter();

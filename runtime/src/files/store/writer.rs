@@ -22,7 +22,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The duration from which a commit is reported as stalled.
 const STALLED: Duration = Duration::from_secs(5);
 
-/// The number of unsaved changes from which needless ones are removed.
+/// The number of unsaved changes at which redundant ones are pruned.
 const PRUNE_FROM: usize = 4096;
 
 #[derive(Debug)]

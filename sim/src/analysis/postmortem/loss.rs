@@ -8,8 +8,7 @@ use super::outage::Outage;
 /// Datagrams within this many probe intervals of a fault or a suspicion belong to the incident.
 const MARGIN_PROBES: f64 = 5.0;
 
-/// With fewer datagrams than this between suspicions, the suspicions are taken to be the result of
-/// steady loss.
+/// With fewer datagrams than this between suspicions, the suspicions are attributed to steady loss.
 const QUIET_DATAGRAMS: usize = 20;
 
 /// Returns the share of datagrams between witnesses that were lost, or `None` without a sample.

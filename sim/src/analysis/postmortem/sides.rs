@@ -81,7 +81,8 @@ impl Sides {
             ],
         );
         // A large side soon suspects every member that it cannot reach. A small one cannot probe
-        // them all, but it receives from its own members. So the undecided join the large side.
+        // them all, but it receives from its own members. Undecided members are therefore assigned
+        // to the large side.
         let count = |side| is_far.iter().filter(|it| **it == Some(side)).count();
         let undecided = count(false) < count(true);
         let far = (0..is_far.len()).filter(|node| is_far[*node].unwrap_or(undecided));
