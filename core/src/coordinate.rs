@@ -14,7 +14,7 @@ pub(crate) const ZERO_THRESHOLD: f64 = 1e-6;
 pub(crate) const MIN_HEIGHT: f64 = 1e-5;
 /// The maximum change of a height, as a multiple of the force. Without a limit, two nodes at nearly
 /// the same position would get heights of many times their round trip.
-pub(crate) const MAX_HEIGHT_LEVER: f64 = 4.0;
+pub(crate) const MAX_HEIGHT_RATIO: f64 = 4.0;
 /// The maximum and initial error.
 pub(crate) const MAX_ERROR: f64 = 1.5;
 
@@ -91,7 +91,7 @@ impl Coordinate {
             *x += u * force;
         }
         if apart {
-            let heights = (self.height + other.height).min(MAX_HEIGHT_LEVER * distance);
+            let heights = (self.height + other.height).min(MAX_HEIGHT_RATIO * distance);
             let height = heights * force / distance + self.height;
             pushed.height = height.max(MIN_HEIGHT);
         }

@@ -87,9 +87,10 @@ impl CoordinateClient {
     fn spring(&mut self, other: &Coordinate, rtt: f64, draw: impl FnMut() -> u64) {
         let distance = self.own.distance_to(other).as_secs_f64();
         let rtt = rtt.max(ZERO_THRESHOLD);
-        let wrongness = (distance - rtt).abs() / rtt;
+        let sample_error = (distance - rtt).abs() / rtt;
         let weight = self.own.error / (self.own.error + other.error).max(ZERO_THRESHOLD);
-        let error = ERROR_GAIN * weight * wrongness + self.own.error * (1.0 - ERROR_GAIN * weight);
+        let error =
+            ERROR_GAIN * weight * sample_error + self.own.error * (1.0 - ERROR_GAIN * weight);
         self.own.error = error.min(MAX_ERROR);
         let force = POSITION_GAIN * weight * (rtt - distance);
         self.own = self.own.pushed(force, other, draw);

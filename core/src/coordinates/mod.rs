@@ -72,11 +72,11 @@ impl Coordinates {
             Wire::Memberlist => memberlist::read_coordinate(payload),
         };
         let theirs = theirs.ok();
-        let learnt = theirs.and_then(|theirs| {
+        let updated = theirs.and_then(|theirs| {
             let update = coordinates.update(slot, &theirs, rtt, || rng.next_u64());
             update.ok()
         });
-        if learnt.is_none() {
+        if updated.is_none() {
             cx.counters.dropped_coordinates += 1;
         }
         theirs.is_some_and(|it| it.vec == Coordinate::ORIGIN.vec)

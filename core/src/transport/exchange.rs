@@ -339,8 +339,8 @@ fn count_stream_error(error: memberlist::StreamError, cx: &mut Cx) {
 /// Returns `true` if a native stream should be retried in memberlist's format. HashiCorp's agent
 /// closes it at the first byte, without a reply.
 fn may_redial(result: Result<(), Fault>, cx: &Cx) -> bool {
-    let misunderstood = matches!(result, Err(Fault::Reset | Fault::Protocol));
-    misunderstood && cx.params.wires == Wires::Auto && cx.phase != Phase::Stopped
+    let rejected = matches!(result, Err(Fault::Reset | Fault::Protocol));
+    rejected && cx.params.wires == Wires::Auto && cx.phase != Phase::Stopped
 }
 
 /// The prefix of a refusal by the admission rule.

@@ -148,7 +148,7 @@ impl Directory {
         *highest = incarnation.max(*highest);
         if self.owner(&old) == Some(node) {
             match running_claimant(hosts, &old) {
-                Some(heir) => self.owners.insert(old, heir),
+                Some(successor) => self.owners.insert(old, successor),
                 None => self.owners.remove(&old),
             };
         }
@@ -166,9 +166,9 @@ impl Directory {
     pub(crate) fn release_name(&mut self, hosts: &[Host], node: usize) {
         let name = &hosts[node].identity.name;
         if self.is_vacant(hosts, name)
-            && let Some(heir) = running_claimant(hosts, name)
+            && let Some(successor) = running_claimant(hosts, name)
         {
-            self.owners.insert(name.clone(), heir);
+            self.owners.insert(name.clone(), successor);
         }
     }
 

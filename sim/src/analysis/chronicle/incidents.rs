@@ -197,14 +197,14 @@ impl Incidents {
         }
     }
 
-    /// Records that a node marked a member as failed, which `believers` nodes now do. Returns the
+    /// Records that a node marked a member as failed, which `holders` nodes now do. Returns the
     /// cause if this starts a new incident.
     pub(super) fn failed(
         &mut self,
         seen: &Observation<'_>,
         member: usize,
         change: &MemberEvent,
-        believers: u32,
+        holders: u32,
     ) -> Option<Excuse> {
         let world = seen.world;
         if !world.hosts[member].is_up() {
@@ -213,7 +213,7 @@ impl Incidents {
         let at = super::seconds(seen.at);
         if let Some(place) = self.open.get(&member) {
             if let Some(incident) = place.and_then(|place| self.all.get_mut(place)) {
-                let others = u64::from(believers.saturating_sub(1));
+                let others = u64::from(holders.saturating_sub(1));
                 if others > incident.believers {
                     incident.believers = others;
                     incident.believed_at = at;

@@ -56,18 +56,18 @@ impl Verdicts {
         }
         let member = seen.world.index_of(change.member.name())?;
         self.views.set(seen.node, member, failed);
-        let believers = self.views.about(member);
+        let holders = self.views.about(member);
         if !failed {
-            if believers == 0 {
+            if holders == 0 {
                 self.incidents.over(seen.at, member);
             }
             return None;
         }
-        if believers == 1 {
+        if holders == 1 {
             // The last node that listed it as failed may have stopped without an event.
             self.incidents.close(member);
         }
-        self.incidents.failed(seen, member, change, believers)
+        self.incidents.failed(seen, member, change, holders)
     }
 
     /// Makes equal views share their memory.

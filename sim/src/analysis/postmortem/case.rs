@@ -118,7 +118,7 @@ struct Open {
     last: Nanos,
     failed_at: Option<Nanos>,
     accusers: BTreeSet<Name>,
-    believers: BTreeSet<Name>,
+    holders: BTreeSet<Name>,
     by: BTreeSet<Name>,
     most: usize,
     most_at: Nanos,
@@ -148,7 +148,7 @@ impl CaseBuilder<'_> {
                 if let Some(open) = &mut self.open {
                     open.left |= change.kind == MemberEventKind::Leave;
                 }
-                self.believed(entry, &by);
+                self.cleared(entry, &by);
             }
             _ => {}
         }
@@ -165,10 +165,10 @@ impl CaseBuilder<'_> {
 
     fn accused(&mut self, entry: &Entry<'_>, by: Name, accuser: &Name) {
         let own = by == *accuser;
-        let kept = self.witnesses.iter().any(|it| it.name == *accuser);
+        let recorded = self.witnesses.iter().any(|it| it.name == *accuser);
         let open = self.open(entry.at);
         // A witness's own suspicions come from its own record.
-        if (own || !kept) && open.accusers.insert(accuser.clone()) {
+        if (own || !recorded) && open.accusers.insert(accuser.clone()) {
             let text = match (own, entry.ticked) {
                 (true, true) => {
                     format!("{by} suspects it after direct and indirect probes timed out")
@@ -205,17 +205,17 @@ impl CaseBuilder<'_> {
         }
         open.failed_at.get_or_insert(entry.at);
         open.by.insert(by.clone());
-        open.believers.insert(by);
-        if open.believers.len() > open.most {
-            (open.most, open.most_at) = (open.believers.len(), entry.at);
+        open.holders.insert(by);
+        if open.holders.len() > open.most {
+            (open.most, open.most_at) = (open.holders.len(), entry.at);
         }
     }
 
-    fn believed(&mut self, entry: &Entry<'_>, by: &Name) {
+    fn cleared(&mut self, entry: &Entry<'_>, by: &Name) {
         let Some(open) = &mut self.open else {
             return;
         };
-        if !open.believers.remove(by) {
+        if !open.holders.remove(by) {
             return;
         }
         if !open.returned {
@@ -223,7 +223,7 @@ impl CaseBuilder<'_> {
             let text = format!("{by} is the first to stop listing it as failed");
             open.steps.push((entry.at, text));
         }
-        if open.believers.is_empty() {
+        if open.holders.is_empty() {
             self.close(Some(entry.at));
         }
     }
@@ -270,9 +270,9 @@ impl CaseBuilder<'_> {
         (failed, over): (Nanos, Option<Nanos>),
         by: &BTreeSet<Name>,
     ) -> Condition {
-        let (mut kept, mut ended) = (false, Nanos::MIN);
+        let (mut recorded, mut ended) = (false, Nanos::MIN);
         let mut logged = Condition::Unknown;
-        let mut deaf = None;
+        let mut isolated = None;
         for (nth, it) in self.witnesses.iter().enumerate() {
             if it.name != *self.member || !self.clocks.is_aligned(nth) {
                 continue;
@@ -286,24 +286,24 @@ impl CaseBuilder<'_> {
                 continue;
             }
             let span = |(from, until): &(Nanos, Nanos)| (common(*from), common(*until));
-            let felt =
+            let relevant =
                 |(from, until): &(Nanos, Nanos)| *from <= failed && *until >= accused - BEFORE;
             let seconds = |at| self.clocks.seconds_of(at);
-            let stalls = it.still.iter().map(span).filter(felt);
+            let stalls = it.stalls.iter().map(span).filter(relevant);
             let overlap = |(from, until): &(Nanos, Nanos)| failed.min(*until) - accused.max(*from);
             if let Some((from, until)) = stalls.max_by_key(overlap) {
                 return Condition::StoodStill(seconds(from), seconds(until));
             }
-            if let Some((from, until)) = it.deaf.iter().map(span).rfind(felt) {
-                deaf = Some(Condition::HeardNobody(seconds(from), seconds(until)));
+            if let Some((from, until)) = it.silences.iter().map(span).rfind(relevant) {
+                isolated = Some(Condition::HeardNobody(seconds(from), seconds(until)));
             }
-            kept = true;
+            recorded = true;
             ended = ended.max(common(it.ended));
         }
-        match (kept, deaf) {
+        match (recorded, isolated) {
             (false, _) => logged,
             (true, _) if ended < failed => Condition::Ended(self.clocks.seconds_of(ended)),
-            (true, Some(deaf)) => deaf,
+            (true, Some(isolated)) => isolated,
             (true, None) => Condition::Well,
         }
     }

@@ -71,9 +71,9 @@ fn delays(witnesses: &[Witness]) -> Delays {
         for (mark, addr, at) in sender.sent_once() {
             let others = witnesses.iter().enumerate();
             for (to, witness) in others.filter(|(to, it)| *to != from && it.addr == addr) {
-                let mut got = witness.got(mark, sender.addr);
-                if let (Some(got), None) = (got.next(), got.next()) {
-                    delays.entry((from, to)).or_default().push(got - at);
+                let mut times = witness.arrivals(mark, sender.addr);
+                if let (Some(arrived), None) = (times.next(), times.next()) {
+                    delays.entry((from, to)).or_default().push(arrived - at);
                 }
             }
         }

@@ -244,7 +244,7 @@ impl Evidence {
             for receiver in all.iter().filter(|it| it.witness.addr == addr) {
                 let witness = receiver.witness;
                 if witness.log.is_none() && witness.is_running(at + sender.shift - receiver.shift) {
-                    let result = match witness.got(mark, sender.witness.addr).next() {
+                    let result = match witness.arrivals(mark, sender.witness.addr).next() {
                         Some(_) => Outcome::Delivered,
                         None => Outcome::Lost,
                     };

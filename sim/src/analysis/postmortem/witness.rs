@@ -20,7 +20,7 @@ const LATE: Nanos = SECOND;
 
 /// A node that receives no datagram for this long is isolated, because it is normally probed once
 /// per probe interval.
-const DEAF: Nanos = 5 * SECOND;
+const ISOLATED: Nanos = 5 * SECOND;
 
 /// A node whose journal or log is available.
 #[derive(Debug)]
@@ -43,9 +43,9 @@ pub struct Witness {
     /// if no member has that address, as happens behind a NAT.
     pub(super) received: Vec<(u64, Option<SocketAddr>, Nanos)>,
     /// The intervals in which it was stalled.
-    pub(super) still: Vec<(Nanos, Nanos)>,
+    pub(super) stalls: Vec<(Nanos, Nanos)>,
     /// The intervals in which it ran but received no datagram.
-    pub(super) deaf: Vec<(Nanos, Nanos)>,
+    pub(super) silences: Vec<(Nanos, Nanos)>,
     /// The member at each address.
     pub(super) names: BTreeMap<SocketAddr, Name>,
     /// The start, destination and result of each outgoing connection attempt.
@@ -88,14 +88,14 @@ impl Witness {
             events: Vec::new(),
             sent: Vec::new(),
             received: Vec::new(),
-            still: Vec::new(),
-            deaf: Vec::new(),
+            stalls: Vec::new(),
+            silences: Vec::new(),
             names: BTreeMap::new(),
             dials: Vec::new(),
             late_acks: Vec::new(),
             log: None,
         };
-        it.know(&replay);
+        it.add_members(&replay);
         let (mut wakes, mut last_received, mut ticked) = (None, began, false);
         // The index in `dials` of each stream that is still connecting.
         let mut dialling = BTreeMap::<u64, usize>::new();
@@ -111,7 +111,7 @@ impl Witness {
             match step {
                 Step::Input(input) => {
                     if let Some(due) = wakes.take().filter(|due| now - due > LATE) {
-                        it.still.push((due, now));
+                        it.stalls.push((due, now));
                         // A stall does not count as isolation.
                         last_received = last_received.max(now);
                     }
@@ -158,7 +158,7 @@ impl Witness {
             }
         };
         it.silence(last_received, it.ended);
-        it.know(&replay);
+        it.add_members(&replay);
         for (_, from, _) in &mut it.received {
             *from = from.filter(|from| it.names.contains_key(from));
         }
@@ -167,12 +167,12 @@ impl Witness {
     }
 
     fn silence(&mut self, from: Nanos, until: Nanos) {
-        if until - from > DEAF {
-            self.deaf.push((from, until));
+        if until - from > ISOLATED {
+            self.silences.push((from, until));
         }
     }
 
-    fn know(&mut self, replay: &Replay<'_>) {
+    fn add_members(&mut self, replay: &Replay<'_>) {
         replay.node().members().for_each(|it| self.add_member(&it));
     }
 
@@ -183,7 +183,7 @@ impl Witness {
 
     /// Returns the arrival times of datagrams with this hash that may be from `from`. The source
     /// matters because different nodes gossip identical bytes.
-    pub(super) fn got(&self, mark: u64, from: SocketAddr) -> impl Iterator<Item = Nanos> {
+    pub(super) fn arrivals(&self, mark: u64, from: SocketAddr) -> impl Iterator<Item = Nanos> {
         [Some(from), None].into_iter().flat_map(move |from| {
             let first = self
                 .received
@@ -196,7 +196,7 @@ impl Witness {
     /// Returns `true` if it was recording and not stalled at this time.
     pub(super) fn is_running(&self, at: Nanos) -> bool {
         let stalled = |(from, until): &(Nanos, Nanos)| (*from..=*until).contains(&at);
-        (self.began..=self.ended).contains(&at) && !self.still.iter().any(stalled)
+        (self.began..=self.ended).contains(&at) && !self.stalls.iter().any(stalled)
     }
 
     /// Returns the hash, destination and time of the datagrams that it sent only once. A repeated
