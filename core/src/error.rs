@@ -83,7 +83,7 @@ pub enum CommandError {
     },
     /// The receiver does not support direct messages.
     #[error(
-        "the member '{name}' does not take this kind of message: it runs HashiCorp's agent or an older \
+        "the member '{name}' does not support this kind of message: it runs HashiCorp's agent or an older \
                  release, or its tags are too large for it to advertise support"
     )]
     NoMessages {

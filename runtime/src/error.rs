@@ -233,11 +233,11 @@ pub enum SeedFailureReason {
     Exchange(StreamFailure),
     /// The seed's [admission rule](crate::Options::admit) rejected this node. The reason is
     /// truncated to 200 bytes.
-    #[error("it says {0:?}")]
+    #[error("the peer does not admit this node: {0:?}")]
     NotAdmitted(String),
     /// This node's own [rule](crate::Options::admit) refused it for this reason, and the join added no
     /// other member either.
-    #[error("this node admits no member there: {0}")]
+    #[error("this node's admission rule rejects the peer: {0}")]
     Rejected(String),
     /// The seed was skipped because it is on another host, which cannot reach this node's
     /// advertised address.

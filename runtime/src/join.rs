@@ -73,7 +73,7 @@ impl Handle {
         let again = |error: &JoinError| {
             error.is_transient().then(|| {
                 let _span = span(self.name()).entered();
-                warn!(%error, "no cluster joined, trying again in {pause:?}");
+                warn!(%error, "join failed, retrying in {pause:?}");
                 pause
             })
         };

@@ -74,7 +74,7 @@ enum Progress {
 pub(crate) enum WaitError {
     #[error("the change is in effect, but after {0:?} these members have not applied it: {1}")]
     Timeout(Duration, String),
-    #[error("the change is in effect, but the members cannot be asked: {0}")]
+    #[error("the change is in effect, but the members cannot be queried: {0}")]
     Node(#[from] CallError),
 }
 

@@ -137,8 +137,7 @@ impl Recording {
         let start = self.written.len();
         let mut written = core::mem::take(&mut self.written);
         written.extend_from_slice(&[0; RECORD_HEADER]);
-        self.written =
-            postcard::to_extend(entry, written).expect("what a node takes in can be written down");
+        self.written = postcard::to_extend(entry, written).expect("every input is serialisable");
         let (header, entry) = self.written[start..].split_at_mut(RECORD_HEADER);
         match record_header(entry) {
             Some(known) if start + entry.len() <= MAX_WAITING => header.copy_from_slice(&known),

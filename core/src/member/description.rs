@@ -27,7 +27,7 @@ impl Member {
     pub fn new(name: Name, addr: SocketAddr) -> Self {
         let versions = Versions::CURRENT;
         let none = tags::announce(&Tags::new(), versions, Wires::Auto);
-        let none = none.expect("no tags are not too large");
+        let none = none.expect("empty tags fit the limit");
         Self {
             profile: Arc::new(Profile::new(name, addr, versions, &none)),
             incarnation: 1,

@@ -57,7 +57,7 @@ impl KeyringFile {
             // `None` if an earlier thread has written these keys.
             let (keys, changes) = lock(&latest).take()?;
             let failure = stored.save(&keys).err().map(|error| {
-                error!(%error, "the keys changed, but not in the file");
+                error!(%error, "cannot save the changed keyring");
                 // Scripts may match the prefix, which is HashiCorp Serf's.
                 let FileError { path, reason, .. } = error;
                 format!("Failed to write keyring file: {}: {reason}", path.display())

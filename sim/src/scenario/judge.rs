@@ -43,9 +43,8 @@ impl Trial {
             Vec::from_iter(groups.iter().take(5).map(summary)).join("; "),
         );
         let applies = count > 0 && !self.expect.unchecked.contains(&Standard::Agreement);
-        applies.then(|| {
-            format!("there are {count} clusters that know nothing of each other: {listed}")
-        })
+        applies
+            .then(|| format!("there are {count} clusters with no address of each other: {listed}"))
     }
 
     pub(super) fn judge(&self, world: &World, report: &Report) -> Result<(), Failure> {
@@ -105,17 +104,17 @@ impl Trial {
             (
                 expect.delivered_to_all_within.is_some(),
                 count("events held to the deadline"),
-                "user events that all have to get",
+                "user events that must reach all nodes",
             ),
             (
                 expect.answered_by_all_within.is_some(),
                 count("queries judged"),
-                "queries that all have to answer",
+                "queries that all nodes must answer",
             ),
             (
                 expect.detected_within.is_some(),
                 count("crashes noticed"),
-                "crashes, and they are noticed",
+                "detected crashes",
             ),
             (
                 self.state_visible_within.is_some(),

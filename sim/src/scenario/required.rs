@@ -117,7 +117,7 @@ impl Trial {
         if !expect.unchecked.contains(&Standard::Agreement) {
             let found = match count(WRONG_VIEWS) {
                 0 => "all views agree".to_owned(),
-                wrong => format!("{wrong} views are not right yet"),
+                wrong => format!("{wrong} views are still wrong"),
             };
             add(ONE_CLUSTER, &found);
         }

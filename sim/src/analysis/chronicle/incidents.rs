@@ -323,7 +323,7 @@ impl Incidents {
         }
         match lossy(world) {
             nothing if nothing.is_empty() => (Excuse::None, "no fault is known".to_owned()),
-            lossy => (Excuse::Network, format!("the network is fair{lossy}")),
+            lossy => (Excuse::Network, format!("the network is usable{lossy}")),
         }
     }
 

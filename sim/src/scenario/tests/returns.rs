@@ -55,7 +55,7 @@ fn returning_nodes_that_form_a_second_cluster_fail_the_run() {
     );
     assert_eq!(
         wrong.found,
-        "there are 2 clusters that know nothing of each other: 4 of node 0, 1, 2, 3; 8 of node 4, 5, \
+        "there are 2 clusters with no address of each other: 4 of node 0, 1, 2, 3; 8 of node 4, 5, \
          6, 7, 8, ..."
     );
     let bound = run(&format!("{text}[expect]\nconverged_within = \"60s\"")).failure;
