@@ -176,11 +176,11 @@ impl Results {
             *kinds.entry(&failed.wrong.expected).or_default() += 1;
         }
         for (expected, count) in kinds {
-            outln!("  {count} times: {expected}");
+            outln!("  {count} times: {}", heading(expected));
         }
         for failed in &self.failures {
-            let (at, expected, found) =
-                (failed.wrong.at, &failed.wrong.expected, &failed.wrong.found);
+            let wrong = &failed.wrong;
+            let (at, expected, found) = (wrong.at, heading(&wrong.expected), &wrong.found);
             outln!("\nseed {} at {at:.3} s: {expected}: {found}", failed.seed);
             outln!("  repeat it: {}", failed.repeat);
         }

@@ -93,7 +93,7 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
         }
     }
     if let Some(wrong) = &report.failure {
-        let (at, expected, found) = (wrong.at, &wrong.expected, &wrong.found);
+        let (at, expected, found) = (wrong.at, heading(&wrong.expected), &wrong.found);
         errln!("FAILED at {at:.3} s: {expected}: {found}\nrepeat it: {again}");
     }
     written?;
@@ -109,7 +109,8 @@ pub(crate) fn repeat(arguments: &str, seed: u64) -> String {
 pub(crate) fn announce_failure(report: &Report, arguments: &str) {
     if let Some(wrong) = &report.failure {
         let (seed, again) = (report.seed, repeat(arguments, report.seed));
-        errln!("seed {seed}: {}; repeat it: {again}", wrong.expected);
+        let expected = heading(&wrong.expected);
+        errln!("seed {seed}: {expected}; repeat it: {again}");
     }
 }
 
@@ -134,7 +135,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
     if !report.about.is_empty() {
         outln!("{}", report.about);
     }
-    outln!("{report}\n");
+    outln!("{}\n", heading(&report.to_string()));
     // The speed is not deterministic, so it is only shown on a terminal.
     if std::io::stderr().is_terminal() {
         let speed = report.simulated * report.nodes as f64 / took.max(1e-9);
@@ -173,7 +174,8 @@ pub(crate) fn print_checks(checks: &BTreeMap<String, BTreeMap<String, u64>>) {
     outln!("\ncheck counters:");
     for (check, tally) in checks {
         let tally = tally.iter().map(|(what, n)| format!("{n} {what}"));
-        outln!("  {check}: {}", tally.collect::<Vec<_>>().join(", "));
+        let line = format!("  {check}: {}", tally.collect::<Vec<_>>().join(", "));
+        outln!("{}", heading(&line));
     }
 }
 

@@ -40,7 +40,7 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
             args.seed
         )));
     };
-    errln!("it fails with: {}", wrong.expected);
+    errln!("it fails with: {}", crate::table::heading(&wrong.expected));
     let bar = ProgressBar::new_spinner();
     let mut found = wrong.found;
     let mut fails = |candidate: &scenario::Trial| {

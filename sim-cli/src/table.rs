@@ -40,10 +40,16 @@ pub(crate) fn seconds(value: Option<f64>) -> String {
     optional(value) + value.map_or("", |_| " s")
 }
 
-/// Returns the heading of a statistic or a requirement. It can differ from the JSON key, which never changes.
+/// Returns the heading of a statistic, a check or a requirement. It can differ from the JSON key,
+/// which never changes.
 pub(crate) fn heading(key: &str) -> String {
     key.replace("taken for failed", "marked as failed")
         .replace("everybody", "all nodes")
+        .replace("that they said they missed", "reported as missed")
+        .replace("told to those who returned", "caught up on")
+        .replace("times they were", "detections")
+        .replace("a newer word of their own", "a higher incarnation")
+        .replace("news at nodes that know of refutations", "comparisons")
 }
 
 /// Formats a number with a precision that suits its magnitude.

@@ -75,7 +75,7 @@ impl Page<'_> {
             };
             format!(
                 "<p class=\"wrong\"><b>{}</b> did not hold at {:.3} s{here}: {}</p>\n",
-                escaped(&wrong.expected),
+                escaped(&heading(&wrong.expected)),
                 wrong.at,
                 escaped(&wrong.found)
             )
@@ -176,7 +176,8 @@ impl Page<'_> {
             .map(|(check, tally)| {
                 let tally = tally.iter();
                 let tally = tally.map(|(what, n)| format!("{} {}", grouped(*n), escaped(what)));
-                row(check, &tally.collect::<Vec<_>>().join("<br>"))
+                let counts = tally.collect::<Vec<_>>().join("<br>");
+                row(&heading(check), &heading(&counts))
             })
             .collect();
         format!("<details><summary>Check counters</summary>\n<table>\n{rows}</table></details>\n")
