@@ -95,7 +95,7 @@ impl Item {
         self.is_detour && self.members < FEW_MEMBERS
     }
 
-    /// Relieves the peer at `position` of forwarding this item, and returns that duty.
+    /// Removes the range that the peer at `position` has to cover from this item, and returns it.
     pub(super) fn reclaim(&mut self, position: u64) -> Option<(Self, Sector)> {
         if self.members == 0 {
             return None;
@@ -240,7 +240,7 @@ impl Link {
     /// Returns when the oldest packet in flight times out.
     pub(super) fn timeout_at(&self, cx: &Cx) -> Option<Instant> {
         let oldest = self.in_flight.front()?;
-        // In a partition, a relay bypasses its way to hundreds of silent peers with each batch.
+        // In a partition, a relay sends directly to hundreds of silent peers with each batch.
         let is_spare = |it: &Item| {
             it.is_detour && Payload::decode(&it.payload).is_some_and(|it| it.is_batch())
         };

@@ -84,11 +84,11 @@ impl Broadcast {
             return;
         }
         let ring = self.ring.view(members.table());
-        let everyone = everyone(members, cx);
+        let whole_ring = whole_ring(members, cx);
         for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {
             let mut item = item(&piece, cx);
             item.command = command;
-            self.children = tree::cover(everyone, &item, ring, &mut self.links, cx);
+            self.children = tree::cover(whole_ring, &item, ring, &mut self.links, cx);
         }
         if let Some(id) = command {
             let deadline = cx.now + cx.params.broadcast_timeout;
@@ -112,7 +112,7 @@ impl Broadcast {
         let mut ring = self.ring.without(excluded, members.table());
         for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {
             let (item, ring) = (item(&piece, cx), ring.view(members.table()));
-            tree::cover(everyone(members, cx), &item, ring, &mut self.links, cx);
+            tree::cover(whole_ring(members, cx), &item, ring, &mut self.links, cx);
         }
     }
 
@@ -349,7 +349,7 @@ impl Broadcast {
     }
 }
 
-fn everyone(members: &Members, cx: &Cx) -> Sector {
+fn whole_ring(members: &Members, cx: &Cx) -> Sector {
     Sector {
         after: members.own(cx).profile.position,
         span: u64::MAX,

@@ -54,7 +54,7 @@ pub(super) fn cover(
             copy.is_detour = true;
             children.extend(cover(rest, &copy, ring, links, cx));
         }
-        // A silent suspect is probably dead, and has repair if it is not.
+        // A silent suspect is probably dead, and otherwise recovers by repair.
         let is_silent = || links.get(child.profile.id).is_some_and(Link::is_silent);
         if child.state() == State::Alive || !is_silent() {
             children.push(child.profile.id);

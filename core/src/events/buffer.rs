@@ -446,7 +446,7 @@ mod tests {
     }
 
     /// The buffer of a node in a cluster.
-    fn in_touch(times: u64) -> EventBuffer {
+    fn joined(times: u64) -> EventBuffer {
         let mut buffer = EventBuffer::new(times);
         buffer.begin(t(1));
         buffer
@@ -460,7 +460,7 @@ mod tests {
 
     #[test]
     fn times_that_pass_the_floor_without_an_event_are_missed() {
-        let mut buffer = in_touch(4);
+        let mut buffer = joined(4);
         for time in [1, 3, 6, 7] {
             assert_eq!(insert(&mut buffer, time, "a", b"", time + 1), Ok(()));
         }
@@ -485,7 +485,7 @@ mod tests {
 
     #[test]
     fn a_time_without_an_event_counts_as_missed_only_once_the_event_would_be_refused() {
-        let mut buffer = in_touch(4);
+        let mut buffer = joined(4);
         // A peer without events is ahead, and another peer has them.
         buffer.follow(t(5));
         for time in 1..5 {
@@ -498,7 +498,7 @@ mod tests {
     #[test]
     fn early_gossip_to_a_restored_node_hides_no_missed_events() {
         for restored in [true, false] {
-            let mut buffer = in_touch(4);
+            let mut buffer = joined(4);
             if restored {
                 buffer.restore(t(20));
             } else {
@@ -512,7 +512,7 @@ mod tests {
             assert_eq!(missed(&mut buffer), [expected]);
             assert_eq!(insert(&mut buffer, 39, "b", b"", 40), Ok(()));
             buffer.follow(t(60));
-            assert_eq!(missed(&mut buffer), [(36, 39), (40, 56)], "it was in touch");
+            assert_eq!(missed(&mut buffer), [(36, 39), (40, 56)], "it had rejoined");
         }
     }
 
@@ -530,7 +530,7 @@ mod tests {
 
     #[test]
     fn an_enormous_leap_is_one_gap() {
-        let mut buffer = in_touch(4);
+        let mut buffer = joined(4);
         buffer.follow(t(1 << 63));
         assert_eq!(missed(&mut buffer), [(1, (1 << 63) - 4)]);
     }
@@ -572,7 +572,7 @@ mod tests {
         fn each_time_below_the_floor_is_either_delivered_or_missed(
             steps in prop::collection::vec((1..60_u64, 0..8_u8, prop::bool::ANY), 0..100),
         ) {
-            let mut buffer = in_touch(8);
+            let mut buffer = joined(8);
             let mut clock = 1;
             let (mut delivered_times, mut gaps) = (BTreeSet::new(), Vec::new());
             for (time, payload, is_event) in steps {

@@ -40,7 +40,7 @@ impl Intents {
 
     /// Stores an intent that supersedes the known one, and returns the name for a rebroadcast.
     /// Returns `None` if it is stale or the name is invalid.
-    #[must_use = "one that is kept is to be passed on"]
+    #[must_use = "a stored intent must be rebroadcast"]
     pub(crate) fn insert(
         &mut self,
         name: RawName<'_>,

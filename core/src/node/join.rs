@@ -202,7 +202,7 @@ impl Node {
         }
     }
 
-    /// Handles a probe of this node. A prober holds it to be a member, even if it has restarted empty.
+    /// Handles a probe of this node. A prober lists it as a member, even if it has restarted empty.
     pub(super) fn on_probed(&mut self, ping: &Ping<'_>, from: SocketAddr, wire: Wire) {
         let name = ping.source_name;
         if self.members.table().find(name).is_none() {

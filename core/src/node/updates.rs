@@ -167,7 +167,7 @@ impl Node {
         }
     }
 
-    /// Has a live member refute that a peer lists it as dead.
+    /// Notifies a live member that a peer lists it as dead.
     pub(super) fn notify(&mut self, name: RawName<'_>, incarnation: u32) {
         if let Some(slot) = self.members.table().find(name)
             && let Some(record) = self.members.get(slot)

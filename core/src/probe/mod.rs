@@ -123,7 +123,7 @@ impl Detector {
     pub(crate) fn begin_probe(&mut self, members: &Members, cx: &mut Cx) {
         let next = self.next_to_probe(members, cx);
         let next = next.and_then(|slot| Some((slot, members.get(slot)?)));
-        // A node that missed many moves owes its health score to the old addresses, not to a stall.
+        // A node that missed many moves has a high health score because of old addresses, not a stall.
         let catching_up =
             self.contested.take_found_move() && next.is_some_and(|it| it.1.is_claimed());
         let [interval, timeout] = [cx.params.probe_interval, cx.params.probe_timeout]

@@ -1,4 +1,4 @@
-//! Tells a lost member from a node of another cluster at its address.
+//! Distinguishes a lost member from a node of another cluster at its address.
 //!
 //! A ping that names the member precedes the push/pull, so a node of another name does not answer. But
 //! names repeat between clusters, for example if they are derived from addresses. A node that has peers

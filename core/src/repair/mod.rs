@@ -62,7 +62,7 @@ struct Schedule {
     fruitless: u8,
     /// The checksums of the last difference: this node's, the peer's, and that of the members.
     difference: [u32; 3],
-    /// Until when repair rests, unless the difference changes.
+    /// When repair resumes, unless the difference changes.
     stuck_until: Instant,
 }
 

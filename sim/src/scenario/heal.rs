@@ -54,7 +54,7 @@ fn align_keyrings(world: &mut World) -> u64 {
 }
 
 fn join_splits(world: &mut World) -> u64 {
-    // A failed member is no way back if it may be reaped before it is dialled.
+    // A failed member cannot reconnect the groups if it may be reaped before it is dialled.
     let is_retained = world.settling_time() < Some(world.params.reconnect_timeout);
     let finds = |node, peer| {
         world.lists_alive(node, peer) || is_retained && is_recognisable(world, node, peer)
@@ -64,7 +64,7 @@ fn join_splits(world: &mut World) -> u64 {
         Truth::by_knowledge(world, finds).clusters(),
     );
     let mut count = 0;
-    // A lone node that is joined to strangers is no longer recognisable.
+    // A lone node that is joined to unknown nodes is no longer recognisable.
     let best_connected = |nodes: &[usize]| {
         let peers = |&node: &usize| Reverse(world.node(node).map(Node::alive_count));
         nodes.iter().copied().min_by_key(peers)

@@ -394,7 +394,7 @@ pub(super) fn joining_time(world: &World) -> Duration {
 
 /// Returns a generator that depends only on the seed and on one part of a scenario.
 pub(super) fn draws(seed: u64, part: &impl Serialize) -> ChaCha8Rng {
-    let text = toml::to_string(part).expect("a part has nothing that TOML cannot say");
+    let text = toml::to_string(part).expect("every part is representable in TOML");
     generator(seed, Domain::Scenario, xxh3_64(text.as_bytes()))
 }
 

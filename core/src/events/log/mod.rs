@@ -166,7 +166,7 @@ impl EventLog {
         core::mem::take(&mut self.released)
     }
 
-    /// Passes over an origin's events up to `last`, which predate this node's membership.
+    /// Skips an origin's events up to `last`, which predate this node's membership.
     pub(crate) fn ignore(
         &mut self,
         origin: u64,

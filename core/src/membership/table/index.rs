@@ -40,7 +40,7 @@ impl Index {
 
     /// Inserts a new number. `rehash` returns the hashes of existing ones.
     pub(crate) fn insert(&mut self, hash: u64, number: Number, rehash: impl Fn(Number) -> u64) {
-        assert!(number < GONE & NUMBER, "more than there can be");
+        assert!(number < GONE & NUMBER, "the number is out of range");
         // An eighth of the cells stays empty, which bounds searches.
         if (self.used + 1) * 8 > self.cells.len() * 7 {
             // Growth is slow, because empty cells also cost n² bytes.

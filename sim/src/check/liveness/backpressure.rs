@@ -1,4 +1,4 @@
-//! A receiver without room makes senders wait or fail, and loses nothing.
+//! A receiver with a full queue makes senders wait or fail, and loses nothing.
 
 use std::collections::BTreeMap;
 

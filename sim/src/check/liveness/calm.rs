@@ -29,15 +29,15 @@ const COPIES: u64 = 4;
 /// Inbound streams that a burst of large direct messages can occupy.
 const MESSAGE_STREAMS: usize = 16;
 
-/// Counters that stand still in any steady cluster.
+/// Counters that stay constant in any steady cluster.
 const DETECTOR: &str = "failed_probes probes_saved_by_helpers probes_saved_by_stream suspicions \
                         refutations dropped_coordinates dropped_stale_acks verification_pings";
-/// Counters that stand still if all nodes use the tree.
+/// Counters that stay constant if all nodes use the tree.
 const TREE: &str = "events_missed link_drops failed_messages reminders";
-/// Counters that stand still if the links are also short.
+/// Counters that stay constant if the links are also short.
 const SHORT_LINKS: &str =
     "link_retransmits relays_bypassed messages_resent duplicate_messages duplicate_queries";
-/// Counters that stand still without work.
+/// Counters that stay constant without work.
 const IDLE: &str = "gossip_rounds differences repair_bytes_sent";
 
 /// Checks a *steady* world: one with lossless links that has been [healed](World::healed_since) for
@@ -96,7 +96,7 @@ impl Sample {
         for (((index, node), before), &score) in world.nodes().zip(&self.counters).zip(&self.scores)
         {
             let probes = node.counters().probes - before.probes;
-            // A healthy clock may be off by a hundredth. A health score stretches each interval by
+            // A healthy clock may be off by 1 %. A health score stretches each interval by
             // its value, and falls by one with each probe.
             let stretched = f64::from(score) * (f64::from(score) + 3.0) / 2.0;
             let (missing, slack) = (expected - probes as f64, 1.0 + expected / 50.0);

@@ -122,7 +122,7 @@ impl Ledger {
     pub(crate) fn deliver(&mut self, seen: &Observation<'_>, event: &UserEvent) -> Receipt {
         let node = seen.node;
         let hash = identity(event.ltime, &event.name, &event.payload);
-        // Among equal events, credit one that the node still owes.
+        // Among equal events, credit one that the node has not delivered yet.
         let best = self.matching(event.ltime, hash).min_by_key(|&id| {
             let (sent, world) = (&self.events[id], seen.world);
             (sent.delivered.contains(node), !sent.awaits(world, node))
@@ -187,7 +187,7 @@ impl Ledger {
         !(is_repaired && world.uses_tree(node)) && self.events.iter().any(masks)
     }
 
-    /// Forgets what a restarted node delivered, except what its files cover. A report stays made.
+    /// Forgets what a restarted node delivered, except what its files cover. Loss reports are kept.
     pub(crate) fn restart(&mut self, node: usize, snapshot_clock: Option<u64>) {
         for event in &mut self.events {
             event.passed.remove(node);
