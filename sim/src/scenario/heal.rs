@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use serf_core::{Member, Node};
+use serf_core::{Member, Node, Status};
 
 use crate::world::Truth;
 use crate::{Link, Op, World};
@@ -57,7 +57,9 @@ fn join_splits(world: &mut World) -> u64 {
     // A failed member cannot reconnect the groups if it may be reaped before it is dialled.
     let is_retained = world.settling_time() < Some(world.params.reconnect_timeout);
     let finds = |node, peer| {
-        world.lists_alive(node, peer) || is_retained && is_recognisable(world, node, peer)
+        // Nor if another group knows that it has left, which ends the redials.
+        let is_redialled = || is_retained && world.holders(peer, Status::Left) == 0;
+        world.lists_alive(node, peer) || is_redialled() && is_recognisable(world, node, peer)
     };
     let (network, groups) = (
         Truth::of(world),
