@@ -157,6 +157,13 @@ impl EventBuffer {
         self.contact = Contact::Before;
     }
 
+    /// Keeps a restored node's events when the clock jumps, because the log accounts for them.
+    pub(crate) fn on_chained_event(&mut self) {
+        if self.contact == Contact::Before {
+            self.contact = Contact::Now;
+        }
+    }
+
     /// Follows the clock after a push/pull. The times that the first one skips predate the join.
     pub(crate) fn follow(&mut self, clock: LamportTime) {
         self.catch_up(clock);

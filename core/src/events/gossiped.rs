@@ -5,6 +5,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
@@ -37,8 +38,8 @@ pub(crate) struct GossipedEvents {
     restored: BTreeSet<u32>,
     /// Times that have left the event buffer without an event, and that the log has not explained yet.
     pub(crate) unseen: TimeSet,
-    /// The times that the log has reported as missed, so that they do not become `unseen` later.
-    pub(crate) given_up: TimeSet,
+    /// Times that the log accounts for although the event buffer has nothing for them.
+    explained: TimeSet,
 }
 
 impl GossipedEvents {
@@ -65,6 +66,21 @@ impl GossipedEvents {
         self.unclaimed.insert(key(event));
         if self.unclaimed.len() > MAX_UNCLAIMED {
             self.unclaimed.pop_first();
+        }
+    }
+
+    /// Records that the log delivers or reports the events of these times.
+    pub(crate) fn explain(&mut self, times: Range<LamportTime>) {
+        self.unseen.remove(times.clone());
+        self.explained.remove(times.clone());
+        self.explained.insert(times);
+    }
+
+    /// Records times for which the event buffer has got no event.
+    pub(crate) fn on_empty(&mut self, times: Range<LamportTime>) {
+        self.unseen.insert(times.clone());
+        for explained in self.explained.overlapping(times) {
+            self.unseen.remove(explained);
         }
     }
 

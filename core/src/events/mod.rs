@@ -159,7 +159,11 @@ impl Events {
         if previous >= event.ltime || !self.clock.witness(event.ltime) {
             cx.counters.dropped_implausible += 1;
         } else if self.log.lacks(origin, event.ltime) {
+            self.buffer.on_chained_event();
             let buffered = self.buffer.insert(&event, self.clock.time());
+            if buffered == Err(Refused::Full) {
+                self.gossiped.explain(event.ltime..event.ltime.after(1));
+            }
             let mut event = buffered.unwrap_or_else(|_| UserEvent::from(&event));
             event.from = sender.name.and_then(|name| name.try_into().ok());
             let is_stripped = event.coalesce && sender.name.is_none() && origin & DATING == DATING;
@@ -285,9 +289,7 @@ impl Events {
                     Some(event)
                 }
                 Released::Missed(times) => {
-                    self.gossiped.unseen.remove(times.clone());
-                    self.gossiped.given_up.remove(times.clone());
-                    self.gossiped.given_up.insert(times.clone());
+                    self.gossiped.explain(times.clone());
                     report_missed(times, cx);
                     None
                 }
@@ -321,10 +323,7 @@ impl Events {
 
     fn report_unseen_until(&mut self, until: LamportTime, cx: &mut Cx) {
         for times in self.buffer.take_missed() {
-            self.gossiped.unseen.insert(times.clone());
-            for reported in self.gossiped.given_up.overlapping(times) {
-                self.gossiped.unseen.remove(reported);
-            }
+            self.gossiped.on_empty(times);
         }
         while let Some(times) = self.gossiped.unseen.pop_until(until) {
             self.gossiped.reported.insert(times.clone());

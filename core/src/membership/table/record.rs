@@ -41,7 +41,7 @@ pub(crate) struct Record {
 
 const _: () = assert!(
     size_of::<Record>() <= 24,
-    "the hot member record is the scaling law"
+    "a record must fit in 24 bytes"
 );
 const _: () = assert!(
     size_of::<Option<Record>>() == size_of::<Record>(),

@@ -158,3 +158,20 @@ fn an_event_in_flight_is_not_reported_when_push_pull_is_off() {
     cluster.run(60 * SECOND);
     assert!(reported(&mut cluster).is_empty());
 }
+
+#[test]
+fn a_restarted_node_does_not_report_the_events_that_it_delivered_before_its_clock_jumped() {
+    let config = Config {
+        event_buffer: 4,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(2, config);
+    cluster.nodes[1].events.joined_at = None;
+    cluster.nodes[1].events.resume(cluster.now);
+    cluster.send(0, "delivered");
+    cluster.run(SECOND);
+    assert!(cluster.nodes[0].events.clock.witness(LamportTime::new(19)));
+    cluster.send(0, "far ahead");
+    cluster.run(200 * SECOND);
+    assert!(reported(&mut cluster).iter().all(|it| it.start > 1));
+}
