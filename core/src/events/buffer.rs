@@ -222,6 +222,12 @@ impl EventBuffer {
         }
     }
 
+    /// Returns `true` if the cached size is right, and no event is below the floor.
+    pub(crate) fn is_consistent(&self) -> bool {
+        self.bytes == self.by_time.values().map(|it| total(it)).sum::<usize>()
+            && self.by_time.range(..self.floor()).next().is_none()
+    }
+
     /// Returns all events in order.
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &UserEvent> {
         self.by_time.values().flatten()

@@ -24,7 +24,7 @@ impl Node {
             table.live() == records().filter(|it| it.state().is_live()).count(),
             table.leaving() == records().filter(|it| it.is_leaving()).count(),
             table.iter().all(|(slot, it)| table.find((&it.profile.name).into()) == Some(slot)),
-            self.events.log.is_consistent(),
+            self.events.log.is_consistent() && self.events.buffer.is_consistent(),
             self.broadcast.is_consistent(),
             self.states.is_consistent(),
             self.transport.streams.is_consistent(),

@@ -157,6 +157,7 @@ pub enum Operation {
     Block,
     Unblock,
     Send,
+    SetBans,
 }
 
 /// A change to the network.

@@ -21,7 +21,7 @@ mod usage;
 
 use std::ops::{Deref, DerefMut};
 
-use serf_core::{Identity, Instant, Node, Params, ProfilePool};
+use serf_core::{Identity, Instant, Node, Params, ProfilePool, Request};
 
 pub(crate) use clusters::Clusters;
 pub(crate) use directory::Directory;
@@ -47,6 +47,8 @@ pub(crate) struct Hosts {
     pub(crate) clusters: Clusters,
     /// Whether every node responds to each query with its name.
     pub(crate) answering: bool,
+    /// The requests that await a reply, each with its receiver.
+    pub(crate) requests: Vec<(usize, Request)>,
     /// Whether the run has a heal step, in which locked-out nodes get their keys.
     pub(crate) attended: bool,
     /// When a node was last [saturated](Self::note_saturation).
@@ -77,6 +79,7 @@ impl Hosts {
             last_view: Default::default(),
             clusters: Clusters::default(),
             answering: false,
+            requests: Vec::new(),
             attended: false,
             saturated: Instant::ZERO,
         }

@@ -224,6 +224,17 @@ impl World {
         Ok(id)
     }
 
+    /// Sends a request or a reply with `bytes` of payload.
+    pub(crate) fn exchange(
+        &mut self,
+        node: usize,
+        bytes: usize,
+        send: impl FnOnce(&mut Node, Instant) -> Result<CommandId, CommandError>,
+    ) -> Result<CommandId, CommandError> {
+        self.note_message(node, bytes);
+        self.command(node, Operation::Send, send)
+    }
+
     /// Replaces a node's keyring, immediately if it is running. Keyrings survive crashes.
     pub fn set_keyring(&mut self, node: usize, keys: Keyring) {
         let now = self.local(node);
@@ -306,7 +317,7 @@ impl World {
         result
     }
 
-    pub(super) fn command<T>(
+    pub(crate) fn command<T>(
         &mut self,
         node: usize,
         operation: Operation,

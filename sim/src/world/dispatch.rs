@@ -230,6 +230,9 @@ impl World {
             let refused = self.refuses(node, member.name());
             self.hosts[node].judge_newcomer(member.name(), refused, self.engine.now());
         }
+        if let Event::Request(request) = event {
+            self.hosts.requests.push((node, request.clone()));
+        }
         let (now, answering) = (self.now(), self.hosts.answering);
         let host = &mut self.hosts[node];
         if let (true, Event::Query(query)) = (answering, event) {
@@ -259,6 +262,10 @@ impl World {
                 self.hosts[node].rejoin.joined = Some(true);
             }
             &Outcome::Sent(result) => self.observe(node, What::MessageEnded { id, result }),
+            Outcome::Replied(reply) => {
+                let result = reply.clone().map(drop);
+                self.observe(node, What::MessageEnded { id, result });
+            }
             _ => {}
         }
         self.hosts[node].outcomes.push((id, outcome));

@@ -39,10 +39,7 @@ pub(crate) struct Record {
     packed: u32,
 }
 
-const _: () = assert!(
-    size_of::<Record>() <= 24,
-    "a record must fit in 24 bytes"
-);
+const _: () = assert!(size_of::<Record>() <= 24, "a record must fit in 24 bytes");
 const _: () = assert!(
     size_of::<Option<Record>>() == size_of::<Record>(),
     "a free slot costs nothing"

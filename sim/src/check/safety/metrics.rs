@@ -2,7 +2,7 @@
 
 use serf_core::{Answer, Cause, Counters, Event};
 
-use crate::check::{Check, Observation, Tally, Verdict, What};
+use crate::check::{Check, Observation, Operation, Tally, Verdict, What};
 use crate::hosts::Usage;
 use crate::world::World;
 
@@ -18,11 +18,12 @@ pub struct Metrics {
 }
 
 impl Check for Metrics {
-    describe! { "counters match what happened", STARTED | EVENTS | SENT | QUERIES }
+    describe! { "counters match what happened", STARTED | EVENTS | SENT | QUERIES | OPERATIONS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        self.expected
-            .resize_with(seen.world.len(), Default::default);
+        // A change to the network has the index after the last node's.
+        let len = seen.world.len() + 1;
+        self.expected.resize_with(len, Default::default);
         let (at_start, count) = &mut self.expected[seen.node];
         match seen.what {
             What::Started { .. } => {
@@ -30,7 +31,7 @@ impl Check for Metrics {
             }
             What::Event(Event::User(_)) => count.user_events += 1,
             What::Event(Event::EventsMissed { .. }) => count.events_missed += 1,
-            What::Event(Event::Message { .. }) => count.messages += 1,
+            What::Event(Event::Message { .. } | Event::Request(_)) => count.messages += 1,
             What::Event(Event::Suspected { .. }) => count.suspicions += 1,
             What::Event(Event::NameConflict { .. }) => count.name_conflicts += 1,
             What::Event(Event::DatagramsLost { .. }) => count.probes_saved_by_stream += 1,
@@ -51,7 +52,7 @@ impl Check for Metrics {
                 Answer::Response { .. } => count.query_responses += 1,
                 _ => {}
             },
-            What::MessageSent { .. } => count.messages_sent += 1,
+            What::Done(Operation::Send) => count.messages_sent += 1,
             What::MessageEnded { result: Err(_), .. } => count.failed_messages += 1,
             _ => {}
         }
@@ -63,10 +64,8 @@ impl Check for Metrics {
         // Ciphertext looks like damage to a node that has no key.
         let intact = faults.flipped_datagrams + faults.truncated_datagrams == 0
             && world.hosts.iter().all(|host| host.keyring.is_none());
-        for (index, (before, seen)) in self.expected.iter().enumerate() {
-            let Some(node) = world.node(index) else {
-                continue;
-            };
+        for (index, node) in world.nodes() {
+            let (before, seen) = &self.expected[index];
             let (counters, usage) = (node.counters(), world.usage(index));
             macro_rules! compare {
                 (traffic: $($traffic:ident),*; events: $($event:ident),*) => {[

@@ -1,0 +1,239 @@
+//! The steps that use each feature once, without a fault.
+
+use std::time::Duration;
+
+use serf_core::keyring::Keyring;
+use serf_core::{
+    Answer, KeyOperation, Node, Outcome, QueryParams, Request, StateBatch, StateScope,
+    StreamFailure,
+};
+
+use super::{FreshWork, PAUSE, Pending, Step, wait};
+use crate::check::Phase;
+use crate::scenario::keys::key;
+use crate::{Cut, Failure, Op, World};
+
+/// The most bytes in a burst: half of the smallest event history that is drawn.
+const BURST_BYTES: usize = 32 * 1024;
+
+/// More than a link has in flight with the largest window and packets.
+const FLOOD_BYTES: usize = 2 << 20;
+
+/// The legacy members that any gateway serves.
+const GATEWAY_FOLLOWERS: usize = 4;
+
+const FIRST_PROTOCOL_WITH_QUERIES: u8 = 4;
+
+/// Key operations are gossiped, so an operator repeats one that has missed a member.
+const KEY_ATTEMPTS: usize = 5;
+
+impl FreshWork<'_> {
+    pub(super) fn events(&mut self, is_tree: bool) -> Step {
+        let large = self.world.params.user_event_size_limit.saturating_sub(170);
+        let (size, count) = match is_tree {
+            true => (self.pick(&[0, large / 4, large]), self.pick(&[1, 8, 60])),
+            false => (0, 1),
+        };
+        let count = count.min(BURST_BYTES / (size + 100));
+        let delivered = |node: &Node| node.counters().user_events;
+        let before: Vec<_> = (0..self.world.len())
+            .map(|it| self.world.node(it).map(delivered))
+            .collect();
+        let senders = [self.any_node(), self.any_node()];
+        for nth in 0..count {
+            let (name, payload) = (format!("fresh-{nth}"), vec![b'x'; size]);
+            let _ = self.world.user_event(senders[nth % 2], &name, &payload);
+        }
+        // Gossip with so few retransmissions is not meant to reach every node.
+        let reaches_all = is_tree || self.world.params.retransmit_mult > 1;
+        // Gateways serve a few legacy members without the help of gossip or push/pull.
+        let legacy = self
+            .nodes
+            .iter()
+            .filter(|&&it| !self.world.uses_tree(it))
+            .count();
+        let has_gateways = (1..=GATEWAY_FOLLOWERS).contains(&legacy)
+            && self.nodes.len() > legacy + 1
+            && self.world.uses_tree(senders[0])
+            && self.world.phase() == Phase::Steady;
+        // Even the least gossip takes an event to some peer.
+        let reached = |world: &World| {
+            let has_more = |&&it: &&usize| before[it] < world.node(it).map(delivered);
+            self.nodes.iter().filter(has_more).count() > 1
+        };
+        wait(self.world, PAUSE, "a fresh event spreads at once", reached)?;
+        let limit = if has_gateways { PAUSE } else { self.limit };
+        let has_all = |world: &World, index: usize| {
+            before[index].map(|it| it + count as u64) <= world.node(index).map(delivered)
+        };
+        wait(self.world, limit, "fresh events reach all nodes", |world| {
+            !reaches_all || self.nodes.iter().all(|&it| has_all(world, it))
+        })
+    }
+
+    /// Changes tags, a node's keys and the cluster's keys, and sends a direct message.
+    pub(super) fn updates(&mut self) -> Step {
+        let (node, peer) = (self.any_node(), self.any_node());
+        let size = self.pick(&[1, 200, 2_000]);
+        let (name, value) = (self.world.name(node).clone(), "x".repeat(size));
+        let tags = self.world.node(node).map(|it| it.local().tags());
+        let mut tags = tags.unwrap_or_default();
+        tags.insert("fresh".to_owned(), "tag".to_owned());
+        self.world.apply(Op::SetTags { node, tags });
+        for scope in [StateScope::Local, StateScope::Cluster] {
+            let batch = StateBatch::new().set("fresh", &value);
+            self.world.apply(Op::WriteState { node, scope, batch });
+        }
+        let message = self.submit(peer, |it| it.send(peer, &name, value.as_bytes()))?;
+        self.until_all("fresh tags and keys reach all nodes", |_, it| {
+            let own = it.state(&name).unwrap_or_default();
+            let shared = it.cluster_state().unwrap_or_default();
+            let tags = it.member(&name).map(|it| it.tags()).unwrap_or_default();
+            let tagged = tags.contains_key("fresh");
+            tagged && [own.get("fresh"), shared.get("fresh")] == [Some(&*value); 2]
+        })?;
+        self.expect("a fresh message arrives", message, &Outcome::Sent(Ok(())))
+    }
+
+    /// Sends a query. Queries are not repaired, so only a retransmission makes up for `lose_first`.
+    pub(super) fn query(&mut self, lose_first: bool) -> Step {
+        if !self.has_queries() {
+            return Ok(());
+        }
+        let node = self.any_node();
+        let params = QueryParams {
+            request_ack: !lose_first && self.pick(&[false, true]),
+            relay_factor: self.pick(&[0, 0, 2]),
+            timeout: lose_first.then_some(10 * self.world.params.probe_interval),
+            ..QueryParams::default()
+        };
+        let others = self.nodes.iter().copied().filter(|&it| it != node);
+        let cut = lose_first.then(|| self.world.cut(Cut::between([node], others)));
+        let query = self.world.query(node, "fresh", b"", &params);
+        cut.into_iter().for_each(|cut| self.world.heal(cut));
+        let answered = |world: &World| {
+            let answers = query.iter().flat_map(|&query| world.answers(node, query));
+            let responses = answers.filter(|it| matches!(it, Answer::Response { .. }));
+            responses.count() == self.nodes.len()
+        };
+        let what = match lose_first {
+            true => "all nodes answer a query whose first copies were lost",
+            false => "all nodes answer a fresh query",
+        };
+        wait(self.world, self.limit, what, answered)?;
+        let mut ended = self.world.hosts[node].ended_queries.iter();
+        let has_ended = ended.any(|it| Ok(it.0) == query);
+        self.require("a query ends with its last response", has_ended)?;
+        self.until_all("all query clocks pass a fresh query", |_, node| {
+            query.as_ref().is_ok_and(|it| it.ltime < node.query_time())
+        })
+    }
+
+    /// Sends events without a pause until the sender reports congestion.
+    pub(super) fn backpressure(&mut self) -> Step {
+        let (sender, other) = self.two_nodes();
+        let size = self.world.params.user_event_size_limit.saturating_sub(170);
+        let is_congested = |world: &World| world.node(sender).is_some_and(Node::is_congested);
+        // Each event is copied to every node, so only small clusters can afford this.
+        if self.nodes.len() > 10 {
+            return Ok(());
+        }
+        let (before, mut sent) = (self.delivered(other), 0);
+        while !is_congested(self.world) && sent * size < FLOOD_BYTES {
+            let _ = self.world.user_event(sender, "flood", &vec![b'x'; size]);
+            sent += 1;
+        }
+        let in_time = sent > 0 && is_congested(self.world);
+        self.require("a sender that does not pause is told to wait", in_time)?;
+        self.until_all("congestion ends, and loses no event", |index, it| {
+            let has_all = it.counters().user_events >= before + sent as u64;
+            !it.is_congested() && (index != other || has_all)
+        })
+    }
+
+    /// Sends a request, over a link or a stream. The reply has a payload if `is_handled`.
+    pub(super) fn request(&mut self, is_handled: bool) -> Step {
+        let (node, peer) = (self.any_node(), self.any_node());
+        let payload = vec![b'x'; self.pick(&[0, 200, 20_000])];
+        let reply = is_handled.then(|| self.pick(&[&payload[..], b"done"]));
+        let (command, request) = self.send_request(node, peer, &payload, self.limit)?;
+        let bytes = reply.map_or(0, <[u8]>::len);
+        let replied = self.submit(peer, |world| {
+            world.exchange(peer, bytes, |it, now| it.reply(&request, reply, now))
+        })?;
+        let expected = Outcome::Replied(reply.map(Into::into).ok_or(StreamFailure::NoHandler));
+        self.expect("a request gets its reply", command, &expected)?;
+        self.expect("a reply is acknowledged", replied, &Outcome::Sent(Ok(())))
+    }
+
+    pub(super) fn unanswered_requests(&mut self) -> Step {
+        self.request(false)?;
+        let ((node, peer), sent) = (self.two_nodes(), self.world.now());
+        let (command, _) = self.send_request(node, peer, b"", PAUSE)?;
+        let expected = Outcome::Replied(Err(StreamFailure::TimedOut));
+        self.expect("an unanswered request times out", command, &expected)?;
+        let on_time = self.world.now().since(sent).abs_diff(PAUSE) < PAUSE / 20;
+        let once = self.world.hosts.requests.is_empty();
+        self.require("a request arrives once, and ends on time", once && on_time)
+    }
+
+    /// Sends a request, and runs until it has arrived.
+    fn send_request(
+        &mut self,
+        node: usize,
+        peer: usize,
+        payload: &[u8],
+        timeout: Duration,
+    ) -> Result<(Pending, Request), Failure> {
+        let name = self.world.name(peer).clone();
+        let send = |it: &mut Node, now| it.request(&name, payload, timeout, now);
+        let command = self.submit(node, |world| world.exchange(node, payload.len(), send))?;
+        let has_arrived = |world: &World| !world.hosts.requests.is_empty();
+        wait(self.world, PAUSE, "a fresh request arrives", has_arrived)?;
+        let (receiver, request) = self.world.hosts.requests.remove(0);
+        let is_intact = request.from == *self.world.name(node) && *request.payload == *payload;
+        self.require("a request is intact", receiver == peer && is_intact)?;
+        Ok((command, request))
+    }
+
+    /// Replaces the primary key of an encrypted cluster.
+    pub(super) fn rotate_key(&mut self) -> Step {
+        let node = self.any_node();
+        let Some(before) = self.world.node(node).and_then(Node::keyring).cloned() else {
+            return Ok(());
+        };
+        if !self.has_queries() || self.world.params.retransmit_mult == 1 {
+            return Ok(());
+        }
+        let (old, new) = (before.primary().clone(), key("fresh"));
+        self.key_operation(node, &KeyOperation::Install(new.clone()))?;
+        self.key_operation(node, &KeyOperation::Use(new.clone()))?;
+        self.key_operation(node, &KeyOperation::Remove(old.clone()))?;
+        let is_rotated = |it: &Keyring| *it.primary() == new && !it.keys().contains(&old);
+        self.until_all("all nodes have rotated their keys", |_, node| {
+            node.keyring().is_some_and(is_rotated)
+        })?;
+        self.key_operation(node, &KeyOperation::List)
+    }
+
+    fn key_operation(&mut self, node: usize, operation: &KeyOperation) -> Step {
+        let all = self.nodes.len();
+        for _ in 0..KEY_ATTEMPTS {
+            let command = self.submit(node, |it| it.key_operation(node, operation))?;
+            if let Outcome::Keys(report) = self.outcome(command)?
+                && report.is_complete()
+            {
+                let primaries = report.primary_keys.get(&*key("fresh").to_base64());
+                let is_listed = *operation != KeyOperation::List || primaries == Some(&all);
+                let is_right = is_listed && report.responses == all && report.silent.is_empty();
+                return self.require("a key report covers all nodes", is_right);
+            }
+        }
+        self.require("a key operation succeeds on all nodes", false)
+    }
+
+    pub(super) fn has_queries(&self) -> bool {
+        let mut hosts = self.world.hosts.iter();
+        hosts.all(|it| it.identity.versions.delegate_cur >= FIRST_PROTOCOL_WITH_QUERIES)
+    }
+}

@@ -1,0 +1,153 @@
+//! The steps that cause one fault, and require the cluster's exact reaction.
+
+use serf_core::{Answer, Node, QueryParams, StateBatch, StateScope, Status};
+
+use super::{FreshWork, PAUSE, Step, wait};
+use crate::check::Operation;
+use crate::{Cut, Failure, Op, State, World};
+
+fn has_key(node: &Node, key: &str) -> bool {
+    node.cluster_state().is_some_and(|it| it.get(key).is_some())
+}
+
+impl FreshWork<'_> {
+    /// Stops one node, and removes it once all have detected that. Returns the node.
+    pub(super) fn lone_failure(&mut self) -> Result<usize, Failure> {
+        let victim = self.any_node();
+        let stop = self.pick(&[Op::Crash, Op::PowerOff, Op::Leave]);
+        let name = self.world.name(victim).clone();
+        self.nodes.retain(|&it| it != victim);
+        self.world.apply(stop(victim));
+        self.until_all("all nodes notice that a node has stopped", |_, node| {
+            node.member(&name)
+                .is_none_or(|it| matches!(it.status(), Status::Failed | Status::Left))
+        })?;
+        self.world.run_for(PAUSE)?;
+        let (node, prune) = (self.any_node(), self.pick(&[false, true]));
+        let accepted = self.world.force_leave(node, &name, prune).is_ok();
+        let is_gone = |world: &World, node: usize| {
+            let member = world.node(node).and_then(|it| it.member(&name));
+            member.is_none_or(|it| !prune && it.status() == Status::Left)
+        };
+        let others = self.nodes.iter().filter(|&&it| it != node);
+        wait(self.world, PAUSE, "a forced leave spreads", |world| {
+            let has_spread = self.nodes.len() == 1 || others.clone().any(|&it| is_gone(world, it));
+            accepted && is_gone(world, node) && has_spread
+        })?;
+        Ok(victim)
+    }
+
+    /// Restarts a node from its snapshot, and sends an event while it is down.
+    pub(super) fn restart(&mut self) -> Step {
+        let (node, sender) = self.two_nodes();
+        if self.world.hosts[node].disk.is_none() {
+            return Ok(());
+        }
+        self.world.set_disk_full(node, false);
+        self.world.shut_down(node);
+        let sent = self.world.user_event(sender, "missed", b"").is_ok();
+        self.world.run_for(PAUSE)?;
+        self.world.restore(node);
+        // No time passes, so no peer can have supplied it.
+        let restored = self.world.node(node).is_some_and(|it| has_key(it, "fresh"));
+        self.require("a snapshot restores the cluster's keys", restored)?;
+        self.until_all(
+            "a restarted node delivers the event that it missed",
+            |index, it| sent && (index != node || it.counters().user_events > 0),
+        )
+    }
+
+    /// Sends a query to a node whose direct path back is cut.
+    pub(super) fn relayed_response(&mut self) -> Step {
+        let (node, peer) = self.two_nodes();
+        if self.nodes.len() < 3 || !self.has_queries() {
+            return Ok(());
+        }
+        let params = QueryParams {
+            filter_nodes: vec![self.world.name(peer).clone()],
+            relay_factor: self.pick(&[1, 2]),
+            ..QueryParams::default()
+        };
+        let cut = self.world.cut(Cut::one_way([peer], [node]));
+        let query = self.world.query(node, "relayed", b"", &params);
+        wait(self.world, PAUSE, "a relay delivers a response", |world| {
+            let mut answers = query.iter().flat_map(|&query| world.answers(node, query));
+            answers.any(|it| matches!(it, Answer::Response { .. }))
+        })?;
+        self.world.heal(cut);
+        Ok(())
+    }
+
+    /// Starts a stopped node under the name of a running one.
+    pub(super) fn namesake(&mut self, node: usize) -> Step {
+        let (holder, seed) = self.two_nodes();
+        if !self.world.params.resolve_conflicts || !self.has_queries() {
+            return Ok(());
+        }
+        self.until_stopped(node)?;
+        self.world.share_name(node, holder);
+        self.start_and_join(node, seed, false);
+        wait(self.world, self.limit, "a namesake gives way", |world| {
+            world.state(node) == State::Left && world.state(holder) == State::Running
+        })
+    }
+
+    /// Starts a stopped node without state, at its old address or a new one.
+    pub(super) fn newcomer(&mut self, node: usize) -> Step {
+        let (seed, replay) = (self.any_node(), self.pick(&[false, true]));
+        self.until_stopped(node)?;
+        if self.pick(&[false, true]) {
+            self.world.relocate(node);
+        }
+        let _ = self.world.user_event(seed, "before", b"");
+        self.world.run_for(PAUSE)?;
+        self.start_and_join(node, seed, replay);
+        self.nodes.push(node);
+        self.world.run_until_converged(self.limit)?;
+        self.until_all("a newcomer gets the keys, and replays", |index, it| {
+            has_key(it, "fresh") && (index != node || !replay || it.counters().user_events > 0)
+        })?;
+        let is_skipped = replay || self.delivered(node) == 0;
+        self.require("a plain join skips earlier events", is_skipped)
+    }
+
+    /// Bans a running node everywhere else, and lets it send an event and write a key.
+    pub(super) fn ban(&mut self) -> Step {
+        let banned = self.any_node();
+        let names = [self.world.name(banned).clone()];
+        self.nodes.retain(|&it| it != banned);
+        for &node in &self.nodes {
+            let _ = self.world.command(node, Operation::SetBans, |it, now| {
+                it.set_bans(&names, now);
+                Ok(())
+            });
+        }
+        self.world.hosts[banned].refused = true;
+        let before: Vec<u64> = (0..self.world.len()).map(|it| self.delivered(it)).collect();
+        let batch = StateBatch::new().set("banned", "write");
+        let _ = self.world.user_event(banned, "banned", b"");
+        let _ = self.world.write_state(banned, StateScope::Cluster, &batch);
+        self.world.run_for(PAUSE)?;
+        let is_kept_out = self.world.nodes().all(|(index, it)| {
+            let has_nothing = it.counters().user_events == before[index] && !has_key(it, "banned");
+            !self.nodes.contains(&index) || has_nothing && it.member(&names[0]).is_none()
+        });
+        self.world.crash(banned);
+        self.require("nothing of a banned member gets in", is_kept_out)
+    }
+
+    fn until_stopped(&mut self, node: usize) -> Step {
+        let is_down = |world: &World| !world.hosts[node].is_up();
+        wait(self.world, self.limit, "a leave ends", is_down)
+    }
+
+    fn start_and_join(&mut self, node: usize, seed: usize, replay: bool) {
+        self.world.start(node);
+        self.world.apply(Op::Join {
+            node,
+            seeds: vec![seed],
+            retry: true,
+            replay,
+        });
+    }
+}
