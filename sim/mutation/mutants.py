@@ -142,6 +142,9 @@ def weave(text: str, mutants: list[Mutant]) -> tuple[str, dict[Mutant, range]]:
 def write_tree(mutants: list[Mutant]) -> dict[Mutant, range]:
     """Copies the repository with the mutants woven in. Unchanged files keep their modification time."""
     lines: dict[Mutant, range] = {}
+    for copy in TREE.glob("*/src/**/*.rs"):
+        if not (ROOT / copy.relative_to(TREE)).exists():
+            copy.unlink()
     for file in subprocess.check_output(["git", "ls-files", "-co", "--exclude-standard"], cwd=ROOT, text=True).split():
         content = (ROOT / file).read_bytes()
         if file.startswith(("core/src/", "sim-cli/src/main.rs")):
