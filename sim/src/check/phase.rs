@@ -25,12 +25,17 @@ type Replica = (usize, Rc<[usize]>);
 
 /// Returns how long a cluster may take to converge after the last fault.
 ///
-/// This is two reconnect intervals, two push/pull periods and 30 probe intervals. Returns `None` if
-/// reconnects or push/pull are disabled.
+/// This is two reconnect intervals, two push/pull periods and 30 probe intervals. If members are reaped
+/// sooner, no peer may confirm a suspicion, so its longest timeout replaces the probe intervals if it
+/// is longer. Returns `None` if reconnects or push/pull are disabled.
 #[must_use]
 pub fn settling_time(params: &Params, nodes: usize) -> Option<Duration> {
     let (sync, reconnect) = (push_pull_period(params, nodes)?, params.reconnect_interval);
-    (!reconnect.is_zero()).then(|| 2 * (sync + reconnect) + 30 * params.probe_interval)
+    let (exchanges, mut detection) = (2 * (sync + reconnect), 30 * params.probe_interval);
+    if params.tombstone_timeout.min(params.reconnect_timeout) < exchanges + detection {
+        detection = detection.max(super::liveness::lone_failure::timeout(params, nodes, 0));
+    }
+    (!reconnect.is_zero()).then_some(exchanges + detection)
 }
 
 /// Returns the time between a node's push/pulls, which grows with each doubling beyond 32 nodes.

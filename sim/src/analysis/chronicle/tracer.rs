@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use serf_core::{Cause, Event, Name};
+use serf_core::{Cause, Event, Name, Request};
 
 use crate::check::{Check, Observation, Tally, What, describe};
 
@@ -126,6 +126,9 @@ fn columns(event: &Event) -> (String, String, String) {
         ),
         Event::Message { from, payload } => {
             line("message from", from, format!("{} bytes", payload.len()))
+        }
+        Event::Request(Request { from, payload, .. }) => {
+            line("request from", from, format!("{} bytes", payload.len()))
         }
         Event::HealthChanged { score } => line("health", &"", format!("score {score}")),
         other => line("", &"", format!("{other:?}")),

@@ -50,7 +50,7 @@ impl LoneFailure {
 }
 
 /// Returns Lifeguard's suspicion timeout for a cluster size and a number of confirmations.
-pub(super) fn timeout(params: &Params, live_members: usize, confirmations: usize) -> Duration {
+pub(crate) fn timeout(params: &Params, live_members: usize, confirmations: usize) -> Duration {
     if params.suspicion_max_mult == 0 {
         return params.probe_interval * params.suspicion_mult;
     }

@@ -8,7 +8,7 @@ mod coordinates;
 mod delivery;
 mod detector;
 mod freshness;
-mod lone_failure;
+pub(super) mod lone_failure;
 mod query_outcomes;
 mod traffic;
 mod views;

@@ -13,8 +13,8 @@ use crate::check::{Check, Observation, Tally, Verdict, What};
 #[derive(Debug, Clone, Default)]
 pub struct Messages {
     by_content: BTreeMap<Content, Counts>,
-    /// By sending node and command.
-    in_flight: BTreeMap<(usize, CommandId), Content>,
+    /// By sending node, its start count and command.
+    in_flight: BTreeMap<((usize, u64), CommandId), Content>,
 }
 
 /// The sender's name, the receiver's name and the payload.
@@ -34,16 +34,16 @@ impl Check for Messages {
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         let (world, node) = (seen.world, seen.node);
         let own_name = || world.name(node).to_string();
+        let process = (node, world.hosts[node].starts);
         match seen.what {
             What::MessageSent { id, to, payload } => {
                 let content = (own_name(), to.to_owned(), payload.to_vec());
                 self.by_content.entry(content.clone()).or_default().sent += 1;
-                self.in_flight.insert((node, id), content);
+                self.in_flight.insert((process, id), content);
             }
             What::Event(Event::Message { from, payload }) => {
                 let content = (from.to_string(), own_name(), payload.to_vec());
                 let counts = self.by_content.entry(content).or_default();
-                let process = (node, world.hosts[node].starts);
                 let delivered = counts.delivered.entry(process).or_default();
                 *delivered += 1;
                 if *delivered > counts.sent {
@@ -51,7 +51,7 @@ impl Check for Messages {
                 }
             }
             What::MessageEnded { id, result } => {
-                if let Some(content) = self.in_flight.remove(&(node, id))
+                if let Some(content) = self.in_flight.remove(&(process, id))
                     && let Some(counts) = self.by_content.get_mut(&content)
                 {
                     counts.acknowledged += u64::from(result.is_ok());

@@ -49,7 +49,6 @@ impl Trial {
             deployment: operations.deployment(),
             ..scenario.into()
         };
-        trial.fit_duration();
         Draw::apart(seed, 18).reduce_redundancy(&mut trial);
         trial
     }

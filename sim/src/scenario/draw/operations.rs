@@ -168,7 +168,7 @@ impl Draw {
 }
 
 impl Trial {
-    /// Ends the run soon after the settling time, which depends on the final number of nodes.
+    /// Ends the run soon after the settling time, which depends on the final size and settings.
     pub(super) fn fit_duration(&mut self) {
         let params = self.params().expect("drawn within bounds");
         let settling = settling_time(&params, self.cluster.nodes);

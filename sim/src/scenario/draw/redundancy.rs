@@ -13,6 +13,8 @@ impl Draw {
         config.max_helper_probes = self.maybe(8, &[1]);
         config.max_coordinates = self.maybe(8, &[nodes as u32]);
         config.query_buffer = self.maybe(8, &[16]);
+        trial.fit_duration();
+        let config = &mut trial.scenario.config;
         match self.below(16) {
             // Gossip and repair, without the tree.
             0 if config.user_event_size_limit.is_none() => config.gossip_burst = Some(0),

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use serf_core::keyring::Keyring;
 use serf_core::{
-    Answer, KeyOperation, Node, Outcome, QueryParams, Request, StateBatch, StateScope,
+    Answer, Config, KeyOperation, Node, Outcome, QueryParams, Request, StateBatch, StateScope,
     StreamFailure,
 };
 
 use super::{FreshWork, PAUSE, Pending, Step, wait};
 use crate::check::Phase;
 use crate::scenario::keys::key;
-use crate::{Cut, Failure, Op, World};
+use crate::{Failure, Op, World};
 
 /// The most bytes in a burst: half of the smallest event history that is drawn.
 const BURST_BYTES: usize = 32 * 1024;
@@ -76,10 +76,7 @@ impl FreshWork<'_> {
         let (node, peer) = (self.any_node(), self.any_node());
         let size = self.pick(&[1, 200, 2_000]);
         let (name, value) = (self.world.name(node).clone(), "x".repeat(size));
-        let tags = self.world.node(node).map(|it| it.local().tags());
-        let mut tags = tags.unwrap_or_default();
-        tags.insert("fresh".to_owned(), "tag".to_owned());
-        self.world.apply(Op::SetTags { node, tags });
+        self.add_tag(node, "fresh");
         for scope in [StateScope::Local, StateScope::Cluster] {
             let batch = StateBatch::new().set("fresh", &value);
             self.world.apply(Op::WriteState { node, scope, batch });
@@ -95,6 +92,29 @@ impl FreshWork<'_> {
         self.expect("a fresh message arrives", message, &Outcome::Sent(Ok(())))
     }
 
+    pub(super) fn add_tag(&mut self, node: usize, key: &str) {
+        let tags = self.world.node(node).map(|it| it.local().tags());
+        let mut tags = tags.unwrap_or_default();
+        tags.insert(key.to_owned(), "tag".to_owned());
+        self.world.apply(Op::SetTags { node, tags });
+    }
+
+    /// Sends a query for the tag that one node has, and pauses.
+    pub(super) fn filtered_query(&mut self) -> Step {
+        let handled =
+            |world: &World| -> u64 { world.nodes().map(|it| it.1.counters().queries).sum() };
+        let (node, before, mut params) =
+            (self.any_node(), handled(self.world), QueryParams::default());
+        params
+            .filter_tags
+            .insert("fresh".to_owned(), "^t.g$".to_owned());
+        let is_sent =
+            self.has_queries() && self.world.query(node, "filtered", b"", &params).is_ok();
+        self.world.run_for(PAUSE)?;
+        let is_filtered = handled(self.world) == before + u64::from(is_sent);
+        self.require("only the node with a tag handles its query", is_filtered)
+    }
+
     /// Sends a query. Queries are not repaired, so only a retransmission makes up for `lose_first`.
     pub(super) fn query(&mut self, lose_first: bool) -> Step {
         if !self.has_queries() {
@@ -107,8 +127,7 @@ impl FreshWork<'_> {
             timeout: lose_first.then_some(10 * self.world.params.probe_interval),
             ..QueryParams::default()
         };
-        let others = self.nodes.iter().copied().filter(|&it| it != node);
-        let cut = lose_first.then(|| self.world.cut(Cut::between([node], others)));
+        let cut = lose_first.then(|| self.cut_off(node));
         let query = self.world.query(node, "fresh", b"", &params);
         cut.into_iter().for_each(|cut| self.world.heal(cut));
         let answered = |world: &World| {
@@ -135,7 +154,8 @@ impl FreshWork<'_> {
         let size = self.world.params.user_event_size_limit.saturating_sub(170);
         let is_congested = |world: &World| world.node(sender).is_some_and(Node::is_congested);
         // Each event is copied to every node, so only small clusters can afford this.
-        if self.nodes.len() > 10 {
+        // A receiver holds reordered events within the size of its history, which must exceed the flood.
+        if self.nodes.len() > 10 || self.world.params.event_buffer < Config::lan().event_buffer {
             return Ok(());
         }
         let (before, mut sent) = (self.delivered(other), 0);
@@ -196,15 +216,15 @@ impl FreshWork<'_> {
         Ok((command, request))
     }
 
-    /// Replaces the primary key of an encrypted cluster.
+    /// Replaces the primary key of an encrypted cluster, and then lets one node use the old key.
     pub(super) fn rotate_key(&mut self) -> Step {
         let node = self.any_node();
-        let Some(before) = self.world.node(node).and_then(Node::keyring).cloned() else {
+        let before = self.world.node(node).and_then(Node::keyring).cloned();
+        self.require("a node with keys encrypts", before.is_some())?;
+        let can_rotate = self.has_queries() && self.world.params.retransmit_mult > 1;
+        let Some(before) = before.filter(|_| can_rotate) else {
             return Ok(());
         };
-        if !self.has_queries() || self.world.params.retransmit_mult == 1 {
-            return Ok(());
-        }
         let (old, new) = (before.primary().clone(), key("fresh"));
         self.key_operation(node, &KeyOperation::Install(new.clone()))?;
         self.key_operation(node, &KeyOperation::Use(new.clone()))?;
@@ -213,7 +233,9 @@ impl FreshWork<'_> {
         self.until_all("all nodes have rotated their keys", |_, node| {
             node.keyring().is_some_and(is_rotated)
         })?;
-        self.key_operation(node, &KeyOperation::List)
+        self.key_operation(node, &KeyOperation::List)?;
+        self.world.set_keyring(node, Keyring::new(old));
+        self.keep_out(node, "nothing under a removed key gets in")
     }
 
     fn key_operation(&mut self, node: usize, operation: &KeyOperation) -> Step {

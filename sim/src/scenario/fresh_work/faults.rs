@@ -30,8 +30,11 @@ impl FreshWork<'_> {
             member.is_none_or(|it| !prune && it.status() == Status::Left)
         };
         let others = self.nodes.iter().filter(|&&it| it != node);
+        // The least gossip can miss a node with the leave, and its next Lamport time is then too old.
+        let is_gossip_scarce = !self.world.is_tree_only() && self.world.params.retransmit_mult == 1;
+        let may_be_lost = self.nodes.len() == 1 || is_gossip_scarce;
         wait(self.world, PAUSE, "a forced leave spreads", |world| {
-            let has_spread = self.nodes.len() == 1 || others.clone().any(|&it| is_gone(world, it));
+            let has_spread = may_be_lost || others.clone().any(|&it| is_gone(world, it));
             accepted && is_gone(world, node) && has_spread
         })?;
         Ok(victim)
@@ -44,6 +47,10 @@ impl FreshWork<'_> {
             return Ok(());
         }
         self.world.set_disk_full(node, false);
+        let clocks = |it: &Node| [it.member_time(), it.event_time(), it.query_time()];
+        let before = self.world.node(node).map(clocks);
+        // Clocks are saved periodically.
+        self.world.run_for(2 * self.world.params.probe_interval)?;
         self.world.shut_down(node);
         let sent = self.world.user_event(sender, "missed", b"").is_ok();
         self.world.run_for(PAUSE)?;
@@ -51,6 +58,11 @@ impl FreshWork<'_> {
         // No time passes, so no peer can have supplied it.
         let restored = self.world.node(node).is_some_and(|it| has_key(it, "fresh"));
         self.require("a snapshot restores the cluster's keys", restored)?;
+        let after = self.world.node(node).map(clocks).into_iter().flatten();
+        let continued = after
+            .zip(before.into_iter().flatten())
+            .all(|(it, before)| it >= before);
+        self.require("a snapshot restores the clocks", continued)?;
         self.until_all(
             "a restarted node delivers the event that it missed",
             |index, it| sent && (index != node || it.counters().user_events > 0),
@@ -63,8 +75,12 @@ impl FreshWork<'_> {
         if self.nodes.len() < 3 || !self.has_queries() {
             return Ok(());
         }
+        // After the peer's restart, the link to it carries nothing until it has had an ack.
+        let name = self.world.name(peer).clone();
+        let message = self.submit(node, |it| it.send(node, &name, b"before the cut"))?;
+        self.outcome(message)?;
         let params = QueryParams {
-            filter_nodes: vec![self.world.name(peer).clone()],
+            filter_nodes: vec![name],
             relay_factor: self.pick(&[1, 2]),
             ..QueryParams::default()
         };
@@ -111,7 +127,7 @@ impl FreshWork<'_> {
         self.require("a plain join skips earlier events", is_skipped)
     }
 
-    /// Bans a running node everywhere else, and lets it send an event and write a key.
+    /// Bans a running node everywhere else.
     pub(super) fn ban(&mut self) -> Step {
         let banned = self.any_node();
         let names = [self.world.name(banned).clone()];
@@ -123,17 +139,25 @@ impl FreshWork<'_> {
             });
         }
         self.world.hosts[banned].refused = true;
+        self.keep_out(banned, "nothing of a banned member gets in")?;
+        self.until_all("a ban removes the member", |_, it| {
+            it.member(&names[0]).is_none()
+        })
+    }
+
+    /// Lets a node send an event and write a key, which must reach no other node. Then stops it.
+    pub(super) fn keep_out(&mut self, node: usize, what: &str) -> Step {
+        self.nodes.retain(|&it| it != node);
         let before: Vec<u64> = (0..self.world.len()).map(|it| self.delivered(it)).collect();
-        let batch = StateBatch::new().set("banned", "write");
-        let _ = self.world.user_event(banned, "banned", b"");
-        let _ = self.world.write_state(banned, StateScope::Cluster, &batch);
+        let batch = StateBatch::new().set("refused", "write");
+        let _ = self.world.user_event(node, "refused", b"");
+        let _ = self.world.write_state(node, StateScope::Cluster, &batch);
         self.world.run_for(PAUSE)?;
+        self.world.crash(node);
         let is_kept_out = self.world.nodes().all(|(index, it)| {
-            let has_nothing = it.counters().user_events == before[index] && !has_key(it, "banned");
-            !self.nodes.contains(&index) || has_nothing && it.member(&names[0]).is_none()
+            it.counters().user_events == before[index] && !has_key(it, "refused")
         });
-        self.world.crash(banned);
-        self.require("nothing of a banned member gets in", is_kept_out)
+        self.require(what, is_kept_out)
     }
 
     fn until_stopped(&mut self, node: usize) -> Step {
@@ -141,7 +165,7 @@ impl FreshWork<'_> {
         wait(self.world, self.limit, "a leave ends", is_down)
     }
 
-    fn start_and_join(&mut self, node: usize, seed: usize, replay: bool) {
+    pub(super) fn start_and_join(&mut self, node: usize, seed: usize, replay: bool) {
         self.world.start(node);
         self.world.apply(Op::Join {
             node,

@@ -5,6 +5,7 @@
 
 mod commands;
 mod faults;
+mod network;
 
 use std::time::Duration;
 
@@ -57,8 +58,10 @@ pub(super) fn run(world: &mut World, limit: Duration) -> Step {
         work.updates()?;
         work.request(true)?;
         work.query(false)?;
+        work.filtered_query()?;
+    } else {
+        work.world.run_for(PAUSE)?;
     }
-    work.world.run_for(PAUSE)?;
     let stopped = work.lone_failure()?;
     if is_tree && work.nodes.len() > 1 {
         work.query(true)?;
@@ -66,15 +69,22 @@ pub(super) fn run(world: &mut World, limit: Duration) -> Step {
         work.world.run_until_converged(limit)?;
         work.world.run_for(PAUSE)?;
         // One of these for each seed keeps a sweep cheap.
-        match below(&mut work.rng, 6) {
+        let is_encrypted = work.world.hosts[work.nodes[0]].keyring.is_some();
+        match below(&mut work.rng, if is_encrypted { 16 } else { 10 }) {
+            // Without push/pull and redials, a cluster does not recover from every fault.
+            _ if work.world.settling_time().is_none() => {}
             0 => work.backpressure()?,
             1 => work.relayed_response()?,
             2 => work.namesake(stopped)?,
             3 => work.newcomer(stopped)?,
             4 => work.ban()?,
-            _ => work.unanswered_requests()?,
+            5 => work.broken_path()?,
+            6 => work.frozen_peer()?,
+            7 => work.isolation()?,
+            8 => work.foreign_successor()?,
+            9 => work.unanswered_requests()?,
+            _ => work.rotate_key()?,
         }
-        work.rotate_key()?;
     }
     work.world.run_until_converged(limit).map(drop)
 }

@@ -1,0 +1,123 @@
+//! The steps that cut a path or a node off, and require that the cluster copes or recovers.
+
+use std::time::Duration;
+
+use serf_core::{Node, Status};
+
+use super::{FreshWork, PAUSE, Step, wait};
+use crate::{Cut, CutId, Latency, Link, World};
+
+/// A latency at which a fault can be placed between two segments of a stream.
+const SLOW_LINK: Duration = Duration::from_millis(20);
+
+impl FreshWork<'_> {
+    /// Cuts the path between two nodes, until one of them has probed the other through a helper.
+    pub(super) fn broken_path(&mut self) -> Step {
+        let ((one, other), params) = (self.two_nodes(), &self.world.params);
+        let indirect_stage = params.probe_interval.saturating_sub(params.probe_timeout);
+        let is_too_far = 5 * self.world.network.longest_latency() > indirect_stage;
+        if self.nodes.len() < 3 || params.indirect_checks == 0 || is_too_far {
+            return Ok(());
+        }
+        let count = |node: &Node| node.counters().probes_saved_by_helpers;
+        let saved = |world: &World| [one, other].map(|it| world.node(it).map(count));
+        let (before, cut) = (saved(self.world), Cut::between([one], [other]));
+        let cut = self.world.cut(cut);
+        let limit = self.limit + self.world.params.probe_interval * 2 * self.nodes.len() as u32;
+        let is_saved = |world: &World| saved(world) != before;
+        wait(self.world, limit, "a helper relays a probe", is_saved)?;
+        self.world.heal(cut);
+        Ok(())
+    }
+
+    /// Joins through a node that freezes before or after it has accepted the connection.
+    pub(super) fn frozen_peer(&mut self) -> Step {
+        let ((node, peer), began) = (self.two_nodes(), self.world.now());
+        let latency = Latency::Constant(SLOW_LINK);
+        self.world.set_link(
+            node,
+            peer,
+            Link {
+                latency,
+                ..Link::lan()
+            },
+        );
+        let join = self.submit(node, |it| it.join(node, &[peer]))?;
+        let freezes_after = self.pick(&[SLOW_LINK / 2, SLOW_LINK * 3 / 2]);
+        self.world.run_for(freezes_after)?;
+        self.world.pause(peer);
+        self.outcome(join)?;
+        self.world.resume(peer);
+        // Connecting, sending and receiving each have the full timeout.
+        let on_time = self.world.now().since(began) <= 3 * self.world.params.stream_timeout;
+        self.require("a stream to a frozen peer times out", on_time)
+    }
+
+    /// Cuts a node off, briefly or for long, while both sides change. No seed helps it to return.
+    pub(super) fn isolation(&mut self) -> Step {
+        let (node, peer) = self.two_nodes();
+        let (name, absence) = (self.world.name(node).clone(), self.limit);
+        if self.world.params.reconnect_timeout < 4 * absence {
+            return Ok(());
+        }
+        self.world.set_seeds(node, &[node], false);
+        let cut = self.cut_off(node);
+        let suspects = |it: &Node| it.member(&name).is_some_and(|it| it.suspected());
+        let is_suspected = |world: &World| world.nodes().any(|it| suspects(it.1));
+        wait(self.world, self.limit, "a suspicion begins", is_suspected)?;
+        // The other side's next event is older than the second of these.
+        for event in ["first", "second"] {
+            let _ = self.world.user_event(node, event, b"");
+        }
+        if self.pick(&[false, true]) {
+            self.world.run_for(absence)?;
+            // Afterwards, only the snapshot connects the two sides.
+            if self.world.hosts[node].disk.is_some() && self.pick(&[false, true]) {
+                let _ = self.world.force_leave(peer, &name, true);
+                self.world.shut_down(node);
+                self.world.restore(node);
+                self.world.run_for(PAUSE)?;
+            }
+        }
+        let before = self.delivered(node);
+        self.add_tag(node, "isolated");
+        let _ = self.world.user_event(peer, "isolated", b"");
+        self.world.heal(cut);
+        self.until_all("an isolated node returns and catches up", |index, it| {
+            let tags = it.member(&name).map(|it| it.tags()).unwrap_or_default();
+            tags.contains_key("isolated") && (index != node || it.counters().user_events > before)
+        })
+    }
+
+    /// Gives the name and address of a failed member to a node of another cluster.
+    pub(super) fn foreign_successor(&mut self) -> Step {
+        // Unlike the other nodes, these have never been a seed, which is trusted.
+        let (seed, node, foreigner) = (self.any_node(), self.world.add(), self.world.add());
+        for new in [node, foreigner] {
+            self.world.hosts[new].keyring = self.world.node(seed).and_then(Node::keyring).cloned();
+        }
+        let name = self.world.name(node).clone();
+        self.start_and_join(node, seed, false);
+        self.world.run_until_converged(self.limit)?;
+        self.world.crash(node);
+        self.until_all("all nodes notice a crash", |_, it| {
+            it.member(&name)
+                .is_none_or(|it| it.status() == Status::Failed)
+        })?;
+        // Until it has a peer, it cannot be told from the member after a restart.
+        let cut = self.cut_off(node);
+        self.world.set_apart([node, foreigner]);
+        self.world.start(foreigner);
+        self.start_and_join(node, foreigner, false);
+        self.world.run_for(PAUSE)?;
+        self.world.heal(cut);
+        self.world.run_for(self.world.params.reconnect_interval)?;
+        let is_apart = self.world.node(node).map(Node::member_count) == Some(2);
+        self.require("two clusters stay apart", is_apart)
+    }
+
+    pub(super) fn cut_off(&mut self, node: usize) -> CutId {
+        let others = self.nodes.iter().copied().filter(|&it| it != node);
+        self.world.cut(Cut::between([node], others))
+    }
+}
