@@ -315,6 +315,11 @@ impl Link {
         }
     }
 
+    /// Forgets the timeouts of a peer that has returned.
+    pub(super) fn reset_timeouts(&mut self) {
+        (self.timeouts, self.losses, self.unanswered_since) = (0, 0, None);
+    }
+
     pub(super) const fn is_silent(&self) -> bool {
         self.timeouts >= SILENT_TIMEOUTS
     }

@@ -92,6 +92,12 @@ impl Links {
         self.active.iter().filter_map(|peer| self.get(*peer))
     }
 
+    pub(super) fn on_return(&mut self, peer: PeerId) {
+        if let Some(link) = self.by_peer.get_mut(&peer) {
+            link.reset_timeouts();
+        }
+    }
+
     pub(super) fn on_probe(&mut self, round_trip: Duration) {
         let decayed = self.expected_round_trip - self.expected_round_trip / 16;
         self.expected_round_trip = round_trip.max(decayed);

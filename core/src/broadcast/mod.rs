@@ -305,6 +305,12 @@ impl Broadcast {
         Ok(())
     }
 
+    /// Handles a member that has restarted or is live again. Its link may have fallen silent, and
+    /// would then drop most of the next burst.
+    pub(crate) fn on_return(&mut self, peer: PeerId) {
+        self.links.on_return(peer);
+    }
+
     /// Only a majority of the children counts, so that one slow receiver slows no sender.
     fn backlog_exceeds(&self, bytes: usize, cx: &Cx) -> bool {
         let backlogs = self.children.iter();

@@ -75,9 +75,12 @@ impl Node {
     fn on_announced(&mut self, slot: Slot, before: Option<State>, updated: bool, cause: Cause) {
         let came = before.is_none_or(|before| !before.is_live());
         self.cx.counters.announcements += 1;
+        let id = || self.members.get(slot).map_or(0, |it| it.profile.id);
+        if came || cause == Cause::Restarted {
+            self.broadcast.on_return(id());
+        }
         if came {
-            let id = self.members.get(slot).map_or(0, |it| it.profile.id);
-            self.batcher.on_arrival(id, slot);
+            self.batcher.on_arrival(id(), slot);
             self.report(slot, MemberEventKind::Join, cause);
         } else if updated {
             self.report(slot, MemberEventKind::Update, cause);

@@ -231,3 +231,24 @@ fn random_scenarios_cover_the_workloads_and_survive_a_round_trip() {
         assert!(all.contains(key), "{key}");
     }
 }
+
+#[test]
+fn a_link_that_fell_silent_takes_a_burst_once_its_peer_has_restarted() {
+    for seed in 0..4 {
+        let mut world = World::builder(seed).nodes(2).joined().build();
+        world.shut_down(1);
+        world.user_event(0, "missed", b"").unwrap();
+        world.run_for(Duration::from_secs(8)).unwrap();
+        world.start(1);
+        world.join(1, &[0]).unwrap();
+        world.run_until_converged(Duration::from_secs(10)).unwrap();
+        world.run_for(Duration::from_secs(1)).unwrap();
+
+        let drops = |world: &World| world.node(0).unwrap().counters().link_drops;
+        let before = drops(&world);
+        for _ in 0..200 {
+            world.user_event(0, "burst", &[0; 300]).unwrap();
+        }
+        assert_eq!(drops(&world), before, "seed {seed}");
+    }
+}

@@ -75,12 +75,8 @@ impl FreshWork<'_> {
         if self.nodes.len() < 3 || !self.has_queries() {
             return Ok(());
         }
-        // After the peer's restart, the link to it carries nothing until it has had an ack.
-        let name = self.world.name(peer).clone();
-        let message = self.submit(node, |it| it.send(node, &name, b"before the cut"))?;
-        self.outcome(message)?;
         let params = QueryParams {
-            filter_nodes: vec![name],
+            filter_nodes: vec![self.world.name(peer).clone()],
             relay_factor: self.pick(&[1, 2]),
             ..QueryParams::default()
         };

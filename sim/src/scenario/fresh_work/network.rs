@@ -104,8 +104,9 @@ impl FreshWork<'_> {
             it.member(&name)
                 .is_none_or(|it| it.status() == Status::Failed)
         })?;
-        // Until it has a peer, it cannot be told from the member after a restart.
+        // While pings are in flight, or it has no peer, it cannot be told from the restarted member.
         let cut = self.cut_off(node);
+        self.world.run_for(PAUSE)?;
         self.world.set_apart([node, foreigner]);
         self.world.start(foreigner);
         self.start_and_join(node, foreigner, false);
