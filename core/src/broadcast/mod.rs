@@ -305,7 +305,7 @@ impl Broadcast {
         Ok(())
     }
 
-    /// Handles a member that has restarted or is live again. Its link may have fallen silent, and
+    /// Handles a member that is live again or has a new profile. Its link may have fallen silent, and
     /// would then drop most of the next burst.
     pub(crate) fn on_return(&mut self, peer: PeerId) {
         self.links.on_return(peer);

@@ -76,7 +76,7 @@ impl Node {
         let came = before.is_none_or(|before| !before.is_live());
         self.cx.counters.announcements += 1;
         let id = || self.members.get(slot).map_or(0, |it| it.profile.id);
-        if came || cause == Cause::Restarted {
+        if came || updated {
             self.broadcast.on_return(id());
         }
         if came {
