@@ -64,10 +64,4 @@ impl World {
     pub(crate) fn is_tree_only(&self) -> bool {
         (0..self.len()).all(|node| self.uses_tree(node))
     }
-
-    /// Returns `true` if a node receives batches, and they may pass through a slow node.
-    pub(crate) fn has_slow_relays(&self, node: usize) -> bool {
-        let has_batches = self.node(node).is_some_and(|it| it.counters().batches > 0);
-        has_batches && self.hosts.iter().any(|it| it.cpu.is_some())
-    }
 }

@@ -18,8 +18,7 @@ const GRACE: Duration = Duration::from_secs(60);
 ///
 /// - A healthy node never declares a member failed that was running, and reachable without loss from
 ///   it and from most of the cluster, throughout. With the `lan` settings that means the last three
-///   seconds. Nodes with [`Lifeguard::suspicion`](serf_core::Lifeguard::suspicion) off are exempt. So is
-///   a root's verdict while some node is slow, because a relay can hold it until it is out of date.
+///   seconds. Nodes with [`Lifeguard::suspicion`](serf_core::Lifeguard::suspicion) off are exempt.
 /// - In a converged world with lossless links, no node lists a running peer as failed.
 ///
 /// The tally counts every running node that is declared failed. It is a false failure if it breaks
@@ -100,7 +99,6 @@ impl Check for FalseFailures {
         if !was_down
             && let Some(time) = self.reachability.throughout(world, node, member)
             && world.address_of(member) == change.member.addr()
-            && !(matches!(change.cause, Cause::Declared { .. }) && world.has_slow_relays(node))
         {
             self.total += 1;
             bail!(

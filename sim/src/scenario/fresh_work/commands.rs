@@ -164,7 +164,7 @@ impl FreshWork<'_> {
             sent += 1;
         }
         let in_time = sent > 0 && is_congested(self.world);
-        self.require("a sender that does not pause is told to wait", in_time)?;
+        self.require("a flood causes backpressure", in_time)?;
         self.until_all("congestion ends, and loses no event", |index, it| {
             let has_all = it.counters().user_events >= before + sent as u64;
             !it.is_congested() && (index != other || has_all)
