@@ -34,18 +34,16 @@ impl Members {
         let Some(record) = self.table.get(slot) else {
             return IntentOutcome::Old;
         };
-        let sends_away = slot == cx.me && intent.is_leave();
-        if intent <= record.intent {
-            return match sends_away && cx.is_running() {
+        if slot == cx.me && intent.is_leave() {
+            // A tie needs a new time: a memberlist push/pull does not show which intent has won.
+            return match intent.ltime() < record.intent.ltime() {
+                _ if !cx.is_running() => IntentOutcome::Old,
                 true => IntentOutcome::Superseded(record.intent),
-                false => IntentOutcome::Old,
+                false => IntentOutcome::Wrong,
             };
         }
-        if sends_away {
-            return match cx.is_running() {
-                true => IntentOutcome::Wrong,
-                false => IntentOutcome::Old,
-            };
+        if intent <= record.intent {
+            return IntentOutcome::Old;
         }
         let before = record.status();
         self.transition(slot, Transition::Intent(intent), cx);

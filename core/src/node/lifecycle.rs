@@ -20,9 +20,10 @@ use crate::event::{Cause, MemberEventKind};
 use crate::gossip::{Sent, Subject};
 use crate::intent::{Intent, QueuedIntent};
 use crate::journal::Input;
-use crate::member::{Name, Slot};
+use crate::member::{Name, Slot, Status};
 use crate::membership::IntentOutcome;
 use crate::membership::suspicion::accuser::Accuser;
+use crate::membership::table::record::Record;
 use crate::message::{MemberTime, RawName};
 use crate::time::Instant;
 
@@ -192,7 +193,10 @@ impl Node {
             None => self.members.keep_intent(name, intent, &self.cx),
             Some(slot) => {
                 let changed = self.take_intent(slot, intent, Cause::Departed);
-                let record = self.members.get(slot).filter(|_| changed);
+                // The sender of a prune may have missed the leave, so its time can be the earlier one.
+                let prunes = prune && slot != self.cx.me;
+                let is_new = |it: &&Record| changed || prunes && it.status() == Status::Left;
+                let record = self.members.get(slot).filter(is_new);
                 record.map(|record| record.profile.name.clone())
             }
         };

@@ -350,3 +350,28 @@ fn a_member_repeats_its_intent_when_a_peer_has_an_older_one() {
     assert_eq!(cluster.nodes[1].queues().intents.depth, 1);
     assert_eq!(cluster.nodes[1].local().intent(), intent);
 }
+
+#[test]
+fn a_member_answers_a_leave_intent_of_the_same_time_with_a_later_one() {
+    let mut cluster = Cluster::joined(2, Config::lan());
+    let time = cluster.nodes[1].local().intent().ltime();
+    cluster.inject(1, leave("node-1", time.get(), false));
+    assert!(cluster.nodes[1].local().intent().ltime() > time);
+}
+
+#[test]
+fn a_prune_counts_although_its_sender_missed_the_leave() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.nodes[2].leave(cluster.now).expect("accepted");
+    while cluster.status(2, 2) != Some(Status::Left) {
+        cluster.run(SECOND / 100);
+    }
+    cluster.run(SECOND / 10);
+    let time = cluster.nodes[2].local().intent().ltime();
+    for at in [0, 2] {
+        cluster.inject(at, leave("node-2", time.get(), true));
+    }
+    cluster.run(SECOND);
+    let views = [0, 1, 2].map(|at| cluster.status(at, 2));
+    assert_eq!(views, [None, None, Some(Status::Left)]);
+}
