@@ -156,6 +156,8 @@ impl Persistence {
     /// Waits until everything is on disk, or a last attempt has failed.
     pub(crate) async fn close(&mut self, node: &Node) {
         if let Some(mut snapshot) = self.snapshot.take() {
+            snapshot.recorder.clocks(node, &mut snapshot.records);
+            snapshot.write();
             if let Some(mut tables) = self.tables.take() {
                 tables.save_keys(node);
                 let cursors = snapshot.recorder.cursors(node);

@@ -93,24 +93,27 @@ impl Disk {
         if is_due {
             self.clocks_at = now;
             self.save_key_values(node);
-            let mut records = Vec::new();
-            self.recorder.clocks(node, &mut records);
-            self.append(&records, now);
+            self.save_clocks(node, now);
         }
+    }
+
+    fn save_clocks(&mut self, node: &Node, now: Instant) {
+        let mut records = Vec::new();
+        self.recorder.clocks(node, &mut records);
+        self.append(&records, now);
     }
 
     /// Records the start of a graceful leave.
     pub(crate) fn leaves(&mut self, node: &Node, now: Instant) {
-        let mut records = Vec::new();
-        self.recorder.clocks(node, &mut records);
-        records.push(Record::Leave);
-        self.append(&records, now);
+        self.save_clocks(node, now);
+        self.append(&[Record::Leave], now);
         self.flush(now);
         self.left = true;
     }
 
     /// Writes what is pending, and the event cursors.
     pub(crate) fn close(&mut self, node: &Node, now: Instant) {
+        self.save_clocks(node, now);
         self.end(true, now);
         if !self.full {
             self.save_key_values(node);

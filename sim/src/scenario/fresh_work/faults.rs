@@ -30,11 +30,8 @@ impl FreshWork<'_> {
             member.is_none_or(|it| !prune && it.status() == Status::Left)
         };
         let others = self.nodes.iter().filter(|&&it| it != node);
-        // The least gossip can miss a node with the leave, and its next Lamport time is then too old.
-        let is_gossip_scarce = !self.world.is_tree_only() && self.world.params.retransmit_mult == 1;
-        let may_be_lost = self.nodes.len() == 1 || is_gossip_scarce;
         wait(self.world, PAUSE, "a forced leave spreads", |world| {
-            let has_spread = may_be_lost || others.clone().any(|&it| is_gone(world, it));
+            let has_spread = self.nodes.len() == 1 || others.clone().any(|&it| is_gone(world, it));
             accepted && is_gone(world, node) && has_spread
         })?;
         Ok(victim)
@@ -49,8 +46,6 @@ impl FreshWork<'_> {
         self.world.set_disk_full(node, false);
         let clocks = |it: &Node| [it.member_time(), it.event_time(), it.query_time()];
         let before = self.world.node(node).map(clocks);
-        // Clocks are saved periodically.
-        self.world.run_for(2 * self.world.params.probe_interval)?;
         self.world.shut_down(node);
         let sent = self.world.user_event(sender, "missed", b"").is_ok();
         self.world.run_for(PAUSE)?;

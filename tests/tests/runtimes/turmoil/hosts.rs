@@ -179,6 +179,25 @@ fn a_crashed_node_rejoins_from_its_snapshot_with_its_state() -> Result {
 }
 
 #[test]
+fn a_shutdown_saves_the_clocks() -> Result {
+    let dir = tempfile::tempdir()?;
+    let path = dir.path().join("snapshot");
+    let options = Options::new("a").snapshot(&path);
+    let mut sim = builder(1).build();
+    sim.client("a", async move {
+        let node = bind(options).await?;
+        for _ in 0..3 {
+            node.query("load", b"", QueryParams::default()).await?;
+        }
+        node.shutdown().await;
+        Ok(())
+    });
+    sim.run()?;
+    assert!(std::fs::read_to_string(path)?.contains("query-clock: 3"));
+    Ok(())
+}
+
+#[test]
 fn a_replaced_keyring_file_is_reloaded() -> Result {
     let dir = tempfile::tempdir()?;
     let path = dir.path().join("keyring.json");
