@@ -33,9 +33,10 @@ const BACKOFF_PER_BYTE: Duration = Duration::from_millis(1);
 const MAX_BACKOFF_PROBES: u32 = 5;
 
 /// After this many fruitless repairs of one difference, such as a member for which there is no room,
-/// it is left alone for some push/pull intervals.
+/// it is left alone for a push/pull interval. A fault of the network looks the same, so the pause
+/// only doubles with each further attempt, up to a limit.
 const STUCK_REPAIRS: u8 = 3;
-const STUCK_INTERVALS: u32 = 10;
+const MAX_STUCK_DOUBLINGS: u8 = 4;
 
 /// The rate limit on work for peers: each message and each byte takes this much from a token
 /// bucket that holds one second.
@@ -165,8 +166,9 @@ impl Repair {
         // After an empty delta this node may be ahead, and its peers need its checksum to find out.
         let is_behind = own != theirs && bytes > 0;
         schedule.fruitless = schedule.fruitless.saturating_add(is_behind.into());
-        if schedule.fruitless >= STUCK_REPAIRS {
-            schedule.stuck_until = cx.now + cx.params.push_pull_interval * STUCK_INTERVALS;
+        if let Some(doublings) = schedule.fruitless.checked_sub(STUCK_REPAIRS) {
+            let intervals = 1 << doublings.min(MAX_STUCK_DOUBLINGS);
+            schedule.stuck_until = cx.now + cx.params.push_pull_interval * intervals;
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serf_core::{Event, StateBatch, StateScope};
 use serf_sim::scenario::Trial;
-use serf_sim::{Cut, Failure, World};
+use serf_sim::{Cut, Failure, Link, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -256,5 +256,29 @@ fn deleting_an_expired_key_removes_a_copy_that_arrived_late() -> Result<(), Fail
     world.write_state(0, StateScope::Local, &batch).unwrap();
     world.run_for(SECOND / 5)?;
     assert_eq!(get(&world, 1, 0, "lease"), None);
+    Ok(())
+}
+
+#[test]
+fn a_write_that_a_small_mtu_held_back_spreads_soon_after_the_fault() -> Result<(), Failure> {
+    let shows = |world: &World, text: &str| {
+        let mut copies = (0..3).map(|it| world.node(it)?.cluster_state());
+        copies.all(|it| it.unwrap_or_default().get("key") == Some(text))
+    };
+    for seed in 1..=5 {
+        let mut world = World::builder(seed).nodes(3).build();
+        world.join_all_through(0);
+        world.run_until_converged(MINUTE)?;
+        let large = "x".repeat(400);
+        for (text, mtu) in [("small", 1500), (&large, 300)] {
+            world.set_links(Link { mtu, ..Link::lan() });
+            let batch = StateBatch::new().set("key", text);
+            assert!(world.write_state(0, StateScope::Cluster, &batch).is_ok());
+            world.run_for(25 * SECOND)?;
+        }
+        assert!(!shows(&world, &large));
+        world.set_links(Link::lan());
+        world.run_until(MINUTE, "the write spreads", |it| shows(it, &large))?;
+    }
     Ok(())
 }
