@@ -49,13 +49,15 @@ impl Stamp {
     }
 
     /// Returns true if this write is later than one of a higher epoch, and is not what that epoch
-    /// overruled: either the epoch overruled an earlier time, or one that is still in the future.
+    /// overruled: either the epoch overruled an earlier time, or one that is still ahead.
     ///
     /// The second test needs `wall`. Pass it only if this write was not ahead when it arrived.
     /// `writes` bounds the writes between the two, of which every second may have incremented the epoch.
     pub(crate) fn outlasts(self, higher: Self, wall: Option<u64>, writes: u64) -> bool {
         let overruled = higher.epoch.saturating_sub(writes / 2);
-        let is_future = |now| self.micros <= now && epoch_after(now).max(self.epoch) < overruled;
+        // Closer to the overruled time, the wrong clock's earlier writes no longer look wrong.
+        let horizon = |now: u64| epoch_after(now.saturating_add(MAX_CLOCK_SKEW)).max(self.epoch);
+        let is_future = |now| self.micros <= now && horizon(now) < overruled;
         // An epoch that was merely incremented does not identify the time that it overruled.
         higher.epoch > self.epoch.max(*TIMED_EPOCHS.start()).saturating_add(1)
             && self.micros > higher.micros

@@ -334,3 +334,19 @@ fn a_value_that_was_overruled_many_times_does_not_return_from_its_writers_snapsh
     cluster.join_to(2, 0);
     cluster.assert_max("corrected");
 }
+
+#[test]
+fn a_fast_clock_s_older_value_does_not_return_shortly_before_the_overruled_time() {
+    let now = YEAR * 56;
+    let mut cluster = Cluster::with_clocks(&[now, now + 80 * SECOND, now]);
+    cluster.join_to(1, 0);
+    cluster.write_max(1, "saved");
+    let saved = cluster.keys(0);
+    cluster.run(30 * SECOND);
+    cluster.write_max(1, "skewed");
+    cluster.write_max(0, "corrected");
+    cluster.run(55 * SECOND);
+    cluster.nodes[2].restore_cluster_state(&saved, cluster.now);
+    cluster.join_to(2, 0);
+    cluster.assert_max("corrected");
+}
