@@ -70,7 +70,7 @@ pub(crate) struct Events {
     pub(crate) gossiped: GossipedEvents,
     /// When this node joined without replay, perhaps reaching only itself or other new nodes.
     pub(crate) joined_at: Option<Instant>,
-    /// When this node began its first join. A retry moves it while no other member is known.
+    /// When this node began its first join. A retry moves it until another member has been seen.
     pub(crate) dialled_at: Option<Instant>,
     /// The origin of this run, and the time of its last event.
     own_chain: Option<(u64, LamportTime)>,

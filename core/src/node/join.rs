@@ -177,7 +177,9 @@ impl Node {
             any,
             is_first: !self.events.buffer.has_joined(),
         };
-        if mode.is_first && (self.members.table().len() == 1 || self.events.dialled_at.is_none()) {
+        if mode.is_first
+            && (self.cx.counters.announcements == 0 || self.events.dialled_at.is_none())
+        {
             self.events.dialled_at = Some(self.cx.now);
         }
         self.push_pull.joins.begin(id, mode, to);

@@ -49,7 +49,7 @@ impl PushPull {
         let meets_cluster = is_unknown && is_new && !enters && !replays;
         // The gossip that a node's only request causes can overtake the reply, which is still exact.
         let is_only_reply = dialled && cx.counters.syncs_started == 1;
-        let was_member = enters && members.table().len() > 1 && !is_only_reply;
+        let was_member = enters && cx.counters.announcements > 0 && !is_only_reply;
         let dialled_at = events.dialled_at.filter(|_| was_member && skips);
         Arrival {
             enters,

@@ -248,11 +248,12 @@ impl EventLog {
         }
         self.advance(origin, last).absent = seen;
         if last >= self.floor || seen > Some(self.floor_set) {
-            // Without a cursor, the range would start at the beginning of time.
-            let first = if first.get() == 1 && last >= self.floor {
-                first.max(self.floor)
-            } else {
-                first
+            // Without a cursor, only a snapshot bounds the range. A join does not: a sender's clock can
+            // be behind it.
+            let saved = self.floor.min(self.uncertain);
+            let first = match first.get() == 1 && last >= saved {
+                true => first.max(saved),
+                false => first,
             };
             self.released.push(Released::Missed(first..last.after(1)));
         }

@@ -224,3 +224,13 @@ fn a_new_event_below_the_floor_that_no_peer_supplies_is_reported() {
     log.expire(SECOND, now + SECOND);
     assert_eq!(released(&mut log), [Err(1..11)]);
 }
+
+#[test]
+fn a_newcomer_s_first_report_of_a_sender_covers_a_clock_that_was_behind() {
+    let mut log = EventLog::new(1000);
+    log.raise_floor(LamportTime::new(20), Instant::ZERO);
+    // The lost events have the times 3 and 24.
+    add(&mut log, 7, 24, 25);
+    log.expire(SECOND, Instant::ZERO + SECOND);
+    assert_eq!(released(&mut log), [Err(1..25), Ok(25)]);
+}

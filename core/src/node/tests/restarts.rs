@@ -334,19 +334,27 @@ fn a_node_that_started_alone_delivers_the_events_since_its_start() {
 
 #[test]
 fn a_joining_node_that_loses_its_first_peer_delivers_the_events_since_its_start() {
-    let mut cluster = Cluster::new(2, Config::lan());
-    cluster.partition(&[0], &[1]);
-    cluster.join_seeds(1, &[0]);
-    let peer = cluster.nodes[0].own_record().clone();
-    cluster.nodes[1].on_alive(&peer.alive(), crate::node::updates::Source::Local);
-    cluster.run(5 * SECOND);
-    cluster.send_event(0, "later");
-    cluster.run(30 * SECOND);
-    assert_eq!(cluster.status(1, 0), Some(Status::Failed));
-    cluster.heal();
-    cluster.join_seeds(1, &[0]);
-    cluster.run(5 * SECOND);
-    assert_eq!(cluster.user_events(1), ["later"]);
+    for (reconnect_timeout, status) in [(600 * SECOND, Some(Status::Failed)), (SECOND, None)] {
+        let mut cluster = Cluster::new(
+            2,
+            Config {
+                reconnect_timeout,
+                ..Config::lan()
+            },
+        );
+        cluster.partition(&[0], &[1]);
+        cluster.join_seeds(1, &[0]);
+        let peer = cluster.nodes[0].own_record().clone();
+        cluster.nodes[1].on_alive(&peer.alive(), crate::node::updates::Source::Local);
+        cluster.run(5 * SECOND);
+        cluster.send_event(0, "later");
+        cluster.run(60 * SECOND);
+        assert_eq!(cluster.status(1, 0), status);
+        cluster.heal();
+        cluster.join_seeds(1, &[0]);
+        cluster.run(5 * SECOND);
+        assert_eq!(cluster.user_events(1), ["later"]);
+    }
 }
 
 #[test]

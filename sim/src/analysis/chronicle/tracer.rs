@@ -79,7 +79,7 @@ fn columns(event: &Event) -> (String, String, String) {
         Event::EventsMissed { from, until } => line(
             "missed",
             &"",
-            format!("events of Lamport times {} to {}", from.get(), until.get()),
+            format!("events of Lamport times {from} to {}", until.before(1)),
         ),
         Event::Suspected { member, by } => line(
             "suspects",
