@@ -223,15 +223,16 @@ impl Trial {
             run.until(total.min(run.passed() + STEP))?;
         }
 
-        // Convergence, without help. Time in which a node was saturated is granted once more.
+        // Convergence, without help. Time until a node was last saturated, or lost the vote on its
+        // name, is granted once more.
         let (calm, bound) = (run.passed(), self.expect.converged_within.map(|it| it.0));
         run.report.converged_after = run.converge(bound.unwrap_or(total.saturating_sub(calm)))?;
-        let saturated = run
-            .since_start(run.world.hosts.saturated)
-            .saturating_sub(calm);
-        if run.report.converged_after.is_none() && !saturated.is_zero() {
+        let ends = run.world.hosts.iter().map(|it| it.ended);
+        let troubled = ends.fold(run.world.hosts.saturated, Ord::max);
+        let troubled = run.since_start(troubled).saturating_sub(calm);
+        if run.report.converged_after.is_none() && !troubled.is_zero() {
             let before = (run.passed() - calm).as_secs_f64();
-            run.report.converged_after = run.converge(saturated)?.map(|it| before + it);
+            run.report.converged_after = run.converge(troubled)?.map(|it| before + it);
         }
         let mut failure = None;
         if run.report.converged_after.is_some() {

@@ -32,6 +32,8 @@ impl Draw {
         let scenario = &mut trial.scenario;
         scenario.config = Settings {
             push_pull_interval: Some(Span::default()),
+            // Members are gossiped, and no repair makes up for a node that gossip misses by chance.
+            retransmit_mult: Some(8),
             packet_budget: old.config.packet_budget,
             user_event_size_limit: old.config.user_event_size_limit,
             ..Settings::default()
