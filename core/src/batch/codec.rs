@@ -29,8 +29,6 @@ pub(crate) enum Update<'a> {
     /// A peer lists the member as dead. Only the member reacts, with a refutation.
     Notice(u32),
     Intent(Intent),
-    /// A verdict that may be out of date when it arrives. Each receiver verifies it.
-    LateVerdict(u32),
     /// One of very many suspicions. The root counts as the accuser, which halves the size.
     SuspectOfRoot(u32),
 }

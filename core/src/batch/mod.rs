@@ -44,6 +44,10 @@ const SMALL_CLUSTER: usize = 32;
 /// Gateways can serve one member without batches in this many.
 const MEMBERS_PER_UNBATCHED: usize = 16;
 
+/// A shorter suspicion can end before the refutation has found a way around an unreachable root.
+const MIN_SUSPICION_MULT: u32 = 3;
+/// The unit of a batch's time. One byte of these wraps after 64 seconds.
+const TICK: Duration = Duration::from_millis(250);
 /// The new members to which a root sends a batch directly. If there are more, they use repair.
 const MAX_ARRIVALS: usize = 256;
 
@@ -64,6 +68,7 @@ pub(crate) fn is_enabled(members: &Members, departed: usize, cx: &Cx) -> bool {
         && table.unbatched() * MEMBERS_PER_UNBATCHED <= table.live() + departed
         && cx.tree
         && cx.params.lifeguard.suspicion
+        && cx.params.suspicion_mult >= MIN_SUSPICION_MULT
         && cx.params.gossip_burst > 0
         && !cx.params.push_pull_interval.is_zero()
 }
@@ -269,17 +274,17 @@ impl Batcher {
         let mut arrivals: Vec<_> = arrivals.map(|it| it.0).collect();
         arrivals.sort_unstable();
         arrivals.dedup();
-        let (updates, count) = encode(&mut self.pending, is_report, members, tree, cx);
+        let (updates, count) = encode(&mut self.pending, is_report, members, cx);
         let rest = self.pending.split_off(count);
         let sent = mem::replace(&mut self.pending, rest);
         self.is_root &= !self.pending.is_empty();
         if updates.is_empty() {
             return;
         }
-        let (name, seq) = (cx.name.clone(), cx.take_seq());
+        let name = cx.name.clone();
         let payload = Payload::Batch(Batch {
             from: (&name).into(),
-            seq: (!is_report).then_some(seq as u8),
+            sent: (!is_report).then(|| ticks(cx)),
             updates: &updates,
         });
         if !is_report {
@@ -306,6 +311,21 @@ impl Batcher {
         unacked.root = profile.id;
         unacked.updates.extend(sent);
     }
+}
+
+/// Returns `true` if a batch was sent within two probe intervals of now. The members in an older one
+/// may be back. A wrong wall clock mostly makes batches look old, which only costs pings.
+pub(crate) fn is_recent(batch: &Batch<'_>, cx: &Cx) -> bool {
+    let age = |sent| (ticks(cx).wrapping_sub(sent) as i8).unsigned_abs();
+    batch
+        .sent
+        .is_some_and(|it| TICK * age(it).into() < cx.params.probe_interval * 2)
+}
+
+/// Returns the time of a batch that is sent now.
+pub(crate) fn ticks(cx: &Cx) -> u8 {
+    let micros = cx.wall_micros().unwrap_or(cx.now.as_nanos() / 1_000);
+    (micros / TICK.as_micros() as u64) as u8
 }
 
 fn shortest_hold(cx: &Cx) -> Duration {

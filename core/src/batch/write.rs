@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::codec::{Encoder, Suffix, Update, fingerprint};
-use crate::broadcast::Broadcast;
 use crate::context::Cx;
 use crate::intent::Intent;
 use crate::member::Slot;
@@ -41,7 +40,6 @@ pub(super) fn encode(
     pending: &mut [(Slot, Kind)],
     is_report: bool,
     members: &Members,
-    tree: &Broadcast,
     cx: &Cx,
 ) -> (Vec<u8>, usize) {
     let name = |slot| members.get(slot).map(|it| it.profile.name.as_bytes());
@@ -89,7 +87,6 @@ pub(super) fn encode(
                 let by = members.name_of(by).unwrap_or(&cx.name);
                 Update::Suspect(incarnation, Suffix::new(by.as_bytes(), name))
             }
-            (State::Dead, _) if tree.is_lagging() => Update::LateVerdict(incarnation),
             (State::Dead, _) => Update::Dead(incarnation, fingerprint(&record.profile)),
             (State::Left, _) => Update::Left(incarnation),
         };

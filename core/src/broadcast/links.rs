@@ -78,8 +78,6 @@ pub(super) struct Links {
     unacked: BTreeMap<u32, (PeerId, Instant)>,
     /// A decaying maximum of the probes' round-trip times: the estimate for a new link.
     expected_round_trip: Duration,
-    /// One bit for each of the last eight acks, set if it took longer than a probe timeout.
-    pub(super) late_acks: u8,
 }
 
 impl Links {
@@ -155,9 +153,7 @@ impl Links {
     pub(super) fn on_ack(&mut self, seq: u32, cx: &mut Cx) -> Option<(u64, Vec<Item>)> {
         let (peer, sent) = self.unacked.remove(&seq)?;
         let link = self.by_peer.get_mut(&peer)?;
-        let round_trip = cx.now.since(sent);
-        self.late_acks = self.late_acks << 1 | u8::from(round_trip > cx.params.probe_timeout);
-        let items = link.on_ack(seq, round_trip);
+        let items = link.on_ack(seq, cx.now.since(sent));
         if link.idle_since().is_some() {
             self.active.remove(&peer);
         }

@@ -122,11 +122,6 @@ impl Broadcast {
         self.links.get(peer).is_some_and(is_late)
     }
 
-    /// Returns true if most recent acks were late, which points to this node's own uplink.
-    pub(crate) const fn is_lagging(&self) -> bool {
-        self.links.late_acks.count_ones() > u8::BITS / 2
-    }
-
     /// Returns true if something is queued for a peer, or in flight to it.
     pub(crate) fn is_sending(&self, peer: PeerId) -> bool {
         let link = self.links.get(peer);

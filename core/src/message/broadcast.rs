@@ -93,8 +93,9 @@ pub(crate) enum Payload<'a> {
 pub(crate) struct Batch<'a> {
     #[serde(borrow)]
     pub(crate) from: RawName<'a>,
-    /// `None` in a report. Otherwise it keeps relays from dropping an equal batch as a duplicate.
-    pub(crate) seq: Option<u8>,
+    /// The root's wall time in quarter seconds, or `None` in a report. It also keeps relays from
+    /// dropping an equal batch as a duplicate.
+    pub(crate) sent: Option<u8>,
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub(crate) updates: &'a [u8],
 }

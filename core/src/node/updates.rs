@@ -82,7 +82,7 @@ impl Node {
 
     /// Applies a report or a batch that `relay` has passed to this node.
     pub(super) fn on_batch(&mut self, batch: &Batch<'_>, relay: SocketAddr) {
-        let is_report = batch.seq.is_none();
+        let is_report = batch.sent.is_none();
         let source = if is_report {
             Source::Local
         } else {
@@ -90,6 +90,7 @@ impl Node {
         };
         let (mut bytes, mut count) = (batch.updates, 0);
         let (mut name, mut accuser) = (Vec::new(), Vec::new());
+        let is_recent = batch::is_recent(batch, &self.cx);
         let (mut is_trusted, mut is_direct) = (None, None);
         while let Some(update) = codec::decode(&mut bytes, &mut name) {
             count += 1;
@@ -128,13 +129,10 @@ impl Node {
                                 .batcher
                                 .trusts(batch.from, members, &self.broadcast, &self.cx)
                     };
-                    let is_verdict = !is_report
+                    let is_verdict = is_recent
                         && members.named(name).is_some_and(is_meant)
                         && *is_trusted.get_or_insert_with(trusts);
                     self.apply_dead(&accusation(number, batch.from), is_verdict, source);
-                }
-                Update::LateVerdict(number) => {
-                    self.on_dead(&accusation(number, batch.from), source)
                 }
                 Update::Left(number) => self.on_dead(&accusation(number, name), source),
                 Update::Notice(number) if name == self.cx.name => {

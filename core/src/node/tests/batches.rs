@@ -73,9 +73,11 @@ fn receive_from(
 ) {
     let (from, mut encoder) = (name(roots(cluster)[rank]), Encoder::default());
     encoder.push(b"node-7", update);
+    let mut sender = cluster.nodes[roots(cluster)[rank]].cx.clone();
+    sender.advance(cluster.nodes[node].cx.now);
     let batch = Batch {
         from: (&from).into(),
-        seq: Some(0),
+        sent: Some(crate::batch::ticks(&sender)),
         updates: &encoder.bytes,
     };
     cluster.nodes[node].on_batch(&batch, relay);
@@ -291,21 +293,35 @@ fn a_join_reports_all_members_although_they_outnumber_the_pending_actions() {
 }
 
 /// Returns the status of node 7 at node 0 after a lasting suspicion and a verdict of the root.
-fn status_after_verdict(mut cluster: Cluster, is_late: bool) -> Option<Status> {
+fn status_after_verdict(mut cluster: Cluster) -> Option<Status> {
     receive(&mut cluster, 0, 0, Update::SuspectOfRoot(1));
     cluster.nodes[0].cx.advance(cluster.now + 3 * SECOND);
-    let verdict = match is_late {
-        true => Update::LateVerdict(1),
-        false => Update::Dead(1, fingerprint(&cluster.nodes[7].own_record().profile)),
-    };
+    let verdict = Update::Dead(1, fingerprint(&cluster.nodes[7].own_record().profile));
     receive(&mut cluster, 0, 0, verdict);
     cluster.status(0, 7)
 }
 
 #[test]
-fn a_late_verdict_is_verified() {
-    assert_eq!(status_after_verdict(cluster(), false), Some(Status::Failed));
-    assert_eq!(status_after_verdict(cluster(), true), Some(Status::Alive));
+fn a_verdict_that_was_sent_long_ago_is_verified() {
+    for (age, status) in [(1, Status::Failed), (2, Status::Alive), (6, Status::Alive)] {
+        let mut cluster = cluster();
+        let (root, now) = (roots(&cluster)[0], cluster.now);
+        cluster.nodes[root].set_wall_time(1_000 * SECOND, now);
+        cluster.nodes[0].set_wall_time((1_000 + age) * SECOND, now);
+        assert_eq!(status_after_verdict(cluster), Some(status));
+    }
+}
+
+#[test]
+fn a_cluster_with_very_short_suspicions_gossips() {
+    for (suspicion_mult, uses_batches) in [(2, false), (3, true)] {
+        let config = Config {
+            suspicion_mult,
+            ..Config::lan()
+        };
+        let cluster = Cluster::joined(33, config);
+        assert_eq!(cluster.nodes[0].uses_batches(), uses_batches);
+    }
 }
 
 #[test]
@@ -313,11 +329,11 @@ fn a_node_that_cannot_decrypt_a_peer_verifies_the_verdicts() {
     let mut cluster = cluster();
     let Node { transport, cx, .. } = &mut cluster.nodes[0];
     transport.envelope.not_decrypted(addr(1), cx);
-    assert_eq!(status_after_verdict(cluster, false), Some(Status::Alive));
+    assert_eq!(status_after_verdict(cluster), Some(Status::Alive));
 }
 
 #[test]
-fn a_root_with_a_slow_uplink_notices_that_and_is_passed_over() {
+fn a_root_with_a_slow_uplink_is_passed_over() {
     let mut cluster = cluster();
     let (root, member) = (roots(&cluster)[0], roots(&cluster)[50]);
     for node in &mut cluster.nodes {
@@ -332,7 +348,6 @@ fn a_root_with_a_slow_uplink_notices_that_and_is_passed_over() {
             .unwrap();
     }
     cluster.run(10 * SECOND);
-    assert!(cluster.nodes[root].broadcast.is_lagging());
     assert_eq!(refute(&mut cluster, member, SECOND / 2), NODES);
 }
 

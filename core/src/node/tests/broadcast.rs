@@ -214,9 +214,14 @@ fn arbitrary_payloads_do_not_stop_a_node() {
             })
             .encode();
         } else if round % 4 == 1 {
-            let (from, seq) = ((&sender).into(), (round % 8 == 1).then_some(0));
+            let (from, sent) = ((&sender).into(), (round % 8 == 1).then_some(0));
             let updates = &[b"\0\x06node-2", &payload[..]].concat();
-            payload = Payload::Batch(crate::message::Batch { from, seq, updates }).encode();
+            payload = Payload::Batch(crate::message::Batch {
+                from,
+                sent,
+                updates,
+            })
+            .encode();
         }
         let (span, members) = (rng.next_u64() >> rng.below(64), rng.next_u32());
         let mut items = Vec::new();
