@@ -1,27 +1,22 @@
-//! The faults of a scenario. Each kind is a type in its own file, which defines its keys,
+//! The faults of a scenario. Each kind is a type that defines its keys,
 //! validation, effect and counters.
 //!
 //! CONTRIBUTING.md has the recipe for a new one.
 
-mod block;
+mod affected;
 mod crash;
 mod drift;
 mod force_leave;
 mod join;
 mod keys;
 mod kind;
-mod leave;
 mod link;
 mod namesake;
 mod narrow;
 mod network;
 mod partition;
-mod pause;
 mod poison;
-mod power_off;
 mod query;
-mod relocate;
-mod rename;
 mod restart;
 mod reuse_address;
 mod rotate;
@@ -29,7 +24,6 @@ mod sides;
 mod slander;
 mod slow;
 mod stutter;
-mod translate;
 
 use std::time::Duration;
 
@@ -57,14 +51,8 @@ pub use slander::Slander;
 pub use slow::Slow;
 pub use stutter::Stutter;
 
-use block::Block;
+use affected::{Block, Leave, Move, Pause, PowerOff, Rename, Translate};
 pub(super) use kind::{About, Case, Course, Kind};
-use leave::Leave;
-use pause::Pause;
-use power_off::PowerOff;
-use relocate::Move;
-use rename::Rename;
-use translate::Translate;
 
 /// The nodes that a fault affects.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
