@@ -94,6 +94,8 @@ pub(crate) struct Host {
     pub(crate) disk: Option<Box<Disk>>,
     /// Whether it has changed its address or shared its name.
     pub(crate) moved: bool,
+    /// Whether it has ever left, or been forced to.
+    pub(crate) has_left: bool,
     /// The highest incarnation of its earlier processes.
     pub(super) past_incarnation: u32,
     /// The time of the last fault or disruptive command.
@@ -150,6 +152,7 @@ impl Host {
             inputs_since_tick: 0,
             disk: None,
             moved: false,
+            has_left: false,
             past_incarnation: 0,
             disturbed: Instant::ZERO,
             ended: Instant::ZERO,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serf_core::keyring::Keyring;
 use serf_core::{
-    CommandError, CommandId, Instant, KeyOperation, LamportTime, Node, QueryKey, QueryParams,
+    CommandError, CommandId, Instant, KeyOperation, LamportTime, Name, Node, QueryKey, QueryParams,
     RespondError, StateBatch, StateScope, Tags,
 };
 
@@ -57,6 +57,7 @@ impl World {
     pub fn leave(&mut self, node: usize) -> Result<CommandId, CommandError> {
         // Set first, because a node without peers stops while the command is drained.
         let before = std::mem::replace(&mut self.hosts[node].leaving, true);
+        self.hosts[node].has_left = true;
         let accepted = self.command(node, Operation::Leave, Node::leave);
         if accepted.is_err() {
             self.hosts[node].leaving = before;
@@ -75,6 +76,9 @@ impl World {
         member: &str,
         prune: bool,
     ) -> Result<CommandId, CommandError> {
+        if let Some(index) = Name::new(member).ok().and_then(|it| self.index_of(&it)) {
+            self.hosts[index].has_left = true;
+        }
         self.command(node, Operation::ForceLeave, |it, now| {
             it.force_leave(member, prune, now)
         })

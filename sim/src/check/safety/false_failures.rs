@@ -19,6 +19,7 @@ const GRACE: Duration = Duration::from_secs(60);
 /// - A healthy node never declares a member failed that was running, and reachable without loss from
 ///   it and from most of the cluster, throughout. With the `lan` settings that means the last three
 ///   seconds. Nodes with [`Lifeguard::suspicion`](serf_core::Lifeguard::suspicion) off are exempt.
+/// - A member is listed as left only if it has left, or was forced to.
 /// - In a converged world with lossless links, no node lists a running peer as failed.
 ///
 /// The tally counts every running node that is declared failed. It is a false failure if it breaks
@@ -50,15 +51,11 @@ impl FalseFailures {
 /// Returns `true` if no fault other than packet loss explains a verdict on a running member.
 fn is_false(world: &World, observer: usize, member: usize, excuse: Option<Excuse>) -> bool {
     let (one, other) = (&world.hosts[observer], &world.hosts[member]);
-    let disturbed = || {
-        one.disturbed
-            .max(other.disturbed)
-            .max(world.network.disturbed)
-    };
+    let disturbed = [one.disturbed, other.disturbed, world.network.disturbed];
     let unexplained = matches!(excuse, Some(Excuse::None | Excuse::Network));
     world.network.connects(observer, member)
         && (one.is_healthy() && other.is_healthy())
-        && (unexplained || disturbed() + GRACE < world.now())
+        && (unexplained || disturbed.iter().all(|&it| it + GRACE < world.now()))
 }
 
 impl Check for FalseFailures {
@@ -88,6 +85,10 @@ impl Check for FalseFailures {
         let Some(member) = world.index_of(name) else {
             return Ok(());
         };
+        let may_leave = world.hosts[member].has_left || world.hosts[member].moved;
+        if change.cause == Cause::Departed && !may_leave && world.faults().forged_datagrams == 0 {
+            bail!("node {node} lists {name} as left, although it never left");
+        }
         // A change from left to failed is no verdict: the member was already down at this node.
         let had_left = self.left.replace(node, member, leaves.into()) > 0;
         let was_down = had_left || change.cause == Cause::LeaveWithdrawn;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serf_core::keyring::Keyring;
 use serf_core::{
-    Answer, Config, KeyOperation, Node, Outcome, QueryParams, Request, StateBatch, StateScope,
-    StreamFailure,
+    Answer, Config, KeyOperation, Node, Outcome, QueryKey, QueryParams, Request, StateBatch,
+    StateScope, StreamFailure,
 };
 
 use super::{FreshWork, PAUSE, Pending, Step, wait};
@@ -22,12 +22,26 @@ const FLOOD_BYTES: usize = 2 << 20;
 /// The legacy members that any gateway serves.
 const GATEWAY_FOLLOWERS: usize = 4;
 
+/// Two rounds of probes fit in the settling time.
+const SMALL_CLUSTER: u32 = 32;
 const FIRST_PROTOCOL_WITH_QUERIES: u8 = 4;
 
 /// Key operations are gossiped, so an operator repeats one that has missed a member.
 const KEY_ATTEMPTS: usize = 5;
 
 impl FreshWork<'_> {
+    /// Requires that a node of a small cluster probes each peer, which tells it the peer's coordinate.
+    pub(super) fn probes(&mut self) -> Step {
+        let (node, size) = (self.any_node(), self.world.len() as u32);
+        if size > SMALL_CLUSTER || !self.world.is_tree_only() {
+            return Ok(());
+        }
+        let names = Vec::from_iter(self.nodes.iter().map(|&it| self.world.name(it).clone()));
+        self.until_all("each peer is probed", |index, it| {
+            index != node || names.iter().all(|name| it.coordinate(name).is_some())
+        })
+    }
+
     pub(super) fn events(&mut self, is_tree: bool) -> Step {
         let large = self.world.params.user_event_size_limit.saturating_sub(170);
         let (size, count) = match is_tree {
@@ -46,12 +60,9 @@ impl FreshWork<'_> {
         }
         // Gossip with so few retransmissions is not meant to reach every node.
         let reaches_all = is_tree || self.world.params.retransmit_mult > 1;
+        let legacy = self.nodes.iter().filter(|&&it| !self.world.uses_tree(it));
+        let legacy = legacy.count();
         // Gateways serve a few legacy members without the help of gossip or push/pull.
-        let legacy = self
-            .nodes
-            .iter()
-            .filter(|&&it| !self.world.uses_tree(it))
-            .count();
         let has_gateways = (1..=GATEWAY_FOLLOWERS).contains(&legacy)
             && self.nodes.len() > legacy + 1
             && self.world.uses_tree(senders[0])
@@ -68,7 +79,11 @@ impl FreshWork<'_> {
         };
         wait(self.world, limit, "fresh events reach all nodes", |world| {
             !reaches_all || self.nodes.iter().all(|&it| has_all(world, it))
-        })
+        })?;
+        match has_gateways {
+            true => self.query(senders[0], false),
+            false => Ok(()),
+        }
     }
 
     /// Changes tags, a node's keys and the cluster's keys, and sends a direct message.
@@ -115,12 +130,21 @@ impl FreshWork<'_> {
         self.require("only the node with a tag handles its query", is_filtered)
     }
 
-    /// Sends a query. Queries are not repaired, so only a retransmission makes up for `lose_first`.
-    pub(super) fn query(&mut self, lose_first: bool) -> Step {
+    /// Sends a query that outlasts the run. A tag filter keeps it from ending early.
+    pub(super) fn unanswered_query(&mut self, node: usize) -> Option<QueryKey> {
+        let params = QueryParams {
+            filter_tags: [("absent".to_owned(), "tag".to_owned())].into(),
+            timeout: Some(10 * self.limit),
+            ..QueryParams::default()
+        };
+        self.world.query(node, "open", b"", &params).ok()
+    }
+
+    /// Sends two queries. They are not repaired, so only a retransmission makes up for `lose_first`.
+    pub(super) fn query(&mut self, node: usize, lose_first: bool) -> Step {
         if !self.has_queries() {
             return Ok(());
         }
-        let node = self.any_node();
         let params = QueryParams {
             request_ack: !lose_first && self.pick(&[false, true]),
             relay_factor: self.pick(&[0, 0, 2]),
@@ -128,8 +152,16 @@ impl FreshWork<'_> {
             ..QueryParams::default()
         };
         let cut = lose_first.then(|| self.cut_off(node));
-        let query = self.world.query(node, "fresh", b"", &params);
+        // Concurrent queries have the same Lamport time.
+        let other = Some(self.any_node()).filter(|&it| self.world.uses_tree(it));
+        let senders = [node, other.unwrap_or(node)];
+        let queries = senders.map(|it| (it, self.world.query(it, "fresh", b"", &params)));
         cut.into_iter().for_each(|cut| self.world.heal(cut));
+        let mut queries = queries.into_iter();
+        queries.try_for_each(|(node, query)| self.all_answer(node, query.ok(), lose_first))
+    }
+
+    fn all_answer(&mut self, node: usize, query: Option<QueryKey>, lose_first: bool) -> Step {
         let answered = |world: &World| {
             let answers = query.iter().flat_map(|&query| world.answers(node, query));
             let responses = answers.filter(|it| matches!(it, Answer::Response { .. }));
@@ -141,10 +173,10 @@ impl FreshWork<'_> {
         };
         wait(self.world, self.limit, what, answered)?;
         let mut ended = self.world.hosts[node].ended_queries.iter();
-        let has_ended = ended.any(|it| Ok(it.0) == query);
+        let has_ended = ended.any(|it| Some(it.0) == query);
         self.require("a query ends with its last response", has_ended)?;
         self.until_all("all query clocks pass a fresh query", |_, node| {
-            query.as_ref().is_ok_and(|it| it.ltime < node.query_time())
+            query.is_some_and(|it| it.ltime < node.query_time())
         })
     }
 
@@ -216,7 +248,7 @@ impl FreshWork<'_> {
         Ok((command, request))
     }
 
-    /// Replaces the primary key of an encrypted cluster, and then lets one node use the old key.
+    /// Replaces the primary key of an encrypted cluster, and then restarts a node with the old key or none.
     pub(super) fn rotate_key(&mut self) -> Step {
         let node = self.any_node();
         let before = self.world.node(node).and_then(Node::keyring).cloned();
@@ -234,8 +266,15 @@ impl FreshWork<'_> {
             node.keyring().is_some_and(is_rotated)
         })?;
         self.key_operation(node, &KeyOperation::List)?;
-        self.world.set_keyring(node, Keyring::new(old));
-        self.keep_out(node, "nothing under a removed key gets in")
+        let peer = self.nodes[usize::from(self.nodes[0] == node)];
+        self.world.crash(node);
+        let list = self.submit(peer, |it| it.key_operation(peer, &KeyOperation::List))?;
+        let (outcome, name) = (self.outcome(list)?, self.world.name(node));
+        let is_named = matches!(outcome, Outcome::Keys(it) if it.silent.contains(name));
+        self.require("a key report names a silent member", is_named)?;
+        self.world.hosts[node].keyring = self.pick(&[false, true]).then(|| Keyring::new(old));
+        self.world.start(node);
+        self.keep_out(node, "nothing under a removed key, or none, gets in")
     }
 
     fn key_operation(&mut self, node: usize, operation: &KeyOperation) -> Step {

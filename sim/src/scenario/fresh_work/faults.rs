@@ -17,13 +17,15 @@ impl FreshWork<'_> {
         let stop = self.pick(&[Op::Crash, Op::PowerOff, Op::Leave]);
         let name = self.world.name(victim).clone();
         self.nodes.retain(|&it| it != victim);
+        let (node, prune) = (self.any_node(), self.pick(&[false, true]));
+        let leaves = matches!(stop(victim), Op::Leave(_));
+        let open_query = leaves.then(|| self.unanswered_query(victim)).flatten();
         self.world.apply(stop(victim));
         self.until_all("all nodes notice that a node has stopped", |_, node| {
             node.member(&name)
                 .is_none_or(|it| matches!(it.status(), Status::Failed | Status::Left))
         })?;
         self.world.run_for(PAUSE)?;
-        let (node, prune) = (self.any_node(), self.pick(&[false, true]));
         let accepted = self.world.force_leave(node, &name, prune).is_ok();
         let is_gone = |world: &World, node: usize| {
             let member = world.node(node).and_then(|it| it.member(&name));
@@ -34,7 +36,24 @@ impl FreshWork<'_> {
             let has_spread = self.nodes.len() == 1 || others.clone().any(|&it| is_gone(world, it));
             accepted && is_gone(world, node) && has_spread
         })?;
+        let is_down = |world: &World| !world.hosts[victim].is_up();
+        wait(self.world, self.limit, "a leave ends", is_down)?;
+        let has_ended = open_query.is_none_or(|it| self.world.query_summary(victim, it).is_some());
+        self.require("a leave ends the open queries", has_ended)?;
         Ok(victim)
+    }
+
+    /// Removes a node in the instant of its crash, which no peer has noticed yet.
+    pub(super) fn early_prune(&mut self) -> Step {
+        let (node, victim) = self.two_nodes();
+        let name = self.world.name(victim).clone();
+        self.nodes.retain(|&it| it != victim);
+        self.world.crash(victim);
+        let _ = self.world.force_leave(node, &name, true);
+        self.until_all("a prune waits for the failure", |index, it| {
+            let status = it.member(&name).map(|it| it.status());
+            status.is_none() || index != node && status != Some(Status::Alive)
+        })
     }
 
     /// Restarts a node from its snapshot, and sends an event while it is down.
@@ -91,9 +110,12 @@ impl FreshWork<'_> {
         if !self.world.params.resolve_conflicts || !self.has_queries() {
             return Ok(());
         }
-        self.until_stopped(node)?;
         self.world.share_name(node, holder);
         self.start_and_join(node, seed, false);
+        // A higher incarnation must not win the name.
+        for nth in 0..self.pick(&[0, 8]) {
+            self.add_tag(node, &nth.to_string());
+        }
         wait(self.world, self.limit, "a namesake gives way", |world| {
             world.state(node) == State::Left && world.state(holder) == State::Running
         })
@@ -102,7 +124,10 @@ impl FreshWork<'_> {
     /// Starts a stopped node without state, at its old address or a new one.
     pub(super) fn newcomer(&mut self, node: usize) -> Step {
         let (seed, replay) = (self.any_node(), self.pick(&[false, true]));
-        self.until_stopped(node)?;
+        let has_left = self.world.state(node) == State::Left;
+        let disk = self.world.hosts[node].disk.as_mut().filter(|it| !it.full);
+        let remembers = disk.is_some_and(|it| has_left && !it.open().alive().is_empty());
+        self.require("a leave clears the snapshot", !remembers)?;
         if self.pick(&[false, true]) {
             self.world.relocate(node);
         }
@@ -130,30 +155,31 @@ impl FreshWork<'_> {
             });
         }
         self.world.hosts[banned].refused = true;
+        if self.pick(&[false, true]) {
+            self.world.crash(banned);
+            self.world.relocate(banned);
+            self.world.start(banned);
+        }
         self.keep_out(banned, "nothing of a banned member gets in")?;
         self.until_all("a ban removes the member", |_, it| {
             it.member(&names[0]).is_none()
         })
     }
 
-    /// Lets a node send an event and write a key, which must reach no other node. Then stops it.
+    /// Lets a node send an event, write a key and join, which must reach no other node. Then stops it.
     pub(super) fn keep_out(&mut self, node: usize, what: &str) -> Step {
         self.nodes.retain(|&it| it != node);
         let before: Vec<u64> = (0..self.world.len()).map(|it| self.delivered(it)).collect();
         let batch = StateBatch::new().set("refused", "write");
         let _ = self.world.user_event(node, "refused", b"");
         let _ = self.world.write_state(node, StateScope::Cluster, &batch);
+        let _ = self.world.join(node, &self.nodes[..1]);
         self.world.run_for(PAUSE)?;
         self.world.crash(node);
         let is_kept_out = self.world.nodes().all(|(index, it)| {
             it.counters().user_events == before[index] && !has_key(it, "refused")
         });
         self.require(what, is_kept_out)
-    }
-
-    fn until_stopped(&mut self, node: usize) -> Step {
-        let is_down = |world: &World| !world.hosts[node].is_up();
-        wait(self.world, self.limit, "a leave ends", is_down)
     }
 
     pub(super) fn start_and_join(&mut self, node: usize, seed: usize, replay: bool) {

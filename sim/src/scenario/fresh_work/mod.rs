@@ -53,24 +53,27 @@ pub(super) fn run(world: &mut World, limit: Duration) -> Step {
         limit,
     };
     let is_tree = work.world.is_tree_only();
+    work.probes()?;
     work.events(is_tree)?;
     if is_tree {
         work.updates()?;
         work.request(true)?;
-        work.query(false)?;
+        let node = work.any_node();
+        work.query(node, false)?;
         work.filtered_query()?;
     } else {
         work.world.run_for(PAUSE)?;
     }
     let stopped = work.lone_failure()?;
     if is_tree && work.nodes.len() > 1 {
-        work.query(true)?;
+        let node = work.any_node();
+        work.query(node, true)?;
         work.restart()?;
         work.world.run_until_converged(limit)?;
         work.world.run_for(PAUSE)?;
         // One of these for each seed keeps a sweep cheap.
         let is_encrypted = work.world.hosts[work.nodes[0]].keyring.is_some();
-        match below(&mut work.rng, if is_encrypted { 16 } else { 10 }) {
+        match below(&mut work.rng, if is_encrypted { 18 } else { 12 }) {
             // Without push/pull and redials, a cluster does not recover from every fault.
             _ if work.world.settling_time().is_none() => {}
             0 => work.backpressure()?,
@@ -83,6 +86,8 @@ pub(super) fn run(world: &mut World, limit: Duration) -> Step {
             7 => work.isolation()?,
             8 => work.foreign_successor()?,
             9 => work.unanswered_requests()?,
+            10 => work.early_prune()?,
+            11 => work.lost_datagrams()?,
             _ => work.rotate_key()?,
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serf_core::{Node, Status};
 
 use super::{FreshWork, PAUSE, Step, wait};
-use crate::{Cut, CutId, Latency, Link, World};
+use crate::{Cut, CutId, Latency, Link, Traffic, World};
 
 /// A latency at which a fault can be placed between two segments of a stream.
 const SLOW_LINK: Duration = Duration::from_millis(20);
@@ -13,10 +13,8 @@ const SLOW_LINK: Duration = Duration::from_millis(20);
 impl FreshWork<'_> {
     /// Cuts the path between two nodes, until one of them has probed the other through a helper.
     pub(super) fn broken_path(&mut self) -> Step {
-        let ((one, other), params) = (self.two_nodes(), &self.world.params);
-        let indirect_stage = params.probe_interval.saturating_sub(params.probe_timeout);
-        let is_too_far = 5 * self.world.network.longest_latency() > indirect_stage;
-        if self.nodes.len() < 3 || params.indirect_checks == 0 || is_too_far {
+        let (one, other) = self.two_nodes();
+        if self.nodes.len() < 3 || self.world.params.indirect_checks == 0 || self.is_too_far() {
             return Ok(());
         }
         let count = |node: &Node| node.counters().probes_saved_by_helpers;
@@ -26,6 +24,25 @@ impl FreshWork<'_> {
         let limit = self.limit + self.world.params.probe_interval * 2 * self.nodes.len() as u32;
         let is_saved = |world: &World| saved(world) != before;
         wait(self.world, limit, "a helper relays a probe", is_saved)?;
+        self.world.heal(cut);
+        Ok(())
+    }
+
+    /// Drops all datagrams to and from a node, until a ping over a stream has saved a probe of it.
+    pub(super) fn lost_datagrams(&mut self) -> Step {
+        let node = self.any_node();
+        if !self.world.params.stream_ping || self.is_too_far() {
+            return Ok(());
+        }
+        let counters = |world: &World| world.node(node).map(|it| *it.counters());
+        let before = counters(self.world).unwrap_or_default();
+        let cut = Cut::between([node], self.nodes.iter().copied().filter(|&it| it != node));
+        let cut = self.world.cut(cut.only(Traffic::Datagrams));
+        wait(self.world, self.limit, "a stream saves a probe", |world| {
+            let now = counters(world).unwrap_or_default();
+            now.probes_saved_by_stream > before.probes_saved_by_stream
+                && now.failed_probes == before.failed_probes
+        })?;
         self.world.heal(cut);
         Ok(())
     }
@@ -115,6 +132,12 @@ impl FreshWork<'_> {
         self.world.run_for(self.world.params.reconnect_interval)?;
         let is_apart = self.world.node(node).map(Node::member_count) == Some(2);
         self.require("two clusters stay apart", is_apart)
+    }
+
+    /// Returns `true` if two round trips may not fit in the second stage of a probe.
+    fn is_too_far(&self) -> bool {
+        let params = &self.world.params;
+        params.probe_timeout + 5 * self.world.network.longest_latency() > params.probe_interval
     }
 
     pub(super) fn cut_off(&mut self, node: usize) -> CutId {
