@@ -22,8 +22,9 @@ const ROUNDING: Duration = Duration::from_secs(1);
 /// Checks cluster keys in a world with [wrong wall clocks](World::set_wall_clock_offset).
 ///
 /// - A write replaces the value at its node, whatever the clocks.
-/// - A node returns to a value that it has replaced only after concurrent writes, and only from a value that
-///   is no later by the writers' clocks, give or take a minute, or that came from the future.
+/// - A node returns to a value that it has replaced only after concurrent writes, or writes of two differently
+///   wrong clocks. The value that yields is no later by the writers' clocks, give or take a minute, or came
+///   from the future.
 /// - A node that takes a value from more than a minute ahead of its own clock emits
 ///   [`Event::ClockSkew`], unless it has done so in the last minute.
 /// - A reported lead is no larger than that of some write.
@@ -53,6 +54,8 @@ struct Key {
     latest: Option<String>,
     /// Whether a node has written the key without showing the latest write.
     has_concurrent_writes: bool,
+    /// The offsets of the writers' wrong clocks.
+    offsets: BTreeSet<i64>,
     /// By node: the value that it shows, and those that it has shown.
     shown: BTreeMap<usize, (Option<String>, BTreeSet<String>)>,
 }
@@ -77,7 +80,7 @@ impl ClockSkew {
             let was_ahead = replaced.as_ref().is_some_and(|it| key.ahead.contains(it));
             let replaced = replaced.and_then(|it| *key.written.get(&it)?);
             let yields = was_ahead || replaced <= Some(written + MAX_SKEW);
-            let corrects = key.has_concurrent_writes && yields;
+            let corrects = (key.has_concurrent_writes || key.offsets.len() > 1) && yields;
             if !earlier.insert(text.clone()) && !corrects {
                 bail!("node {node} went back to {text:.12} for {name}");
             }
@@ -110,6 +113,7 @@ impl Check for ClockSkew {
                 self.latest_wall_time = self.latest_wall_time.max(wall_time);
                 let mut clocks = seen.world.hosts.iter().map(|it| it.wall_time(seen.at));
                 let leads = clocks.any(|it| it + MAX_SKEW < wall_time);
+                let is_wrong = u128::from(host.wall_offset.unsigned_abs()) > MAX_SKEW.as_millis();
                 let writes = batch.iter().filter(|it| it.2.is_none());
                 for (key, text) in BTreeMap::from_iter(writes.map(|it| (it.0, it.1))) {
                     if copy_at(seen.world, node).get(key) != text {
@@ -118,15 +122,15 @@ impl Check for ClockSkew {
                     let key = self.keys.entry(key.to_owned()).or_default();
                     let shown = key.shown.get(&node).and_then(|it| it.0.as_deref());
                     key.has_concurrent_writes |= shown != key.latest.as_deref();
+                    key.offsets.extend(is_wrong.then_some(host.wall_offset));
                     key.latest = text.map(str::to_owned);
                     let is_ahead =
                         |it: &&str| key.written.get(*it) > Some(&Some(wall_time + MAX_SKEW));
                     let values = [shown.filter(is_ahead), text.filter(|_| leads)];
                     key.ahead
                         .extend(values.into_iter().flatten().map(str::to_owned));
-                    let written = &mut key.written;
                     if let Some(text) = text.map(str::to_owned) {
-                        let entry = written.entry(text).and_modify(|time| *time = None);
+                        let entry = key.written.entry(text).and_modify(|time| *time = None);
                         entry.or_insert(Some(wall_time));
                     }
                 }

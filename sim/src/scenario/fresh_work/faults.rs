@@ -6,6 +6,9 @@ use super::{FreshWork, PAUSE, Step, wait};
 use crate::check::Operation;
 use crate::{Cut, Failure, Op, State, World};
 
+/// More nodes than a suspect has observers.
+const LARGE_CLUSTER: usize = 64;
+
 fn has_key(node: &Node, key: &str) -> bool {
     node.cluster_state().is_some_and(|it| it.get(key).is_some())
 }
@@ -20,11 +23,19 @@ impl FreshWork<'_> {
         let (node, prune) = (self.any_node(), self.pick(&[false, true]));
         let leaves = matches!(stop(victim), Op::Leave(_));
         let open_query = leaves.then(|| self.unanswered_query(victim)).flatten();
+        let pings = |it: &Node| it.counters().verification_pings;
+        let before = Vec::from_iter((0..self.world.len()).map(|it| self.world.node(it).map(pings)));
         self.world.apply(stop(victim));
         self.until_all("all nodes notice that a node has stopped", |_, node| {
             node.member(&name)
                 .is_none_or(|it| matches!(it.status(), Status::Failed | Status::Left))
         })?;
+        let has_observers = self.nodes.len() > LARGE_CLUSTER
+            && self.world.is_tree_only()
+            && self.world.nodes().all(|it| it.1.counters().batches > 0);
+        let is_spared = |(index, it): (usize, &Node)| before[index] == Some(pings(it));
+        let is_cheap = !has_observers || self.world.nodes().any(is_spared);
+        self.require("not all nodes of a large cluster verify a stop", is_cheap)?;
         self.world.run_for(PAUSE)?;
         let accepted = self.world.force_leave(node, &name, prune).is_ok();
         let is_gone = |world: &World, node: usize| {
@@ -64,14 +75,20 @@ impl FreshWork<'_> {
         }
         self.world.set_disk_full(node, false);
         let clocks = |it: &Node| [it.member_time(), it.event_time(), it.query_time()];
+        // The two events have the same Lamport time, so only the cursors tell them apart.
+        let _ = self.world.user_event(node, "last", b"");
         let before = self.world.node(node).map(clocks);
+        let members = self.world.node(node).into_iter().flat_map(Node::members);
+        let members = Vec::from_iter(members.filter(|it| it.status() != Status::Left));
         self.world.shut_down(node);
         let sent = self.world.user_event(sender, "missed", b"").is_ok();
         self.world.run_for(PAUSE)?;
         self.world.restore(node);
         // No time passes, so no peer can have supplied it.
-        let restored = self.world.node(node).is_some_and(|it| has_key(it, "fresh"));
-        self.require("a snapshot restores the cluster's keys", restored)?;
+        let lists_all = |node: &Node| members.iter().all(|it| node.member(it.name()).is_some());
+        let restored = self.world.node(node).filter(|it| has_key(it, "fresh"));
+        let restored = restored.is_some_and(lists_all);
+        self.require("a snapshot restores the members and keys", restored)?;
         let after = self.world.node(node).map(clocks).into_iter().flatten();
         let continued = after
             .zip(before.into_iter().flatten())

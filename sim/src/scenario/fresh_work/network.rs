@@ -74,8 +74,11 @@ impl FreshWork<'_> {
     pub(super) fn isolation(&mut self) -> Step {
         let (node, peer) = self.two_nodes();
         let (name, absence) = (self.world.name(node).clone(), self.limit);
-        if self.world.params.reconnect_timeout < 4 * absence {
-            return Ok(());
+        // Once the sides have reaped each other, only the address of a join connects them.
+        let reaps = self.world.params.reconnect_timeout < 4 * absence;
+        if reaps {
+            let join = self.submit(node, |it| it.join(node, &[peer]))?;
+            self.outcome(join)?;
         }
         self.world.set_seeds(node, &[node], false);
         let cut = self.cut_off(node);
@@ -89,7 +92,7 @@ impl FreshWork<'_> {
         if self.pick(&[false, true]) {
             self.world.run_for(absence)?;
             // Afterwards, only the snapshot connects the two sides.
-            if self.world.hosts[node].disk.is_some() && self.pick(&[false, true]) {
+            if !reaps && self.world.hosts[node].disk.is_some() && self.pick(&[false, true]) {
                 let _ = self.world.force_leave(peer, &name, true);
                 self.world.shut_down(node);
                 self.world.restore(node);
