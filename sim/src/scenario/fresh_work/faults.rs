@@ -32,9 +32,10 @@ impl FreshWork<'_> {
         })?;
         let has_observers = self.nodes.len() > LARGE_CLUSTER
             && self.world.is_tree_only()
-            && self.world.nodes().all(|it| it.1.counters().batches > 0);
-        let is_spared = |(index, it): (usize, &Node)| before[index] == Some(pings(it));
-        let is_cheap = !has_observers || self.world.nodes().any(is_spared);
+            && self.world.nodes().any(|it| it.1.counters().batches > 0);
+        let is_spared = |&&it: &&usize| before[it] == self.world.node(it).map(pings);
+        let spared = self.nodes.iter().filter(is_spared).count();
+        let is_cheap = !has_observers || spared > self.nodes.len() / 8;
         self.require("not all nodes of a large cluster verify a stop", is_cheap)?;
         self.world.run_for(PAUSE)?;
         let accepted = self.world.force_leave(node, &name, prune).is_ok();

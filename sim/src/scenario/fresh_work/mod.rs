@@ -76,6 +76,8 @@ pub(super) fn run(world: &mut World, limit: Duration) -> Step {
         match below(&mut work.rng, if is_encrypted { 18 } else { 12 }) {
             // Without push/pull and redials, a cluster does not recover from every fault.
             _ if work.world.settling_time().is_none() => {}
+            // Few seeds reap members this soon, so those prefer the step that needs it.
+            ..4 if work.world.params.reconnect_timeout < limit => work.isolation()?,
             0 => work.backpressure()?,
             1 => work.relayed_response()?,
             2 => work.namesake(stopped)?,

@@ -89,7 +89,7 @@ impl FreshWork<'_> {
         for event in ["first", "second"] {
             let _ = self.world.user_event(node, event, b"");
         }
-        if self.pick(&[false, true]) {
+        if reaps || self.pick(&[false, true]) {
             self.world.run_for(absence)?;
             // Afterwards, only the snapshot connects the two sides.
             if !reaps && self.world.hosts[node].disk.is_some() && self.pick(&[false, true]) {
