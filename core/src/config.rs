@@ -218,6 +218,8 @@ pub struct Config {
     pub max_inbound_streams: usize,
     /// The maximum number of members of any status. A full table evicts the members that have been
     /// gone longest. If there are none, new members are dropped and counted.
+    ///
+    /// Leave room for failed members: a node that evicts one at once can learn of it again from a peer.
     pub max_members: u32,
     /// The maximum number of concurrent indirect probes on behalf of peers.
     pub max_helper_probes: usize,

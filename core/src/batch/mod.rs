@@ -11,8 +11,10 @@
 //! update once. Repair recovers a lost report or batch.
 //!
 //! - `roots`: the choice of the root
+//! - `age`: whether a batch has arrived in time
 //! - `write`, `codec`: the content and the encoding of reports and batches
 
+pub(crate) mod age;
 pub(crate) mod codec;
 mod roots;
 mod write;
@@ -23,6 +25,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use self::age::{RootClock, ticks};
 use self::roots::Roots;
 pub(crate) use self::write::Kind;
 use self::write::encode;
@@ -44,10 +47,6 @@ const SMALL_CLUSTER: usize = 32;
 /// Gateways can serve one member without batches in this many.
 const MEMBERS_PER_UNBATCHED: usize = 16;
 
-/// A shorter suspicion can end before the refutation has found a way around an unreachable root.
-const MIN_SUSPICION_MULT: u32 = 3;
-/// The unit of a batch's time. One byte of these wraps after 64 seconds.
-const TICK: Duration = Duration::from_millis(250);
 /// The new members to which a root sends a batch directly. If there are more, they use repair.
 const MAX_ARRIVALS: usize = 256;
 
@@ -68,7 +67,6 @@ pub(crate) fn is_enabled(members: &Members, departed: usize, cx: &Cx) -> bool {
         && table.unbatched() * MEMBERS_PER_UNBATCHED <= table.live() + departed
         && cx.tree
         && cx.params.lifeguard.suspicion
-        && cx.params.suspicion_mult >= MIN_SUSPICION_MULT
         && cx.params.gossip_burst > 0
         && !cx.params.push_pull_interval.is_zero()
 }
@@ -81,6 +79,7 @@ pub(crate) struct Batcher {
     /// Whether a report has arrived since the last batch.
     is_root: bool,
     roots: Roots,
+    pub(crate) root_clock: RootClock,
     unacked: Option<Unacked>,
     /// The pause after the last batch. It doubles while updates keep arriving.
     hold: Duration,
@@ -311,21 +310,6 @@ impl Batcher {
         unacked.root = profile.id;
         unacked.updates.extend(sent);
     }
-}
-
-/// Returns `true` if a batch was sent within two probe intervals of now. The members in an older one
-/// may be back. A wrong wall clock mostly makes batches look old, which only costs pings.
-pub(crate) fn is_recent(batch: &Batch<'_>, cx: &Cx) -> bool {
-    let age = |sent| (ticks(cx).wrapping_sub(sent) as i8).unsigned_abs();
-    batch
-        .sent
-        .is_some_and(|it| TICK * age(it).into() < cx.params.probe_interval * 2)
-}
-
-/// Returns the time of a batch that is sent now.
-pub(crate) fn ticks(cx: &Cx) -> u8 {
-    let micros = cx.wall_micros().unwrap_or(cx.now.as_nanos() / 1_000);
-    (micros / TICK.as_micros() as u64) as u8
 }
 
 fn shortest_hold(cx: &Cx) -> Duration {

@@ -341,8 +341,8 @@ impl Node {
 
     /// Supplies the time since 1970 at `now`. Call it at the start, and when the system clock jumps.
     ///
-    /// It orders concurrent writes to cluster keys and coalesced events, and tells runs with the same seed apart. Without
-    /// it, a write to a cluster key is only known to follow the writes that this node has seen.
+    /// It orders concurrent writes to cluster keys and coalesced events, dates batches of verdicts, and tells runs with
+    /// the same seed apart. Without it, a write to a cluster key is only known to follow the writes that this node has seen.
     pub fn set_wall_time(&mut self, since_epoch: Duration, now: Instant) {
         self.begin_input(now, || Input::WallTime(since_epoch));
         if self.cx.wall.replace((since_epoch, now)).is_none() {

@@ -90,7 +90,8 @@ impl Node {
         };
         let (mut bytes, mut count) = (batch.updates, 0);
         let (mut name, mut accuser) = (Vec::new(), Vec::new());
-        let is_recent = batch::is_recent(batch, &self.cx);
+        let clock = &mut self.batcher.root_clock;
+        let is_recent = batch.sent.is_some_and(|it| clock.is_recent(it, &self.cx));
         let (mut is_trusted, mut is_direct) = (None, None);
         while let Some(update) = codec::decode(&mut bytes, &mut name) {
             count += 1;

@@ -13,6 +13,11 @@ const FIRST_PROTOCOL_WITH_TAGS: u8 = 3;
 const WARM_UP: Duration = Duration::from_secs(15);
 
 impl World {
+    /// Returns a bound on how far any two nodes' clocks have drifted apart.
+    pub(crate) fn total_drift(&self) -> Duration {
+        self.hosts.iter().map(|it| it.clock.drift(self.now())).sum()
+    }
+
     /// Returns the running nodes with their indices.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = (usize, &Node)> {
         self.running().filter_map(|it| Some((it, self.node(it)?)))

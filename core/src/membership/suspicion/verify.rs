@@ -34,6 +34,8 @@ const MEMBERS_PER_UNRELATED_SUSPECT: usize = 200;
 /// The mean number of members that observe a suspect. If most of the cluster can reach it, none of
 /// them can in fewer than one case in 3,000.
 const OBSERVERS: u128 = 16;
+/// With a lower `suspicion_mult`, a verdict can overtake a refutation that has to find another root.
+const MIN_OBSERVED_MULT: u32 = 3;
 
 /// Why a node times a suspicion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,10 +116,9 @@ impl Members {
     pub(crate) fn was_observed(&self, slot: Slot, cx: &Cx) -> bool {
         let shortest = cx.params.probe_interval * cx.params.suspicion_mult;
         let warning = early_round_delay(&cx.params).min(shortest / 2);
-        let record = self.get(slot);
-        record.is_some_and(|it| {
-            it.state() == State::Suspect && self.table.age(slot, cx.now) >= warning
-        })
+        cx.params.suspicion_mult >= MIN_OBSERVED_MULT
+            && self.get(slot).map(Record::state) == Some(State::Suspect)
+            && self.table.age(slot, cx.now) >= warning
     }
 
     /// Advances the suspicions that are due, until one ends in a failure. Returns `None` when no

@@ -77,7 +77,7 @@ fn receive_from(
     sender.advance(cluster.nodes[node].cx.now);
     let batch = Batch {
         from: (&from).into(),
-        sent: Some(crate::batch::ticks(&sender)),
+        sent: Some(crate::batch::age::ticks(&sender)),
         updates: &encoder.bytes,
     };
     cluster.nodes[node].on_batch(&batch, relay);
@@ -313,14 +313,27 @@ fn a_verdict_that_was_sent_long_ago_is_verified() {
 }
 
 #[test]
-fn a_cluster_with_very_short_suspicions_gossips() {
-    for (suspicion_mult, uses_batches) in [(2, false), (3, true)] {
+fn a_lasting_offset_of_the_root_s_clock_does_not_make_its_verdicts_late() {
+    for (lasts, status) in [(30, Status::Alive), (60, Status::Failed)] {
+        let mut cluster = cluster();
+        let root = roots(&cluster)[0];
+        cluster.nodes[root].set_wall_time(1_000 * SECOND, cluster.now);
+        cluster.nodes[0].set_wall_time(1_010 * SECOND, cluster.now);
+        receive(&mut cluster, 0, 0, Update::Notice(1));
+        cluster.run(lasts * SECOND);
+        assert_eq!(status_after_verdict(cluster), Some(status));
+    }
+}
+
+#[test]
+fn the_verdict_after_a_very_short_suspicion_is_verified() {
+    for (suspicion_mult, status) in [(2, Status::Alive), (3, Status::Failed)] {
         let config = Config {
             suspicion_mult,
             ..Config::lan()
         };
-        let cluster = Cluster::joined(33, config);
-        assert_eq!(cluster.nodes[0].uses_batches(), uses_batches);
+        let cluster = cluster_with(|n, it| *it = node(n, config.clone(), 1, it.cx.now));
+        assert_eq!(status_after_verdict(cluster), Some(status));
     }
 }
 

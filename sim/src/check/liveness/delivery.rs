@@ -134,8 +134,7 @@ impl Delivery {
     /// Closes the events that all nodes account for, and fails on one that was lost silently.
     fn judge_losses(&mut self, world: &World, converged: bool) -> Verdict {
         // A node dates an event against its restart or join by the age that peers have measured.
-        let drifts = world.hosts.iter().map(|it| it.clock.drift(world.now()));
-        let drift: Duration = drifts.sum();
+        let drift = world.total_drift();
         for id in std::mem::take(&mut self.open) {
             let event = &self.ledger.events[id];
             let earliest = Instant::ZERO + event.at.since(Instant::ZERO + drift);

@@ -31,6 +31,8 @@ impl FreshWork<'_> {
                 .is_none_or(|it| matches!(it.status(), Status::Failed | Status::Left))
         })?;
         let has_observers = self.nodes.len() > LARGE_CLUSTER
+            && self.world.total_drift() < self.world.params.probe_interval
+            && self.world.params.suspicion_mult > 2
             && self.world.is_tree_only()
             && self.world.nodes().any(|it| it.1.counters().batches > 0);
         let is_spared = |&&it: &&usize| before[it] == self.world.node(it).map(pings);
