@@ -30,11 +30,14 @@ impl FreshWork<'_> {
             node.member(&name)
                 .is_none_or(|it| matches!(it.status(), Status::Failed | Status::Left))
         })?;
+        // Nodes verify all verdicts after short suspicions, with clocks apart, or during a key rotation.
+        let has_one_key = |it: &Node| it.keyring().is_none_or(|it| it.keys().len() == 1);
+        let trusts = |it: &Node| it.counters().batches > 0 && has_one_key(it);
         let has_observers = self.nodes.len() > LARGE_CLUSTER
             && self.world.total_drift() < self.world.params.probe_interval
             && self.world.params.suspicion_mult > 2
             && self.world.is_tree_only()
-            && self.world.nodes().any(|it| it.1.counters().batches > 0);
+            && self.world.nodes().any(|it| trusts(it.1));
         let is_spared = |&&it: &&usize| before[it] == self.world.node(it).map(pings);
         let spared = self.nodes.iter().filter(is_spared).count();
         let is_cheap = !has_observers || spared > self.nodes.len() / 8;
