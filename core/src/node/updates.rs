@@ -184,7 +184,8 @@ impl Node {
     pub(super) fn spread(&mut self, change: &Change, source: Source) {
         let me = Accuser::member(self.cx.me);
         let (slot, by, source) = match *change {
-            Change::Alive { slot, .. } => (slot, Accuser::member(slot), source),
+            // The member may have failed by the time this is sent. In its own name that is a leave.
+            Change::Alive { slot, .. } => (slot, me, source),
             Change::Suspected { slot, by }
             | Change::Confirmed { slot, by }
             | Change::Gone { slot, by, .. } => (slot, by, source),

@@ -373,3 +373,22 @@ fn the_verdict_that_makes_a_cluster_small_is_still_batched() {
     assert_eq!(cluster.status(0, 7), Some(Status::Failed));
     assert_eq!(total(&cluster, |it| it.gossip_rounds), rounds);
 }
+
+/// A dead message in the member's own name would be a leave.
+#[test]
+fn a_member_that_is_suspected_before_its_announcement_is_reported_does_not_accuse_itself() {
+    let mut cluster = cluster();
+    let (reporter, record) = (bystander(&cluster), cluster.nodes[7].own_record().clone());
+    let mut alive = record.alive();
+    alive.incarnation = 2;
+    cluster.nodes[reporter].on_alive(&alive, crate::node::updates::Source::Local);
+    receive(&mut cluster, reporter, 0, Update::SuspectOfRoot(2));
+    cluster.down.insert(7);
+    cluster.run(SECOND / 10);
+    let accusers = cluster.events.iter().filter_map(|(_, event)| match event {
+        Event::Suspected { by, .. } => Some(by),
+        _ => None,
+    });
+    let accusers: Vec<_> = accusers.collect();
+    assert!(accusers.len() > NODES / 2 && !accusers.contains(&&name(7)));
+}

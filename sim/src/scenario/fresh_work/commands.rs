@@ -33,7 +33,8 @@ impl FreshWork<'_> {
     /// Requires that a node of a small cluster probes each peer, which tells it the peer's coordinate.
     pub(super) fn probes(&mut self) -> Step {
         let (node, size) = (self.any_node(), self.world.len() as u32);
-        if size > SMALL_CLUSTER || !self.world.is_tree_only() {
+        let keeps_all = self.world.params.coordinates && self.world.params.max_coordinates >= size;
+        if size > SMALL_CLUSTER || !keeps_all || !self.world.is_tree_only() {
             return Ok(());
         }
         let names = Vec::from_iter(self.nodes.iter().map(|&it| self.world.name(it).clone()));
@@ -172,8 +173,7 @@ impl FreshWork<'_> {
             false => "all nodes answer a fresh query",
         };
         wait(self.world, self.limit, what, answered)?;
-        let mut ended = self.world.hosts[node].ended_queries.iter();
-        let has_ended = ended.any(|it| Some(it.0) == query);
+        let has_ended = query.is_some_and(|it| self.world.query_summary(node, it).is_some());
         self.require("a query ends with its last response", has_ended)?;
         self.until_all("all query clocks pass a fresh query", |_, node| {
             query.is_some_and(|it| it.ltime < node.query_time())
