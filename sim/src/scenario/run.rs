@@ -65,7 +65,8 @@ impl Scenario {
 }
 
 impl Trial {
-    pub(super) fn simulate(
+    /// See [`Scenario::run_observed`].
+    pub fn run_observed(
         &self,
         seed: u64,
         checks: Vec<Box<dyn Check>>,

@@ -155,11 +155,8 @@ impl Trial {
         let mut text = self.scenario.to_toml();
         let valid = "every value has a TOML form";
         insert(&mut text, "config", &self.settings);
-        insert(
-            &mut text,
-            "cluster",
-            &key("region_tags", self.region_tags.then_some(true)),
-        );
+        let region_tags = self.region_tags.then_some(true);
+        insert_key(&mut text, "cluster", "region_tags", region_tags);
         if !self.workloads.is_empty() {
             text.push('\n');
             text += &toml::to_string(&BTreeMap::from([("work", &self.workloads)])).expect(valid);
@@ -172,26 +169,12 @@ impl Trial {
             text += &format!("\n[admission]\n{}", toml::to_string(rule).expect(valid));
         }
         insert(&mut text, "deployment", &self.deployment);
-        insert(
-            &mut text,
-            "expect",
-            &key("audit", self.audit.then_some(true)),
-        );
-        insert(
-            &mut text,
-            "expect",
-            &key("recovers", self.recovers.then_some(true)),
-        );
-        insert(
-            &mut text,
-            "expect",
-            &key("taken_for_failed", self.taken_for_failed),
-        );
-        insert(
-            &mut text,
-            "expect",
-            &key("state_visible_within", self.state_visible_within),
-        );
+        for (key, is_set) in [("audit", self.audit), ("recovers", self.recovers)] {
+            insert_key(&mut text, "expect", key, is_set.then_some(true));
+        }
+        let (failed, visible) = (self.taken_for_failed, self.state_visible_within);
+        insert_key(&mut text, "expect", "taken_for_failed", failed);
+        insert_key(&mut text, "expect", "state_visible_within", visible);
         text
     }
 
@@ -217,20 +200,10 @@ impl Trial {
     ) -> (Report, World) {
         self.run_observed(seed, checks, watch)
     }
-
-    /// See [`Scenario::run_observed`].
-    pub fn run_observed(
-        &self,
-        seed: u64,
-        checks: Vec<Box<dyn Check>>,
-        watch: &mut dyn FnMut(Progress) -> bool,
-    ) -> (Report, World) {
-        self.simulate(seed, checks, watch)
-    }
 }
 
-fn key<T>(name: &str, value: Option<T>) -> BTreeMap<&str, Option<T>> {
-    BTreeMap::from([(name, value)])
+fn insert_key(text: &mut String, table: &str, key: &str, value: Option<impl serde::Serialize>) {
+    insert(text, table, &BTreeMap::from([(key, value)]));
 }
 
 /// Inserts the keys that are set at the top of a TOML table, which is appended if it is missing.
