@@ -1,7 +1,7 @@
 //! Extracts events from the log of our agent or HashiCorp's. A log has the messages of memberlist
 //! and Serf, but no datagrams.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
@@ -54,21 +54,11 @@ impl Witness {
         log.lines.sort_unstable();
         let (began, ended) = (log.lines.first()?.0, log.lines.last()?.0);
         (!events.is_empty()).then(|| Self {
-            name: reader.name,
-            addr: SocketAddr::new(reader.ip, 7946),
-            config,
             members: reader.members,
-            began,
             ended,
             events,
-            sent: Vec::new(),
-            received: Vec::new(),
-            stalls: Vec::new(),
-            silences: Vec::new(),
-            names: BTreeMap::new(),
-            dials: Vec::new(),
-            late_acks: Vec::new(),
             log: Some(log),
+            ..Self::new(reader.name, SocketAddr::new(reader.ip, 7946), config, began)
         })
     }
 }

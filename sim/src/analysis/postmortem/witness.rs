@@ -75,13 +75,11 @@ impl Witness {
         Replay::new(journal, keys).map(Self::of_replay)
     }
 
-    fn of_replay(mut replay: Replay<'_>) -> (Self, Option<Stop>) {
-        let local = replay.node().local();
-        let began = nanos(replay.began());
-        let mut it = Self {
-            name: local.name().clone(),
-            addr: local.addr(),
-            config: Config::clone(replay.node().params()),
+    pub(super) fn new(name: Name, addr: SocketAddr, config: Config, began: Nanos) -> Self {
+        Self {
+            name,
+            addr,
+            config,
             members: BTreeSet::new(),
             began,
             ended: began,
@@ -94,7 +92,13 @@ impl Witness {
             dials: Vec::new(),
             late_acks: Vec::new(),
             log: None,
-        };
+        }
+    }
+
+    fn of_replay(mut replay: Replay<'_>) -> (Self, Option<Stop>) {
+        let (local, began) = (replay.node().local(), nanos(replay.began()));
+        let config = Config::clone(replay.node().params());
+        let mut it = Self::new(local.name().clone(), local.addr(), config, began);
         it.add_members(&replay);
         let (mut wakes, mut last_received, mut ticked) = (None, began, false);
         // The index in `dials` of each stream that is still connecting.
