@@ -86,3 +86,22 @@ impl Window {
         self.acks = Some(0);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_loss_halves_the_window_and_a_window_of_acks_adds_one_packet() {
+        let mut window = Window::default();
+        (0..16).for_each(|_| window.on_ack());
+        assert_eq!(window.packets(), 32);
+        window.on_loss();
+        (0..15).for_each(|_| window.on_ack());
+        assert_eq!(window.packets(), 16);
+        window.on_ack();
+        assert_eq!(window.packets(), 17);
+        (0..8).for_each(|_| window.on_loss());
+        assert_eq!(window.packets(), MIN_WINDOW as usize);
+    }
+}

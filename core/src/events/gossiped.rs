@@ -121,6 +121,10 @@ impl GossipedEvents {
         self.checksum
     }
 
+    pub(crate) fn is_consistent(&self) -> bool {
+        self.recent.keys().fold(0, |sum, key| sum ^ key.1) == self.checksum
+    }
+
     pub(crate) fn entries(&self) -> Vec<Entry> {
         self.recent
             .keys()

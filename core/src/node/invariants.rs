@@ -25,6 +25,7 @@ impl Node {
             table.leaving() == records().filter(|it| it.is_leaving()).count(),
             table.iter().all(|(slot, it)| table.find((&it.profile.name).into()) == Some(slot)),
             self.events.log.is_consistent() && self.events.buffer.is_consistent(),
+            self.events.gossiped.is_consistent(),
             self.broadcast.is_consistent(),
             self.states.is_consistent(),
             self.transport.streams.is_consistent(),

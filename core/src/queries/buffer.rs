@@ -62,12 +62,6 @@ impl QueryBuffer {
             self.seen.pop_first();
         }
     }
-
-    /// Returns the time before which queries are refused.
-    #[cfg(test)]
-    pub(crate) const fn minimum(&self) -> LamportTime {
-        self.window.floor()
-    }
 }
 
 #[cfg(test)]
@@ -117,6 +111,6 @@ mod tests {
         assert_eq!(insert(&mut buffer, 6, 0, 7), Ok(()));
         assert_eq!(insert(&mut buffer, 5, 0, 7), Err(Refused::TooOld));
         assert_eq!(buffer.seen.len(), 1);
-        assert_eq!(buffer.minimum(), LamportTime::new(6));
+        assert_eq!(buffer.window.floor(), LamportTime::new(6));
     }
 }

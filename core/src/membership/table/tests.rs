@@ -181,3 +181,15 @@ fn a_page_with_many_writes_is_shared_again_at_the_next_write_elsewhere() {
     });
     assert!(Arc::ptr_eq(&one.pages[0], &other.pages[0]));
 }
+
+#[test]
+fn the_age_of_a_suspect_restarts_only_with_a_new_incarnation() {
+    let mut table = Table::new(7);
+    let slot = table.insert(record("a", State::Alive));
+    let ages = [(1, 0), (1, 10), (2, 20)].map(|(incarnation, seconds)| {
+        let now = Instant::ZERO + Duration::from_secs(seconds);
+        table.set_state(slot, State::Suspect, incarnation, now);
+        table.age(slot, now).as_secs_f64().round() as u64
+    });
+    assert_eq!(ages, [0, 10, 0]);
+}
