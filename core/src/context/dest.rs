@@ -34,6 +34,8 @@ pub(crate) struct Dest {
     pub(crate) tree: bool,
     /// The member's id for [`Message::Recipient`](crate::message::Message::Recipient).
     pub(crate) id: u16,
+    /// Encrypt with the primary key even if the peer uses another one.
+    pub(crate) primary_key: bool,
 }
 
 impl Dest {
@@ -47,6 +49,7 @@ impl Dest {
             extended: false,
             tree: false,
             id: 0,
+            primary_key: false,
         }
     }
 }
@@ -66,6 +69,7 @@ impl Cx {
             extended: profile.extended && wire == Wire::Native,
             tree: profile.tree && self.tree,
             id: profile.id as u16,
+            primary_key: false,
         }
     }
 

@@ -321,10 +321,13 @@ impl Node {
         match self.detector.on_ack(ack.seq, &mut self.cx) {
             Acked::Direct { slot, sent } => {
                 let (coordinates, cx) = (&mut self.coordinates, &mut self.cx);
-                if coordinates.on_ack(slot, sent, wire, ack.payload, cx)
-                    && let Some(record) = self.members.get(slot)
-                {
-                    self.push_pull.redial.on_idle_member(record, cx);
+                let is_idle = coordinates.on_ack(slot, sent, wire, ack.payload, cx);
+                if let Some(record) = self.members.get(slot) {
+                    let envelope = &self.transport.envelope;
+                    envelope.offer_primary_key(&record.profile, cx);
+                    if is_idle {
+                        self.push_pull.redial.on_idle_member(record, cx);
+                    }
                 }
                 self.broadcast.on_probe(self.cx.now.since(sent));
                 if let Some(theirs) = checksums {

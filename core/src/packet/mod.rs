@@ -279,7 +279,7 @@ impl Packer<'_> {
             return None;
         }
         if seals {
-            self.transport.envelope.seal_packet(buf, start, to.addr);
+            self.transport.envelope.seal_packet(buf, start, to);
         }
         let len = (buf.len() - begin) as u64;
         self.cx.counters.datagrams_sent += 1;

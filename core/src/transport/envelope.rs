@@ -11,8 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::action::StreamFailure;
 use crate::context::Cx;
+use crate::context::dest::Dest;
+use crate::context::outbox::Output;
 use crate::event::Event;
 use crate::keyring::Keyring;
+use crate::member::Profile;
 use crate::rng::Rng;
 use crate::secret;
 use crate::time::Instant;
@@ -146,6 +149,23 @@ impl Envelope {
         }
     }
 
+    /// Pings a member under the primary key, if it has answered a probe under another one.
+    ///
+    /// Two nodes that have both changed keys would otherwise keep answering each other in the old one.
+    pub(crate) fn offer_primary_key(&self, member: &Profile, cx: &mut Cx) {
+        if !self.behind.is_empty() && member.tree && self.key_for(member.addr) > 0 {
+            let (seq, target, mut to) = (cx.take_seq(), member.name.clone(), cx.dest(member));
+            // The member may lack the key, so gossip in this packet could be lost.
+            (to.primary_key, to.piggyback) = (true, false);
+            cx.push(Output::Ping {
+                seq,
+                target,
+                to,
+                suspected: None,
+            });
+        }
+    }
+
     /// Returns `true` if a peer has recently used another key than this node's primary one.
     pub(crate) fn sees_other_keys(&self, now: Instant) -> bool {
         let mut times = self.behind.values().map(|it| it.1).chain(self.reported_at);
@@ -154,18 +174,17 @@ impl Envelope {
 
     /// Returns the index of the key for a peer.
     pub(crate) fn key_for(&self, to: SocketAddr) -> u8 {
-        match self.behind.is_empty() {
-            true => 0,
-            false => self.behind.get(&to).map_or(0, |(key, _)| *key),
-        }
+        self.behind.get(&to).map_or(0, |(key, _)| *key)
     }
 
     /// Encrypts the packet that begins at `start`, if there are keys.
-    pub(crate) fn seal_packet(&mut self, buf: &mut Vec<u8>, start: usize, to: SocketAddr) {
+    pub(crate) fn seal_packet(&mut self, buf: &mut Vec<u8>, start: usize, to: Dest) {
         if let Some(Ring { sealer, .. }) = self.ring.as_deref() {
             let mut seal =
                 Seal::new(sealer.nonce(self.nonces.nonce(), &self.label, false, &buf[start..]));
-            seal.key = self.key_for(to).into();
+            if !to.primary_key {
+                seal.key = self.key_for(to.addr).into();
+            }
             sealer.seal(buf, start, seal, self.label.as_bytes());
         }
     }

@@ -483,6 +483,20 @@ fn s_31_a_member_that_comes_back_with_the_old_key_is_in_the_cluster_and_the_next
 }
 
 #[test]
+fn nodes_that_change_their_primary_key_at_different_times_stop_using_the_old_one() {
+    let mut cluster = cluster(&[1, 1]);
+    let ring = |keys: [u8; 2]| Keyring::from_keys(keys.map(key)).expect("valid");
+    for (n, keys) in [(1, [1, 2]), (0, [2, 1]), (1, [2, 1])] {
+        cluster.nodes[n].set_keyring(ring(keys), cluster.now);
+        cluster.run(5 * SECOND);
+    }
+    for n in 0..2 {
+        assert_eq!(cluster.nodes[n].transport.envelope.key_for(addr(1 - n)), 0);
+        assert_eq!(cluster.nodes[n].counters().failed_probes, 0);
+    }
+}
+
+#[test]
 fn a_peer_that_has_removed_the_old_key_is_not_suspected() {
     let mut cluster = cluster(&[1, 1]);
     let both = Keyring::from_keys([key(2), key(1)]).expect("valid");
