@@ -36,7 +36,7 @@ impl Ring {
     /// Returns the ring of `table`, sorting it again if the membership has changed.
     pub(crate) fn view<'a>(&'a mut self, table: &'a Table) -> RingView<'a> {
         if self.epoch.replace(table.epoch()) != Some(table.epoch()) {
-            self.slots = table.ring();
+            self.slots = table.ring(&self.slots);
         }
         let slots = &self.slots;
         RingView { slots, table }

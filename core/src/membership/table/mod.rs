@@ -291,15 +291,19 @@ impl Table {
         })
     }
 
-    /// Returns the slots of the live members that support the tree, sorted by position.
-    pub(crate) fn ring(&self) -> Arc<Vec<Slot>> {
+    /// Returns the slots of the live members that support the tree, sorted by position. An earlier
+    /// result in `previous` only saves time.
+    pub(crate) fn ring(&self, previous: &[Slot]) -> Arc<Vec<Slot>> {
         let sort = || {
-            let mut members: Vec<_> = self
-                .iter()
+            let mut positions = alloc::vec![None; self.slots as usize];
+            self.iter()
                 .filter(|(_, record)| record.state().is_live() && record.profile.tree)
-                .map(|(slot, record)| (record.profile.position, slot))
-                .collect();
-            members.sort_unstable();
+                .for_each(|(slot, it)| positions[slot as usize] = Some(it.profile.position));
+            let take = |slot| Some((positions.get_mut(slot as usize)?.take()?, slot));
+            let slots = previous.iter().copied().chain(0..self.slots);
+            let mut members = Vec::from_iter(slots.filter_map(take));
+            // The stable sort merges runs, so it only has to sort the new members.
+            members.sort();
             members.iter().map(|(_, slot)| *slot).collect()
         };
         match &self.pool {

@@ -119,7 +119,7 @@ fn forks_share_memory_while_their_views_agree() {
         fork.set_state(70, State::Dead, 1, Instant::from_millis(millis));
     }
     assert!(Arc::ptr_eq(&forks[0].pages[1], &forks[1].pages[1]));
-    assert!(Arc::ptr_eq(&forks[0].ring(), &forks[1].ring()));
+    assert!(Arc::ptr_eq(&forks[0].ring(&[]), &forks[1].ring(&[])));
     for (fork, millis) in forks.iter_mut().zip([20_000, 30_000]) {
         fork.set_state(70, State::Alive, 2, Instant::from_millis(millis));
     }
@@ -192,4 +192,24 @@ fn the_age_of_a_suspect_restarts_only_with_a_new_incarnation() {
         table.age(slot, now).as_secs_f64().round() as u64
     });
     assert_eq!(ages, [0, 10, 0]);
+}
+
+proptest! {
+    #[test]
+    fn the_ring_does_not_depend_on_the_previous_one(members: Vec<(u8, u8)>, previous: Vec<u8>) {
+        let meta = crate::tags::announce(&crate::Tags::new(), Versions::CURRENT, crate::Wires::Auto).unwrap();
+        let (mut table, mut expected) = (Table::new(7), Vec::new());
+        for (n, (host, its_state)) in members.into_iter().enumerate() {
+            let name = Name::new(&format!("member-{n}")).unwrap();
+            let addr = SocketAddr::from(([10, 0, 0, host], 7946));
+            let profile = Arc::new(Profile::new(name, addr, Versions::CURRENT, &meta));
+            let slot = table.insert(Record::new(profile.clone(), 1, state(its_state)));
+            if state(its_state).is_live() {
+                expected.push((profile.position, slot));
+            }
+        }
+        expected.sort_unstable();
+        let previous: Vec<_> = previous.into_iter().map(Slot::from).collect();
+        prop_assert!(table.ring(&previous).iter().eq(expected.iter().map(|it| &it.1)));
+    }
 }
