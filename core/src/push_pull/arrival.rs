@@ -48,7 +48,9 @@ impl PushPull {
         let is_new = events.log.is_empty() || members.table().len() == 1;
         let meets_cluster = is_unknown && is_new && !enters && !replays;
         // The gossip that a node's only request causes can overtake the reply, which is still exact.
-        let is_only_reply = dialled && cx.counters.syncs_started == 1;
+        // A node that has had to refute was a member before that request arrived.
+        let is_only_reply =
+            dialled && (cx.counters.syncs_started, cx.counters.refutations) == (1, 0);
         let was_member = enters && cx.counters.announcements > 0 && !is_only_reply;
         let dialled_at = events.dialled_at.filter(|_| was_member && skips);
         Arrival {

@@ -446,6 +446,31 @@ fn a_restarted_peer_hides_no_event_that_was_sent_during_a_slow_join() {
 }
 
 #[test]
+fn a_former_member_skips_no_event_that_was_sent_while_its_only_seed_was_slow() {
+    let mut cluster = cluster(3);
+    let former = [0, 1, 2].map(|n| cluster.nodes[n].own_record().clone());
+    cluster.start(2, node(2, Config::lan(), 2, cluster.now));
+    cluster.queue.clear();
+    cluster.nodes[2].join(&[addr(0)], cluster.now).unwrap();
+    cluster.drain(2);
+    let dial = core::mem::take(&mut cluster.queue);
+    for record in former {
+        let mut alive = record.alive();
+        alive.incarnation += 1;
+        cluster.nodes[2].on_alive(&alive, crate::node::updates::Source::Local);
+    }
+    cluster.deaf.extend([(0, 2), (1, 2)]);
+    cluster.run(SECOND / 20);
+    cluster.send_event(1, "deploy");
+    cluster.run(SECOND / 20);
+    dial.into_values().for_each(|it| cluster.later(it));
+    cluster.run(SECOND / 20);
+    cluster.deaf.clear();
+    cluster.run(30 * SECOND);
+    assert_eq!(cluster.user_events(2), ["deploy"]);
+}
+
+#[test]
 fn a_node_that_has_moved_is_recognised_by_its_former_address() {
     let mut cluster = cluster(3);
     let mut snapshot = State::new(false);
