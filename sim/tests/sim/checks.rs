@@ -120,6 +120,25 @@ fn sent(event: &Event) -> What<'_> {
 }
 
 #[test]
+fn an_event_has_no_deadline_at_a_node_that_was_in_another_cluster() -> Result<(), Failure> {
+    let config = Config {
+        event_buffer: 16,
+        ..Config::lan()
+    };
+    let builder = World::builder(3).params(Params::new(config).expect("valid"));
+    let mut world = joined(builder.check(Delivery::within(10 * SECOND)))?;
+    let alone = world.add();
+    world.start(alone);
+    world.run_for(20 * SECOND)?;
+    for _ in 0..40 {
+        world.user_event(4, "deploy", b"").expect("it runs");
+        world.run_for(SECOND / 50)?;
+    }
+    world.join(0, &[alone]).expect("it runs");
+    world.run_for(20 * SECOND)
+}
+
+#[test]
 fn delivering_past_events_without_replay_fails() -> Result<(), Failure> {
     let mut world = joined(World::builder(2))?;
     world.run_for(20 * SECOND)?;

@@ -23,9 +23,9 @@ pub(super) const SPREAD_TIME: Duration = Duration::from_secs(15);
 ///   [`Event::EventsMissed`]. An event is exempt if every node that had it went down. A report must
 ///   not cover only delivered events.
 /// - **On time.** An event that is sent in a [healed](World::healed_since) world reaches every node
-///   within the [settling time](crate::check::settling_time), or [another bound](Self::within).
-///   Gossip is exempt while more than half of `event_buffer` is in flight and, without an explicit
-///   bound, if `retransmit_mult` is 1.
+///   of the sender's cluster within the [settling time](crate::check::settling_time), or
+///   [another bound](Self::within). Gossip is exempt while more than half of `event_buffer` is in
+///   flight and, without an explicit bound, if `retransmit_mult` is 1.
 /// - **Catch-up.** Once the world has converged, a node that restarted from a snapshot, or joined
 ///   with replay, has delivered or reported the events that all other nodes had. Gossip cannot show
 ///   the loss of an event that shares its Lamport time with a delivered one.
@@ -118,9 +118,8 @@ impl Delivery {
                 let met = |it| event.delivered.contains(it) || !strict && event.missed.contains(it);
                 // A split that outlasts the fault is for the check of views to judge.
                 let is_peer = |it| self.within.is_some() || world.lists_alive(it, event.sender);
-                let owes = |it| bound_by(it) && is_peer(it) && !event.joining.contains(it);
-                let late = |&it: &usize| !met(it) && owes(it);
-                if let Some(node) = world.running().find(late) {
+                let late = |&it: &usize| !met(it) && bound_by(it) && is_peer(it);
+                if let Some(node) = event.lacking(world).find(late) {
                     let count = event.delivered.len();
                     bail!("node {node} did not deliver {event} in {bound:?}; {count} nodes did");
                 }
