@@ -59,8 +59,9 @@ impl Gossip {
             }
             let by = || members.name_of(by).unwrap_or(&cx.name);
             match members.get(subject) {
-                Some(record) if push_update(writer, record, by) => Offer::Packed,
-                _ => Offer::TooLong,
+                Some(record) if !push_update(writer, record, by) => Offer::TooLong,
+                // An update about an erased member ages out unsent.
+                _ => Offer::Packed,
             }
         });
     }

@@ -78,6 +78,22 @@ impl Cluster {
     }
 }
 
+/// A batcher without a root hands its updates to gossip, also those of members that are pruned.
+#[test]
+fn gossip_ends_although_the_member_of_an_update_is_erased() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.down.insert(2);
+    cluster.run(DETECTION);
+    let slot = cluster.nodes[0].members.table().find((&name(2)).into());
+    cluster.force_leave(0, 2, true);
+    cluster.run(10 * SECOND);
+    let Node { gossip, cx, .. } = &mut cluster.nodes[0];
+    let by = crate::membership::suspicion::accuser::Accuser::member(cx.me);
+    gossip.broadcast(slot.expect("it was listed"), by, cx);
+    cluster.run(10 * SECOND);
+    assert!(cluster.is_quiet());
+}
+
 #[test]
 fn a_prune_is_newer_than_the_time_that_a_legacy_peer_gives_the_leave() {
     let mut cluster = Cluster::joined(3, Config::lan());
