@@ -276,10 +276,10 @@ impl Redial {
 
     fn name_remembered(&mut self, members: &Members) {
         for (addr, member) in &mut self.remembered {
-            let mut records = members.table().iter().map(|(_, record)| record);
-            let holder = records.find(|it| {
-                same_endpoint(it.profile.addr, *addr) && (it.state().is_live() || member.is_none())
-            });
+            let records = members.table().iter().map(|(_, record)| record);
+            let holders = records.filter(|it| same_endpoint(it.profile.addr, *addr));
+            let holder = holders.min_by_key(|it| it.state());
+            let holder = holder.filter(|it| it.state().is_live() || member.is_none());
             *member = holder.map(|it| it.profile.name.clone()).or(member.take());
         }
     }

@@ -237,6 +237,32 @@ fn members_that_have_reaped_each_other_reunite_through_the_address_of_their_join
 }
 
 #[test]
+fn a_join_remembers_the_live_member_at_an_address_and_not_one_that_has_left_it() {
+    let config = Config {
+        reconnect_timeout: Duration::from_secs(20),
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(2, config.clone());
+    cluster.leave_and_stop(0);
+    let (identity, params) = (
+        Identity::new(name(9), addr(0)),
+        Params::new(config).unwrap(),
+    );
+    cluster.start(
+        0,
+        Node::new(identity, params, [2; 32], cluster.now).unwrap(),
+    );
+    cluster.nodes[1].join(&[addr(0)], cluster.now).unwrap();
+    cluster.run(SECOND / 10);
+    cluster.partition(&[0], &[1]);
+    cluster.run(120 * SECOND);
+    assert!(cluster.nodes[1].member(&name(9)).is_none(), "it is reaped");
+    cluster.heal();
+    cluster.run(7 * TURN);
+    assert_eq!(cluster.status(1, 9), Some(Status::Alive));
+}
+
+#[test]
 fn a_live_seed_is_not_dialled_and_an_alias_of_it_rarely() {
     let config = Config {
         push_pull_interval: Duration::ZERO,
