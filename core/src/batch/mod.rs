@@ -147,12 +147,12 @@ impl Batcher {
     }
 
     /// Makes this node the next root if a push/pull has queued many arrivals after the first `len`
-    /// updates. Two clusters are merging, and the root may be a member of the other one.
-    pub(crate) fn on_merged(&mut self, len: usize) {
-        let arrivals = self.pending[len..]
-            .iter()
-            .filter(|it| it.1 == Kind::Arrival);
-        self.is_root |= arrivals.count() > SMALL_CLUSTER;
+    /// updates, and the root is one of them. It belongs to the other cluster, and has nothing to announce.
+    pub(crate) fn on_merged(&mut self, len: usize, members: &Members, tree: &Broadcast, cx: &Cx) {
+        let queued = &self.pending[len..];
+        let mut root = || self.roots.candidates(members, tree, cx).next();
+        self.is_root |= queued.iter().filter(|it| it.1 == Kind::Arrival).count() > SMALL_CLUSTER
+            && root().is_none_or(|(slot, _)| queued.contains(&(slot, Kind::Arrival)));
     }
 
     /// Returns `true` while member checksums are not worth comparing.

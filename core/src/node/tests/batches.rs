@@ -392,3 +392,24 @@ fn a_member_that_is_suspected_before_its_announcement_is_reported_does_not_accus
     let accusers: Vec<_> = accusers.collect();
     assert!(accusers.len() > NODES / 2 && !accusers.contains(&&name(7)));
 }
+
+/// Many nodes catch up by push/pull after a partition. Each would repeat the same batch.
+#[test]
+fn a_node_broadcasts_the_arrivals_of_a_push_pull_only_if_the_root_is_one_of_them() {
+    for includes_root in [false, true] {
+        let mut cluster = cluster();
+        let (root, merger) = (name(roots(&cluster)[0]), bystander(&cluster));
+        let before = total(&cluster, |it| it.batches);
+        let node = &mut cluster.nodes[merger];
+        let (batcher, members, cx) = (&mut node.batcher, &node.members, &mut node.cx);
+        for (slot, record) in members.table().iter() {
+            if slot != cx.me && (includes_root || record.profile.name != root) {
+                batcher.push(slot, crate::batch::Kind::Profile, true, cx);
+                batcher.push(slot, crate::batch::Kind::Arrival, true, cx);
+            }
+        }
+        batcher.on_merged(0, members, &node.broadcast, cx);
+        cluster.run(SECOND);
+        assert_eq!(total(&cluster, |it| it.batches) > before, includes_root);
+    }
+}
