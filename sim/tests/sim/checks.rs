@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serf_core::{Config, Event, MemberEvent, MemberEventKind, Params};
+use serf_core::{Config, Event, LamportTime, MemberEvent, MemberEventKind, Params};
 use serf_sim::check::{
     Agreement, Check, Delivery, FalseFailures, Incarnations, Observation, Operation, Queries,
     Returns, Traffic, What,
@@ -162,6 +162,38 @@ fn delivering_past_events_without_replay_fails() -> Result<(), Failure> {
         assert!(accepts(new, What::Started { params, snapshot }));
         assert!(accepts(new, What::Done(operation)));
         assert_eq!(accepts(new, What::Event(&event)), right, "{operation:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_replay_must_include_an_event_only_if_a_peer_has_delivered_it() -> Result<(), Failure> {
+    let mut world = joined(World::builder(2))?;
+    world.run_for(20 * SECOND)?;
+    let at = world.now();
+    let event = broadcast_event(&mut world)?;
+    let params: &Params = world.node(9).expect("it runs").params();
+    let (from, until) = (LamportTime::ZERO, LamportTime::new(100));
+    let report = Event::EventsMissed { from, until };
+    for (at_peers, is_owed) in [(&event, true), (&report, false)] {
+        let mut check = Delivery::default().caught_up_within(SECOND);
+        let snapshot = None;
+        let peers = (0..9).map(|node| (node, What::Event(at_peers)));
+        let start = What::Started { params, snapshot };
+        let join = [(9, start), (9, What::Done(Operation::JoinReplaying))];
+        for (node, what) in [(4, sent(&event))].into_iter().chain(peers).chain(join) {
+            let world = &world;
+            let seen = Observation {
+                at,
+                node,
+                what,
+                world,
+            };
+            assert_eq!(check.observe(&seen), Ok(()));
+        }
+        let verdict = check.verify(&world);
+        let is_reported = verdict.map_err(|it| it.contains("node 9 came back"));
+        assert_eq!(is_reported, if is_owed { Err(true) } else { Ok(()) });
     }
     Ok(())
 }

@@ -125,7 +125,8 @@ impl CatchUp {
                 // The events can go down with the last peer that had them, or be out of reach.
                 let mut peers = established_peers(world, node, at);
                 let is_lost = !event.accounted_for(node) && !ledger.is_masked(world, event, node);
-                if is_lost && peers.any(|it| world.lists_alive(node, it)) {
+                let supplies = |it| event.delivered.contains(it) && world.lists_alive(node, it);
+                if is_lost && peers.any(supplies) {
                     bail!("node {node} came back at {at:?} and silently lost {event}");
                 }
             }
