@@ -23,6 +23,7 @@ use crate::probe::Acked;
 use crate::push_pull::identify;
 use crate::secret;
 use crate::time::Instant;
+use crate::transport::envelope::KEY_OFFER_SEQ;
 use crate::transport::exchange::{self, Closed, Progress};
 use crate::transport::streams::{IDENTIFY_SEQ, Purpose, Role};
 use crate::wire::Wire;
@@ -343,6 +344,7 @@ impl Node {
                 }
             }
             Acked::Helped => return,
+            Acked::Unknown if ack.seq == KEY_OFFER_SEQ => return,
             Acked::Unknown if self.members.on_verification_ack(ack.seq, &mut self.cx) => return,
             Acked::Unknown => {
                 // A legacy peer acknowledges a link's packet by answering the ping in it.

@@ -31,6 +31,9 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 /// The maximum number of peers whose non-primary key is tracked. Others get the primary key.
 const MAX_BEHIND: usize = 1024;
 
+/// The sequence number of a ping that only offers the primary key. Nothing waits for its ack.
+pub(crate) const KEY_OFFER_SEQ: u32 = u32::MAX;
+
 /// Labels and encrypts packets and streams. Frequently used fields come first in memory.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C)]
@@ -154,7 +157,7 @@ impl Envelope {
     /// Two nodes that have both changed keys would otherwise keep answering each other in the old one.
     pub(crate) fn offer_primary_key(&self, member: &Profile, cx: &mut Cx) {
         if !self.behind.is_empty() && member.tree && self.key_for(member.addr) > 0 {
-            let (seq, target, mut to) = (cx.take_seq(), member.name.clone(), cx.dest(member));
+            let (seq, target, mut to) = (KEY_OFFER_SEQ, member.name.clone(), cx.dest(member));
             // The member may lack the key, so gossip in this packet could be lost.
             (to.primary_key, to.piggyback) = (true, false);
             cx.push(Output::Ping {

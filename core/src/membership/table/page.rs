@@ -27,10 +27,7 @@ pub(super) struct Page {
 impl Page {
     pub(super) fn new(mut records: impl Iterator<Item = Option<Record>>) -> Self {
         let records: [_; PAGE] = array::from_fn(|_| records.next().flatten());
-        let hashes = records
-            .iter()
-            .enumerate()
-            .map(|(at, it)| hash(at, it.as_ref()));
+        let hashes = (0..).zip(&records).map(|(at, it)| hash(at, it.as_ref()));
         Self {
             hash: hashes.fold(0, u64::wrapping_add),
             records,

@@ -493,6 +493,7 @@ fn nodes_that_change_their_primary_key_at_different_times_stop_using_the_old_one
     for n in 0..2 {
         assert_eq!(cluster.nodes[n].transport.envelope.key_for(addr(1 - n)), 0);
         assert_eq!(cluster.nodes[n].counters().failed_probes, 0);
+        assert_eq!(cluster.nodes[n].counters().dropped_stale_acks, 0);
     }
 }
 
