@@ -1,16 +1,25 @@
 //! The deadlines of a node, one for each kind of timer.
 //!
-//! To add a timer, add a [`Timer`] above `Stop`, list it in `ALL`, and handle it in `node/tick.rs`.
+//! To add a timer, add a [`Timer`], and handle it in `node/tick.rs`.
 //! A part with many deadlines of one kind sets the timer to the earliest.
 
 use serde::{Deserialize, Serialize};
 
 use crate::time::Instant;
 
-/// The kinds of timer. Timers that are due together fire in this order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[repr(u8)]
-pub(crate) enum Timer {
+macro_rules! timers {
+    ($($(#[$doc:meta])* $name:ident,)*) => {
+        /// The kinds of timer. Timers that are due together fire in this order.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        #[repr(u8)]
+        pub(crate) enum Timer { $($(#[$doc])* $name),* }
+
+        const COUNT: usize = [$(Timer::$name),*].len();
+        const ALL: [Timer; COUNT] = [$(Timer::$name),*];
+    };
+}
+
+timers! {
     /// Ping a suspect, or mark it as failed.
     Suspicion,
     /// The direct ping has timed out; start indirect probes.
@@ -55,41 +64,11 @@ pub(crate) enum Timer {
     Gap,
     /// Push a large event to legacy members.
     LargeEvent,
-    /// Stop after a leave. Must stay last, because [`COUNT`] relies on it.
+    /// Stop after a leave.
     Stop,
 }
 
-const COUNT: usize = Timer::Stop as usize + 1;
-
 const _: () = assert!(COUNT < 32, "there is a bit for each");
-
-impl Timer {
-    const ALL: [Self; COUNT] = [
-        Self::Suspicion,
-        Self::ProbeTimeout,
-        Self::ProbeEnd,
-        Self::Probe,
-        Self::Nack,
-        Self::HelperProbe,
-        Self::Stream,
-        Self::Gossip,
-        Self::Batch,
-        Self::PushPull,
-        Self::Join,
-        Self::Redial,
-        Self::Reap,
-        Self::Broadcast,
-        Self::Prune,
-        Self::Query,
-        Self::Reminder,
-        Self::Direct,
-        Self::State,
-        Self::Link,
-        Self::Gap,
-        Self::LargeEvent,
-        Self::Stop,
-    ];
-}
 
 /// The deadline of each timer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -160,7 +139,7 @@ impl Timers {
     #[inline]
     pub(crate) fn take_due(&mut self, from: usize, now: Instant) -> Option<(Timer, usize)> {
         let late = self.running(from).find(|it| self.due[*it] <= now)?;
-        let timer = Timer::ALL[late];
+        let timer = ALL[late];
         self.stop(timer);
         Some((timer, late + 1))
     }
@@ -191,7 +170,7 @@ impl Timers {
 impl From<[Instant; COUNT]> for Timers {
     fn from(due: [Instant; COUNT]) -> Self {
         let mut timers = Self::new();
-        for (timer, at) in Timer::ALL.into_iter().zip(due) {
+        for (timer, at) in ALL.into_iter().zip(due) {
             timers.set(timer, at);
         }
         timers
@@ -220,7 +199,7 @@ mod tests {
             let mut timers = Timers::new();
             let mut now = Instant::ZERO;
             for (timer, step, time) in steps {
-                let (timer, at) = (Timer::ALL[timer], now + core::time::Duration::from_nanos(time));
+                let (timer, at) = (ALL[timer], now + core::time::Duration::from_nanos(time));
                 match step {
                     0 => timers.set(timer, at),
                     1 => timers.set_earlier(timer, at),
@@ -228,7 +207,7 @@ mod tests {
                     _ => {
                         now = at;
                         let late = |timers: &Timers| {
-                            let late = Timer::ALL.into_iter().filter(|it| timers.at(*it) <= now);
+                            let late = ALL.into_iter().filter(|it| timers.at(*it) <= now);
                             late.collect::<Vec<_>>()
                         };
                         let expected = late(&timers);
@@ -241,16 +220,9 @@ mod tests {
                         prop_assert!(late(&timers).is_empty());
                     }
                 }
-                let due: Vec<Instant> = Timer::ALL.iter().map(|it| timers.at(*it)).collect();
+                let due: Vec<Instant> = ALL.iter().map(|it| timers.at(*it)).collect();
                 prop_assert_eq!(Some(timers.first()), due.iter().min().copied());
             }
-        }
-    }
-
-    #[test]
-    fn each_timer_is_listed_at_its_own_index() {
-        for (place, timer) in Timer::ALL.into_iter().enumerate() {
-            assert_eq!(timer as usize, place);
         }
     }
 }
