@@ -16,6 +16,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use self::dest::Dest;
 use self::outbox::{Outbox, Output};
 use self::timers::Timers;
 use crate::action::{CommandId, Outcome};
@@ -111,6 +112,15 @@ impl Cx {
         if !self.outbox.push(output) {
             self.counters.dropped_actions += 1;
         }
+    }
+
+    pub(crate) fn ping(&mut self, seq: u32, target: &Name, to: Dest) {
+        self.push(Output::Ping {
+            seq,
+            target: target.clone(),
+            to,
+            suspected: None,
+        });
     }
 
     pub(crate) fn event(&mut self, event: Event) {

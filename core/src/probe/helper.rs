@@ -56,12 +56,7 @@ impl Detector {
             self.nacks.push_back((cx.now + nack_after(cx), seq));
         }
         self.watch_helping(cx);
-        cx.push(Output::Ping {
-            seq,
-            target: name,
-            to: target,
-            suspected: None,
-        });
+        cx.ping(seq, &name, target);
     }
 
     /// Forwards an ack to the requester. Returns `false` if no indirect probe matches.

@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{Queries, QueryHandler};
 use crate::context::dest::Dest;
-use crate::context::outbox::Output;
 use crate::context::query::QueuedQuery;
 use crate::event::Event;
 use crate::member::Status;
@@ -82,15 +81,9 @@ impl QueryHandler<'_> {
         let (_, to_gossip) = self.begin_query(question, &params, begin).ok()?;
         // The claimant's wire formats are unknown.
         for wire in [Wire::Memberlist, Wire::Native] {
-            if !self.cx.params.wires.include(wire) {
-                continue;
+            if self.cx.params.wires.include(wire) {
+                self.cx.ping(ping, &payload, Dest::unknown(rival, wire));
             }
-            self.cx.push(Output::Ping {
-                seq: ping,
-                target: payload.clone(),
-                to: Dest::unknown(rival, wire),
-                suspected: None,
-            });
         }
         to_gossip
     }

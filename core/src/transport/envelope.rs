@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use crate::action::StreamFailure;
 use crate::context::Cx;
 use crate::context::dest::Dest;
-use crate::context::outbox::Output;
 use crate::event::Event;
 use crate::keyring::Keyring;
 use crate::member::Profile;
@@ -157,15 +156,10 @@ impl Envelope {
     /// Two nodes that have both changed keys would otherwise keep answering each other in the old one.
     pub(crate) fn offer_primary_key(&self, member: &Profile, cx: &mut Cx) {
         if !self.behind.is_empty() && member.tree && self.key_for(member.addr) > 0 {
-            let (seq, target, mut to) = (KEY_OFFER_SEQ, member.name.clone(), cx.dest(member));
+            let mut to = cx.dest(member);
             // The member may lack the key, so gossip in this packet could be lost.
             (to.primary_key, to.piggyback) = (true, false);
-            cx.push(Output::Ping {
-                seq,
-                target,
-                to,
-                suspected: None,
-            });
+            cx.ping(KEY_OFFER_SEQ, &member.name, to);
         }
     }
 
