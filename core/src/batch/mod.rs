@@ -78,7 +78,9 @@ pub(crate) struct Batcher {
     pending: Vec<(Slot, Kind)>,
     /// Whether a report has arrived since the last batch.
     is_root: bool,
-    roots: Roots,
+    /// Whether the queued updates include those of a merge with another cluster.
+    is_merging: bool,
+    pub(crate) roots: Roots,
     pub(crate) root_clock: RootClock,
     unacked: Option<Unacked>,
     /// The pause after the last batch. It doubles while updates keep arriving.
@@ -146,13 +148,10 @@ impl Batcher {
         });
     }
 
-    /// Makes this node the next root if a push/pull has queued many arrivals after the first `len`
-    /// updates, and the root is one of them. It belongs to the other cluster, and has nothing to announce.
-    pub(crate) fn on_merged(&mut self, len: usize, members: &Members, tree: &Broadcast, cx: &Cx) {
-        let queued = &self.pending[len..];
-        let mut root = || self.roots.candidates(members, tree, cx).next();
-        self.is_root |= queued.iter().filter(|it| it.1 == Kind::Arrival).count() > SMALL_CLUSTER
-            && root().is_none_or(|(slot, _)| queued.contains(&(slot, Kind::Arrival)));
+    /// Records a push/pull that has queued the updates after the first `len`.
+    pub(crate) fn on_merged(&mut self, len: usize) {
+        let queued = self.pending[len..].iter();
+        self.is_merging |= queued.filter(|it| it.1 == Kind::Arrival).count() > SMALL_CLUSTER;
     }
 
     /// Returns `true` while member checksums are not worth comparing.
@@ -203,11 +202,6 @@ impl Batcher {
         self.is_root |= members.has_few_suspects() && self.trusts(by, members, tree, cx);
     }
 
-    /// Considers the member with this name hash as a root.
-    pub(crate) fn on_arrival(&mut self, id: u64, slot: Slot) {
-        self.roots.on_arrival(id, slot);
-    }
-
     /// Returns the accusers of queued updates, so that they can be renumbered.
     pub(crate) fn accusers_mut(&mut self) -> impl Iterator<Item = &mut Accuser> {
         let unacked = self.unacked.iter_mut().flat_map(|it| &mut it.updates);
@@ -256,10 +250,16 @@ impl Batcher {
         (self.last_sent, self.held_until) = (cx.now, cx.now + self.hold);
         self.on_received(false, self.pending.len(), cx);
 
-        let root = match self.is_root {
-            true => Some((cx.me, members.own(cx))),
-            false => self.roots.candidates(members, tree, cx).next(),
-        };
+        let arrivals = self.pending.iter().filter(|it| it.1 == Kind::Arrival);
+        let mut arrivals: Vec<_> = arrivals.map(|it| it.0).collect();
+        arrivals.sort_unstable();
+        arrivals.dedup();
+        // A root from the other cluster of a merge would find nothing to announce.
+        let recent = self.roots.recent(cx);
+        let is_foreign = |it| self.is_merging && (recent.contains(&it) || arrivals.contains(&it));
+        let root = (self.roots.candidates(members, tree, cx))
+            .find(|it| !self.is_root && !is_foreign(it.0))
+            .or((self.is_root || self.is_merging).then(|| (cx.me, members.own(cx))));
         let Some((root, Record { profile, .. })) = root else {
             for (slot, kind) in mem::take(&mut self.pending) {
                 if let Kind::State(by) | Kind::Confirmation(by) = kind {
@@ -269,14 +269,11 @@ impl Batcher {
             return;
         };
         let is_report = root != cx.me;
-        let arrivals = self.pending.iter().filter(|it| it.1 == Kind::Arrival);
-        let mut arrivals: Vec<_> = arrivals.map(|it| it.0).collect();
-        arrivals.sort_unstable();
-        arrivals.dedup();
         let (updates, count) = encode(&mut self.pending, is_report, members, cx);
         let rest = self.pending.split_off(count);
         let sent = mem::replace(&mut self.pending, rest);
         self.is_root &= !self.pending.is_empty();
+        self.is_merging &= !self.pending.is_empty();
         if updates.is_empty() {
             return;
         }

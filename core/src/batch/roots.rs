@@ -13,14 +13,18 @@ use crate::context::Cx;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::table::record::Record;
+use crate::time::Instant;
 
 /// The members that are tried in turn. A side with a tenth of the cluster has one of them in 97 %
 /// of all partitions.
 const CANDIDATES: usize = 32;
 
-/// A cache of the candidates, with their name hashes, in order.
+/// Probe intervals for which a candidate counts as recent after it has become live.
+const RECENT_PROBES: u32 = 10;
+
+/// A cache of the candidates in order, with their name hashes and the time until which they are recent.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Roots(Vec<(u64, Slot)>);
+pub(crate) struct Roots(Vec<(u64, Slot, Instant)>);
 
 impl Roots {
     /// Returns the reachable candidates in order. The first is the root, which may be this node.
@@ -30,13 +34,14 @@ impl Roots {
         broadcast: &Broadcast,
         cx: &Cx,
     ) -> impl Iterator<Item = (Slot, &'a Record)> {
-        let lookup = move |&(id, slot): &(u64, Slot)| {
+        let lookup = move |&(id, slot, _): &(u64, Slot, Instant)| {
             let record = members.get(slot)?;
             (record.profile.id == id && is_eligible(record)).then_some((slot, record))
         };
         if self.0.iter().filter_map(lookup).count() <= CANDIDATES * 3 / 4 {
             let eligible = members.table().iter().filter(|it| is_eligible(it.1));
-            let mut all: Vec<_> = eligible.map(|(slot, it)| (it.profile.id, slot)).collect();
+            let all = eligible.map(|(slot, it)| (it.profile.id, slot, Instant::ZERO));
+            let mut all: Vec<_> = all.collect();
             if all.len() > CANDIDATES {
                 all.select_nth_unstable(CANDIDATES);
             }
@@ -48,13 +53,20 @@ impl Roots {
     }
 
     /// Considers a member that has become live.
-    pub(super) fn on_arrival(&mut self, id: u64, slot: Slot) {
-        if self.0.last().is_some_and(|last| id < last.0)
-            && let Err(index) = self.0.binary_search(&(id, slot))
-        {
-            self.0.insert(index, (id, slot));
+    pub(crate) fn on_arrival(&mut self, id: u64, slot: Slot, cx: &Cx) {
+        if self.0.last().is_some_and(|last| id <= last.0) {
+            self.0.retain(|it| it.1 != slot);
+            let until = cx.now + cx.params.probe_interval * RECENT_PROBES;
+            self.0.push((id, slot, until));
+            self.0.sort_unstable();
             self.0.truncate(CANDIDATES);
         }
+    }
+
+    /// Returns the candidates that have recently become live.
+    pub(super) fn recent(&self, cx: &Cx) -> Vec<Slot> {
+        let recent = self.0.iter().filter(|it| cx.now < it.2);
+        recent.map(|it| it.1).collect()
     }
 }
 

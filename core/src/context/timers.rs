@@ -62,6 +62,8 @@ timers! {
     Link,
     /// Ask for missing events or state changes.
     Gap,
+    /// Repair the members without waiting for a probe.
+    CatchUp,
     /// Push a large event to legacy members.
     LargeEvent,
     /// Stop after a leave.

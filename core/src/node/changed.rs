@@ -67,6 +67,7 @@ impl Node {
                     incarnation,
                 });
                 self.detector.adjust_health(1, &mut self.cx);
+                self.plan_catch_up();
             }
         }
     }
@@ -80,7 +81,7 @@ impl Node {
             self.broadcast.on_return(id());
         }
         if came {
-            self.batcher.on_arrival(id(), slot);
+            self.batcher.roots.on_arrival(id(), slot, &self.cx);
             self.report(slot, MemberEventKind::Join, cause);
         } else if updated {
             self.report(slot, MemberEventKind::Update, cause);

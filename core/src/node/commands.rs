@@ -404,10 +404,8 @@ impl Node {
         {
             let change = self.members.add(&record.profile.name, &alive, &mut self.cx);
             // All nodes admit the member at about the same time, and only the root passes it on.
-            let source = match self
-                .batcher
-                .is_first_root(&self.members, &self.broadcast, &self.cx)
-            {
+            let (members, tree) = (&self.members, &self.broadcast);
+            let source = match self.batcher.is_first_root(members, tree, &self.cx) {
                 true => Source::Local,
                 false => Source::Tree,
             };

@@ -89,8 +89,7 @@ impl Node {
             self.batcher
                 .push(self.cx.me, Kind::Profile, false, &mut self.cx);
         } else {
-            let (members, tree) = (&self.members, &self.broadcast);
-            self.batcher.on_merged(queued, members, tree, &self.cx);
+            self.batcher.on_merged(queued);
         }
         let forgotten = self.members.take_unconfirmed(sync.count as usize);
         self.forget(&forgotten, &Cause::Expired);

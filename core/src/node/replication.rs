@@ -8,6 +8,7 @@ use core::net::SocketAddr;
 
 use super::Node;
 use crate::context::peer::Peer;
+use crate::context::timers::Timer;
 use crate::events::Past;
 use crate::keyring::report::KeyOperation;
 use crate::membership::MemberItem;
@@ -126,6 +127,25 @@ impl Node {
         members_differ
     }
 
+    /// Schedules a repair of the members after a refutation in poor health. The node may miss the batches
+    /// that end a partition, and its next probe may be many intervals away.
+    pub(super) fn plan_catch_up(&mut self) {
+        if self.detector.health() > 1 && self.uses_batches() {
+            let at = self.cx.now + self.cx.params.probe_interval;
+            self.cx.timers.set_earlier(Timer::CatchUp, at);
+        }
+    }
+
+    /// Asks a random peer for a summary of its members, unless their checksum has matched a peer's.
+    pub(super) fn catch_up(&mut self) {
+        if self.repair.last_members_checksum() != self.checksums().topics[Topic::Members as usize]
+            && let Some(peer) = self.random_repair_peer()
+        {
+            self.send_repair(&peer, Topic::Members, RepairStep::Continue, &[]);
+            self.plan_catch_up();
+        }
+    }
+
     /// Repairs, in both directions, what still differs after a push/pull that this node started.
     pub(super) fn repair_after_sync(&mut self, theirs: &SyncExtension<'_>) {
         let (own, mut checksums) = (self.checksums(), theirs.checksums);
@@ -150,9 +170,7 @@ impl Node {
             if gaps.is_empty() || self.repair.is_awaiting(topic, &self.cx) {
                 continue;
             }
-            let able = |_, it: &Record| it.state() == State::Alive && it.profile.tree;
-            let peer = self.members.random(self.push_pull.draw(), &self.cx, able);
-            if let Some(peer) = self.repair_peer(peer) {
+            if let Some(peer) = self.random_repair_peer() {
                 self.send_request(&peer, topic, Request::listing(gaps), 0);
             }
         }
@@ -248,6 +266,12 @@ impl Node {
         self.repair.on_sent(body.len(), &mut self.cx);
         self.broadcast
             .send(to, &Payload::Repair(message), &mut self.cx);
+    }
+
+    fn random_repair_peer(&mut self) -> Option<Peer> {
+        let able = |_, it: &Record| it.state() == State::Alive && it.profile.tree;
+        let key = self.push_pull.draw();
+        self.repair_peer(self.members.random(key, &self.cx, able))
     }
 
     fn repair_peer(&self, member: Option<&Record>) -> Option<Peer> {

@@ -44,7 +44,6 @@ impl Node {
             Timer::Probe if self.cx.is_running() => {
                 self.detector.begin_probe(&self.members, &mut self.cx);
             }
-            Timer::Probe => {}
             Timer::Gossip => self.gossip(),
             other => self.on_rare_timer(other),
         }
@@ -82,6 +81,7 @@ impl Node {
                 self.flush_state();
             }
             Timer::Gap => self.repair_gaps(),
+            Timer::CatchUp => self.catch_up(),
             Timer::Stop => self.stop(),
         }
     }

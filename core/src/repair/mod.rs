@@ -30,7 +30,7 @@ pub(crate) const MAX_BUDGET: u32 = 512 << 10;
 /// The backoff for each byte of a repair that changed nothing. It holds the cost of a difference
 /// that cannot be repaired, or that is only in flight, to 1 kB/s.
 const BACKOFF_PER_BYTE: Duration = Duration::from_millis(1);
-const MAX_BACKOFF_PROBES: u32 = 5;
+const MAX_BACKOFF_PROBES: u8 = 5;
 
 /// After this many fruitless repairs of one difference, such as a member for which there is no room,
 /// it is left alone for a push/pull interval. A fault of the network looks the same, so the pause
@@ -59,6 +59,9 @@ struct Schedule {
     /// Bytes that the current repair has taken so far.
     spent: u32,
     budget: u32,
+    /// Fruitless repairs since the last progress or matching checksum. The first ones back off briefly,
+    /// because the peer may simply have been behind.
+    streak: u8,
     /// Fruitless repairs of the current difference.
     fruitless: u8,
     /// The checksums of the last difference: this node's, the peer's, and that of the members.
@@ -112,9 +115,15 @@ impl Repair {
             if core::mem::replace(&mut schedule.difference, difference) != difference {
                 (schedule.fruitless, schedule.stuck_until) = (0, Instant::ZERO);
             }
+            schedule.streak *= u8::from(own != theirs);
             (own != theirs && schedule.stuck_until <= cx.now).then_some(topic)
         });
         differs.into_iter().flatten()
+    }
+
+    /// Returns the checksum of the members that a peer has last sent.
+    pub(crate) const fn last_members_checksum(&self) -> u32 {
+        self.topics[Topic::Members as usize].difference[1]
     }
 
     /// Returns true if a periodic push/pull is unnecessary.
@@ -148,7 +157,7 @@ impl Repair {
     /// Records a delta of `bytes` that brought something new.
     pub(crate) fn on_progress(&mut self, topic: Topic, bytes: usize) {
         let schedule = &mut self.topics[topic as usize];
-        schedule.awaited_until = Instant::ZERO;
+        (schedule.awaited_until, schedule.streak) = (Instant::ZERO, 0);
         (schedule.fruitless, schedule.stuck_until) = (0, Instant::ZERO);
         schedule.budget = (bytes as u32).saturating_mul(2);
     }
@@ -161,7 +170,9 @@ impl Repair {
         if core::mem::take(&mut schedule.awaited_until) == Instant::ZERO {
             return;
         }
-        schedule.paused_until = cx.now + backoff.min(cx.params.probe_interval * MAX_BACKOFF_PROBES);
+        schedule.streak = MAX_BACKOFF_PROBES.min(schedule.streak + 1);
+        let longest = cx.params.probe_interval * schedule.streak.into();
+        schedule.paused_until = cx.now + backoff.min(longest);
         let [own, theirs, _] = schedule.difference;
         // After an empty delta this node may be ahead, and its peers need its checksum to find out.
         let is_behind = own != theirs && bytes > 0;
@@ -197,4 +208,38 @@ pub(crate) fn gap_delay(cx: &Cx) -> Duration {
 /// Makes sure that [`Timer::Gap`] runs.
 pub(crate) fn watch_gaps(cx: &mut Cx) {
     cx.timers.set_earlier(Timer::Gap, cx.now + gap_delay(cx));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Completes a large repair that changes nothing, and returns its backoff in probe intervals.
+    fn backoff(repair: &mut Repair, cx: &Cx) -> u32 {
+        repair.begin(Topic::Members, 20_000, cx);
+        repair.on_no_progress(Topic::Members, 0, cx);
+        let pause = repair.topics[Topic::Members as usize].paused_until;
+        pause
+            .since(cx.now)
+            .div_duration_f32(cx.params.probe_interval) as u32
+    }
+
+    #[test]
+    fn the_backoff_grows_with_each_fruitless_repair_until_progress_or_agreement() {
+        let (mut repair, cx) = (Repair::default(), Cx::alone(crate::Config::lan()));
+        let backoffs = [(); 6].map(|()| backoff(&mut repair, &cx));
+        assert_eq!(backoffs, [1, 2, 3, 4, 5, 5]);
+
+        repair.on_progress(Topic::Members, 100);
+        assert_eq!([(); 2].map(|()| backoff(&mut repair, &cx)), [1, 2]);
+
+        let checksums = |sum| Checksums {
+            topics: [sum; 5],
+            query_clock: Default::default(),
+        };
+        repair.compare(checksums(1), checksums(2), &cx).count();
+        assert_eq!(backoff(&mut repair, &cx), 3);
+        repair.compare(checksums(1), checksums(1), &cx).count();
+        assert_eq!(backoff(&mut repair, &cx), 1);
+    }
 }

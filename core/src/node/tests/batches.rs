@@ -2,9 +2,11 @@
 
 use super::*;
 use crate::Wires;
+use crate::batch::Kind;
 use crate::batch::codec::{Encoder, Suffix, Update, fingerprint};
 use crate::context::timers::Timer;
 use crate::message::{Accusation, Batch};
+use crate::node::updates::Source;
 use crate::wire::CALLS;
 
 const NODES: usize = 100;
@@ -393,23 +395,70 @@ fn a_member_that_is_suspected_before_its_announcement_is_reported_does_not_accus
     assert!(accusers.len() > NODES / 2 && !accusers.contains(&&name(7)));
 }
 
-/// Many nodes catch up by push/pull after a partition. Each would repeat the same batch.
+/// The root of the other side of a partition knows the arrivals, and would not announce them to this side.
 #[test]
-fn a_node_broadcasts_the_arrivals_of_a_push_pull_only_if_the_root_is_one_of_them() {
-    for includes_root in [false, true] {
+fn a_merge_is_reported_to_the_first_root_that_has_been_live_for_a_while() {
+    for (arrivals, arrives, arrived_before, rank) in [
+        (40, false, None, 0),
+        (40, true, None, 1),
+        (40, false, Some(SECOND), 1),
+        (40, false, Some(11 * SECOND), 0),
+        // Members that join one by one are no merge.
+        (1, true, None, 0),
+    ] {
         let mut cluster = cluster();
-        let (root, merger) = (name(roots(&cluster)[0]), bystander(&cluster));
-        let before = total(&cluster, |it| it.batches);
+        let (roots, merger) = (roots(&cluster), bystander(&cluster));
+        let slot = |node: &Node, n| node.members.table().find((&name(n)).into()).unwrap();
+        let id = |cluster: &Cluster, n: usize| cluster.nodes[n].own_record().profile.id;
+        let (first, expected) = (id(&cluster, roots[0]), id(&cluster, roots[rank]));
+        if let Some(time) = arrived_before {
+            let node = &mut cluster.nodes[merger];
+            let root = slot(node, roots[0]);
+            // Fills the cache of candidates, as the verdicts of a partition do.
+            (node.batcher).is_first_root(&node.members, &node.broadcast, &node.cx);
+            node.batcher.roots.on_arrival(first, root, &node.cx);
+            cluster.run(time);
+        }
         let node = &mut cluster.nodes[merger];
-        let (batcher, members, cx) = (&mut node.batcher, &node.members, &mut node.cx);
-        for (slot, record) in members.table().iter() {
-            if slot != cx.me && (includes_root || record.profile.name != root) {
-                batcher.push(slot, crate::batch::Kind::Profile, true, cx);
-                batcher.push(slot, crate::batch::Kind::Arrival, true, cx);
+        for &n in roots[NODES - 40..].iter().chain(&roots[..arrives.into()]) {
+            for kind in [Kind::Profile, Kind::Arrival] {
+                node.batcher.push(slot(node, n), kind, true, &mut node.cx);
             }
         }
-        batcher.on_merged(0, members, &node.broadcast, cx);
-        cluster.run(SECOND);
-        assert_eq!(total(&cluster, |it| it.batches) > before, includes_root);
+        let before = node.batcher.len() - 2 * arrivals;
+        node.batcher.on_merged(before);
+        node.handle_tick(cluster.now);
+        let is_sending = |n: &usize| {
+            let id = cluster.nodes[*n].own_record().profile.id;
+            cluster.nodes[merger].broadcast.is_sending(id).then_some(id)
+        };
+        let recipients: Vec<_> = roots.iter().filter_map(is_sending).collect();
+        assert_eq!(recipients, [expected], "{arrives} {arrived_before:?}");
     }
+}
+
+/// After a partition the small side probes rarely, and has missed the batches that revived it.
+#[test]
+fn a_node_that_refutes_in_poor_health_repairs_its_members_without_waiting_for_a_probe() {
+    let mut cluster = cluster();
+    for node in &mut cluster.nodes {
+        node.detector.adjust_health(7, &mut node.cx);
+    }
+    cluster.run(SECOND);
+    let roots = roots(&cluster);
+    let (subject, stale) = (roots[NODES - 1], &roots[50..60]);
+    let record = cluster.nodes[subject].own_record().clone();
+    let mut alive = record.alive();
+    (alive.name, alive.incarnation) = ("missed".into(), 1);
+    for (n, node) in cluster.nodes.iter_mut().enumerate() {
+        if !stale.contains(&n) {
+            node.on_alive(&alive, Source::Tree);
+        }
+    }
+    for &n in stale {
+        refute(&mut cluster, n, Duration::ZERO);
+    }
+    cluster.run(3 * SECOND + SECOND / 2);
+    let knows = |n: &usize| cluster.nodes[*n].members.named(alive.name).is_some();
+    assert!(stale.iter().all(knows));
 }
