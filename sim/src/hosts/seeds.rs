@@ -57,8 +57,34 @@ impl Hosts {
             {
                 let first = *firsts.entry(view).or_insert(index);
                 self.clusters.join(first, index);
-                self[index].rejoin.joined = Some(true);
+                // A node whose join is stalled learns some members from gossip, but not all.
+                for node in [first, index].into_iter().filter(|_| first != index) {
+                    self[node].rejoin.joined = Some(true);
+                }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serf_core::{Identity, Name, Wires};
+
+    use crate::World;
+
+    #[test]
+    fn a_node_has_joined_only_once_its_view_equals_a_peer_s() {
+        let mut world = World::builder(1).nodes(3).joined().build();
+        let new = world.add();
+        world.start(new);
+        for node in 0..=new {
+            world.set_seeds(node, &[0], false);
+        }
+        let peer = Identity::new(Name::new("node-1").unwrap(), world.address_of(1));
+        let node = world.hosts[new].node.as_mut().unwrap();
+        node.acquaint(&peer, Wires::default()).unwrap();
+        world.hosts.note_reunions();
+        let joined = [0, 1, 2, new].map(|it| world.hosts[it].rejoin.joined == Some(true));
+        assert_eq!(joined, [true, true, true, false]);
     }
 }
