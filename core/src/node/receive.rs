@@ -348,15 +348,11 @@ impl Node {
             Acked::Unknown if self.members.on_verification_ack(ack.seq, &mut self.cx) => return,
             Acked::Unknown => {
                 // A legacy peer acknowledges a link's packet by answering the ping in it.
-                let hop = HopAck {
-                    seq: ack.seq,
-                    partial: false,
-                };
-                if self.broadcast.on_ack(hop, &self.members, &mut self.cx) {
-                    return;
-                }
-                let rivals = self.queries.take_claimant_ack(ack.seq);
-                self.cx.counters.dropped_stale_acks += u64::from(!rivals);
+                let (seq, partial) = (ack.seq, false);
+                let hop = HopAck { seq, partial };
+                let is_expected = self.broadcast.on_ack(hop, &self.members, &mut self.cx)
+                    || self.queries.take_claimant_ack(seq);
+                self.cx.counters.dropped_stale_acks += u64::from(!is_expected);
                 return;
             }
         }

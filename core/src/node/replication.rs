@@ -60,7 +60,9 @@ impl Node {
                 cx.counters.dropped_key_operations += 1;
             }
             Some(Payload::Query(query)) => {
-                if self.on_query(&query).is_some() {
+                // A legacy member's gossip can bring the query first, and that copy is not forwarded.
+                self.on_query(&query);
+                if self.queries.buffer.contains(query.key()) {
                     self.forward_to_legacy(&Message::Serf(SerfMessage::Query(query)));
                 }
             }

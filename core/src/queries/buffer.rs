@@ -30,6 +30,11 @@ impl QueryBuffer {
         }
     }
 
+    /// Returns `true` if the query has been accepted, and is still in the window.
+    pub(crate) fn contains(&self, query: QueryKey) -> bool {
+        self.seen.contains(&query)
+    }
+
     /// Records a query, and moves the window to end at `clock`.
     ///
     /// # Errors

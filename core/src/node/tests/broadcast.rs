@@ -181,6 +181,33 @@ fn a_legacy_member_keeps_up_and_its_gossip_causes_no_second_delivery() {
 }
 
 #[test]
+fn a_gateway_forwards_a_query_that_it_has_already_received_by_gossip() {
+    let mut cluster = Cluster::new(8, Config::lan());
+    let legacy = Config {
+        wires: Wires::Memberlist,
+        ..Config::lan()
+    };
+    cluster.nodes[7] = node(7, legacy, 1, cluster.now);
+    for n in 1..8 {
+        cluster.nodes[n].join(&[addr(0)], cluster.now).unwrap();
+    }
+    cluster.run(10 * SECOND);
+    for sender in 0..7 {
+        let (params, now) = (QueryParams::default(), cluster.now);
+        let key = cluster.nodes[sender]
+            .query("load", b"", &params, now)
+            .unwrap();
+        for n in (0..7).filter(|&n| n != sender) {
+            let buffer = &mut cluster.nodes[n].queries.buffer;
+            buffer.insert(key, key.ltime.after(1)).unwrap();
+        }
+        cluster.run(50 * MILLI);
+        assert_eq!(cluster.nodes[7].counters().queries, sender as u64 + 1);
+        cluster.run(5 * SECOND);
+    }
+}
+
+#[test]
 fn a_member_that_joins_its_own_cluster_again_still_gets_what_it_missed() {
     let mut cluster = Cluster::joined(3, Config::lan());
     cluster.deaf.extend([(0, 2), (1, 2)]);
