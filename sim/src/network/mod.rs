@@ -58,7 +58,7 @@ pub(crate) struct Network {
     bursts: Bursts,
     replays: Replays,
     /// When an old datagram was last replayed.
-    pub(crate) replayed: Option<Instant>,
+    replayed: Option<Instant>,
     /// The time of the last fault or change that was applied to the network.
     pub(crate) disturbed: Instant,
     pub(crate) faults: Faults,
@@ -118,6 +118,11 @@ impl Network {
     /// Returns the time at which the queues of all limited uplinks are empty.
     pub(crate) fn busy_until(&self) -> Instant {
         Instant::from_nanos(self.uplinks.busy_until())
+    }
+
+    /// Returns the time until which old datagrams can arrive: replayed, or from the queue of an uplink.
+    pub(crate) fn stale_until(&self) -> Instant {
+        self.busy_until().max(self.replayed.unwrap_or_default())
     }
 
     /// Returns `true` while any partition is in effect.

@@ -142,3 +142,17 @@ fn one_link_may_differ_from_the_rest() {
     );
     assert!(network.datagram((1, 0), &mut vec![0; 11], 0, 0)[0].is_some());
 }
+
+#[test]
+fn old_datagrams_arrive_until_the_queue_of_a_restored_uplink_is_empty() {
+    let mut network = network();
+    let uplink = Uplink {
+        bytes_per_second: 100,
+        queue: 50_000,
+    };
+    network.uplinks.set(1, Some(uplink));
+    let delay = network.uplinks.datagram(1, 20_000, 0).unwrap();
+    network.uplinks.set(1, None);
+    assert!(delay >= 200_000_000_000);
+    assert_eq!(network.stale_until(), Instant::from_nanos(delay));
+}

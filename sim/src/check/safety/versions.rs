@@ -101,7 +101,7 @@ impl Check for Incarnations {
 ///
 /// A failed or departed member may only return at a new address, or with a higher incarnation that
 /// it really had. A reaped member may return with any incarnation, unless it has been down, and no
-/// datagram has been replayed, for the [settling time](crate::check::settling_time). A node that never
+/// old datagram has arrived, for the [settling time](crate::check::settling_time). A node that never
 /// started is never alive.
 #[derive(Debug, Clone, Default)]
 pub struct Returns {
@@ -117,9 +117,9 @@ pub struct Returns {
 
 /// Returns `true` if no node can still list a member as alive, and so announce it again.
 fn is_long_down(world: &World, member: usize) -> bool {
-    let (host, replayed) = (&world.hosts[member], world.network.replayed);
+    let host = &world.hosts[member];
     let bound = world.settling_time().unwrap_or_default();
-    let last_seen = host.ended.max(replayed.unwrap_or_default());
+    let last_seen = host.ended.max(world.network.stale_until());
     !host.is_up() && world.now().since(last_seen) > bound.max(Duration::from_secs(60))
 }
 
