@@ -55,6 +55,11 @@ impl FreshWork<'_> {
             .map(|it| self.world.node(it).map(delivered))
             .collect();
         let senders = [self.any_node(), self.any_node()];
+        // A restarted node reports an event below the time of its first join, instead of delivering it.
+        let clock = |&it: &usize| self.world.node(it).map(Node::event_time);
+        let earliest = clock(&senders[0]).min(clock(&senders[1]));
+        let mut due = self.nodes.clone();
+        due.retain(|it| self.world.hosts[*it].starts == 1 || clock(it) <= earliest);
         for nth in 0..count {
             let (name, payload) = (format!("fresh-{nth}"), vec![b'x'; size]);
             let _ = self.world.user_event(senders[nth % 2], &name, &payload);
@@ -79,7 +84,7 @@ impl FreshWork<'_> {
             before[index].map(|it| it + count as u64) <= world.node(index).map(delivered)
         };
         wait(self.world, limit, "fresh events reach all nodes", |world| {
-            !reaches_all || self.nodes.iter().all(|&it| has_all(world, it))
+            !reaches_all || due.iter().all(|&it| has_all(world, it))
         })?;
         match has_gateways {
             true => self.query(senders[0], false),
