@@ -168,7 +168,7 @@ fn a_suspect_that_is_announced_at_another_address_is_timed_without_a_verdict() {
     let _ = members.on_batched_suspect(&suspect, false, cx);
     let mut alive = record.alive();
     (alive.addr, alive.incarnation) = (addr(NODES), 2);
-    cluster.nodes[0].on_alive(&alive, crate::node::updates::Source::Tree);
+    cluster.nodes[0].on_alive(&alive, Source::Tree);
     cluster.nodes[0].cx.timers.stop(Timer::Probe);
     cluster.down.extend(1..NODES);
     cluster.run(10 * SECOND);
@@ -383,7 +383,7 @@ fn a_member_that_is_suspected_before_its_announcement_is_reported_does_not_accus
     let (reporter, record) = (bystander(&cluster), cluster.nodes[7].own_record().clone());
     let mut alive = record.alive();
     alive.incarnation = 2;
-    cluster.nodes[reporter].on_alive(&alive, crate::node::updates::Source::Local);
+    cluster.nodes[reporter].on_alive(&alive, Source::Local);
     receive(&mut cluster, reporter, 0, Update::SuspectOfRoot(2));
     cluster.down.insert(7);
     cluster.run(SECOND / 10);
