@@ -38,6 +38,10 @@ const MAX_INTERVALS: u32 = 20;
 /// per turn grow with the logarithm of their number.
 const GROUP_SIZE: usize = 4;
 
+/// A failed member's age in reconnect intervals, and the turns between its dials from then on. Each
+/// backoff is a multiple of the previous one. Otherwise a change could skip a dial.
+const BACKOFFS: [(u64, u64); 2] = [(20, 6), (4, 3)];
+
 /// Configured seeds that are dialled in one turn.
 const MAX_SEED_DIALS: usize = 64;
 
@@ -161,10 +165,9 @@ impl Redial {
 
     fn seed_role(&self, addr: SocketAddr, cx: &Cx) -> Role {
         let answered = self.fruitless.get(&addr).map(|it| it.1);
-        Role::Sync {
-            purpose: Purpose::Seed,
-            wire: answered.unwrap_or(cx.unknown_peer_wire()),
-        }
+        let wire = answered.unwrap_or(cx.unknown_peer_wire());
+        let purpose = Purpose::Seed;
+        Role::Sync { purpose, wire }
     }
 
     /// Records the result of a dial to a seed.
@@ -192,10 +195,9 @@ impl Redial {
         let mut failed: Vec<_> = departed.filter(|it| is_candidate(it.2, cx)).collect();
         failed.sort_by_key(|(age, ..)| *age);
         for (rank, (age, _, record)) in failed.into_iter().enumerate() {
-            // One more turn for every two intervals, up to one dial per interval.
-            let age = nanos(age) / nanos(cx.params.reconnect_interval) / 2;
-            let backoff = age.min(u64::from(TURNS_PER_INTERVAL) - 1);
-            let period = 1 + backoff.max((rank / GROUP_SIZE) as u64);
+            let age = nanos(age) / nanos(cx.params.reconnect_interval);
+            let backoff = BACKOFFS.iter().find(|it| age >= it.0).map_or(1, |it| it.1);
+            let period = backoff.max(1 + (rank / GROUP_SIZE) as u64);
             if (u64::from(self.turn) + rank as u64).is_multiple_of(period) {
                 let role = identify::role(Purpose::Reconnect, record, cx);
                 streams.redial(role, record.profile.addr, cx);

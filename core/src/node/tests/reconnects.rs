@@ -448,3 +448,39 @@ fn a_cluster_that_has_lost_a_namesake_of_the_dialler_stays_apart() {
     cluster.run(300 * SECOND);
     assert_eq!(cluster.alive()[..4], [2; 4]);
 }
+
+/// The turns of a larger cluster are far apart, so the backoff grows between two dials.
+#[test]
+fn a_failed_member_is_dialled_at_least_in_every_sixth_turn_while_its_backoff_grows() {
+    let config = Config {
+        probe_interval: 3600 * SECOND,
+        push_pull_interval: Duration::ZERO,
+        ..Config::lan()
+    };
+    let failed = dead_members(1, false);
+    let lost = SocketAddr::from(([10, 1, 0, 150], 7946));
+    for run in 0..30 {
+        let mut node = node(0, config.clone(), run, Instant::ZERO);
+        for n in 1..32 {
+            let member = Identity::new(name(n), addr(n));
+            node.insert_member(&member, crate::Wires::Auto).unwrap();
+        }
+        node.restore(&failed);
+        let (mut now, mut dialled) = (Instant::ZERO, Instant::ZERO);
+        while now < Instant::ZERO + 900 * SECOND {
+            match node.poll_action(&mut Vec::new()) {
+                Action::OpenStream { id, to, .. } if to == lost => {
+                    dialled = now;
+                    node.handle_stream(id, StreamInput::Failed(StreamFailure::Refused), now);
+                }
+                Action::Wait(at) => {
+                    now = at.expect("turns go on");
+                    let pause = now.since(dialled);
+                    assert!(pause <= 6 * 4 * TURN, "run {run}: {pause:?}");
+                    node.handle_tick(now);
+                }
+                _ => {}
+            }
+        }
+    }
+}
