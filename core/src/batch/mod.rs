@@ -80,6 +80,8 @@ pub(crate) struct Batcher {
     is_root: bool,
     /// Whether the queued updates include those of a merge with another cluster.
     is_merging: bool,
+    /// Until then, this node counts as a root because it has broadcast a large batch.
+    pub(crate) leads_until: Instant,
     pub(crate) roots: Roots,
     pub(crate) root_clock: RootClock,
     unacked: Option<Unacked>,
@@ -160,9 +162,10 @@ impl Batcher {
         cx.now < self.unsettled_until || !self.pending.is_empty()
     }
 
-    /// Records that a report or a batch with this many updates was applied.
-    pub(crate) fn on_received(&mut self, is_report: bool, updates: usize, cx: &Cx) {
-        self.is_root |= is_report && !self.pending.is_empty();
+    /// Records that a report or a batch with this many updates was applied. If this node `passes_on`
+    /// what was new, it does so as a root.
+    pub(crate) fn on_received(&mut self, passes_on: bool, updates: usize, cx: &Cx) {
+        self.is_root |= passes_on && !self.pending.is_empty();
         let settling = match updates > SMALL_CLUSTER {
             true => cx.params.gossip_interval * SETTLING_INTERVALS,
             false => cx.params.gossip_interval / 4,
@@ -284,6 +287,9 @@ impl Batcher {
             updates: &updates,
         });
         if !is_report {
+            if sent.len() > SMALL_CLUSTER {
+                self.leads_until = cx.now + cx.params.probe_interval * 2;
+            }
             tree.send_except(&payload, &arrivals, members, cx);
             // Members that join together learn of each other from this batch.
             let is_new = |slot: &&Slot| sent.contains(&(**slot, Kind::Profile));

@@ -273,10 +273,8 @@ impl Events {
                     let time = event.ltime..event.ltime.after(1);
                     self.gossiped.unseen.remove(time);
                     // It stays in the log, so that checksums agree and no gap is reported.
-                    if event
-                        .from
-                        .as_ref()
-                        .is_some_and(|it| bans.contains(it.into()))
+                    if let Some(sender) = &event.from
+                        && bans.contains(sender.into())
                     {
                         cx.counters.refused_members += 1;
                         return None;

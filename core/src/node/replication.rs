@@ -129,10 +129,10 @@ impl Node {
         members_differ
     }
 
-    /// Schedules a repair of the members after a refutation in poor health. The node may miss the batches
-    /// that end a partition, and its next probe may be many intervals away.
+    /// Schedules a repair of the members, from a refutation until local health has recovered. The node may
+    /// miss the batches that end a partition, and its next probe may be many intervals away.
     pub(super) fn plan_catch_up(&mut self) {
-        if self.detector.health() > 1 && self.uses_batches() {
+        if self.detector.health() > 0 && self.uses_batches() {
             let at = self.cx.now + self.cx.params.probe_interval;
             self.cx.timers.set_earlier(Timer::CatchUp, at);
         }

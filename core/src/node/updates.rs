@@ -83,11 +83,10 @@ impl Node {
     /// Applies a report or a batch that `relay` has passed to this node.
     pub(super) fn on_batch(&mut self, batch: &Batch<'_>, relay: SocketAddr) {
         let is_report = batch.sent.is_none();
-        let source = if is_report {
-            Source::Local
-        } else {
-            Source::Tree
-        };
+        // After a partition, the other side's batches reach only parts of this side. Its root may be in one.
+        let passes_on = is_report || self.cx.now < self.batcher.leads_until;
+        let source_of = |local| if local { Source::Local } else { Source::Tree };
+        let source = source_of(is_report);
         let (mut bytes, mut count) = (batch.updates, 0);
         let (mut name, mut accuser) = (Vec::new(), Vec::new());
         let clock = &mut self.batcher.root_clock;
@@ -143,14 +142,14 @@ impl Node {
                 Update::Notice(_) => {}
                 Update::Alive(alive) => self.on_alive(&Alive { name, ..alive }, source),
                 Update::Refutation(number, profile) => {
-                    self.on_refutation(name, number, profile, source);
+                    self.on_refutation(name, number, profile, source_of(passes_on));
                 }
                 Update::Intent(intent) => self.on_intent(name, intent, false, source),
             }
         }
         self.cx.counters.batches += u64::from(!is_report);
         self.cx.counters.dropped_malformed += u64::from(!bytes.is_empty());
-        self.batcher.on_received(is_report, count, &self.cx);
+        self.batcher.on_received(passes_on, count, &self.cx);
     }
 
     fn on_refutation(&mut self, name: RawName<'_>, number: u32, profile: [u8; 2], source: Source) {

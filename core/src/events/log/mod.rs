@@ -290,10 +290,8 @@ impl EventLog {
     /// Gives up the origin's missing events up to `last`, and reports them.
     fn skip(&mut self, origin: u64, last: LamportTime, seen: Option<Instant>, progress: Instant) {
         loop {
-            let end = self
-                .gaps
-                .get(&origin)
-                .map_or(last, |gap| gap.end().min(last));
+            let gap = self.gaps.get(&origin);
+            let end = gap.map_or(last, |gap| gap.end().min(last));
             self.lose(origin, end, seen);
             self.release_held(origin, progress);
             if end == last {

@@ -437,6 +437,37 @@ fn a_merge_is_reported_to_the_first_root_that_has_been_live_for_a_while() {
     }
 }
 
+/// After a partition, a batch of the other side reaches this side only through members that it still lists.
+#[test]
+fn a_root_passes_on_another_root_s_refutations_shortly_after_a_large_batch_of_its_own() {
+    for (updates, pause, passes_on) in [(40, 1, true), (1, 1, false), (40, 3, false)] {
+        let mut cluster = cluster();
+        let root = roots(&cluster)[0];
+        let node = &mut cluster.nodes[root];
+        for slot in 20..20 + updates {
+            node.batcher.push(slot, Kind::Profile, true, &mut node.cx);
+        }
+        cluster.run(pause * SECOND);
+        let profile = fingerprint(&cluster.nodes[7].own_record().profile);
+        receive(&mut cluster, root, 1, Update::Refutation(5, profile));
+        cluster.run(SECOND / 10);
+        let knows = |it: &&Node| it.member("node-7").unwrap().incarnation() >= 5;
+        let informed = cluster.nodes.iter().filter(knows).count();
+        assert_eq!(informed == NODES, passes_on, "{updates}, {pause} s");
+    }
+}
+
+/// A node may miss the batches that end a partition although all its probes have succeeded.
+#[test]
+fn a_healthy_node_that_refutes_also_plans_a_repair() {
+    let mut cluster = cluster();
+    let node = bystander(&cluster);
+    let refuted = cluster.nodes[node].cx.now;
+    refute(&mut cluster, node, Duration::ZERO);
+    let planned = cluster.nodes[node].cx.timers.at(Timer::CatchUp);
+    assert_eq!(planned, refuted + SECOND);
+}
+
 /// After a partition the small side probes rarely, and has missed the batches that revived it.
 #[test]
 fn a_node_that_refutes_in_poor_health_repairs_its_members_without_waiting_for_a_probe() {
