@@ -22,7 +22,8 @@ const CANDIDATES: usize = 32;
 /// Probe intervals for which a candidate counts as recent after it has become live.
 const RECENT_PROBES: u32 = 10;
 
-/// A cache of the candidates in order, with their name hashes and the time until which they are recent.
+/// A cache of the first live members, with their name hashes and the time until which they are recent.
+/// It includes those that cannot be roots now, because a leave can be refuted and an agent upgraded.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Roots(Vec<(u64, Slot, Instant)>);
 
@@ -36,11 +37,11 @@ impl Roots {
     ) -> impl Iterator<Item = (Slot, &'a Record)> {
         let lookup = move |&(id, slot, _): &(u64, Slot, Instant)| {
             let record = members.get(slot)?;
-            (record.profile.id == id && is_eligible(record)).then_some((slot, record))
+            (record.profile.id == id && record.state().is_live()).then_some((slot, record))
         };
         if self.0.iter().filter_map(lookup).count() <= CANDIDATES * 3 / 4 {
-            let eligible = members.table().iter().filter(|it| is_eligible(it.1));
-            let all = eligible.map(|(slot, it)| (it.profile.id, slot, Instant::ZERO));
+            let live = members.table().iter().filter(|it| it.1.state().is_live());
+            let all = live.map(|(slot, it)| (it.profile.id, slot, Instant::ZERO));
             let mut all: Vec<_> = all.collect();
             if all.len() > CANDIDATES {
                 all.select_nth_unstable(CANDIDATES);
@@ -48,8 +49,9 @@ impl Roots {
             self.0 = all[..all.len().min(CANDIDATES)].to_vec();
             self.0.sort_unstable();
         }
-        let candidates = self.0.iter().filter_map(lookup);
-        candidates.filter(|(_, it)| !broadcast.is_unresponsive(it.profile.id, cx))
+        let able = self.0.iter().filter_map(lookup);
+        let able = able.filter(|(_, it)| it.profile.batches && !it.is_leaving());
+        able.filter(|(_, it)| !broadcast.is_unresponsive(it.profile.id, cx))
     }
 
     /// Considers a member that has become live.
@@ -68,8 +70,4 @@ impl Roots {
         let recent = self.0.iter().filter(|it| cx.now < it.2);
         recent.map(|it| it.1).collect()
     }
-}
-
-fn is_eligible(record: &Record) -> bool {
-    record.state().is_live() && record.profile.batches && !record.is_leaving()
 }

@@ -102,6 +102,21 @@ fn a_report_goes_to_the_next_root_if_the_first_ones_are_down() {
     assert_eq!(refute(&mut cluster, roots[50], SECOND * 4 / 5), NODES - 3);
 }
 
+/// Nodes that disagree about the root do not trust its verdicts, and all of them ping each suspect.
+#[test]
+fn a_member_that_refutes_its_forced_leave_is_the_root_again() {
+    let mut cluster = cluster();
+    let (root, observer) = (name(roots(&cluster)[0]), bystander(&cluster));
+    let trusts = |node: &mut Node| {
+        (node.batcher).trusts((&root).into(), &node.members, &node.broadcast, &node.cx)
+    };
+    let node = &mut cluster.nodes[observer];
+    node.force_leave(root.as_str(), false, cluster.now).unwrap();
+    assert!(!trusts(node));
+    cluster.run(3 * SECOND);
+    assert!(trusts(&mut cluster.nodes[observer]));
+}
+
 #[test]
 fn a_node_that_reaches_no_root_gossips() {
     let mut cluster = cluster();
