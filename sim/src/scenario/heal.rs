@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use serf_core::{Member, Node, Status};
+use serf_core::Node;
 
 use crate::world::Truth;
 use crate::{Link, Op, World};
@@ -54,17 +54,8 @@ fn align_keyrings(world: &mut World) -> u64 {
 }
 
 fn join_splits(world: &mut World) -> u64 {
-    // A failed member cannot reconnect the groups if it may be reaped before it is dialled.
-    let is_retained = world.settling_time() < Some(world.params.reconnect_timeout);
-    let finds = |node, peer| {
-        // Nor if another group knows that it has left, which ends the redials.
-        let is_redialled = || is_retained && world.holders(peer, Status::Left) == 0;
-        world.lists_alive(node, peer) || is_redialled() && is_recognisable(world, node, peer)
-    };
-    let (network, groups) = (
-        Truth::of(world),
-        Truth::by_knowledge(world, finds).clusters(),
-    );
+    let network = Truth::of(world);
+    let groups = Truth::by_knowledge(world, World::can_find).clusters();
     let mut count = 0;
     // A lone node that is joined to unknown nodes is no longer recognisable.
     let best_connected = |nodes: &[usize]| {
@@ -85,17 +76,4 @@ fn join_splits(world: &mut World) -> u64 {
         }
     }
     count
-}
-
-/// Returns `true` if `node` can tell `peer` from a namesake in another cluster: it is alone, or the two
-/// have another member in common.
-fn is_recognisable(world: &World, node: usize, peer: usize) -> bool {
-    let (Some(node), Some(other)) = (world.node(node), world.node(peer)) else {
-        return false;
-    };
-    let is_common = |it: Member| {
-        let known = node.member(it.name());
-        it.name() != world.name(peer) && known.is_some_and(|known| known.addr() == it.addr())
-    };
-    other.alive_count() == 1 || other.members().any(is_common)
 }

@@ -18,7 +18,7 @@ const JOINING: Duration = Duration::from_secs(30);
 impl Trial {
     /// Describes the groups of connected nodes that have no address of each other, if there are any.
     pub(super) fn split(&self, world: &World) -> Option<String> {
-        let mut groups = Truth::by_knowledge(world, |_, _| true).clusters();
+        let mut groups = Truth::by_knowledge(world, |_, _, _| true).clusters();
         groups.retain(|it| {
             it.iter()
                 .any(|&node| world.hosts[node].disturbed + JOINING <= world.now())

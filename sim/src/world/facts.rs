@@ -35,6 +35,27 @@ impl World {
         member.is_some_and(|it| it.status() == Status::Alive && it.addr() == self.address_of(other))
     }
 
+    /// Returns `true` if `node` reaches `peer`, a member of its list, without an operator.
+    pub(crate) fn can_find(&self, node: usize, peer: usize) -> bool {
+        // A failed member is not redialled once it is reaped, or another group knows that it has left.
+        let is_retained = self.settling_time() < Some(self.params.reconnect_timeout);
+        self.lists_alive(node, peer)
+            || is_retained && self.holders(peer, Status::Left) == 0 && self.recognises(node, peer)
+    }
+
+    /// Returns `true` if `node` can tell `peer` from a namesake in another cluster: it is alone, or the two
+    /// have another member in common.
+    fn recognises(&self, node: usize, peer: usize) -> bool {
+        let (Some(node), Some(other)) = (self.node(node), self.node(peer)) else {
+            return false;
+        };
+        let is_common = |it: Member| {
+            let known = node.member(it.name());
+            it.name() != self.name(peer) && known.is_some_and(|known| known.addr() == it.addr())
+        };
+        other.alive_count() == 1 || other.members().any(is_common)
+    }
+
     /// Returns `true` if an earlier node that is still up has the same name.
     pub(crate) fn is_duplicate(&self, node: usize) -> bool {
         self.has_name_conflicts() && self.index_of(self.name(node)) != Some(node)

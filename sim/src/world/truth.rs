@@ -43,7 +43,7 @@ impl Truth {
     /// Divides the nodes by which of them can find each other: `finds` decides that for a node and a
     /// running member of its list. A configured seed is always found. Takes quadratic time if
     /// connected nodes cannot find each other.
-    pub(crate) fn by_knowledge(world: &World, finds: impl Fn(usize, usize) -> bool) -> Self {
+    pub(crate) fn by_knowledge(world: &World, finds: fn(&World, usize, usize) -> bool) -> Self {
         let (reachable, mut sets) = (Self::of(world), Sets::new(world.len()));
         let label = |node: usize| &world.hosts[node].identity.label;
         // By part of the network: the number of sets among its nodes that are up.
@@ -60,7 +60,7 @@ impl Truth {
             let known = members.filter_map(|it| world.host_of(&it));
             let seeds = world.hosts.seed_addresses(index);
             let seeds = seeds.into_iter().filter_map(|it| world.node_at(it));
-            for other in known.filter(|&it| finds(index, it)).chain(seeds) {
+            for other in known.filter(|&it| finds(world, index, it)).chain(seeds) {
                 let connected = reachable.parts[index] == reachable.parts[other];
                 if connected && world.hosts[other].is_up() && label(index) == label(other) {
                     *separate -= usize::from(sets.join(index, other));

@@ -29,6 +29,22 @@ fn a_partition_needs_an_operator_only_if_its_sides_forget_each_other() {
     }
 }
 
+/// The agreement check is due before the heal step here, and has to judge the split in the same way.
+#[test]
+fn a_node_that_cannot_tell_its_last_peer_from_a_namesake_needs_an_operator() {
+    let text = "cluster.nodes = 3\nconfig.profile = 'local'
+        deployment = { seeds = 0, by_name = false, snapshots = 'all' }
+        fault = [
+            { at = '5s', for = '50s', move.nodes = 2 },
+            { at = '8s', for = '5s', crash = { nodes = [0, 1], back = 'empty' } },
+            { at = '30s', for = '5s', move.nodes = 0 },
+            { at = '50s', for = '20s', partition.side = 2 },
+        ]";
+    for seed in 0..4 {
+        assert_eq!(interventions(text, seed), [0, 0, 1]);
+    }
+}
+
 #[test]
 fn a_node_that_misses_a_key_rotation_is_given_the_keys() {
     let text = "cluster = { nodes = 4, keys = ['old'] }

@@ -12,7 +12,7 @@ use crate::world::{Truth, World};
 /// Checks that all [views](crate::check::Views) are correct once the world has been
 /// [healed](World::healed_since) for the [settling time](crate::check::settling_time), and stay so.
 ///
-/// Nodes that have no address of each other may form separate clusters. Packet loss can cause a
+/// Nodes that cannot find each other may form separate clusters. Packet loss can cause a
 /// false positive at any time, so on lossy links a view must stay wrong for the settling time.
 #[derive(Debug, Clone, Default)]
 pub struct Agreement {
@@ -45,7 +45,7 @@ impl Check for Agreement {
         if Truth::of(world).is_shared(world) {
             return Ok(());
         }
-        let views = Truth::by_knowledge(world, |_, _| true).judge(world);
+        let views = Truth::by_knowledge(world, World::can_find).judge(world);
         for wrong in &views.wrong {
             let since = before.get(&wrong.node).copied().unwrap_or(now);
             if world.network.is_lossless() || now.since(since) >= bound {
