@@ -93,3 +93,23 @@ fn a_seed_that_moves_is_found_by_name_but_not_by_address() {
         assert_eq!(interventions(&text, 0), [0, 0, splits]);
     }
 }
+
+/// A namesake is no member, so its events reach node 2 only by the legacy member's gossip. It then stops,
+/// and bursts push its events out of that history while node 1 uses the same Lamport times.
+#[test]
+fn an_event_that_survives_only_as_gossip_has_no_exact_loss_report() {
+    let text = "cluster = { nodes = 4, late = 1, joined = true }\ndeployment.seeds = [0, 1]
+        group = [{ nodes = 0, wires = 'memberlist' }]
+        fault = [
+            { at = '11s', for = '50s', partition.side = 1 },
+            { at = '14s', namesake = { nodes = 3, of = 2 } },
+        ]
+        work = [
+            { until = '70s', every = '110ms', event.payload = 1 },
+            { from = '25s', until = '30s', every = '2s', burst = 300, event.payload = 1 },
+        ]";
+    for seed in 0..8 {
+        let report = run(text, seed);
+        assert!(report.held(), "{report}");
+    }
+}

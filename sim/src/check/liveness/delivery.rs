@@ -20,8 +20,8 @@ pub(super) const SPREAD_TIME: Duration = Duration::from_secs(15);
 /// - **In order.** If all nodes use the broadcast tree, each delivers a sender's events in order.
 /// - **No silent loss.** Once the world has converged, every node that uses the tree, was in the
 ///   sender's cluster and stayed up has delivered the event or reported it in
-///   [`Event::EventsMissed`]. An event is exempt if every node that had it went down. A report must
-///   not cover only delivered events.
+///   [`Event::EventsMissed`]. An event is exempt if every node that had it from the tree went down.
+///   A report must not cover only delivered events.
 /// - **On time.** An event that is sent in a [healed](World::healed_since) world reaches every node
 ///   of the sender's cluster within the [settling time](crate::check::settling_time), or
 ///   [another bound](Self::within). Gossip is exempt while more than half of `event_buffer` is in
@@ -150,8 +150,8 @@ impl Delivery {
             self.open.push(id);
             let overdue = world.settling_time() < Some(world.now().since(event.at));
             let liable = |&node: &usize| world.uses_tree(node) && world.is_up_since(node, event.at);
-            for node in owing.filter(|it| converged && overdue && event.by_tree && liable(it)) {
-                let mut holders = event.delivered.iter().filter(liable);
+            for node in owing.filter(|it| converged && overdue && liable(it)) {
+                let mut holders = event.chained.iter().filter(liable);
                 if let Some(holder) = holders.find(|&holder| world.lists_alive(node, holder)) {
                     bail!("node {node} silently lost {event}, which node {holder} delivered");
                 }

@@ -36,8 +36,8 @@ pub(crate) struct Sent {
     name: String,
     /// Whether every node used the broadcast tree when the event was sent.
     pub(crate) tree_only: bool,
-    /// Whether the sender used the tree. A node whose live peers are all legacy members gossips.
-    pub(crate) by_tree: bool,
+    /// Nodes that delivered it from the tree and not from gossip, so that their cursors show a peer its loss.
+    pub(crate) chained: NodeSet,
     /// Another event has the same time, name and payload, so a delivery could be of either.
     ambiguous: bool,
     /// Nodes that delivered the event and must remember that they did.
@@ -88,8 +88,6 @@ impl Ledger {
         let waiting = (0..world.len()).filter(|&node| {
             world.is_up_since(node, at) && world.cluster_of(node) == cluster && !joining(node)
         });
-        let tree_peer =
-            |node| node != sender && world.uses_tree(node) && world.lists_alive(sender, node);
         let id = self.events.len();
         self.index.insert((ltime, hash, id));
         let previous = self.newest.insert((sender, world.hosts[sender].starts), id);
@@ -103,7 +101,6 @@ impl Ledger {
             ltime,
             name: name.to_owned(),
             tree_only,
-            by_tree: tree_only || world.uses_tree(sender) && (0..world.len()).any(tree_peer),
             ambiguous: equal.is_some(),
             joining: (0..world.len()).filter(|&node| joining(node)).collect(),
             waiting: waiting.collect(),
@@ -137,6 +134,9 @@ impl Ledger {
         }
         sent.delivered.insert(node);
         sent.missed.remove(node);
+        if sent.tree_only || event.from.is_some() {
+            sent.chained.insert(node);
+        }
         let disk = seen.world.hosts[node].disk.as_ref();
         if disk.is_some_and(|it| it.full) {
             sent.unsaved.insert(node);
@@ -182,7 +182,7 @@ impl Ledger {
     /// empty Lamport time shows that.
     pub(crate) fn is_masked(&self, world: &World, event: &Sent, node: usize) -> bool {
         let holds = |it| world.uses_tree(it) && world.is_up_since(it, event.at);
-        let is_repaired = event.by_tree || event.delivered.iter().any(holds);
+        let is_repaired = event.chained.len() > 0 || event.delivered.iter().any(holds);
         let masks = |it: &Sent| it.ltime == event.ltime && it.delivered.contains(node);
         !(is_repaired && world.uses_tree(node)) && self.events.iter().any(masks)
     }
