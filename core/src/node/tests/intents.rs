@@ -376,6 +376,23 @@ fn a_member_answers_a_leave_intent_of_the_same_time_with_a_later_one() {
 }
 
 #[test]
+fn a_forced_leave_yields_to_a_later_join_that_its_sender_has_not_heard_of() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.down.insert(2);
+    let unheard = cluster.nodes[0].member_time().get() + 1;
+    cluster.inject(1, join("node-2", unheard));
+    cluster.force_leave(0, 2, false);
+    cluster.run(60 * SECOND);
+    let views = [0, 1].map(|at| cluster.status(at, 2));
+    assert_eq!(views, [Some(Status::Failed); 2]);
+
+    cluster.force_leave(0, 2, false);
+    cluster.run(SECOND);
+    let views = [0, 1].map(|at| cluster.status(at, 2));
+    assert_eq!(views, [Some(Status::Left); 2]);
+}
+
+#[test]
 fn a_prune_counts_although_its_sender_missed_the_leave() {
     let mut cluster = Cluster::joined(3, Config::lan());
     cluster.nodes[2].leave(cluster.now).expect("accepted");

@@ -64,6 +64,11 @@ impl FreshWork<'_> {
     pub(super) fn early_prune(&mut self) -> Step {
         let (node, victim) = self.two_nodes();
         let name = self.world.name(victim).clone();
+        // A forced leave supersedes only the joins that its sender has heard of.
+        let joined = self.world.node(victim).map(Node::member_time);
+        self.until_all("member clocks converge", |index, it| {
+            index != node || Some(it.member_time()) >= joined
+        })?;
         self.nodes.retain(|&it| it != victim);
         self.world.crash(victim);
         let _ = self.world.force_leave(node, &name, true);
