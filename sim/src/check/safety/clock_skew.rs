@@ -120,13 +120,15 @@ impl Check for ClockSkew {
                         bail!("node {node}'s write of {key} had no effect there");
                     }
                     let key = self.keys.entry(key.to_owned()).or_default();
-                    let shown = key.shown.get(&node).and_then(|it| it.0.as_deref());
-                    key.has_concurrent_writes |= shown != key.latest.as_deref();
+                    let (shown, earlier) = &*key.shown.entry(node).or_default();
+                    // A key is also absent at a node that has missed both a value and its deletion.
+                    let is_behind = shown.is_none() && earlier.len() < key.written.len();
+                    key.has_concurrent_writes |= is_behind || *shown != key.latest;
                     key.offsets.extend(is_wrong.then_some(host.wall_offset));
                     key.latest = text.map(str::to_owned);
                     let is_ahead =
                         |it: &&str| key.written.get(*it) > Some(&Some(wall_time + MAX_SKEW));
-                    let values = [shown.filter(is_ahead), text.filter(|_| leads)];
+                    let values = [shown.as_deref().filter(is_ahead), text.filter(|_| leads)];
                     key.ahead
                         .extend(values.into_iter().flatten().map(str::to_owned));
                     if let Some(text) = text.map(str::to_owned) {
@@ -164,6 +166,32 @@ mod tests {
     use serf_core::StateBatch;
 
     use super::*;
+
+    /// The cut-off node finds the key absent, as it is on the other side, but has not seen its deletion.
+    #[test]
+    fn a_write_that_misses_a_value_and_its_deletion_is_concurrent() {
+        let mut world = World::builder(1).nodes(2).joined().build();
+        world.cut(crate::Cut::one_way([0], [1]));
+        let mut check = ClockSkew::default();
+        let (set, delete) = (
+            |it| StateBatch::new().set("a", it),
+            StateBatch::new().remove("a"),
+        );
+        for (node, batch) in &[(0, set("1")), (0, delete), (1, set("2"))] {
+            let (node, scope) = (*node, StateScope::Cluster);
+            world.write_state(node, scope, batch).expect("running");
+            let (at, what, world) = (world.now(), What::Wrote { scope, batch }, &world);
+            let seen = Observation {
+                at,
+                node,
+                what,
+                world,
+            };
+            assert_eq!(check.observe(&seen), Ok(()));
+            assert_eq!(check.compare(world, node), Ok(()));
+            assert_eq!(check.keys["a"].has_concurrent_writes, node == 1);
+        }
+    }
 
     #[test]
     fn a_missing_report_an_unfounded_one_and_a_write_without_effect_fail() {
