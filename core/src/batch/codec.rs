@@ -59,10 +59,11 @@ impl<'a> Suffix<'a> {
 }
 
 /// Returns a hash of a member's address and metadata. A node with another profile has missed an
-/// update, or knows another run of the member.
-pub(crate) fn fingerprint(profile: &Profile) -> [u8; 2] {
-    let position = (profile.position.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 48) as u16;
-    (position ^ profile.meta_hash).to_le_bytes()
+/// update, or knows another run of the member. The update's incarnation seeds the hash, so that a
+/// collision cannot keep a former address alive for good.
+pub(crate) fn fingerprint(profile: &Profile, incarnation: u32) -> [u8; 2] {
+    let key = (profile.position ^ u64::from(profile.meta_hash)).to_le_bytes();
+    (xxhash_rust::xxh3::xxh3_64_with_seed(&key, incarnation.into()) as u16).to_le_bytes()
 }
 
 #[derive(Debug, Default)]

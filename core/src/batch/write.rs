@@ -75,19 +75,20 @@ pub(super) fn encode(
         if (has(Kind::Intent) || has(Kind::Profile)) && record.intent != Intent::NONE {
             out.push(name, Update::Intent(record.intent));
         }
+        let profile = || fingerprint(&record.profile, incarnation);
         let update = match (record.state(), by) {
             (State::Alive | State::Suspect, None) if has(Kind::Notice) => {
                 Update::Notice(incarnation)
             }
             (_, None) => continue,
             (State::Alive, _) if in_full => continue,
-            (State::Alive, _) => Update::Refutation(incarnation, fingerprint(&record.profile)),
+            (State::Alive, _) => Update::Refutation(incarnation, profile()),
             (State::Suspect, _) if is_outage => Update::SuspectOfRoot(incarnation),
             (State::Suspect, Some(by)) => {
                 let by = members.name_of(by).unwrap_or(&cx.name);
                 Update::Suspect(incarnation, Suffix::new(by.as_bytes(), name))
             }
-            (State::Dead, _) => Update::Dead(incarnation, fingerprint(&record.profile)),
+            (State::Dead, _) => Update::Dead(incarnation, profile()),
             (State::Left, _) => Update::Left(incarnation),
         };
         out.push(name, update);

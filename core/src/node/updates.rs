@@ -121,7 +121,7 @@ impl Node {
                     self.changed(change, source);
                 }
                 Update::Dead(number, profile) => {
-                    let is_meant = |it: &Record| fingerprint(&it.profile) == profile;
+                    let is_meant = |it: &Record| fingerprint(&it.profile, number) == profile;
                     // Across a split of the keys, a verdict can arrive although its refutation cannot.
                     let trusts = || {
                         !self.transport.envelope.sees_other_keys(self.cx.now)
@@ -155,7 +155,7 @@ impl Node {
     fn on_refutation(&mut self, name: RawName<'_>, number: u32, profile: [u8; 2], source: Source) {
         if let Some(slot) = self.members.table().find(name)
             && let Some(record) = self.members.get(slot)
-            && (record.incarnation < number && fingerprint(&record.profile) == profile)
+            && (record.incarnation < number && fingerprint(&record.profile, number) == profile)
         {
             let record = record.clone();
             let mut alive = record.alive();

@@ -159,7 +159,7 @@ fn a_verdict_counts_only_from_the_root_for_the_same_profile_and_after_a_lasting_
         let by = Suffix::new(b"node-2", b"node-7");
         receive(&mut cluster, 0, rank, Update::Suspect(1, by));
         cluster.nodes[0].cx.advance(cluster.now + wait * SECOND);
-        let profile = fingerprint(&cluster.nodes[run].own_record().profile);
+        let profile = fingerprint(&cluster.nodes[run].own_record().profile, 1);
         receive(&mut cluster, 0, rank, Update::Dead(1, profile));
         assert_eq!(cluster.status(0, 7), Some(status));
     }
@@ -255,12 +255,25 @@ fn a_refutation_of_the_root_s_own_suspicion_does_not_depend_on_the_root() {
 #[test]
 fn a_refutation_is_ignored_by_a_node_with_another_profile() {
     let mut cluster = cluster();
-    let [other, own] = [8, 7].map(|n| fingerprint(&cluster.nodes[n].own_record().profile));
+    let [other, own] = [8, 7].map(|n| fingerprint(&cluster.nodes[n].own_record().profile, 5));
     for (profile, incarnation) in [(other, 1), (own, 5)] {
         receive(&mut cluster, 0, 0, Update::Refutation(5, profile));
         let member = cluster.nodes[0].member("node-7").unwrap();
         assert_eq!(member.incarnation(), incarnation);
     }
+}
+
+/// Otherwise each refutation of the member that has moved would revive it at its former address.
+#[test]
+fn addresses_with_the_same_fingerprint_differ_in_the_next_refutation() {
+    let at = |n: u32| {
+        let addr = SocketAddr::from((n.to_be_bytes(), 7946));
+        crate::member::Profile::new(name(7), addr, crate::Versions::CURRENT, &[])
+    };
+    let former = at(0);
+    let collides = |it: &_, number| fingerprint(it, number) == fingerprint(&former, number);
+    let moved = (1..1 << 20).map(at).find(|it| collides(it, 2)).unwrap();
+    assert!(!collides(&moved, 3));
 }
 
 #[test]
@@ -313,7 +326,7 @@ fn a_join_reports_all_members_although_they_outnumber_the_pending_actions() {
 fn status_after_verdict(mut cluster: Cluster) -> Option<Status> {
     receive(&mut cluster, 0, 0, Update::SuspectOfRoot(1));
     cluster.nodes[0].cx.advance(cluster.now + 3 * SECOND);
-    let verdict = Update::Dead(1, fingerprint(&cluster.nodes[7].own_record().profile));
+    let verdict = Update::Dead(1, fingerprint(&cluster.nodes[7].own_record().profile, 1));
     receive(&mut cluster, 0, 0, verdict);
     cluster.status(0, 7)
 }
@@ -463,7 +476,7 @@ fn a_root_passes_on_another_root_s_refutations_shortly_after_a_large_batch_of_it
             node.batcher.push(slot, Kind::Profile, true, &mut node.cx);
         }
         cluster.run(pause * SECOND);
-        let profile = fingerprint(&cluster.nodes[7].own_record().profile);
+        let profile = fingerprint(&cluster.nodes[7].own_record().profile, 5);
         receive(&mut cluster, root, 1, Update::Refutation(5, profile));
         cluster.run(SECOND / 10);
         let knows = |it: &&Node| it.member("node-7").unwrap().incarnation() >= 5;
