@@ -31,10 +31,7 @@ pub(super) fn heal(world: &mut World, base: Link) -> Interventions {
 }
 
 fn stop_duplicates(world: &mut World) -> u64 {
-    let duplicates: Vec<usize> = world
-        .running()
-        .filter(|&it| world.is_duplicate(it))
-        .collect();
+    let duplicates = Vec::from_iter(world.running().filter(|&it| world.is_duplicate(it)));
     duplicates.iter().for_each(|&node| world.shut_down(node));
     duplicates.len() as u64
 }

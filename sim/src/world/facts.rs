@@ -49,11 +49,9 @@ impl World {
         let (Some(node), Some(other)) = (self.node(node), self.node(peer)) else {
             return false;
         };
-        let is_common = |it: Member| {
-            let known = node.member(it.name());
-            it.name() != self.name(peer) && known.is_some_and(|known| known.addr() == it.addr())
-        };
-        other.alive_count() == 1 || other.members().any(is_common)
+        let is_known = |it: Member| node.member(it.name()).map(|it| it.addr()) == Some(it.addr());
+        let mut thirds = other.members().filter(|it| it.name() != self.name(peer));
+        other.alive_count() == 1 || thirds.any(is_known)
     }
 
     /// Returns `true` if an earlier node that is still up has the same name.

@@ -113,3 +113,12 @@ fn an_event_that_survives_only_as_gossip_has_no_exact_loss_report() {
         assert!(report.held(), "{report}");
     }
 }
+
+#[test]
+fn relayed_acks_are_work_and_no_fallback() {
+    let text = "cluster = { nodes = 18, keys = ['old'] }\nconfig.profile = 'local'
+        work = [{ until = '150s', every = '600ms', query = { payload = 0, relays = 2 } }]";
+    for seed in 0..2 {
+        assert_eq!(interventions(text, seed), [0; 3]);
+    }
+}

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use serf_core::{Answer, Counters, Event, Instant, MemberEventKind, Node};
+use serf_core::{Answer, Counters, Event, Instant, MemberEventKind, Node, QueryParams};
 
 use crate::check::{Check, Observation, Phase, Tally, Verdict, What};
 use crate::world::World;
@@ -127,9 +127,8 @@ impl Sample {
         if is_complete(world) {
             self.expect_unchanged(world, "syncs_answered")?;
         }
-        let clusters = world.converged_replicas().unwrap_or_default().1;
-        for (index, peers) in &clusters {
-            let (first, index) = (peers[0], *index);
+        for (index, peers) in world.converged_replicas().unwrap_or_default().1 {
+            let first = peers[0];
             // The digest covers incarnations, which a restart with other tags need not raise.
             let record = |node: &Node| {
                 let tags = node.member(world.name(index)).map(|it| it.tags());
@@ -148,6 +147,11 @@ fn is_complete(world: &World) -> bool {
     let whole = |node: &Node| node.member_count() == world.len();
     let mut hosts = world.hosts.iter();
     hosts.all(|it| it.is_up() && !it.moved) && world.nodes().all(|it| whole(it.1))
+}
+
+/// Returns the allowance for a query's relays. Each sends every node's ack over two more hops.
+fn relay_bytes(params: &QueryParams) -> u64 {
+    u64::from(params.relay_factor) * OVERHEAD_BYTES as u64 / 2
 }
 
 impl Calm {
@@ -183,6 +187,7 @@ impl Check for Calm {
         match what {
             What::Sent { name, payload, .. } => self.add_work(seen, name.len() + payload.len()),
             What::Submitted { bytes, .. } => self.add_work(seen, bytes),
+            What::Addressed { params, .. } => self.work_bytes += relay_bytes(params),
             What::Wrote { batch, .. } => {
                 for (key, value, ttl) in batch.iter() {
                     self.add_work(seen, key.len() + value.map_or(0, str::len));

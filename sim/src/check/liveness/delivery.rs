@@ -232,6 +232,7 @@ impl Check for Delivery {
 
     fn tally(&self) -> Tally {
         let (events, catch_up) = (self.ledger.events.len() as u64, &self.catch_up);
+        let missed = self.missed + catch_up.missed;
         vec![
             ("deliveries", self.deliveries),
             ("events judged", self.judged),
@@ -239,10 +240,7 @@ impl Check for Delivery {
             ("events held to the deadline", self.latencies.len() as u64),
             ("returns judged", catch_up.returns),
             ("events told to those who returned", catch_up.delivered),
-            (
-                "events that they said they missed",
-                self.missed + catch_up.missed,
-            ),
+            ("events that they said they missed", missed),
         ]
     }
 }

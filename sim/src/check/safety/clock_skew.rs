@@ -64,9 +64,8 @@ impl ClockSkew {
     fn compare(&mut self, world: &World, node: usize) -> Verdict {
         let copy = copy_at(world, node);
         let (host, now) = (&world.hosts[node], world.now());
-        let last_report = self.reported.get(&node);
-        let has_reported =
-            last_report.is_some_and(|at| host.clock.local(now).since(*at) <= REPORT_INTERVAL);
+        let is_recent = |at: &Instant| host.clock.local(now).since(*at) <= REPORT_INTERVAL;
+        let has_reported = self.reported.get(&node).is_some_and(is_recent);
         for (name, key) in &mut self.keys {
             let (current, earlier) = key.shown.entry(node).or_default();
             if copy.get(name) == current.as_deref() {
