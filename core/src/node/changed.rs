@@ -107,7 +107,7 @@ impl Node {
     }
 
     /// Handles a claim to a member's name from another address.
-    fn on_claimed(&mut self, slot: Slot, claimant: core::net::SocketAddr) {
+    pub(super) fn on_claimed(&mut self, slot: Slot, claimant: core::net::SocketAddr) {
         self.cx.counters.name_conflicts += 1;
         let Some(record) = self.members.get(slot) else {
             return;

@@ -254,6 +254,10 @@ impl Node {
         }
         let notify = self.members.name_if_departed(ping.source_name, &self.cx);
         let to = given_or(ping.source, from);
+        // A namesake pings during its vote. This node's checksums may match all others, and show nothing.
+        if ping.source_name == self.cx.name && to != self.cx.addr {
+            self.on_claimed(self.cx.me, to);
+        }
         let (checksums, digest) = (self.repair.received.take(), self.legacy.digest.take());
         // Matching checksums save the lookup of the sender.
         let mut may_be_unknown = checksums.is_none() || !self.events.buffer.has_joined();
@@ -265,13 +269,9 @@ impl Node {
             });
             may_be_unknown |= differ;
             // Checksums do not cover addresses, so they can match during a name conflict.
-            if (differ || self.cx.counters.name_conflicts > 0)
-                && self.push_pull.should_dial_namesake(
-                    ping.source_name,
-                    to,
-                    &self.members,
-                    &self.cx,
-                )
+            let (name, members, cx) = (ping.source_name, &self.members, &self.cx);
+            if (differ || cx.counters.name_conflicts > 0)
+                && self.push_pull.should_dial_namesake(name, to, members, cx)
             {
                 self.exchange(Purpose::Periodic, (to, wire));
             }

@@ -268,7 +268,7 @@ fn a_refutation_is_ignored_by_a_node_with_another_profile() {
 fn addresses_with_the_same_fingerprint_differ_in_the_next_refutation() {
     let at = |n: u32| {
         let addr = SocketAddr::from((n.to_be_bytes(), 7946));
-        crate::member::Profile::new(name(7), addr, crate::Versions::CURRENT, &[])
+        crate::member::Profile::new(name(7), addr, Versions::CURRENT, &[])
     };
     let former = at(0);
     let collides = |it: &_, number| fingerprint(it, number) == fingerprint(&former, number);

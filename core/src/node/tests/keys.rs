@@ -366,6 +366,21 @@ fn s_14_the_claimant_that_loses_the_vote_stops() {
 }
 
 #[test]
+fn a_claimant_learns_of_the_conflict_from_the_ping_of_its_rival_s_vote() {
+    let mut cluster = contenders(5);
+    let holder = &mut cluster.nodes[3];
+    holder.on_claimed(holder.cx.me, addr(4));
+    cluster.run(30 * SECOND);
+    let has_voted =
+        |(n, event): &(usize, Event)| *n == 4 && matches!(event, Event::NameVote { .. });
+    assert!(cluster.events.iter().any(has_voted));
+    assert!(
+        !cluster.nodes[3].queries.is_voting(),
+        "the votes do not restart each other"
+    );
+}
+
+#[test]
 fn s_14_without_voters_both_claimants_stay() {
     let mut cluster = Cluster::new(2, Config::lan());
     let twin = Identity::new(name(0), addr(1));
