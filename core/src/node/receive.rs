@@ -15,6 +15,7 @@ use crate::context::{Cx, Phase};
 use crate::intent::Intent;
 use crate::journal::Input;
 use crate::legacy::{Legacy, answer_versions};
+use crate::membership::same_endpoint;
 use crate::message::{
     Ack, Direct, DirectKind, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage,
     StateDelta, StreamMessage,
@@ -255,7 +256,7 @@ impl Node {
         let notify = self.members.name_if_departed(ping.source_name, &self.cx);
         let to = given_or(ping.source, from);
         // A namesake pings during its vote. This node's checksums may match all others, and show nothing.
-        if ping.source_name == self.cx.name && to != self.cx.addr {
+        if ping.source_name == self.cx.name && !same_endpoint(to, self.cx.addr) {
             self.on_claimed(self.cx.me, to);
         }
         let (checksums, digest) = (self.repair.received.take(), self.legacy.digest.take());
@@ -460,8 +461,9 @@ impl Node {
                 if ping.seq != IDENTIFY_SEQ {
                     self.on_probed(&ping, peer, wire);
                 }
-                let references = identify::references(&ping, &self.members, &self.cx);
-                reply(StreamContent::Ack(ping.seq, references), &mut self.cx);
+                let (members, cx) = (&self.members, &mut self.cx);
+                let references = identify::references(&ping, members, &mut self.push_pull.rng, cx);
+                reply(StreamContent::Ack(ping.seq, references), cx);
                 Ok(())
             }
             (Role::Inbound, Ok(StreamMessage::Serf(message))) => {

@@ -16,12 +16,14 @@ use crate::membership::lookup::sync_entries;
 use crate::membership::table::record::Record;
 use crate::membership::{Members, same_endpoint};
 use crate::message::{Ping, RawName, Sync, SyncEntry};
+use crate::rng::Rng;
 use crate::transport::streams::{IDENTIFY_SEQ, Purpose, Role};
 use crate::wire::Wire;
 use crate::wire::native::{Items, append_item};
 use crate::wire::run_id;
 
-const MAX_REFERENCES: usize = 32;
+/// An ack lists this many of the oldest members, and as many of the others.
+const OLDEST: usize = 16;
 
 /// A member that the ack lists.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -53,7 +55,7 @@ pub(crate) fn role(purpose: Purpose, record: &Record, cx: &Cx) -> Role {
 }
 
 /// Returns the payload of the ack to a stream ping.
-pub(crate) fn references(ping: &Ping<'_>, members: &Members, cx: &Cx) -> Vec<u8> {
+pub(crate) fn references(ping: &Ping<'_>, members: &Members, rng: &mut Rng, cx: &Cx) -> Vec<u8> {
     let dialler = Reference {
         name: ping.source_name,
         addr: ping.source,
@@ -61,7 +63,11 @@ pub(crate) fn references(ping: &Ping<'_>, members: &Members, cx: &Cx) -> Vec<u8>
     };
     let mut list = Vec::new();
     if ping.seq == IDENTIFY_SEQ && members.table().live() > 1 && !dialler.is_known(members) {
-        let peers = members.table().iter().map(|it| it.1).take(MAX_REFERENCES);
+        // The sample of the others varies, so that repeated dials find any member in common.
+        let step = members.table().len().saturating_sub(1).max(OLDEST) / OLDEST;
+        let records = || members.table().iter().map(|it| it.1);
+        let others = records().skip(OLDEST + rng.below(step as u64) as usize);
+        let peers = records().take(OLDEST).chain(others.step_by(step));
         for Record { profile, .. } in peers.chain([members.own(cx)]) {
             let reference = Reference {
                 name: (&profile.name).into(),

@@ -43,7 +43,7 @@ pub(crate) struct PushPull {
     /// Until then, being declared dead brings no push/pull forward.
     next_recovery: Instant,
     next_namesake: Instant,
-    rng: Rng,
+    pub(crate) rng: Rng,
     pub(crate) joins: Joins,
     pub(crate) redial: Redial,
 }

@@ -159,6 +159,30 @@ fn s_34_stale_addresses_are_given_up_one_by_one() {
 }
 
 #[test]
+fn an_unknown_node_recognises_a_large_cluster_by_its_latest_member() {
+    let mut cluster = Cluster::new(49, Config::lan());
+    for n in 1..48 {
+        let now = cluster.now;
+        cluster.nodes[n].join(&[addr(0)], now).expect("accepted");
+        cluster.run(SECOND);
+    }
+    cluster.down.insert(47);
+    let mut snapshot = State::new(false);
+    for n in [0, 47] {
+        let (name, addr) = (name(n), addr(n));
+        snapshot.apply(&Record::Alive { name, addr });
+    }
+    // Gossip to the failed members would introduce the node.
+    let mut config = Config::lan();
+    config.gossip_to_dead = Duration::ZERO;
+    let mut fresh = node(48, config, 2, cluster.now);
+    fresh.restore(&snapshot);
+    cluster.start(48, fresh);
+    cluster.run(120 * SECOND);
+    assert_eq!(cluster.status(48, 0), Some(Status::Alive));
+}
+
+#[test]
 fn implausible_clocks_in_a_snapshot_are_ignored() {
     let mut snapshot = State::new(false);
     snapshot.apply(&Record::Clock(u64::MAX));
