@@ -125,8 +125,9 @@ impl FreshWork<'_> {
                 .is_none_or(|it| it.status() == Status::Failed)
         })?;
         // While pings are in flight, or it has no peer, it cannot be told from the restarted member.
-        let cut = self.cut_off(node);
-        self.world.run_for(PAUSE)?;
+        let (cut, params) = (self.cut_off(node), &self.world.params);
+        let longest_probe = params.probe_interval * params.awareness_max.into();
+        self.world.run_for(longest_probe.max(PAUSE))?;
         self.world.set_apart([node, foreigner]);
         self.world.start(foreigner);
         self.start_and_join(node, foreigner, false);
