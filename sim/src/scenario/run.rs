@@ -253,15 +253,15 @@ impl Trial {
             return failure.map_or_else(|| run.until(total), Err);
         }
 
-        // The heal step. A run that did not converge is excused only if it needed an intervention.
+        // The heal step. A run that did not converge is excused only if it needed an intervention, or
+        // if a replayed datagram may have done the same at the last moment.
         run.until(self.busy_until().max(calm + BEFORE_HEALING))?;
         for (what, times) in heal::heal(run.world, self.network.link()) {
             *count(run.report, what) = times;
             *count(run.report, INTERVENTIONS) += times;
         }
-        failure
-            .filter(|_| *count(run.report, INTERVENTIONS) == 0)
-            .map_or(Ok(()), Err)?;
+        let help = *count(run.report, INTERVENTIONS) + run.world.faults().replayed_datagrams;
+        failure.filter(|_| help == 0).map_or(Ok(()), Err)?;
         let settling = run.world.settling_time().or(bound).unwrap_or(JOINING);
         run.until(total.max(run.passed() + settling + TAIL))?;
         run.until(run.since_start(run.world.hosts.saturated) + settling + TAIL)?;

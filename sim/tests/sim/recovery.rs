@@ -114,6 +114,20 @@ fn an_event_that_survives_only_as_gossip_has_no_exact_loss_report() {
     }
 }
 
+/// Node 3 has no address of the others, until an old datagram gives it one.
+#[test]
+fn a_replay_that_joins_two_groups_late_does_not_miss_the_deadline() {
+    let text = "lasts = '1m'\ncluster.nodes = 4\nnetwork.replay = 0.2\nconfig.profile = 'local'
+        expect = { recovers = true, audit = true, converged_within = '10s' }
+        deployment = { seeds = 0, by_name = false, snapshots = 0 }
+        fault = [{ at = '20s', for = '30s', move.nodes = [0, 3] }]";
+    let trial = Trial::parse(text).unwrap();
+    for seed in 0..100 {
+        let report = trial.run(seed);
+        assert!(report.held(), "{report}");
+    }
+}
+
 #[test]
 fn relayed_acks_are_work_and_no_fallback() {
     let text = "cluster = { nodes = 18, keys = ['old'] }\nconfig.profile = 'local'
