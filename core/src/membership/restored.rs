@@ -62,13 +62,14 @@ impl Members {
         }
     }
 
-    /// Returns the restored members that a push/pull of `known` members did not list. The cluster has
-    /// reaped them, provided that the peer knows more than half as many members as this node.
+    /// Returns the restored members that the first push/pull, of `known` members, did not list. The cluster
+    /// has reaped them, provided that the peer knows more than half as many members as this node. A later
+    /// peer may have its members from this node, which proves nothing.
     pub(crate) fn take_unconfirmed(&mut self, known: usize) -> Vec<Slot> {
-        if self.unconfirmed.is_empty() || known <= self.table.len() / 2 {
+        let unconfirmed = core::mem::take(&mut self.unconfirmed);
+        if known <= self.table.len() / 2 {
             return Vec::new();
         }
-        let unconfirmed = core::mem::take(&mut self.unconfirmed);
         let is_unlisted = |slot: &Slot| {
             let record = self.table.get(*slot);
             record.is_some_and(|it| it.incarnation == 0 && it.state() == State::Dead)

@@ -183,6 +183,26 @@ fn an_unknown_node_recognises_a_large_cluster_by_its_latest_member() {
 }
 
 #[test]
+fn newcomers_do_not_make_a_restarted_node_forget_its_failed_members() {
+    let mut cluster = cluster(5);
+    let snapshot = cluster.snapshot(0);
+    cluster.down.extend(0..5);
+    cluster.run(SECOND);
+    cluster.restart(0, &snapshot, 2);
+    for n in [1, 2] {
+        let now = cluster.now;
+        cluster.start(n, node(n, Config::lan(), 2, now));
+        cluster.nodes[n].join(&[addr(0)], now).expect("accepted");
+        cluster.run(10 * SECOND);
+    }
+    let now = cluster.now;
+    cluster.nodes[1].join(&[addr(0)], now).expect("accepted");
+    cluster.run(10 * SECOND);
+    assert_eq!(cluster.nodes[0].alive_count(), 3);
+    assert_eq!(cluster.status(0, 4), Some(Status::Failed));
+}
+
+#[test]
 fn implausible_clocks_in_a_snapshot_are_ignored() {
     let mut snapshot = State::new(false);
     snapshot.apply(&Record::Clock(u64::MAX));
