@@ -8,7 +8,7 @@ use crate::member::Status;
 use crate::membership::Members;
 use crate::membership::table::record::sync_state;
 use crate::message::{Clocks, MemberTime};
-use crate::push_pull::write::{FRAME_ROOM, STATE_BUDGET};
+use crate::push_pull::write::{STATE_BUDGET, member_budget};
 use crate::wire::memberlist::{self, Compressor};
 
 /// Writes all members, followed by Serf's `state`.
@@ -19,11 +19,7 @@ pub(crate) fn write_memberlist_sync(
     members: &Members,
     cx: &mut Cx,
 ) {
-    let budget = cx
-        .params
-        .max_stream_message
-        .saturating_sub(state.len() + FRAME_ROOM);
-    let mut writer = memberlist::SyncWriter::new(buf, join, budget);
+    let mut writer = memberlist::SyncWriter::new(buf, join, member_budget(state, cx));
     for (slot, record) in members.table().iter() {
         let state = sync_state(members.state_for_peers(slot, record));
         if !writer.push_profile(state, record.incarnation, &record.profile) {

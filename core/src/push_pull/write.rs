@@ -7,13 +7,19 @@ use crate::context::Cx;
 use crate::events::Events;
 use crate::member::VersionRange;
 use crate::membership::Members;
-use crate::membership::table::record::{Record, State, sync_state};
+use crate::membership::table::record::{State, sync_state};
 use crate::message::{Checksums, Clocks, SyncExtension};
 use crate::repair::reconcile::{Delta, Request};
 use crate::wire::native;
 
 /// An upper bound on the headers, seal and label of a push/pull.
-pub(crate) const FRAME_ROOM: usize = 512;
+const FRAME_ROOM: usize = 512;
+
+/// Returns the bytes that a push/pull has left for members, next to Serf's `state`.
+pub(crate) fn member_budget(state: &[u8], cx: &Cx) -> usize {
+    let used = state.len() + FRAME_ROOM;
+    cx.params.max_stream_message.saturating_sub(used)
+}
 
 /// Writes all members, followed by Serf's `state`.
 pub(crate) fn write_sync(
@@ -27,22 +33,14 @@ pub(crate) fn write_sync(
     for (_, record) in members.table().iter() {
         versions.add(record.profile.versions, record.state() == State::Alive);
     }
-    let budget = cx
-        .params
-        .max_stream_message
-        .saturating_sub(state.len() + FRAME_ROOM);
+    let budget = member_budget(state, cx);
     // A typical entry size, to avoid repeated growth.
     buf.reserve((members.table().len() * 64).min(budget));
     let mut writer = native::SyncWriter::new(buf, join, versions, budget);
     for (slot, record) in members.table().iter() {
-        let Record {
-            profile,
-            intent,
-            incarnation,
-            ..
-        } = record;
         let state = sync_state(members.state_for_peers(slot, record));
-        if !writer.push_encoded(state, *intent, *incarnation, &profile.announced) {
+        let announced = &record.profile.announced;
+        if !writer.push_encoded(state, record.intent, record.incarnation, announced) {
             cx.counters.sync_entries_left_out += 1;
         }
     }

@@ -24,24 +24,17 @@ impl Trial {
                 .any(|&node| world.hosts[node].disturbed + JOINING <= world.now())
         });
         groups.sort();
-        let (network, firsts) = (
-            Truth::of(world),
-            Vec::from_iter(groups.iter().map(|it| it[0])),
-        );
-        groups.retain(|it| {
-            firsts
-                .iter()
-                .any(|&other| other != it[0] && network.connects(other, it[0]))
-        });
+        let network = Truth::of(world);
+        let firsts = Vec::from_iter(groups.iter().map(|it| it[0]));
+        let connects = |one, other| one != other && network.connects(one, other);
+        groups.retain(|it| firsts.iter().any(|&other| connects(other, it[0])));
         let summary = |nodes: &Vec<usize>| {
             let named: Vec<String> = nodes.iter().take(5).map(usize::to_string).collect();
             let more = if nodes.len() > 5 { ", ..." } else { "" };
             format!("{} of node {}{more}", nodes.len(), named.join(", "))
         };
-        let (count, listed) = (
-            groups.len(),
-            Vec::from_iter(groups.iter().take(5).map(summary)).join("; "),
-        );
+        let count = groups.len();
+        let listed = Vec::from_iter(groups.iter().take(5).map(summary)).join("; ");
         let applies = count > 0 && !self.expect.unchecked.contains(&Standard::Agreement);
         applies
             .then(|| format!("there are {count} clusters with no address of each other: {listed}"))
