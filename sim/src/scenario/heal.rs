@@ -4,17 +4,17 @@ use std::cmp::Reverse;
 
 use serf_core::Node;
 
+use super::Report;
+use super::run::{INTERVENTIONS, count};
 use crate::world::Truth;
 use crate::{Link, Op, World};
-
-/// What an operator had to do, by name and count.
-pub(super) type Interventions = [(&'static str, u64); 3];
 
 /// Makes a world recoverable. This is the only place where a run acts on the ground truth.
 ///
 /// The cluster has had its settling time, so whatever is left is permanent: a duplicate name without
-/// a majority, an unfinished key rotation, or groups that have no address of each other.
-pub(super) fn heal(world: &mut World, base: Link) -> Interventions {
+/// a majority, an unfinished key rotation, or groups that have no address of each other. The
+/// interventions are counted in the report. Returns `true` if there were any.
+pub(super) fn heal(world: &mut World, base: Link, report: &mut Report) -> bool {
     if !world.network.is_lossless() {
         let (latency, mtu) = (base.latency, base.mtu);
         world.set_links(Link {
@@ -23,11 +23,16 @@ pub(super) fn heal(world: &mut World, base: Link) -> Interventions {
             ..Link::lan()
         });
     }
-    [
+    let interventions = [
         ("duplicates stopped", stop_duplicates(world)),
         ("keyrings replaced", align_keyrings(world)),
         ("splits joined", join_splits(world)),
-    ]
+    ];
+    for (what, times) in interventions {
+        *count(report, what) += times;
+        *count(report, INTERVENTIONS) += times;
+    }
+    interventions.iter().any(|it| it.1 > 0)
 }
 
 fn stop_duplicates(world: &mut World) -> u64 {

@@ -7,10 +7,11 @@ use serde::Serialize;
 use serf_core::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::heal::heal;
 use super::plan::Plan;
 use super::reach::Reach;
 use super::report::Report;
-use super::{Recorder, Scenario, Trial, fresh_work, heal, keys};
+use super::{Recorder, Scenario, Trial, fresh_work, keys};
 use crate::Failure;
 use crate::Op;
 use crate::check::{Check, Queries, settling_time};
@@ -256,14 +257,15 @@ impl Trial {
         // The heal step. A run that did not converge is excused only if it needed an intervention, or
         // if a replayed datagram may have done the same at the last moment.
         run.until(self.busy_until().max(calm + BEFORE_HEALING))?;
-        for (what, times) in heal::heal(run.world, self.network.link()) {
-            *count(run.report, what) = times;
-            *count(run.report, INTERVENTIONS) += times;
-        }
-        let help = *count(run.report, INTERVENTIONS) + run.world.faults().replayed_datagrams;
-        failure.filter(|_| help == 0).map_or(Ok(()), Err)?;
+        let intervened = heal(run.world, self.network.link(), run.report);
+        let is_excused = intervened || run.world.faults().replayed_datagrams > 0;
+        failure.filter(|_| !is_excused).map_or(Ok(()), Err)?;
         let settling = run.world.settling_time().or(bound).unwrap_or(JOINING);
         run.until(total.max(run.passed() + settling + TAIL))?;
+        // An intervention changes what nodes know, and may cost two groups their last link.
+        if intervened && heal(run.world, self.network.link(), run.report) {
+            run.until(run.passed() + settling + TAIL)?;
+        }
         run.until(run.since_start(run.world.hosts.saturated) + settling + TAIL)?;
         if run.world.now() < run.world.hosts.saturated + settling && !run.report.stopped {
             let found = "a node keeps having a full table or the highest health score";
@@ -417,7 +419,7 @@ pub(super) const WRONG_AGAIN: &str = "seconds in which views were wrong again";
 /// How often the heal step had to act.
 pub(super) const INTERVENTIONS: &str = "operator interventions";
 
-fn count<'a>(report: &'a mut Report, what: &str) -> &'a mut u64 {
+pub(super) fn count<'a>(report: &'a mut Report, what: &str) -> &'a mut u64 {
     let about = report.checks.entry("all views agree".to_owned());
     about.or_default().entry(what.to_owned()).or_default()
 }

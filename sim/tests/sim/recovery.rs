@@ -114,6 +114,22 @@ fn an_event_that_survives_only_as_gossip_has_no_exact_loss_report() {
     }
 }
 
+/// The two still list each other at the heal step, and reap each other before the next redial.
+#[test]
+fn a_split_that_becomes_permanent_during_an_intervention_is_joined() {
+    let text = "cluster = { nodes = 2, keys = ['old'], joined = true }
+        config = { profile = 'local', reap_interval = '100ms', reconnect_timeout = '176s' }
+        fault = [
+            { for = '30s', partition.side = 1 },
+            { at = '15s', rotate = { by = 0, install = 'new' } },
+            { at = '20s', rotate = { by = 0, use = 'new' } },
+            { at = '25s', rotate = { by = 0, remove = 'old' } },
+        ]";
+    for seed in 0..4 {
+        assert_eq!(interventions(text, seed), [0, 1, 1]);
+    }
+}
+
 /// Node 3 has no address of the others, until an old datagram gives it one.
 #[test]
 fn a_replay_that_joins_two_groups_late_does_not_miss_the_deadline() {
