@@ -73,12 +73,13 @@ impl FreshWork<'_> {
             && self.nodes.len() > legacy + 1
             && self.world.uses_tree(senders[0])
             && self.world.phase() == Phase::Steady;
-        // Even the least gossip takes an event to some peer.
-        let reached = |world: &World| {
-            let has_more = |&&it: &&usize| before[it] < world.node(it).map(delivered);
-            self.nodes.iter().filter(has_more).count() > 1
-        };
-        wait(self.world, PAUSE, "a fresh event spreads at once", reached)?;
+        // Even the least gossip takes an event to some peer, sooner than the next probe would.
+        let round = self.world.params.gossip_interval + self.world.network.longest_latency();
+        let soon = if due == self.nodes { 2 * round } else { PAUSE };
+        let total = |world: &World| world.nodes().map(|it| delivered(it.1)).sum::<u64>();
+        let own = total(self.world);
+        let reached = |world: &World| total(world) > own;
+        wait(self.world, soon, "a fresh event spreads at once", reached)?;
         let limit = if has_gateways { PAUSE } else { self.limit };
         let has_all = |world: &World, index: usize| {
             before[index].map(|it| it + count as u64) <= world.node(index).map(delivered)

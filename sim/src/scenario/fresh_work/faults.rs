@@ -91,6 +91,8 @@ impl FreshWork<'_> {
         let before = self.world.node(node).map(clocks);
         let members = self.world.node(node).into_iter().flat_map(Node::members);
         let members = Vec::from_iter(members.filter(|it| it.status() != Status::Left));
+        let owns_key = |it: &Node| it.own_state().is_some_and(|it| it.get("fresh").is_some());
+        let owned_key = self.world.node(node).is_some_and(owns_key);
         self.world.shut_down(node);
         let sent = self.world.user_event(sender, "missed", b"").is_ok();
         self.world.run_for(PAUSE)?;
@@ -98,7 +100,7 @@ impl FreshWork<'_> {
         // No time passes, so no peer can have supplied it.
         let lists_all = |node: &Node| members.iter().all(|it| node.member(it.name()).is_some());
         let restored = self.world.node(node).filter(|it| has_key(it, "fresh"));
-        let restored = restored.is_some_and(lists_all);
+        let restored = restored.is_some_and(|it| lists_all(it) && owns_key(it) == owned_key);
         self.require("a snapshot restores the members and keys", restored)?;
         let after = self.world.node(node).map(clocks).into_iter().flatten();
         let continued = after
