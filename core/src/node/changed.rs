@@ -217,12 +217,7 @@ impl Node {
                 updated,
                 cause,
                 ..
-            } => {
-                self.cx.counters.announcements += 1;
-                if updated {
-                    self.report(slot, MemberEventKind::Update, cause);
-                }
-            }
+            } => self.on_announced(slot, Some(State::Alive), updated, cause),
             change => self.changed(change, Source::Tree),
         }
         self.forward_to_legacy(&Message::Alive(*alive));
