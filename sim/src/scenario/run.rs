@@ -37,6 +37,9 @@ const JOINING: Duration = Duration::from_secs(60);
 /// The least time between the last fault and the heal step, for commands in flight to complete.
 const BEFORE_HEALING: Duration = Duration::from_secs(10);
 
+/// How often the deadline for convergence is set. A node that stays saturated for longer is stuck.
+const MAX_DEADLINES: u32 = 8;
+
 /// How long a run continues after the settling time: three full checks.
 pub(super) const TAIL: Duration = Duration::from_secs(15);
 
@@ -225,16 +228,18 @@ impl Trial {
             run.until(total.min(run.passed() + STEP))?;
         }
 
-        // Convergence, without help. Time until a node was last saturated, or lost the vote on its
-        // name, is granted once more.
+        // Convergence, without help. The deadline counts from when a node was last saturated, or lost the
+        // vote on its name.
         let (calm, bound) = (run.passed(), self.expect.converged_within.map(|it| it.0));
-        run.report.converged_after = run.converge(bound.unwrap_or(total.saturating_sub(calm)))?;
-        let ends = run.world.hosts.iter().map(|it| it.ended);
-        let troubled = ends.fold(run.world.hosts.saturated, Ord::max);
-        let troubled = run.since_start(troubled).saturating_sub(calm);
-        if run.report.converged_after.is_none() && !troubled.is_zero() {
-            let before = (run.passed() - calm).as_secs_f64();
-            run.report.converged_after = run.converge(troubled)?.map(|it| before + it);
+        let allowed = bound.unwrap_or(total.saturating_sub(calm));
+        for _ in 0..MAX_DEADLINES {
+            let ends = run.world.hosts.iter().map(|it| it.ended);
+            let troubled = run.since_start(ends.fold(run.world.hosts.saturated, Ord::max));
+            let (deadline, before) = (troubled.max(calm) + allowed, run.passed());
+            if let Some(took) = run.converge(deadline.saturating_sub(before))? {
+                run.report.converged_after = Some((before - calm).as_secs_f64() + took);
+                break;
+            }
         }
         let mut failure = None;
         if run.report.converged_after.is_some() {
