@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serf_core::{Answer, Config, Event, LamportTime, Params, QueryParams, UserEvent};
+use serf_core::{Answer, Config, Event, LamportTime, Params, QueryParams, Tags, UserEvent};
 use serf_sim::check::{Check, Delivery, Observation, Queries, What};
 use serf_sim::scenario::{Load, Missed, Scenario, Trial};
 use serf_sim::{Cut, World};
@@ -243,6 +243,32 @@ fn a_link_that_fell_silent_takes_a_burst_once_its_peer_has_restarted() {
         world.join(1, &[0]).unwrap();
         world.run_until_converged(Duration::from_secs(10)).unwrap();
         world.run_for(Duration::from_secs(1)).unwrap();
+
+        let drops = |world: &World| world.node(0).unwrap().counters().link_drops;
+        let before = drops(&world);
+        for _ in 0..200 {
+            world.user_event(0, "burst", &[0; 300]).unwrap();
+        }
+        assert_eq!(drops(&world), before, "seed {seed}");
+    }
+}
+
+/// Helpers answer for node 1, so node 0 never suspects it.
+#[test]
+fn a_link_that_fell_silent_takes_a_burst_once_its_peer_has_sent_an_update() {
+    for seed in 0..4 {
+        let mut world = World::builder(seed).nodes(4).joined().build();
+        let cut = world.cut(Cut::one_way([0], [1]));
+        world.user_event(0, "missed", b"").unwrap();
+        world.run_for(Duration::from_secs(8)).unwrap();
+        let tags = Tags::from([("role".into(), "web".into())]);
+        world.set_tags(1, &tags).unwrap();
+        let has_tags = |world: &World| {
+            let member = world.node(0).unwrap().member(world.name(1));
+            member.unwrap().tags() == tags
+        };
+        world.run_until(MINUTE, "tags arrive", has_tags).unwrap();
+        world.heal(cut);
 
         let drops = |world: &World| world.node(0).unwrap().counters().link_drops;
         let before = drops(&world);

@@ -130,6 +130,20 @@ fn a_split_that_becomes_permanent_during_an_intervention_is_joined() {
     }
 }
 
+#[test]
+fn the_deadline_counts_from_when_no_table_is_full_of_stale_members() {
+    let text = "lasts = '1m'\ncluster.nodes = 40\nconfig.max_members = 41
+        expect = { recovers = true, audit = true, converged_within = '40s' }
+        deployment = { seeds = 1, by_name = true }
+        fault = [{ for = '12s', pause.nodes = 0 }, { at = '1s', for = '1s', rename.nodes = '2..40' }]";
+    let trial = Trial::parse(text).unwrap();
+    for seed in 0..3 {
+        let report = trial.run(seed);
+        assert!(report.held(), "{report}");
+        assert!(report.converged_after > Some(80.0), "{report}");
+    }
+}
+
 /// Node 3 has no address of the others, until an old datagram gives it one.
 #[test]
 fn a_replay_that_joins_two_groups_late_does_not_miss_the_deadline() {
