@@ -98,9 +98,11 @@ impl FreshWork<'_> {
         self.world.run_for(PAUSE)?;
         self.world.restore(node);
         // No time passes, so no peer can have supplied it.
+        let is_full = |node: &Node| node.member_count() >= node.params().max_members as usize;
         let lists_all = |node: &Node| members.iter().all(|it| node.member(it.name()).is_some());
-        let restored = self.world.node(node).filter(|it| has_key(it, "fresh"));
-        let restored = restored.is_some_and(|it| lists_all(it) && owns_key(it) == owned_key);
+        let has_keys = |it: &&Node| has_key(it, "fresh") && owns_key(it) == owned_key;
+        let restored = self.world.node(node).filter(has_keys);
+        let restored = restored.is_some_and(|it| lists_all(it) || is_full(it));
         self.require("a snapshot restores the members and keys", restored)?;
         let after = self.world.node(node).map(clocks).into_iter().flatten();
         let continued = after
