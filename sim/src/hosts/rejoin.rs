@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use serf_core::Instant;
+
 use super::Hosts;
 use crate::Op;
 use crate::engine::rng::{Domain, below, generator};
@@ -22,6 +24,8 @@ pub(crate) struct Rejoin {
     pub(crate) former_peers: Vec<usize>,
     /// Whether a join of the current process has succeeded; `None` until it tries one.
     pub(crate) joined: Option<bool>,
+    /// When a redial was seen to make up for a join that had failed.
+    pub(crate) reunited: Instant,
 }
 
 impl Rejoin {

@@ -47,7 +47,7 @@ impl Hosts {
 
     /// Connects the nodes with seeds that have equal views. A redial merges clusters without a
     /// command, so no outcome reports it.
-    pub(crate) fn note_reunions(&mut self) {
+    pub(crate) fn note_reunions(&mut self, now: Instant) {
         let mut firsts = BTreeMap::new();
         for index in 0..self.len() {
             let node = self[index].seeds.as_ref().and(self[index].node.as_deref());
@@ -59,7 +59,9 @@ impl Hosts {
                 self.clusters.join(first, index);
                 // A node whose join is stalled learns some members from gossip, but not all.
                 for node in [first, index].into_iter().filter(|_| first != index) {
-                    self[node].rejoin.joined = Some(true);
+                    if self[node].rejoin.joined.replace(true) == Some(false) {
+                        self[node].rejoin.reunited = now;
+                    }
                 }
             }
         }
@@ -68,7 +70,7 @@ impl Hosts {
 
 #[cfg(test)]
 mod tests {
-    use serf_core::{Identity, Name, Wires};
+    use serf_core::{Identity, Instant, Name, Wires};
 
     use crate::World;
 
@@ -83,7 +85,11 @@ mod tests {
         let peer = Identity::new(Name::new("node-1").unwrap(), world.address_of(1));
         let node = world.hosts[new].node.as_mut().unwrap();
         node.acquaint(&peer, Wires::default()).unwrap();
-        world.hosts.note_reunions();
+        world.hosts[1].rejoin.joined = Some(false);
+        let now = Instant::from_millis(1);
+        world.hosts.note_reunions(now);
+        let reunited = [0, 1].map(|it| world.hosts[it].rejoin.reunited);
+        assert_eq!(reunited, [Instant::ZERO, now]);
         let joined = [0, 1, 2, new].map(|it| world.hosts[it].rejoin.joined == Some(true));
         assert_eq!(joined, [true, true, true, false]);
     }

@@ -59,10 +59,11 @@ impl World {
         self.has_name_conflicts() && self.index_of(self.name(node)) != Some(node)
     }
 
-    /// Returns `true` if a node is in the cluster of `peer`, and has been healthy since well before `at`.
+    /// Returns `true` if a node is in the cluster of `peer`, and has been joined and healthy since well before
+    /// `at`.
     pub(crate) fn is_established(&self, node: usize, peer: usize, at: Instant) -> bool {
         let host = &self.hosts[node];
-        let healthy = host.is_healthy() && host.disturbed + WARM_UP <= at;
+        let healthy = host.is_healthy() && host.disturbed.max(host.rejoin.reunited) + WARM_UP <= at;
         healthy && self.cluster_of(node) == self.cluster_of(peer) && !self.is_contested(node)
     }
 
