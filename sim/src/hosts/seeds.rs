@@ -85,7 +85,7 @@ mod tests {
         let peer = Identity::new(Name::new("node-1").unwrap(), world.address_of(1));
         let node = world.hosts[new].node.as_mut().unwrap();
         node.acquaint(&peer, Wires::default()).unwrap();
-        world.hosts[1].rejoin.joined = Some(false);
+        world.hosts[0].rejoin.joined = Some(true);
         let now = Instant::from_millis(1);
         world.hosts.note_reunions(now);
         let reunited = [0, 1].map(|it| world.hosts[it].rejoin.reunited);
