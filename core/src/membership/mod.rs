@@ -33,7 +33,6 @@ pub(crate) mod scaling;
 pub(crate) mod suspicion;
 pub(crate) mod table;
 
-use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -76,8 +75,8 @@ pub(crate) struct Members {
     /// Intents about members that are not known yet.
     intents: Intents,
     excluded: Excluded,
-    /// Members from the snapshot that no peer has confirmed in this run.
-    unconfirmed: BTreeSet<Slot>,
+    /// Whether the snapshot's members have yet to be compared with a peer's.
+    unconfirmed: bool,
     /// The members that the snapshot listed as alive have lower slots.
     restored_alive: Slot,
     /// This node's address in the snapshot.
@@ -145,7 +144,7 @@ impl Members {
             unknown_names: UnknownAccusers::default(),
             intents: Intents::new(MAX_INTENTS),
             excluded: Excluded::default(),
-            unconfirmed: BTreeSet::new(),
+            unconfirmed: false,
             restored_alive: 0,
             former_addr: None,
             prunes: Vec::new(),

@@ -1,15 +1,17 @@
 //! Members from the snapshot of an earlier run. Only their names and addresses are known, and they count
 //! as failed until a peer announces them.
 
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::mem::take;
 use core::net::SocketAddr;
 
 use super::table::record::{Record, State};
 use super::{Members, Transition};
 use crate::context::Cx;
 use crate::member::{Name, Profile, Slot, Versions};
-use crate::message::Alive;
+use crate::message::{Alive, RawName, SyncEntry};
 use crate::snapshot::State as Snapshot;
 
 /// The metadata of a member without tags. Empty metadata would mean an empty `role` tag.
@@ -43,12 +45,11 @@ impl Members {
         let record = Record::new(Arc::new(profile), 0, State::Dead);
         let slot = self.table.insert(record);
         self.table.reset_age(slot, cx.now);
-        self.unconfirmed.insert(slot);
+        self.unconfirmed = true;
     }
 
     /// Adopts the last announcement of a restored member that a peer does not list as alive either.
     pub(crate) fn recall(&mut self, slot: Slot, alive: &Alive<'_>, cx: &mut Cx) {
-        self.unconfirmed.remove(&slot);
         let Some(record) = self.table.get(slot) else {
             return;
         };
@@ -65,15 +66,22 @@ impl Members {
     /// Returns the restored members that the first push/pull, of `known` members, did not list. The cluster
     /// has reaped them, provided that the peer knows more than half as many members as this node. A later
     /// peer may have its members from this node, which proves nothing.
-    pub(crate) fn take_unconfirmed(&mut self, known: usize) -> Vec<Slot> {
-        let unconfirmed = core::mem::take(&mut self.unconfirmed);
-        if known <= self.table.len() / 2 {
+    pub(crate) fn take_unconfirmed<'a>(
+        &mut self,
+        entries: impl Iterator<Item = SyncEntry<'a>>,
+        (sender, known): (Option<RawName<'a>>, usize),
+        cx: &Cx,
+    ) -> Vec<Slot> {
+        let mut names = entries.map(|it| it.alive.name).peekable();
+        // A node that is among its own seeds reaches itself. Unless it is named, a sender comes first.
+        let sender = sender.or(names.peek().copied());
+        let is_first = sender.is_some_and(|it| it != cx.name) && take(&mut self.unconfirmed);
+        if !is_first || known <= self.table.len() / 2 {
             return Vec::new();
         }
-        let is_unlisted = |slot: &Slot| {
-            let record = self.table.get(*slot);
-            record.is_some_and(|it| it.incarnation == 0 && it.state() == State::Dead)
-        };
-        unconfirmed.into_iter().filter(is_unlisted).collect()
+        let listed: BTreeSet<Slot> = names.filter_map(|it| self.table.find(it)).collect();
+        let restored = self.table.iter().filter(|it| it.1.incarnation == 0);
+        let failed = restored.filter(|it| it.1.state() == State::Dead);
+        Vec::from_iter(failed.map(|it| it.0).filter(|it| !listed.contains(it)))
     }
 }

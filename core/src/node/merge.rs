@@ -10,6 +10,7 @@ use crate::batch::Kind;
 use crate::event::Cause;
 use crate::intent::Intent;
 use crate::limits::user_event_fits;
+use crate::membership::lookup::sync_entries;
 use crate::membership::table::record::{Record, State};
 use crate::message::{Accusation, StateEntry, Sync, SyncEntry, SyncState};
 use crate::push_pull::arrival::Arrival;
@@ -91,7 +92,9 @@ impl Node {
         } else {
             self.batcher.on_merged(queued);
         }
-        let forgotten = self.members.take_unconfirmed(sync.count as usize);
+        let entries = sync_entries(sync, peer, wire, &self.cx);
+        let sender = (from, sync.count as usize);
+        let forgotten = self.members.take_unconfirmed(entries, sender, &self.cx);
         self.forget(&forgotten, &Cause::Expired);
 
         // A peer that supports the tree may have been dialled in the memberlist format after a reset.

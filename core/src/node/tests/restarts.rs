@@ -530,3 +530,22 @@ fn a_node_that_has_moved_is_recognised_by_its_former_address() {
     cluster.run(10 * SECOND);
     assert_eq!(cluster.nodes[moved].alive_count(), 3);
 }
+
+#[test]
+fn a_node_among_its_own_seeds_also_drops_the_members_that_were_pruned() {
+    let mut cluster = cluster(4);
+    let snapshot = cluster.snapshot(0);
+    cluster.down.extend([0, 3]);
+    cluster.run(60 * SECOND);
+    let now = cluster.now;
+    cluster.nodes[1].force_leave(&name(3), true, now).unwrap();
+    cluster.run(30 * SECOND);
+    let now = cluster.now;
+    let mut restarted = node(0, Config::lan(), 2, now);
+    restarted.restore(&snapshot);
+    restarted.join(&[addr(0), addr(1)], now).unwrap();
+    cluster.start(0, restarted);
+    cluster.run(10 * SECOND);
+    assert_eq!(cluster.nodes[0].alive_count(), 3);
+    assert_eq!(cluster.status(0, 3), None);
+}
