@@ -263,4 +263,16 @@ pub enum Op {
     },
 }
 
+impl Op {
+    /// Returns a join that is retried until a seed answers.
+    pub(crate) fn join(node: usize, seeds: Vec<usize>, replay: bool) -> Self {
+        Self::Join {
+            node,
+            seeds,
+            retry: true,
+            replay,
+        }
+    }
+}
+
 const _: () = assert!(size_of::<Occurrence>() <= 32, "an event is four words");

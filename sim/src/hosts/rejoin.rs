@@ -90,12 +90,7 @@ impl Hosts {
             &mut generator(seed, Domain::Operator, node as u64),
             500_000_000,
         );
-        let join = Op::Join {
-            node,
-            seeds,
-            retry: true,
-            replay: self[node].rejoin.replay,
-        };
+        let join = Op::join(node, seeds, self[node].rejoin.replay);
         Some((Duration::from_secs(1) + Duration::from_nanos(jitter), join))
     }
 }

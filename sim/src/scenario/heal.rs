@@ -67,13 +67,7 @@ fn join_splits(world: &mut World) -> u64 {
     let nodes: Vec<usize> = groups.iter().filter_map(|it| best_connected(it)).collect();
     for (nth, &node) in nodes.iter().enumerate() {
         if let Some(&larger) = nodes[..nth].iter().find(|&&it| network.connects(node, it)) {
-            let (seeds, retry, replay) = (vec![larger], true, false);
-            world.apply(Op::Join {
-                node,
-                seeds,
-                retry,
-                replay,
-            });
+            world.apply(Op::join(node, vec![larger], false));
             count += 1;
         }
     }

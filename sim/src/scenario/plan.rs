@@ -107,11 +107,5 @@ pub(super) fn start_and_join(
         return world.schedule(at, Op::ComeBack { node, replay });
     };
     world.schedule(at, Op::Start(node));
-    let join = Op::Join {
-        node,
-        seeds: vec![through],
-        retry: true,
-        replay,
-    };
-    world.schedule(at, join);
+    world.schedule(at, Op::join(node, vec![through], replay));
 }

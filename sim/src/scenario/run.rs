@@ -178,16 +178,8 @@ impl Trial {
             .filter(|node| world.hosts.first_peer(*node) < *node);
         let joining: Vec<usize> = joining.collect();
         for (nth, node) in (1..).zip(joining) {
-            let (seeds, retry, replay) = (vec![world.hosts.first_peer(node)], true, false);
-            world.schedule(
-                Duration::from_millis(nth),
-                Op::Join {
-                    node,
-                    seeds,
-                    retry,
-                    replay,
-                },
-            );
+            let join = Op::join(node, vec![world.hosts.first_peer(node)], false);
+            world.schedule(Duration::from_millis(nth), join);
         }
     }
 

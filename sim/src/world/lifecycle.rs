@@ -230,12 +230,7 @@ impl World {
     /// Joins through `seeds`, or through any live peer if none of them answers.
     fn rejoin(&mut self, node: usize, seeds: Vec<usize>, replay: bool) {
         self.hosts[node].rejoin.any_peer = true;
-        self.apply(Op::Join {
-            node,
-            seeds,
-            retry: true,
-            replay,
-        });
+        self.apply(Op::join(node, seeds, replay));
     }
 
     /// Schedules the retry of a join that reached no seed, if one is planned.

@@ -139,12 +139,7 @@ impl World {
     pub fn join_all_through(&mut self, seed: usize) {
         let nodes: Vec<usize> = self.running().filter(|node| *node != seed).collect();
         for (nth, node) in (1..).zip(nodes) {
-            let op = Op::Join {
-                node,
-                seeds: vec![seed],
-                retry: true,
-                replay: false,
-            };
+            let op = Op::join(node, vec![seed], false);
             self.schedule(Duration::from_millis(nth), op);
         }
     }

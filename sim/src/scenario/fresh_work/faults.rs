@@ -216,11 +216,6 @@ impl FreshWork<'_> {
 
     pub(super) fn start_and_join(&mut self, node: usize, seed: usize, replay: bool) {
         self.world.start(node);
-        self.world.apply(Op::Join {
-            node,
-            seeds: vec![seed],
-            retry: true,
-            replay,
-        });
+        self.world.apply(Op::join(node, vec![seed], replay));
     }
 }
