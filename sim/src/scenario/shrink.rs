@@ -99,24 +99,7 @@ fn candidates(from: &Scenario) -> Vec<Scenario> {
             *every = (*every * 2).min(Duration::from_secs(60)).max(*every);
         });
     });
-    out.retain(|it| keeps_preconditions(it, from));
     out
-}
-
-/// The minimum downtime of a leaving node, which lets its leave spread.
-const LEAVING: Duration = Duration::from_secs(10);
-
-/// Returns `false` if the reduction removes something that the expectations depend on.
-fn keeps_preconditions(smaller: &Scenario, from: &Scenario) -> bool {
-    let leaves = |it: &Scenario| {
-        let leaving = it.faults.iter().filter(|fault| fault.leave.is_some());
-        leaving.filter_map(|fault| fault.lasts).min()
-    };
-    let soon =
-        leaves(smaller).is_some_and(|away| away.0 < LEAVING) && leaves(smaller) < leaves(from);
-    let moves = smaller.faults.iter().any(|fault| fault.relocate.is_some());
-    let named = smaller.config.dead_reclaim == from.config.dead_reclaim;
-    !soon && (named || !moves)
 }
 
 /// A callback that receives each reduction.
