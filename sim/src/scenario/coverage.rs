@@ -157,7 +157,7 @@ impl Check for Coverage {
             What::Event(event) => self.event(event, seen),
             What::Done(operation) => self.operation(operation),
             What::Network(NetworkChange::SetRegions) => {
-                self.mark(Feature::Regions, seen.world.network().has_regions());
+                self.mark(Feature::Regions, seen.world.network.has_regions());
             }
             What::Sent { .. } => self.events[0] += 1,
             What::Refused => self.mark(Feature::Backpressure, true),

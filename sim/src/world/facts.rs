@@ -56,7 +56,7 @@ impl World {
 
     /// Returns `true` if an earlier node that is still up has the same name.
     pub(crate) fn is_duplicate(&self, node: usize) -> bool {
-        self.has_name_conflicts() && self.index_of(self.name(node)) != Some(node)
+        self.directory.has_conflicts && self.index_of(self.name(node)) != Some(node)
     }
 
     /// Returns `true` if a node is in the cluster of `peer`, and has been joined and healthy since well before

@@ -7,7 +7,7 @@ use serf_core::{Answer, CommandId, Instant, Name, Node, Outcome, QueryKey, Query
 use super::{Logged, World};
 use crate::check::Views;
 use crate::hosts::Directory;
-use crate::network::{Network, Traffic};
+use crate::network::Traffic;
 use crate::{Faults, State, TraceHash, Usage};
 
 impl World {
@@ -176,14 +176,6 @@ impl World {
         self.engine.sender()
     }
 
-    pub(crate) fn network(&self) -> &Network {
-        &self.network
-    }
-
-    pub(crate) fn is_leaving(&self, node: usize) -> bool {
-        self.hosts[node].leaving
-    }
-
     pub(crate) fn is_any_leaving(&self) -> bool {
         self.hosts.iter().any(|host| host.leaving)
     }
@@ -211,11 +203,6 @@ impl World {
     pub(crate) fn refuses(&self, node: usize, name: &Name) -> bool {
         let is_refused = |other: usize| other != node && self.hosts[other].refused;
         self.hosts[node].has_rule && self.index_of(name).is_some_and(is_refused)
-    }
-
-    /// Returns `true` if two nodes have ever had the same name.
-    pub(crate) fn has_name_conflicts(&self) -> bool {
-        self.directory.has_conflicts
     }
 
     /// Returns `true` if another node has the same name.

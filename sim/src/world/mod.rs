@@ -56,7 +56,7 @@ pub struct World {
     lasting: Lasting,
     pub(crate) network: Network,
     pub(crate) hosts: Hosts,
-    directory: Directory,
+    pub(crate) directory: Directory,
     observers: Observers,
 }
 

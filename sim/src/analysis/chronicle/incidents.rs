@@ -298,7 +298,7 @@ impl Incidents {
         accuser: usize,
         member: usize,
     ) -> (Excuse, String) {
-        let network = world.network();
+        let network = &world.network;
         let open = |from, to| network.passes(from, to, Traffic::All);
         if network.is_cut() && !(open(accuser, member) && open(member, accuser)) {
             let text = "they were fully or partly partitioned";
@@ -367,7 +367,7 @@ fn aftermath(operation: Operation) -> Option<&'static str> {
 }
 
 fn lossy(world: &World) -> String {
-    let harm = world.network().default_loss_rate();
+    let harm = world.network.default_loss_rate();
     match harm == Ratio::NEVER {
         true => String::new(),
         false => format!(

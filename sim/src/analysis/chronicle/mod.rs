@@ -138,7 +138,7 @@ impl Check for Chronicle {
             What::Event(Event::Member(change)) if change.kind == MemberEventKind::Failed => {
                 self.noticed(seen, change);
             }
-            What::Network(operation) => self.network(at, operation, world.network().is_cut()),
+            What::Network(operation) => self.network(at, operation, world.network.is_cut()),
             _ => {}
         }
         Ok(())

@@ -66,7 +66,7 @@ impl Check for Commands {
             }
             What::Rejected(error) => {
                 self.rejected += 1;
-                if !is_explained(error, world.node(node), world.is_leaving(node)) {
+                if !is_explained(error, world.node(node), world.hosts[node].leaving) {
                     bail!("node {node} rejected a command: {error}");
                 }
             }

@@ -94,7 +94,7 @@ impl KeyValues {
         let histories = self.histories.entry(member.clone()).or_default();
         let owner = world.index_of(member);
         let first_run = owner.is_some_and(|it| world.hosts[it].starts == 1);
-        let may_be_reset = !first_run || world.has_name_conflicts() || histories.is_empty();
+        let may_be_reset = !first_run || world.directory.has_conflicts || histories.is_empty();
         if copy.iter().next().is_none() && may_be_reset {
             return Ok(());
         }

@@ -57,8 +57,8 @@ impl Reachability {
             self.history.pop_front();
         }
         self.history
-            .push_back((world.now(), world.network().topology()));
-        self.narrowed.extend(world.network().narrow_nodes());
+            .push_back((world.now(), world.network.topology()));
+        self.narrowed.extend(world.network.narrow_nodes());
     }
 
     /// Returns for how long a member has at least been reachable without loss, from `observer` and

@@ -168,7 +168,7 @@ fn drawn_sides_of_a_partition_have_no_node_in_common() {
     for seed in 0..20 {
         let mut watch = |it: Progress| it.passed < Duration::from_secs(10);
         let (_, world) = scenario.run_observed(seed, Vec::new(), &mut watch);
-        let parts = world.network().groups(world.len());
+        let parts = world.network.groups(world.len());
         let one = parts.iter().filter(|part| **part == 0).count();
         assert_eq!((one, parts.iter().max()), (4, Some(&1)), "{parts:?}");
     }

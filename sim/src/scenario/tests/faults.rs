@@ -55,7 +55,7 @@ fn a_network_fault_can_change_regions_and_the_stream_chunk() {
         let world = after(seconds, faults);
         (
             world.network.stream_chunk,
-            world.network().is_fair(&world.params),
+            world.network.is_fair(&world.params),
         )
     };
     assert_eq!(state(15), (7, false));
