@@ -5,7 +5,7 @@ use std::time::Duration;
 use serf_core::Outcome;
 
 use super::run::WRONG_VIEWS;
-use super::{Report, Standard, Trial, quantile};
+use super::{Report, Span, Standard, Trial, quantile};
 use crate::Failure;
 use crate::check::Freshness;
 use crate::world::{Truth, World};
@@ -87,42 +87,27 @@ impl Trial {
             }
         }
         // These failures differ from a missed deadline, so that shrinking does not turn one into the other.
-        let subjects = [
-            (expect.keys_done_by_all, key_operations, "key operations"),
-            (
-                expect.caught_up_within.is_some(),
-                count("events told to those who returned"),
-                "returning nodes that receive the events that they missed",
-            ),
-            (
-                expect.delivered_to_all_within.is_some(),
-                count("events held to the deadline"),
-                "user events that must reach all nodes",
-            ),
-            (
-                expect.answered_by_all_within.is_some(),
-                count("queries judged"),
-                "queries that all nodes must answer",
-            ),
-            (
-                expect.detected_within.is_some(),
-                count("crashes noticed"),
-                "detected crashes",
-            ),
-            (
-                self.state_visible_within.is_some(),
-                count(Freshness::JUDGED),
-                "key-value writes",
-            ),
-        ];
+        let lacks = |bound: Option<Span>, tally| bound.is_some() && count(tally) == 0;
+        let subject = if expect.keys_done_by_all && key_operations == 0 {
+            "key operations"
+        } else if lacks(expect.caught_up_within, "events told to those who returned") {
+            "returning nodes that receive the events that they missed"
+        } else if lacks(
+            expect.delivered_to_all_within,
+            "events held to the deadline",
+        ) {
+            "user events that must reach all nodes"
+        } else if lacks(expect.answered_by_all_within, "queries judged") {
+            "queries that all nodes must answer"
+        } else if lacks(expect.detected_within, "crashes noticed") {
+            "detected crashes"
+        } else if lacks(self.state_visible_within, Freshness::JUDGED) {
+            "key-value writes"
+        } else {
+            return Ok(());
+        };
         let found = "none could be judged: that needs healthy, connected nodes, an unchanged network, \
                      and a deadline before the end of the run";
-        match subjects
-            .iter()
-            .find(|(expected, judged, _)| *expected && *judged == 0)
-        {
-            Some((.., subject)) => fail(&format!("there are {subject}"), found.to_owned()),
-            None => Ok(()),
-        }
+        fail(&format!("there are {subject}"), found.to_owned())
     }
 }

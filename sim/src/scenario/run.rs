@@ -172,11 +172,11 @@ impl Trial {
         if self.cluster.knows_itself() {
             return;
         }
-        let nodes: Vec<usize> = world.running().collect();
-        let joining = nodes
-            .into_iter()
-            .filter(|node| world.hosts.first_peer(*node) < *node);
-        let joining: Vec<usize> = joining.collect();
+        let joining = Vec::from_iter(
+            world
+                .running()
+                .filter(|&it| world.hosts.first_peer(it) < it),
+        );
         for (nth, node) in (1..).zip(joining) {
             let join = Op::join(node, vec![world.hosts.first_peer(node)], false);
             world.schedule(Duration::from_millis(nth), join);
