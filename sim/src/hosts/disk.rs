@@ -173,7 +173,7 @@ impl Disk {
         )
     }
 
-    fn append(&mut self, records: &[Record], now: Instant) {
+    pub(crate) fn append(&mut self, records: &[Record], now: Instant) {
         // The real writer would have flushed in the meantime.
         if self.is_due(now) && !self.buffer.is_empty() {
             let due = self.flushed + FLUSH;

@@ -147,40 +147,48 @@ impl FreshWork<'_> {
         self.world.query(node, "open", b"", &params).ok()
     }
 
-    /// Sends two queries. They are not repaired, so only a retransmission makes up for `lose_first`.
+    /// Sends two queries. They are not repaired, so only a retransmission makes up for `lose_first`,
+    /// and only a bypass for a relay that has just stopped.
     pub(super) fn query(&mut self, node: usize, lose_first: bool) -> Step {
         if !self.has_queries() {
             return Ok(());
         }
+        let has_silent = self.world.node(node).map(Node::alive_count) > Some(self.nodes.len());
+        let is_slow = lose_first || has_silent;
         let params = QueryParams {
-            request_ack: !lose_first && self.pick(&[false, true]),
+            request_ack: !is_slow && self.pick(&[false, true]),
             relay_factor: self.pick(&[0, 0, 2]),
-            timeout: lose_first.then_some(10 * self.world.params.probe_interval),
+            timeout: is_slow.then_some(10 * self.world.params.probe_interval),
             ..QueryParams::default()
         };
         let cut = lose_first.then(|| self.cut_off(node));
         // Concurrent queries have the same Lamport time.
         let other = Some(self.any_node()).filter(|&it| self.world.uses_tree(it));
         let senders = [node, other.unwrap_or(node)];
-        let queries = senders.map(|it| (it, self.world.query(it, "fresh", b"", &params)));
+        let queries = senders.map(|it| (it, self.world.query(it, "fresh", b"", &params).ok()));
         cut.into_iter().for_each(|cut| self.world.heal(cut));
-        let mut queries = queries.into_iter();
-        queries.try_for_each(|(node, query)| self.all_answer(node, query.ok(), lose_first))
+        let what = match lose_first {
+            true => "all nodes answer a query whose first copies were lost",
+            false => "all nodes answer a fresh query",
+        };
+        for (node, query) in queries {
+            self.all_answer(node, query, what)?;
+            let has_ended = query.is_some_and(|it| self.world.query_summary(node, it).is_some());
+            self.require(
+                "a query ends with its last response",
+                has_ended || has_silent,
+            )?;
+        }
+        Ok(())
     }
 
-    fn all_answer(&mut self, node: usize, query: Option<QueryKey>, lose_first: bool) -> Step {
+    fn all_answer(&mut self, node: usize, query: Option<QueryKey>, what: &str) -> Step {
         let answered = |world: &World| {
             let answers = query.iter().flat_map(|&query| world.answers(node, query));
             let responses = answers.filter(|it| matches!(it, Answer::Response { .. }));
             responses.count() == self.nodes.len()
         };
-        let what = match lose_first {
-            true => "all nodes answer a query whose first copies were lost",
-            false => "all nodes answer a fresh query",
-        };
         wait(self.world, self.limit, what, answered)?;
-        let has_ended = query.is_some_and(|it| self.world.query_summary(node, it).is_some());
-        self.require("a query ends with its last response", has_ended)?;
         self.until_all("all query clocks pass a fresh query", |_, node| {
             query.is_some_and(|it| it.ltime < node.query_time())
         })

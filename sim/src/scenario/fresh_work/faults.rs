@@ -1,6 +1,7 @@
 //! The steps that cause one fault, and require the cluster's exact reaction.
 
-use serf_core::{Answer, Node, QueryParams, StateBatch, StateScope, Status};
+use serf_core::snapshot::Record;
+use serf_core::{Answer, Member, Name, Node, QueryParams, StateBatch, StateScope, Status};
 
 use super::{FreshWork, PAUSE, Step, wait};
 use crate::check::Operation;
@@ -26,6 +27,10 @@ impl FreshWork<'_> {
         let pings = |it: &Node| it.counters().verification_pings;
         let before = Vec::from_iter((0..self.world.len()).map(|it| self.world.node(it).map(pings)));
         self.world.apply(stop(victim));
+        if self.world.is_tree_only() && !leaves {
+            self.query(node, false)?;
+            self.quick_verdict(victim)?;
+        }
         self.until_all("all nodes notice that a node has stopped", |_, node| {
             node.member(&name)
                 .is_none_or(|it| matches!(it.status(), Status::Failed | Status::Left))
@@ -60,6 +65,24 @@ impl FreshWork<'_> {
         Ok(victim)
     }
 
+    /// Requires that a process whose host refuses connections fails after `refusal_timeout`.
+    fn quick_verdict(&mut self, victim: usize) -> Step {
+        let (params, name) = (&self.world.params, self.world.name(victim).clone());
+        let has_helpers = self.nodes.len() > 2 && params.indirect_checks > 1 && !self.is_too_far();
+        if self.world.hosts[victim].off || !params.stream_ping || !has_helpers {
+            return Ok(());
+        }
+        let limit = params.refusal_timeout + params.probe_interval;
+        let any = |world: &World, is: fn(Member) -> bool| {
+            world.nodes().any(|it| it.1.member(&name).is_none_or(is))
+        };
+        let is_suspected =
+            |world: &World| any(world, |it| it.suspected() || it.status() == Status::Failed);
+        wait(self.world, self.limit, "a suspicion begins", is_suspected)?;
+        let has_failed = |world: &World| any(world, |it| it.status() == Status::Failed);
+        wait(self.world, limit, "a refusal ends a suspicion", has_failed)
+    }
+
     /// Removes a node in the instant of its crash, which no peer has noticed yet.
     pub(super) fn early_prune(&mut self) -> Step {
         let (node, victim) = self.two_nodes();
@@ -78,12 +101,16 @@ impl FreshWork<'_> {
         })
     }
 
-    /// Restarts a node from its snapshot, and sends an event while it is down.
-    pub(super) fn restart(&mut self) -> Step {
-        let (node, sender) = self.two_nodes();
-        if self.world.hosts[node].disk.is_none() {
+    /// Restarts a node from its snapshot, and sends an event while it is down. The snapshot lists a
+    /// member at the address of `stopped`, which the cluster has reaped.
+    pub(super) fn restart(&mut self, stopped: usize) -> Step {
+        let ((node, sender), now) = (self.two_nodes(), self.world.now());
+        let reaped = Name::new("reaped").expect("the name is valid");
+        let failure = Record::failure(reaped.clone(), self.world.address_of(stopped));
+        let Some(disk) = &mut self.world.hosts[node].disk else {
             return Ok(());
-        }
+        };
+        disk.append(&failure, now);
         self.world.set_disk_full(node, false);
         let clocks = |it: &Node| [it.member_time(), it.event_time(), it.query_time()];
         // The two events have the same Lamport time, so only the cursors tell them apart.
@@ -112,7 +139,12 @@ impl FreshWork<'_> {
         self.until_all(
             "a restarted node delivers the event that it missed",
             |index, it| sent && (index != node || it.counters().user_events > 0),
-        )
+        )?;
+        // A node keeps its members if its peer knows at most half as many.
+        let outnumbered = members.len() + 1 >= 2 * self.nodes.len();
+        self.until_all("a reaped member does not return", |_, it| {
+            outnumbered || it.member(&reaped).is_none()
+        })
     }
 
     /// Sends a query to a node whose direct path back is cut.

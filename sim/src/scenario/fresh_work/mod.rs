@@ -68,12 +68,12 @@ pub(super) fn run(world: &mut World, limit: Duration) -> Step {
     if is_tree && work.nodes.len() > 1 {
         let node = work.any_node();
         work.query(node, true)?;
-        work.restart()?;
+        work.restart(stopped)?;
         work.world.run_until_converged(limit)?;
         work.world.run_for(PAUSE)?;
         // One of these for each seed keeps a sweep cheap.
         let is_encrypted = work.world.hosts[work.nodes[0]].keyring.is_some();
-        match below(&mut work.rng, if is_encrypted { 18 } else { 12 }) {
+        match below(&mut work.rng, if is_encrypted { 19 } else { 13 }) {
             // Without push/pull and redials, a cluster does not recover from every fault.
             _ if work.world.settling_time().is_none() => {}
             // Few seeds reap members this soon, so those prefer the step that needs it.
@@ -90,6 +90,7 @@ pub(super) fn run(world: &mut World, limit: Duration) -> Step {
             9 => work.unanswered_requests()?,
             10 => work.early_prune()?,
             11 => work.lost_datagrams()?,
+            12 => work.stall()?,
             _ => work.rotate_key()?,
         }
     }

@@ -109,7 +109,28 @@ impl FreshWork<'_> {
         })
     }
 
-    /// Gives the name and address of a failed member to a node of another cluster.
+    /// Freezes a node that has just begun to suspect a peer, for longer than any suspicion.
+    pub(super) fn stall(&mut self) -> Step {
+        let (node, params) = (self.any_node(), self.world.params.clone());
+        // The suspicion must outlast the next interval, and the members the stall.
+        if params.suspicion_mult < 3 || params.reconnect_timeout < 4 * self.limit {
+            return Ok(());
+        }
+        let cut = self.cut_off(node);
+        self.until_all("a suspicion begins", |index, it| {
+            index != node || it.members().any(|it| it.suspected())
+        })?;
+        self.world.pause(node);
+        self.world.run_for(self.limit)?;
+        self.world.resume(node);
+        self.world.run_for(params.probe_interval)?;
+        self.world.heal(cut);
+        let is_extended = self.world.node(node).map(Node::alive_count) == Some(self.nodes.len());
+        self.require("a stall extends a suspicion", is_extended)
+    }
+
+    /// Gives the address of a crashed member to a node of another cluster: at once, or along with
+    /// its name once the member has failed.
     pub(super) fn foreign_successor(&mut self) -> Step {
         // Unlike the other nodes, these have never been a seed, which is trusted.
         let (seed, node, foreigner) = (self.any_node(), self.world.add(), self.world.add());
@@ -120,26 +141,32 @@ impl FreshWork<'_> {
         self.start_and_join(node, seed, false);
         self.world.run_until_converged(self.limit)?;
         self.world.crash(node);
-        self.until_all("all nodes notice a crash", |_, it| {
-            it.member(&name)
-                .is_none_or(|it| it.status() == Status::Failed)
-        })?;
-        // While pings are in flight, or it has no peer, it cannot be told from the restarted member.
-        let (cut, params) = (self.cut_off(node), &self.world.params);
-        let longest_probe = params.probe_interval * params.awareness_max.into();
-        self.world.run_for(longest_probe.max(PAUSE))?;
+        let mut cut = None;
+        if self.pick(&[false, true]) {
+            self.world.rename(node);
+        } else {
+            self.until_all("all nodes notice a crash", |_, it| {
+                it.member(&name)
+                    .is_none_or(|it| it.status() == Status::Failed)
+            })?;
+            // While pings are in flight, or it has no peer, it cannot be told from the restarted member.
+            cut = Some(self.cut_off(node));
+            let params = &self.world.params;
+            let longest_probe = params.probe_interval * params.awareness_max.into();
+            self.world.run_for(longest_probe.max(PAUSE))?;
+        }
         self.world.set_apart([node, foreigner]);
         self.world.start(foreigner);
         self.start_and_join(node, foreigner, false);
         self.world.run_for(PAUSE)?;
-        self.world.heal(cut);
+        cut.into_iter().for_each(|cut| self.world.heal(cut));
         self.world.run_for(self.world.params.reconnect_interval)?;
         let is_apart = self.world.node(node).map(Node::member_count) == Some(2);
         self.require("two clusters stay apart", is_apart)
     }
 
     /// Returns `true` if two round trips may not fit in the second stage of a probe.
-    fn is_too_far(&self) -> bool {
+    pub(super) fn is_too_far(&self) -> bool {
         let params = &self.world.params;
         params.probe_timeout + 5 * self.world.network.longest_latency() > params.probe_interval
     }
