@@ -166,3 +166,24 @@ fn relayed_acks_are_work_and_no_fallback() {
         assert_eq!(interventions(text, seed), [0; 3]);
     }
 }
+
+/// Node 3 uses the times of the legacy member's first events, and repair no longer has those.
+#[test]
+fn a_legacy_event_that_repair_has_evicted_can_be_masked_by_another() {
+    let text =
+        "cluster = { nodes = 4, joined = true }\ngroup = [{ nodes = 2, wires = 'memberlist' }]
+        deployment = { seeds = 0, snapshots = 3 }
+        fault = [
+            { at = '1s', for = '50s', partition.side = 3 },
+            { at = '3s', for = '25s', crash = { nodes = 3, back = 'snapshot' } },
+        ]
+        work = [
+            { from = '5s', until = '8s', every = '1s', event.nodes = 2 },
+            { from = '29s', until = '35s', every = '1s', event = { nodes = 3, payload = 1 } },
+            { from = '30s', until = '45s', every = '20ms', event = { nodes = 2, payload = 2 } },
+        ]";
+    for seed in 0..3 {
+        let report = run(text, seed);
+        assert!(report.held(), "{report}");
+    }
+}

@@ -52,9 +52,8 @@ impl CatchUp {
                 self.fresh = Some((node, at));
                 self.declined.remove(&node);
                 self.resumed.remove(node);
-                if let Some(snapshot) =
-                    snapshot.filter(|it| it.alive().len() + it.failed().len() > 1)
-                {
+                let resumed = snapshot.filter(|it| it.alive().len() + it.failed().len() > 1);
+                if let Some(snapshot) = resumed {
                     self.resumed.insert(node);
                     // A legacy member has no cursors. It resumes at its clock, which a join advances.
                     let legacy = world.node(node).filter(|_| !world.uses_tree(node));

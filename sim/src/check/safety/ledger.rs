@@ -13,6 +13,9 @@ use crate::check::Observation;
 use crate::node_set::NodeSet;
 use crate::world::World;
 
+/// The number of gossiped events that a node keeps for repair.
+const REPAIRED_GOSSIP: usize = 512;
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ledger {
     /// In sending order. An event's id is its index.
@@ -181,7 +184,9 @@ impl Ledger {
     /// Returns `true` if a node cannot know that it lacks an event. Without a cursor or a repair, only an
     /// empty Lamport time shows that.
     pub(crate) fn is_masked(&self, world: &World, event: &Sent, node: usize) -> bool {
-        let holds = |it| world.uses_tree(it) && world.is_up_since(it, event.at);
+        let later = self.events.iter().filter(|it| it.ltime >= event.ltime);
+        let is_kept = later.count() <= REPAIRED_GOSSIP;
+        let holds = |it| is_kept && world.uses_tree(it) && world.is_up_since(it, event.at);
         let is_repaired = event.chained.len() > 0 || event.delivered.iter().any(holds);
         let masks = |it: &Sent| it.ltime == event.ltime && it.delivered.contains(node);
         !(is_repaired && world.uses_tree(node)) && self.events.iter().any(masks)

@@ -101,10 +101,8 @@ impl Check for MemberEvents {
                 self.events += 1;
                 self.reaped += u64::from(event.cause == Cause::Expired);
                 let key = (index, event.member.name().clone());
-                let gone = (
-                    world.hosts[index].clock.local(seen.at),
-                    status(&event.member),
-                );
+                let now = world.hosts[index].clock.local(seen.at);
+                let gone = (now, status(&event.member));
                 match event.kind {
                     Kind::Failed | Kind::Leave => self.gone_since.insert(key, gone),
                     _ => self.gone_since.remove(&key),
