@@ -129,8 +129,8 @@ impl FreshWork<'_> {
         self.require("a stall extends a suspicion", is_extended)
     }
 
-    /// Gives the address of a crashed member to a node of another cluster: at once, or along with
-    /// its name once the member has failed.
+    /// Gives the address of a crashed member to a node of another cluster: before the member has
+    /// failed, or afterwards and along with its name.
     pub(super) fn foreign_successor(&mut self) -> Step {
         // Unlike the other nodes, these have never been a seed, which is trusted.
         let (seed, node, foreigner) = (self.any_node(), self.world.add(), self.world.add());
@@ -141,7 +141,8 @@ impl FreshWork<'_> {
         self.start_and_join(node, seed, false);
         self.world.run_until_converged(self.limit)?;
         self.world.crash(node);
-        let mut cut = None;
+        // An ack does not name its receiver, so the member's last probe has to end first.
+        let (mut cut, mut pause) = (None, self.world.params.probe_interval);
         if self.pick(&[false, true]) {
             self.world.rename(node);
         } else {
@@ -151,10 +152,9 @@ impl FreshWork<'_> {
             })?;
             // While pings are in flight, or it has no peer, it cannot be told from the restarted member.
             cut = Some(self.cut_off(node));
-            let params = &self.world.params;
-            let longest_probe = params.probe_interval * params.awareness_max.into();
-            self.world.run_for(longest_probe.max(PAUSE))?;
+            pause = PAUSE.max(pause * self.world.params.awareness_max.into());
         }
+        self.world.run_for(pause)?;
         self.world.set_apart([node, foreigner]);
         self.world.start(foreigner);
         self.start_and_join(node, foreigner, false);
