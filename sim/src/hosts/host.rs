@@ -92,7 +92,8 @@ pub(crate) struct Host {
     pub(crate) seeds: Option<Box<SeedList>>,
     /// The snapshot, if the node keeps one.
     pub(crate) disk: Option<Box<Disk>>,
-    /// Whether it has changed its address or shared its name.
+    /// Whether it has changed its address or shared its name. It can then reclaim the name with any
+    /// incarnation.
     pub(crate) moved: bool,
     /// Whether it has ever left, or been forced to.
     pub(crate) has_left: bool,

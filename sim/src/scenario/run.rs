@@ -215,7 +215,8 @@ impl Trial {
         // Faults. They are over once uplinks have drained and leaves have ended.
         run.world.run_for(Duration::ZERO)?;
         run.until(self.calm_from())?;
-        let lingers = |it: &World| it.network.busy_until() > it.now() || it.is_any_leaving();
+        let leaves = |it: &World| it.hosts.iter().any(|host| host.leaving);
+        let lingers = |it: &World| it.network.busy_until() > it.now() || leaves(it);
         while run.passed() < total && !run.report.stopped && lingers(run.world) {
             run.until(total.min(run.passed() + STEP))?;
         }

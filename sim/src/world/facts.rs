@@ -44,12 +44,17 @@ impl World {
     }
 
     /// Returns `true` if `node` can tell `peer` from a namesake in another cluster: it is alone, or the two
-    /// have another member in common.
+    /// have another member in common, in the same run.
     fn recognises(&self, node: usize, peer: usize) -> bool {
         let (Some(node), Some(other)) = (self.node(node), self.node(peer)) else {
             return false;
         };
-        let is_known = |it: Member| node.member(it.name()).map(|it| it.addr()) == Some(it.addr());
+        let is_known = |it: Member| {
+            node.member(it.name()).is_some_and(|known| {
+                let runs = known.run_id().zip(it.run_id());
+                known.addr() == it.addr() && runs.is_none_or(|(a, b)| a == b)
+            })
+        };
         let mut thirds = other.members().filter(|it| it.name() != self.name(peer));
         other.alive_count() == 1 || thirds.any(is_known)
     }

@@ -176,10 +176,6 @@ impl World {
         self.engine.sender()
     }
 
-    pub(crate) fn is_any_leaving(&self) -> bool {
-        self.hosts.iter().any(|host| host.leaving)
-    }
-
     pub(crate) fn address_of(&self, node: usize) -> SocketAddr {
         Directory::address_of(&self.hosts, node)
     }
@@ -208,12 +204,6 @@ impl World {
     /// Returns `true` if another node has the same name.
     pub(crate) fn is_contested(&self, node: usize) -> bool {
         self.directory.is_contested(&self.hosts, node)
-    }
-
-    /// Returns `true` if a node has changed its address or shared its name. It can then reclaim
-    /// the name with any incarnation.
-    pub(crate) fn has_moved(&self, node: usize) -> bool {
-        self.hosts[node].moved
     }
 
     /// Returns the highest incarnation that any node has announced under this node's name.

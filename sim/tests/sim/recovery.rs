@@ -187,3 +187,18 @@ fn a_legacy_event_that_repair_has_evicted_can_be_masked_by_another() {
         assert!(report.held(), "{report}");
     }
 }
+
+/// With new runs and no other peer, nodes 2 and 3 look like another cluster that has taken their addresses.
+#[test]
+fn two_nodes_that_restart_empty_and_find_only_each_other_need_an_operator() {
+    let text = "cluster.nodes = 4\ndeployment = { seeds = 0, by_name = false, snapshots = [0, 1] }
+        fault = [
+            { at = '5s', for = '2s', move.nodes = 0 },
+            { at = '20s', for = '30s', crash = { nodes = [2, 3], back = 'empty' } },
+            { at = '45s', for = '20s', partition.side = [2, 3] },
+            { at = '55s', join = { nodes = 3, through = 2 } },
+        ]";
+    for seed in 0..4 {
+        assert_eq!(interventions(text, seed), [0, 0, 1]);
+    }
+}

@@ -80,7 +80,7 @@ impl Check for Incarnations {
         };
         let before = self.known.replace(seen.node, index, known);
         self.compared += u64::from(incarnation > 1 || before > 0);
-        if incarnation < before && !seen.world.has_moved(index) {
+        if incarnation < before && !seen.world.hosts[index].moved {
             let (node, name) = (seen.node, member.name());
             bail!("node {node} knew {name} at {before} and now at {incarnation}");
         }
@@ -140,7 +140,7 @@ impl Returns {
             }
             *claimed = Some(world.highest_claimed(index));
         }
-        if number <= gone && !world.has_moved(index) {
+        if number <= gone && !world.hosts[index].moved {
             bail!("revived {name} at incarnation {incarnation}, at or after which it was gone");
         }
         if number <= reaped && is_long_down(world, index) {
