@@ -100,9 +100,9 @@ impl Check for Incarnations {
 /// Checks that stale messages do not revive members.
 ///
 /// A failed or departed member may only return at a new address, or with a higher incarnation that
-/// it really had. A reaped member may return with any incarnation, unless it has been down, and no
-/// old datagram has arrived, for the [settling time](crate::check::settling_time). A node that never
-/// started is never alive.
+/// it really had. A reaped member may return with any incarnation, unless it is down, and the world
+/// has been [healed](World::healed_since) and free of old datagrams for the
+/// [settling time](crate::check::settling_time). A node that never started is never alive.
 #[derive(Debug, Clone, Default)]
 pub struct Returns {
     /// One more than the incarnation at which a member failed or left.
@@ -117,10 +117,10 @@ pub struct Returns {
 
 /// Returns `true` if no node can still list a member as alive, and so announce it again.
 fn is_long_down(world: &World, member: usize) -> bool {
-    let host = &world.hosts[member];
-    let bound = world.settling_time().unwrap_or_default();
-    let last_seen = host.ended.max(world.network.stale_until());
-    !host.is_up() && world.now().since(last_seen) > bound.max(Duration::from_secs(60))
+    let settling = world.settling_time().unwrap_or_default();
+    let bound = settling.max(Duration::from_secs(60));
+    let is_current = world.now().since(world.network.stale_until()) > bound;
+    !world.hosts[member].is_up() && world.is_healed_for(bound) && is_current
 }
 
 impl Returns {
