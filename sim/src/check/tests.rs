@@ -69,3 +69,33 @@ fn a_check_that_implements_the_released_names_still_runs() {
         "5"
     );
 }
+
+#[test]
+fn a_reaped_member_may_return_until_the_world_has_settled() {
+    use serf_core::{Cause, Event, MemberEvent, MemberEventKind as Kind};
+
+    let mut world = World::builder(1).nodes(3).joined().build();
+    let member = world.node(2).unwrap().local();
+    let verdict = |world: &World| {
+        let mut check = super::Returns::default();
+        let (params, snapshot) = (&world.params, None);
+        (0..3)
+            .try_for_each(|it| show(&mut check, world, it, What::Started { params, snapshot }))?;
+        [Kind::Reap, Kind::Join].into_iter().try_for_each(|kind| {
+            let (member, cause) = (member.clone(), Cause::Announced);
+            let event = Event::Member(MemberEvent {
+                kind,
+                member,
+                cause,
+            });
+            show(&mut check, world, 0, What::Event(&event))
+        })
+    };
+    world.crash(2);
+    world.cut_for(Cut::between([0], [1]), Duration::from_secs(200));
+    world.run_for(Duration::from_secs(340)).unwrap();
+    assert_eq!(verdict(&world), Ok(()));
+    world.run_for(Duration::from_secs(20)).unwrap();
+    let found = verdict(&world).unwrap_err();
+    assert!(found.contains("revived the reaped"), "{found}");
+}
