@@ -2,7 +2,7 @@
 //!
 //! Datagrams are received and sent one at a time. `recvmmsg` and `sendmmsg` would save about 15 %
 //! per datagram, but only with dozens queued, and a normal wake-up finds less than one
-//! (`docs/figures.md`, "Nodes in a program").
+//! (`docs/reference/figures.md`, "Nodes in a program").
 
 use std::fmt;
 use std::io;

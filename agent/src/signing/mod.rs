@@ -1,4 +1,4 @@
-//! Signed events and queries; `docs/signing.md` is the manual.
+//! Signed events and queries; `docs/guides/operating/signing.md` is the manual.
 //!
 //! The client appends an SSH signature to the payload, so the protocol and relaying agents need not
 //! know about it. Each receiving agent verifies it before the message is used for anything.

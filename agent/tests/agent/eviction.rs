@@ -1,4 +1,4 @@
-//! Bans, and the procedure for a compromised machine in docs/security.md.
+//! Bans, and the procedure for a compromised machine in docs/guides/operating/security.md.
 
 use std::fs;
 

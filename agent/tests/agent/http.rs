@@ -62,7 +62,7 @@ fn shown(page: &str) -> impl Iterator<Item = &str> {
 fn the_commands_of_the_manual_work() {
     let scratch = Scratch::new("http-manual");
     let [agent, _other] = two(&scratch);
-    let page = include_str!("../../../docs/http.md");
+    let page = include_str!("../../../docs/reference/http.md");
     let address = format!("{}:7374", agent.ip);
     for line in shown(page) {
         let line = line.replace("127.0.0.1:7374", &address);

@@ -272,7 +272,7 @@ fn numbers_are_pushed_to_statsd_and_statsite() {
 }
 
 /// What the reference system measures of its own code: how long a piece of it took, how large each
-/// message was. `docs/deviations.md` says what there is instead.
+/// message was. `docs/reference/deviations.md` says what there is instead.
 const MEASURED_THERE_ONLY: [&str; 9] = [
     "serf-agent.memberlist.degraded.probe",
     "serf-agent.memberlist.degraded.timeout",

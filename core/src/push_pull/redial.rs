@@ -2,7 +2,7 @@
 //!
 //! Nodes take turns. In a small cluster each has six per `reconnect_interval`. In a larger one the
 //! turns are further apart, so that the cluster's dial rate does not grow with its size.
-//! `docs/protocol.md` states the resulting bounds.
+//! `docs/internals/protocol.md` states the resulting bounds.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;

@@ -2,7 +2,7 @@
 //!
 //! Reports from other nodes can be stale, or come from behind a firewall, so they decide only when
 //! a suspicion ends. A round of pings decides how it ends. If the suspicion came in a batch, a few
-//! observers ping for the whole cluster. `docs/failure-detection.md` has the resulting guarantee.
+//! observers ping for the whole cluster. `docs/internals/failure-detection.md` has the resulting guarantee.
 
 use alloc::collections::VecDeque;
 use core::time::Duration;

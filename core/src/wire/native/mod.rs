@@ -68,7 +68,7 @@
 //!
 //! Pings and acks are also sent over streams. Metadata has the same encoding as in HashiCorp's
 //! Serf: 0xff and a MessagePack map of strings, at most 512 bytes. The bytes after the map
-//! advertise support for the native format (`docs/protocol.md`, "Wire formats").
+//! advertise support for the native format (`docs/internals/protocol.md`, "Wire formats").
 //!
 //! Examples of messages, as they follow a packet's five-byte header:
 //!

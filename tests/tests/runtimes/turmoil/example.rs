@@ -1,4 +1,4 @@
-//! The first test that docs/testing.md shows.
+//! The first test that docs/guides/embedding/testing.md shows.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! The second test that docs/testing.md shows.
+//! The second test that docs/guides/embedding/testing.md shows.
 
 use std::cell::RefCell;
 use std::rc::Rc;
