@@ -15,7 +15,9 @@ from typing import Any
 ROOT = Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
 # Code is matched too, so that text in it which looks like a link is left alone.
-CODE_OR_LINK = re.compile(r"^ *```.*?^ *```|`[^`\n]*`|\]\((?P<path>[^)#:\s]+)(?P<anchor>#[^)\s]*)?\)", re.M | re.S)
+CODE_OR_LINK = re.compile(
+    r"^ *```.*?^ *```|`[^`\n]*`|\]\((?P<path>[^)#:\s]+)(?P<anchor>#[^)\s]*)?\)", re.MULTILINE | re.DOTALL
+)
 LANGUAGES = {".rs": "rust", ".py": "python", ".sh": "bash", ".toml": "toml", ".json": "json", ".yml": "yaml"}
 
 Chapter = dict[str, Any]
@@ -67,8 +69,17 @@ def chapters_in(items: list[Any]) -> list[Chapter]:
 
 
 def new_chapter(name: str, content: str, page: Path, sub_items: list[Any]) -> dict[str, Chapter]:
-    paths = {"path": str(page), "source_path": str(page)}
-    return {"Chapter": {"name": name, "content": content, "sub_items": sub_items, "parent_names": [], **paths}}
+    chapter = {
+        "name": name,
+        "content": content,
+        "path": str(page),
+        "source_path": str(page),
+        "sub_items": sub_items,
+        "parent_names": [],
+        # The numbers are not shown. Their length is the depth in the sidebar.
+        "number": [0] if sub_items else [0, 0],
+    }
+    return {"Chapter": chapter}
 
 
 def add_linked_files(items: list[Any]) -> None:
