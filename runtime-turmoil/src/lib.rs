@@ -41,6 +41,7 @@
 
 mod faults;
 mod host;
+mod panics;
 mod simulation;
 mod sockets;
 mod sweep;

@@ -4,6 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use turmoil::{Builder, Sim};
 
+use crate::panics::Watch;
+
 /// The earliest wall time at which a simulation starts: 1 January 2025.
 const EARLIEST_EPOCH: Duration = Duration::from_secs(1_735_689_600);
 
@@ -50,12 +52,16 @@ pub fn builder(seed: u64) -> Builder {
 /// Unlike [`Sim::run`], this needs no client, so a test can crash hosts between calls.
 ///
 /// # Errors
-/// Fails if a host or client returns an error or panics, or a client outlasts the simulation's
-/// duration.
+/// Fails if a host or client returns an error, any of their tasks panics, or a client outlasts the
+/// simulation's duration.
 pub fn run_for(sim: &mut Sim<'_>, duration: Duration) -> turmoil::Result {
     let end = sim.elapsed() + duration;
+    let watch = Watch::start();
     while sim.elapsed() < end {
         sim.step()?;
+        if let Some(panic) = watch.first() {
+            return Err(panic.to_string().into());
+        }
     }
     Ok(())
 }

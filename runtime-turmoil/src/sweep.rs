@@ -4,10 +4,15 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::{env, fmt, thread};
 
+use crate::panics::{self, Watch};
+
 /// The environment variable that replaces the seeds of a sweep.
 const SEEDS: &str = "SERF_SEEDS";
 
-/// Runs `test` with each of `seeds`, until it returns an error or panics.
+/// Runs `test` with each of `seeds`, until it returns an error or anything in it panics.
+///
+/// A panic in any task of any host fails the seed, even if it is caught. To see those, this installs a
+/// panic hook that calls the previous one. It does not see other threads, such as `spawn_blocking`'s.
 ///
 /// The environment variable `SERF_SEEDS` replaces the range: `7` runs one seed, and `0..1000` a thousand.
 ///
@@ -28,15 +33,8 @@ pub fn sweep(
     assert!(!seeds.is_empty(), "there is no seed in {seeds:?}");
     for seed in seeds {
         println!("seed {seed}");
-        let reason = match catch_unwind(AssertUnwindSafe(|| test(seed))) {
-            Ok(Ok(())) => continue,
-            Ok(Err(error)) => error.to_string(),
-            Err(panic) => {
-                let text = panic.downcast_ref::<String>().map(String::as_str);
-                text.or_else(|| panic.downcast_ref().copied())
-                    .unwrap_or("panic")
-                    .to_owned()
-            }
+        let Some(reason) = failure(|| test(seed)) else {
+            continue;
         };
         let command = command(seed);
         return Err(SeedError {
@@ -46,6 +44,20 @@ pub fn sweep(
         });
     }
     Ok(())
+}
+
+/// Runs one seed, and returns why it failed. An earlier panic is the likely cause of whatever follows.
+fn failure(test: impl FnOnce() -> turmoil::Result) -> Option<String> {
+    let watch = Watch::start();
+    let reason = match catch_unwind(AssertUnwindSafe(test)) {
+        Ok(Ok(())) => None,
+        Ok(Err(error)) => Some(error.to_string()),
+        Err(payload) => Some(panics::text(&*payload).to_owned()),
+    };
+    match watch.first() {
+        Some(panic) if reason.as_ref() != Some(&panic.text) => Some(panic.to_string()),
+        _ => reason,
+    }
 }
 
 fn parse(text: &str) -> Option<Range<u64>> {

@@ -5,6 +5,7 @@ mod determinism;
 mod example;
 mod faults;
 mod hosts;
+mod panics;
 mod planted_bug;
 mod seeds;
 

@@ -1,0 +1,90 @@
+//! Notices the panics that an executor catches.
+//!
+//! tokio hands a task's panic to its `JoinHandle`, which is usually dropped. Only the panic hook sees
+//! all of them. A simulation runs on one thread, so each thread has its own record.
+
+use std::any::Any;
+use std::cell::RefCell;
+use std::fmt;
+use std::panic::{self, PanicHookInfo};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+thread_local! {
+    /// The panics on this thread, oldest first.
+    static PANICS: RefCell<Vec<Panic>> = const { RefCell::new(Vec::new()) };
+}
+
+/// A panic, and where it happened.
+#[derive(Debug, Clone)]
+pub(crate) struct Panic {
+    pub(crate) text: String,
+    location: String,
+}
+
+impl fmt::Display for Panic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a task panicked at {}: {}", self.location, self.text)
+    }
+}
+
+/// Watches the current thread for panics, from its creation on.
+pub(crate) struct Watch {
+    earlier: usize,
+}
+
+impl Watch {
+    pub(crate) fn start() -> Self {
+        Hook::install();
+        let earlier = PANICS.with_borrow(Vec::len);
+        Self { earlier }
+    }
+
+    /// Returns the first panic, even if it was caught.
+    pub(crate) fn first(&self) -> Option<Panic> {
+        PANICS.with_borrow(|panics| panics.get(self.earlier).cloned())
+    }
+}
+
+/// Returns the message of a panic.
+pub(crate) fn text(payload: &(dyn Any + Send)) -> &str {
+    let formatted = payload.downcast_ref::<String>().map(String::as_str);
+    let literal = payload.downcast_ref().copied();
+    formatted.or(literal).unwrap_or("panic")
+}
+
+static INSTALLED: AtomicBool = AtomicBool::new(false);
+
+/// Our panic hook. It is dropped if the program replaces it, and the next watch installs it again.
+struct Hook {
+    previous: Box<dyn Fn(&PanicHookInfo<'_>) + Send + Sync>,
+}
+
+impl Hook {
+    fn install() {
+        // Between `take_hook` and `set_hook` there is no hook, so other watches wait.
+        static INSTALLING: Mutex<()> = Mutex::new(());
+        let _installing = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
+        if !INSTALLED.swap(true, Ordering::SeqCst) {
+            let previous = panic::take_hook();
+            let hook = Self { previous };
+            panic::set_hook(Box::new(move |info| hook.call(info)));
+        }
+    }
+
+    fn call(&self, info: &PanicHookInfo<'_>) {
+        let panic = Panic {
+            text: text(info.payload()).to_owned(),
+            location: info.location().map(ToString::to_string).unwrap_or_default(),
+        };
+        // The record is gone while a thread ends, and so is its simulation.
+        let _ending = PANICS.try_with(|panics| panics.borrow_mut().push(panic));
+        (self.previous)(info);
+    }
+}
+
+impl Drop for Hook {
+    fn drop(&mut self) {
+        INSTALLED.store(false, Ordering::SeqCst);
+    }
+}
