@@ -359,6 +359,8 @@ impl Params {
         const DAY: Duration = Duration::from_secs(24 * 3600);
         const MONTH: Duration = Duration::from_secs(30 * 24 * 3600);
         const MS: Duration = Duration::from_millis(1);
+        // A 32-bit target cannot address that much.
+        let tebibyte = usize::try_from(1_u64 << 40).unwrap_or(usize::MAX);
         let c = &config;
         within!(c.probe_interval, MS, MONTH);
         within!(c.probe_timeout, MS, c.probe_interval);
@@ -389,7 +391,7 @@ impl Params {
         within!(c.flap_timeout, Duration::ZERO, MONTH);
         within!(c.max_coordinates, 1, 1 << 24);
         within!(c.state_size_limit, 0, 1 << 20);
-        within!(c.state_total_limit, 0, 1 << 40);
+        within!(c.state_total_limit, 0, tebibyte);
         within!(c.packet_budget, 508, 65_507);
         within!(c.max_stream_message, 65_536, 1 << 30);
         within!(c.max_inbound_streams, 1, 65_536);

@@ -40,6 +40,10 @@ use crate::rng::{Purpose, Rng};
 use crate::stats::QueueReport;
 use crate::time::Instant;
 
+/// The capacity of the queue of updates, which the member table bounds. Checkpoints contain it, so
+/// it must fit on a 32-bit target.
+const UNLIMITED: usize = u32::MAX as usize;
+
 /// A queued update about a member.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Update {
@@ -77,7 +81,7 @@ impl Gossip {
         Self {
             has_updates: false,
             next_filled_ack: Instant::ZERO,
-            updates: Broadcasts::new(usize::MAX),
+            updates: Broadcasts::new(UNLIMITED),
             queues: Queues::default(),
             awaited: Vec::new(),
             pace: Pace::new(phase),
@@ -92,7 +96,7 @@ impl Gossip {
     }
 
     pub(crate) fn clear_updates(&mut self) {
-        self.updates = Broadcasts::new(usize::MAX);
+        self.updates = Broadcasts::new(UNLIMITED);
     }
 
     /// Schedules a round for a newly queued message.

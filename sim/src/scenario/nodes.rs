@@ -73,7 +73,7 @@ impl End {
     fn index(self, count: usize) -> usize {
         match self {
             Self::At(Node(node)) if node < 0 => Node(node).index(count).unwrap_or(0),
-            Self::At(Node(node)) => node as usize,
+            Self::At(Node(node)) => usize::try_from(node).unwrap_or(usize::MAX),
             Self::Percent(percent) => Part::Percent(percent).of(count),
         }
     }

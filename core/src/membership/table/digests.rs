@@ -1,6 +1,7 @@
 //! Incremental hashes of the member table.
 
 use core::hash::BuildHasher;
+use core::net::IpAddr;
 
 use foldhash::quality::FixedState;
 use serde::{Deserialize, Serialize};
@@ -44,12 +45,12 @@ impl Record {
 
 impl Digests {
     pub(super) fn of(slot: Slot, record: &Record) -> Self {
-        let Profile { name, addr, .. } = &*record.profile;
+        let name = &record.profile.name;
         let view = record.status() == Status::Alive;
         let live = u64::from(record.incarnation) << 1 | u64::from(record.is_leaving());
         Self {
             view: match view {
-                true => FixedState::with_seed(0).hash_one((name, addr)),
+                true => view_share(&record.profile),
                 false => 0,
             },
             live: match record.state().is_live() {
@@ -77,4 +78,14 @@ impl Digests {
         let place = |it: Self| (it.epoch, it.legacy, it.unbatched);
         self.epoch += u64::from(place(before) != place(after));
     }
+}
+
+/// Hashes a member's name and address. Unlike `Hash`, this gives the same result on every platform,
+/// so that any two nodes can compare their views.
+fn view_share(profile: &Profile) -> u64 {
+    let ip = match profile.addr.ip() {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped(),
+        IpAddr::V6(ip) => ip,
+    };
+    xxh3_64_with_seed(&ip.octets(), profile.id ^ u64::from(profile.addr.port()))
 }
