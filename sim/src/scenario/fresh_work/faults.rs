@@ -18,7 +18,7 @@ impl FreshWork<'_> {
     /// Stops one node, and removes it once all have detected that. Returns the node.
     pub(super) fn lone_failure(&mut self) -> Result<usize, Failure> {
         let victim = self.any_node();
-        let stop = self.pick(&[Op::Crash, Op::PowerOff, Op::Leave]);
+        let stop = self.pick::<fn(usize) -> Op>(&[Op::Crash, Op::PowerOff, Op::Leave]);
         let name = self.world.name(victim).clone();
         self.nodes.retain(|&it| it != victim);
         let (node, prune) = (self.any_node(), self.pick(&[false, true]));
