@@ -29,6 +29,14 @@ pub fn of<K: Into<String>, V: Into<String>>(pairs: impl IntoIterator<Item = (K, 
 /// The maximum size of encoded tags, in bytes.
 pub const META_LIMIT: usize = 512;
 
+/// The tag by which a member asks to be reaped early after it has left or failed.
+///
+/// Its value is a whole number of seconds, of which at least 10 count. It never extends a peer's
+/// [`reconnect_timeout`](crate::Config::reconnect_timeout) or
+/// [`tombstone_timeout`](crate::Config::tombstone_timeout). Releases before 0.1.4 and HashiCorp's agents
+/// ignore it.
+pub const FORGET_AFTER: &str = "serf:forget-after";
+
 /// First byte of metadata that holds tags; anything else is a bare role of the oldest protocol.
 const MAGIC: u8 = 0xff;
 

@@ -9,7 +9,8 @@ use super::Members;
 use super::suspicion::accuser::Accuser;
 use crate::context::Cx;
 use crate::context::timers::Timer;
-use crate::member::{Name, Slot, Status};
+use crate::member::{Name, Profile, Slot, Status};
+use crate::tags;
 
 /// A full table evicts one in this many members, the longest departed first.
 const FORGOTTEN_AT_ONCE: usize = 64;
@@ -17,18 +18,22 @@ const FORGOTTEN_AT_ONCE: usize = 64;
 /// Members that may wait to be pruned once they have left.
 const MAX_PRUNES: usize = 1024;
 
+/// The least time for which a member that asks to be forgotten is kept, so that its departure spreads.
+const MIN_FORGET_AFTER: Duration = Duration::from_secs(10);
+
 impl Members {
     /// Returns the departed members whose reap timeout has passed.
     pub(crate) fn expired(&mut self, cx: &Cx) -> Vec<Slot> {
         self.intents.expire(cx.now);
         let shortest = cx.params.tombstone_timeout.min(cx.params.reconnect_timeout);
-        let members = self.table.departed(shortest, cx.now);
+        let members = self.table.departed(shortest.min(MIN_FORGET_AFTER), cx.now);
         let members = members.filter(|&(age, slot, record)| {
             let limit = match record.status() {
                 Status::Left => cx.params.tombstone_timeout,
                 _ => cx.params.reconnect_timeout,
             };
-            slot != cx.me && age >= limit
+            let requested = forget_after(&record.profile).unwrap_or(limit);
+            slot != cx.me && age >= limit.min(requested)
         });
         members.map(|(_, slot, _)| slot).collect()
     }
@@ -104,6 +109,13 @@ impl Members {
         let first = self.prunes.iter().map(|(at, _)| *at).min();
         cx.timers.set_first(Timer::Prune, first);
     }
+}
+
+/// Returns the reap timeout that a member requests for itself.
+fn forget_after(profile: &Profile) -> Option<Duration> {
+    let value = tags::find(profile.meta(), tags::FORGET_AFTER)?;
+    let seconds = core::str::from_utf8(value).ok()?.parse().ok()?;
+    Some(Duration::from_secs(seconds).max(MIN_FORGET_AFTER))
 }
 
 /// Returns how long a member may take to depart after its leave intent.

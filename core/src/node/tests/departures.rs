@@ -147,3 +147,28 @@ fn s_25_a_command_completes_even_if_its_message_is_superseded() {
     let member = cluster.nodes[2].member(&name(0)).expect("known");
     assert_eq!(member.tags(), tags(&[("role", "e")]));
 }
+
+#[test]
+fn a_member_that_asks_for_it_is_reaped_soon_after_it_leaves_or_fails() {
+    let mut cluster = Cluster::joined(6, Config::lan());
+    for (n, value) in [(2, "60"), (3, "60"), (4, "soon")] {
+        let request = tags(&[(crate::tags::FORGET_AFTER, value)]);
+        cluster.nodes[n].set_tags(&request, cluster.now).unwrap();
+    }
+    cluster.run(100 * SECOND);
+    assert_eq!(cluster.alive(), [6; 6]);
+
+    cluster.leave_and_stop(2);
+    cluster.partition(&[0, 1], &[3, 4, 5]);
+    cluster.run(45 * SECOND);
+    assert_eq!(cluster.status(0, 2), Some(Status::Left));
+    assert_eq!(cluster.status(0, 3), Some(Status::Failed));
+
+    cluster.run(100 * SECOND);
+    for observer in [0, 1] {
+        assert_eq!(cluster.status(observer, 2), None);
+        assert_eq!(cluster.status(observer, 3), None);
+        assert_eq!(cluster.status(observer, 4), Some(Status::Failed));
+        assert_eq!(cluster.status(observer, 5), Some(Status::Failed));
+    }
+}
