@@ -1,6 +1,7 @@
 //! A member as applications see it.
 
 mod description;
+pub(crate) mod release;
 pub(crate) mod status;
 pub(crate) mod versions;
 

@@ -206,6 +206,7 @@ fn assemble<R: Runtime>(
     let mut node = make(identity, params, seed, clock.now()).map_err(BindError::Refused)?;
     // The wall time distinguishes runs with a fixed seed.
     node = node.with_run_id(xxh3_64_with_seed(&seed, (clock.wall)().as_nanos() as u64) as u32);
+    node = node.with_release();
     if options.admission.is_some() {
         node.enable_admission();
     }

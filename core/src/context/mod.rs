@@ -58,6 +58,7 @@ pub(crate) struct Cx {
     pub(crate) counters: Counters,
     next_command: u64,
     pub(crate) run_id: Option<u32>,
+    pub(crate) release: Option<crate::member::release::Release>,
     /// The last reading of the wall clock, and when it was taken.
     pub(crate) wall: Option<(Duration, Instant)>,
 }
@@ -86,6 +87,7 @@ impl Cx {
             counters: Counters::default(),
             next_command: 0,
             run_id: None,
+            release: None,
             wall: None,
             params,
         }

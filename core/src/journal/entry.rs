@@ -272,6 +272,8 @@ pub enum Input<'a> {
     Call(&'a str, &'a [u8], DirectKind),
     /// [`Node::with_run_id`](crate::Node::with_run_id).
     WithRunId(u32),
+    /// [`Node::with_release`](crate::Node::with_release): the major, minor and patch number.
+    WithRelease([u8; 3]),
 }
 
 impl<'a> Input<'a> {
@@ -325,6 +327,7 @@ impl<'a> Input<'a> {
             Self::KeyringSaved { .. } => "keyring saved",
             Self::Send { .. } | Self::Call(..) => "message",
             Self::WithRunId(_) => "run id",
+            Self::WithRelease(_) => "release",
             Self::AskOfNewcomers | Self::Admit { .. } => "admission",
             Self::SetBans(_) | Self::SetBansSince(_) => "admission",
             Self::InstallKey(_) | Self::UseKey(_) | Self::RemoveKey(_) | Self::ListKeys => {

@@ -5,6 +5,7 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::release::{self, Release};
 use super::{Member, Name, Profile, Status, Versions};
 use crate::error::CommandError;
 use crate::intent::Intent;
@@ -44,7 +45,8 @@ impl Member {
     /// Fails if the encoded tags exceed the metadata limit.
     pub fn with_tags(self, tags: &Tags) -> Result<Self, CommandError> {
         let run_id = self.run_id();
-        self.announcing(tags, Versions::CURRENT, Wires::Auto, run_id)
+        let release = release::advertised(self.profile.meta());
+        self.announcing(tags, Versions::CURRENT, Wires::Auto, run_id, release)
     }
 
     /// Returns the member with this status.
@@ -59,9 +61,11 @@ impl Member {
         versions: Versions,
         wires: Wires,
         run_id: Option<u32>,
+        release: Option<Release>,
     ) -> Result<Self, CommandError> {
         let Profile { name, addr, .. } = &*self.profile;
-        let meta = tags::announce_run(tags, versions, wires, run_id)?;
+        let mut meta = tags::announce_run(tags, versions, wires, run_id)?;
+        release::append(&mut meta, release);
         let profile = Arc::new(Profile::new(name.clone(), *addr, versions, &meta));
         Ok(Self { profile, ..self })
     }
@@ -89,6 +93,8 @@ pub(super) struct Description {
     wire: Wire,
     #[serde(default)]
     run_id: Option<u32>,
+    #[serde(default)]
+    release: Option<Release>,
 }
 
 const fn alive() -> Status {
@@ -116,6 +122,7 @@ impl From<Member> for Description {
             versions: member.versions(),
             wire: member.wire,
             run_id: member.run_id(),
+            release: release::advertised(member.profile.meta()),
         }
     }
 }
@@ -136,7 +143,7 @@ impl TryFrom<Description> for Member {
             wire: it.wire,
             ..Self::new(it.name, it.addr)
         };
-        member.announcing(&it.tags, it.versions, wires, it.run_id)
+        member.announcing(&it.tags, it.versions, wires, it.run_id, it.release)
     }
 }
 

@@ -18,6 +18,7 @@ use crate::journal::{Input, KeyMark};
 use crate::keyring::Keyring;
 use crate::keyring::report::KeyOperation;
 use crate::kv::data::{ClusterState, NodeState, StateBatch, StateScope};
+use crate::member::release;
 use crate::member::{Name, Profile};
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::State;
@@ -50,7 +51,9 @@ impl Node {
         self.broadcast.check_awaited()?;
         let me = self.cx.me;
         let old = &self.own_record().profile;
-        let meta = tags::announce_run(tags, old.versions, self.cx.params.wires, self.cx.run_id)?;
+        let mut meta =
+            tags::announce_run(tags, old.versions, self.cx.params.wires, self.cx.run_id)?;
+        release::append(&mut meta, self.cx.release);
         let changed = old.meta() != meta;
         let profile = Profile::new(old.name.clone(), old.addr, old.versions, &meta);
         // The tree cannot announce a change of its own shape.

@@ -64,6 +64,7 @@ use crate::keyring::Keyring;
 use crate::kv::States;
 use crate::legacy::Legacy;
 use crate::member::Profile;
+use crate::member::release;
 use crate::membership::Members;
 use crate::membership::admission::Admission;
 use crate::membership::bans::Bans;
@@ -252,12 +253,31 @@ impl Node {
     fn set_run_id(&mut self, id: u32) {
         self.tape.input(None, || Input::WithRunId(id));
         self.cx.run_id = Some(id);
+        self.extend_metadata(|meta| append_run_id(meta, id));
+    }
+
+    /// Advertises the version of this crate, which peers read with [`Member::release`](crate::Member::release).
+    /// Call this directly after [`with_run_id`](Self::with_run_id), without which it has no effect.
+    #[must_use]
+    pub fn with_release(mut self) -> Self {
+        self.set_release(release::CURRENT);
+        self
+    }
+
+    fn set_release(&mut self, number: release::Release) {
+        self.tape.input(None, || Input::WithRelease(number));
+        self.cx.release = Some(number);
+        self.extend_metadata(|meta| release::append(meta, Some(number)));
+    }
+
+    /// Appends to the metadata of a node that has not announced itself yet.
+    fn extend_metadata(&mut self, append: impl FnOnce(&mut Vec<u8>)) {
         let own = &self.own_record().profile;
         let mut meta = own.meta().to_vec();
-        append_run_id(&mut meta, id);
+        append(&mut meta);
         let profile = Profile::new(own.name.clone(), own.addr, own.versions, &meta);
         self.members.set_own_profile(profile, &self.cx);
-        // Replaces the node's own join event, which lacks the id.
+        // Replaces the node's own join event, which has the old metadata.
         if self.cx.outbox.pop().is_some() {
             self.report(self.cx.me, MemberEventKind::Join, Cause::Announced);
         }

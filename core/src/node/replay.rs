@@ -156,6 +156,7 @@ impl Input<'_> {
                 node.admit(member, verdict, now);
             }
             Self::WithRunId(id) => node.set_run_id(*id),
+            Self::WithRelease(release) => node.set_release(*release),
             Self::Call(member, payload, kind) => {
                 drop(node.send_direct((*member, *payload, *kind), now))
             }

@@ -124,7 +124,7 @@ impl core::str::FromStr for Wires {
 pub struct UnknownWires;
 
 /// Marks the capability list that follows the tags in a member's metadata: the first byte of each
-/// supported format, then [`EXTENSIONS`], [`TREE`] and [`CALLS`]. A run id may follow.
+/// supported format, then [`EXTENSIONS`], [`TREE`] and [`CALLS`]. A run id and a release may follow.
 ///
 /// HashiCorp's agents ignore bytes after the tags but forward metadata verbatim, so the list
 /// reaches every member. No MessagePack value starts with this byte.
@@ -140,7 +140,7 @@ pub(crate) const TREE: u8 = 0xd2;
 pub(crate) const CALLS: u8 = 0xd3;
 
 /// The bytes of a run id. Each holds seven bits, so that none can be mistaken for a capability.
-const RUN_ID_LEN: usize = 5;
+pub(crate) const RUN_ID_LEN: usize = 5;
 
 /// Appends the capability list to encoded tags. Returns `false` and leaves `meta` unchanged if it
 /// does not fit, in which case peers use the memberlist format.
