@@ -1,27 +1,29 @@
 //! The serf agent and its command line.
 //!
-//! The `serf` binary is one call of [`cli::run`]. What others may want as a library is the
-//! [`rpc`] client, which talks to agents of this project and to HashiCorp's.
+//! The `serf` binary is one call of [`cli::run`]. The main use as a library is the [`rpc`] client,
+//! which talks to agents of this project and to HashiCorp's.
 //!
 //! # The source
 //!
-//! - [`cli`], [`config`], [`duration`]: the command line, a file per command; from flags and files
-//!   to settings
-//! - `daemon`: the process: start-up, signals, reload and exit
-//! - `agent`: the state that its parts share: node, coalesced events, tags, health, member history
-//! - `handler`, `event`, `shell`: commands that run on events: filters, the task that runs them,
-//!   what they are told
-//! - `signing`, `bans`: signed events and queries; the cluster's ban list
-//! - [`rpc`]: RPC, either side
-//! - `service`: this agent's service instances and their checks
-//! - `catalogue`: indexed snapshots of the cluster, with self-preservation and flap damping
-//! - `template`, `dns`: files and names that follow the catalogue
+//! A module imports only from those below it in this list.
+//!
+//! - [`cli`]: the command line, with a file for each command
+//! - `daemon`: the process: startup, signals, reload and exit
 //! - `http`: metrics and health, the cluster as JSON, and a page that shows it
+//! - `rpc_server`, `mdns`: the agent's side of RPC; finding peers by multicast DNS
+//! - `agent`: the state that its parts share: node, coalesced events, tags, health, member history
+//! - [`config`]: from flags and files to settings
+//! - [`rpc`]: the RPC protocol and its client
+//! - `template`, `dns`: files and names that follow the catalogue
+//! - `handler`, `event`: commands that run on events, and those events
+//! - `service`: this agent's service instances and their checks
+//! - `telemetry`: metrics for Prometheus, statsd and SIGUSR1
+//! - `catalogue`: indexed snapshots of the cluster, with self-preservation and flap damping
+//! - `signing`, `bans`: signed events and queries; the cluster's ban list
 //! - `demo`: a small cluster to look at
-//! - `telemetry`: numbers for Prometheus, statsd and SIGUSR1
-//! - [`log`], [`syslog`], `printer`, `text`, `refusal`: the log; printing that waits for no reader;
-//!   what others say, kept on one line; the words of refusals
-//! - `mdns`: finding peers by multicast DNS
+//! - [`log`], [`syslog`], `level`, `printer`: the log; output that never blocks
+//! - `store`, `shell`: the file that outlasts a restart; child processes
+//! - [`duration`], `text`, `refusal`: Go's durations; remote text on one line; error messages
 //! - `distance`, `connection_limit`: cached round-trip estimates; eviction of idle connections
 //! - `worker`, `sync`: the threads that serve HTTP and DNS; locking
 
@@ -41,14 +43,17 @@ pub mod duration;
 mod event;
 mod handler;
 mod http;
+mod level;
 pub mod log;
 mod mdns;
 mod printer;
 mod refusal;
 pub mod rpc;
+mod rpc_server;
 mod service;
 mod shell;
 mod signing;
+mod store;
 mod sync;
 pub mod syslog;
 mod telemetry;

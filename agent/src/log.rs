@@ -9,13 +9,13 @@ mod collector;
 
 use std::collections::VecDeque;
 use std::fmt::{self, Write as _};
-use std::str::FromStr;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::broadcast;
 
 use collector::Collector;
 
+pub use crate::level::{Level, UnknownLevel};
 use crate::printer::{self, STDOUT};
 use crate::sync::lock;
 use crate::syslog::Syslog;
@@ -27,69 +27,6 @@ pub const KEPT: usize = 512;
 /// Characters that a message may have; the rest is cut off. Clients and members choose some of them,
 /// and [`KEPT`] lines stay in memory.
 const MAX_MESSAGE: usize = 16 << 10;
-
-/// How important a line is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Level {
-    /// Every step.
-    Trace,
-    /// What a developer wants to know.
-    Debug,
-    /// What an operator wants to know.
-    Info,
-    /// What an operator should look at.
-    Warn,
-    /// What went wrong.
-    Err,
-}
-
-impl Level {
-    /// The word for it in a line.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Trace => "TRACE",
-            Self::Debug => "DEBUG",
-            Self::Info => "INFO",
-            Self::Warn => "WARN",
-            Self::Err => "ERR",
-        }
-    }
-}
-
-impl fmt::Display for Level {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
-    }
-}
-
-/// Not a level. Holds the text in upper case.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UnknownLevel(pub String);
-
-impl FromStr for Level {
-    type Err = UnknownLevel;
-
-    fn from_str(text: &str) -> Result<Self, UnknownLevel> {
-        let text = text.to_uppercase();
-        [Self::Trace, Self::Debug, Self::Info, Self::Warn, Self::Err]
-            .into_iter()
-            .find(|level| level.as_str() == text)
-            .ok_or(UnknownLevel(text))
-    }
-}
-
-impl From<&tracing::Level> for Level {
-    fn from(level: &tracing::Level) -> Self {
-        match *level {
-            tracing::Level::TRACE => Self::Trace,
-            tracing::Level::DEBUG => Self::Debug,
-            tracing::Level::INFO => Self::Info,
-            tracing::Level::WARN => Self::Warn,
-            tracing::Level::ERROR => Self::Err,
-        }
-    }
-}
 
 /// How lines are printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

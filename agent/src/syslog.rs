@@ -12,7 +12,7 @@ use std::sync::{Mutex, PoisonError};
 use rustix::io::Errno;
 use socket2::{Domain, SockAddr, Socket, Type};
 
-use crate::log::Level;
+use crate::level::Level;
 
 /// Where loggers listen.
 const SOCKETS: [&str; 3] = ["/dev/log", "/var/run/syslog", "/var/run/log"];

@@ -9,8 +9,8 @@ use serf_core::{Event, Name};
 use serf_tokio::Stats;
 use tokio::time::Instant;
 
-use crate::handler::HandlerStats;
 use crate::sync::lock;
+use crate::telemetry::HandlerStats;
 
 /// How long a lost event stays in the warnings.
 const LOSS_SHOWN: Duration = Duration::from_secs(600);

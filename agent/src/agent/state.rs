@@ -5,14 +5,8 @@ use std::time::Duration;
 
 use serf_tokio::{Handle, StateBatch, StateChanges, StateScope, StateValue, States, Stopped};
 
-use crate::catalogue::RECORD_PREFIX;
+use crate::refusal;
 use crate::rpc::protocol::StateEntry;
-use crate::{bans, refusal};
-
-/// Returns true for the keys in which agents publish their own records.
-pub(crate) fn is_internal(key: &str) -> bool {
-    key.starts_with(RECORD_PREFIX) || key == bans::STATE_KEY
-}
 
 /// A selection of entries.
 #[derive(Debug, Clone, Default)]

@@ -1,14 +1,11 @@
-//! Opens the store, and reports problems with the snapshot.
+//! Reports problems with the snapshot.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_tokio::files::{FileError, SnapshotStatus, Store};
+use serf_tokio::files::SnapshotStatus;
 
 use super::Agent;
-
-const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often the status of the snapshot is read.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -40,24 +37,5 @@ pub(crate) async fn watch(agent: Arc<Agent>) {
             );
         }
         known = status;
-    }
-}
-
-/// Opens the store beside the snapshot, or else the one beside the services file.
-pub(crate) fn open(
-    snapshot: Option<&Path>,
-    services_file: Option<&Path>,
-) -> Result<Option<Store>, FileError> {
-    let mut stores = [snapshot, services_file]
-        .into_iter()
-        .flatten()
-        .map(Store::open);
-    stores.find_map(Result::transpose).transpose()
-}
-
-/// Waits for earlier writes to reach the disk, unless the store is failing or slow. It reports that itself.
-pub(crate) async fn flush_unless_failing(store: &Store) {
-    if store.status().trouble.is_none() {
-        let _ = tokio::time::timeout(FLUSH_TIMEOUT, store.flush()).await;
     }
 }

@@ -16,7 +16,7 @@ use serf_tokio::{CallError, Handle, States, Stopped};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use crate::agent::storage::flush_unless_failing;
+use crate::store::flush_unless_failing;
 use list::BanList;
 
 pub(crate) const STATE_KEY: &str = "_serf/bans";

@@ -32,6 +32,11 @@ pub(crate) use instance::{
 };
 pub(crate) use snapshot::{AllStates, Directory, Endpoint, Host, Snapshot, Trust};
 
+/// Returns true for the keys in which agents publish their own records.
+pub(crate) fn is_internal(key: &str) -> bool {
+    key.starts_with(RECORD_PREFIX) || key == crate::bans::STATE_KEY
+}
+
 /// Receives snapshots. The initial one has no hosts and is [`Trust::Alone`].
 pub(crate) type Snapshots = watch::Receiver<Arc<Snapshot>>;
 

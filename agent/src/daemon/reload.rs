@@ -7,7 +7,7 @@ use super::source::{Loaded, Source};
 use super::supervisor;
 use crate::agent::state::configure_state;
 use crate::rpc::protocol::ReloadResponse;
-use crate::rpc::server::ReloadReply;
+use crate::rpc_server::ReloadReply;
 
 impl Started {
     /// Applies the settings that can change at run time. The outcome goes to the console and `reply`.

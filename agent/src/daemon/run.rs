@@ -5,24 +5,24 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_tokio::files::{Store, load_keyring};
-use serf_tokio::{Keyring, Options};
+use serf_tokio::Options;
+use serf_tokio::files::Store;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use super::console::{Console, listen_addr, local_addr, shown_addr};
 use super::signals::{Caught, Signals};
-use super::source::{Loaded, Source, host_name};
+use super::source::{Loaded, Source, bind_addr, host_name, read_keyring};
 use super::{catalogue, http, network, node, reaper, supervisor};
 use crate::agent::announcer::Announcer;
 use crate::agent::state::configure_state;
 use crate::agent::{Agent, NODE_EVENTS_KEPT, events, join, key_age, pings, storage};
-use crate::config::{Join, Settings, interfaces};
+use crate::config::{Join, Settings};
 use crate::demo::Demo;
 use crate::handler::Handlers;
 use crate::log::{Format, Log};
 use crate::printer::{self, STDERR, STDOUT};
-use crate::rpc::server;
+use crate::rpc_server;
 use crate::service::{Announcement, Services};
 use crate::syslog::Syslog;
 use crate::telemetry::{self, Sinks};
@@ -70,7 +70,7 @@ pub(super) struct Started {
     pub(super) agent: Arc<Agent>,
     /// Ends when all events of the node have been passed on.
     events: JoinHandle<()>,
-    reloads: mpsc::Receiver<server::ReloadReply>,
+    reloads: mpsc::Receiver<rpc_server::ReloadReply>,
     pub(super) console: Console,
     pub(super) loaded: Loaded,
     pub(super) templates: Templates,
@@ -99,7 +99,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     log.install();
 
     console.status("Starting Serf agent...");
-    let store = storage::open(
+    let store = crate::store::open(
         settings.snapshot.as_deref(),
         discovery.services_file.as_deref(),
     );
@@ -187,13 +187,17 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     }
 
     console.status("Starting Serf agent RPC...");
-    let listener = server::Listener::bind(&listen_addr(&settings.rpc_addr)).await;
+    let listener = rpc_server::Listener::bind(&listen_addr(&settings.rpc_addr)).await;
     let listener = listener.map_err(|error| format!("Error starting RPC listener: {error}"))?;
     let rpc_addr = shown_addr(&settings.rpc_addr, listener.local_addr());
     let reached = local_addr(&rpc_addr, listener.local_addr());
     agent.handlers.set_rpc_addr(reached);
     let (request_reload, reloads) = mpsc::channel(1);
-    tokio::spawn(server::serve(listener, Arc::clone(&agent), request_reload));
+    tokio::spawn(rpc_server::serve(
+        listener,
+        Arc::clone(&agent),
+        request_reload,
+    ));
     // Only now, as handlers may ask over RPC.
     let handlers = Arc::clone(&agent.handlers);
     let (telemetry, node) = (Arc::clone(&agent.telemetry), agent.handle.clone());
@@ -378,25 +382,6 @@ impl Started {
             }
         }
     }
-}
-
-/// The keys to begin with, from wherever they are kept.
-pub(super) fn read_keyring(settings: &Settings) -> Result<Option<Keyring>, String> {
-    match &settings.keyring_file {
-        None => Ok(settings.keyring.clone()),
-        Some(path) => load_keyring(path)
-            .map(Some)
-            .map_err(|error| format!("Failed to setup the Serf agent: {error}")),
-    }
-}
-
-/// The address to bind, which may be that of an interface.
-pub(super) fn bind_addr(settings: &Settings) -> Result<String, String> {
-    if settings.interface.is_none() {
-        return Ok(settings.bind.clone());
-    }
-    let found = interfaces().map_err(|error| format!("Invalid network interface: {error}"))?;
-    settings.bind_on(&found).map_err(|error| error.to_string())
 }
 
 /// The first address of `host:port`, which is for that.

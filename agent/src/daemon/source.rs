@@ -5,10 +5,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use serf_core::Tags;
-use serf_tokio::files::load_tags;
+use serf_tokio::Keyring;
+use serf_tokio::files::{load_keyring, load_tags};
 
 use crate::agent::announcer::OwnTags;
-use crate::config::{Discovery, Document, RawConfig, Settings, check_listener};
+use crate::config::{Discovery, Document, RawConfig, Settings, check_listener, interfaces};
 use crate::handler::Patience;
 use crate::signing::Policy;
 
@@ -182,9 +183,9 @@ impl Source {
         }
         discovery.verify_templates()?;
         if settings.interface.is_some() {
-            super::run::bind_addr(&settings)?;
+            bind_addr(&settings)?;
         }
-        super::run::read_keyring(&settings)?;
+        read_keyring(&settings)?;
         Ok(Checked {
             effective: self.merge()?.effective(&host_name()),
             warnings: settings.warnings,
@@ -207,6 +208,25 @@ fn settings(raw: RawConfig) -> Result<Settings, String> {
 
 fn setup(error: &impl ToString) -> String {
     format!("Failed to setup the Serf agent: {}", error.to_string())
+}
+
+/// The keys to begin with, from wherever they are kept.
+pub(super) fn read_keyring(settings: &Settings) -> Result<Option<Keyring>, String> {
+    match &settings.keyring_file {
+        None => Ok(settings.keyring.clone()),
+        Some(path) => load_keyring(path)
+            .map(Some)
+            .map_err(|error| format!("Failed to setup the Serf agent: {error}")),
+    }
+}
+
+/// The address to bind, which may be that of an interface.
+pub(super) fn bind_addr(settings: &Settings) -> Result<String, String> {
+    if settings.interface.is_none() {
+        return Ok(settings.bind.clone());
+    }
+    let found = interfaces().map_err(|error| format!("Invalid network interface: {error}"))?;
+    settings.bind_on(&found).map_err(|error| error.to_string())
 }
 
 /// The name of this machine.

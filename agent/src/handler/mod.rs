@@ -20,7 +20,6 @@ mod schedule;
 mod script;
 
 pub(crate) use filter::{EventFilter, UnknownFilter};
-pub(crate) use queue::HandlerStats;
 pub(crate) use runner::{Handlers, Patience};
 pub use script::{EventScript, InvalidScript};
 

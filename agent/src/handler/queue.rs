@@ -10,21 +10,10 @@ use super::EventScript;
 use super::backlog::{self, Job, Saved};
 use super::schedule::Schedule;
 use crate::event::AgentEvent;
+use crate::telemetry::HandlerStats;
 
 /// The table of the configured commands, by which a restart recognises new ones.
 const COMMANDS: &str = "handler-commands";
-
-/// What has happened to one command's jobs.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct HandlerStats {
-    pub(crate) waiting: usize,
-    pub(crate) dropped: u64,
-    pub(crate) interrupted: u64,
-    /// The time of the last drop or interruption.
-    pub(crate) last_loss: Option<Instant>,
-    /// When a run exceeded `handler_wait`, unless the handler has caught up.
-    pub(crate) slow_since: Option<Instant>,
-}
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {

@@ -12,11 +12,11 @@ use tokio::time::Instant;
 use super::EventScript;
 use super::backlog::Job;
 use super::command::{self, Local};
-use super::queue::{HandlerStats, Queue};
-use crate::agent::storage::flush_unless_failing;
+use super::queue::Queue;
 use crate::event::AgentEvent;
+use crate::store::flush_unless_failing;
 use crate::sync::lock;
-use crate::telemetry::Telemetry;
+use crate::telemetry::{HandlerStats, Telemetry};
 
 /// How long handlers may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

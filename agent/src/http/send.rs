@@ -18,7 +18,7 @@ use crate::demo::Demo;
 use crate::duration::GoDuration;
 use crate::rpc::codec;
 use crate::rpc::protocol::QueryRequest;
-use crate::rpc::server::{SILENT, ask, declined};
+use crate::rpc_server::{SILENT, ask, declined};
 
 /// Bytes that a payload may have; the node may take fewer.
 const MAX_BODY: usize = 16 << 10;

@@ -25,7 +25,6 @@ pub mod codec;
 mod dial;
 pub mod frame;
 pub mod protocol;
-pub(crate) mod server;
-mod stream;
+pub(crate) mod stream;
 
 pub use client::{Client, ClientError, ConnectError};

@@ -7,27 +7,27 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
 /// The receiving half of a connection.
-pub(super) type Source = Box<dyn Receive>;
+pub(crate) type Source = Box<dyn Receive>;
 
 /// The sending half of a connection.
-pub(super) type Sink = Box<dyn Transmit>;
+pub(crate) type Sink = Box<dyn Transmit>;
 
-pub(super) trait Receive: AsyncRead + Debug + Send + Sync + Unpin {}
+pub(crate) trait Receive: AsyncRead + Debug + Send + Sync + Unpin {}
 impl<T: AsyncRead + Debug + Send + Sync + Unpin> Receive for T {}
 
-pub(super) trait Transmit: AsyncWrite + Debug + Send + Sync + Unpin {}
+pub(crate) trait Transmit: AsyncWrite + Debug + Send + Sync + Unpin {}
 impl<T: AsyncWrite + Debug + Send + Sync + Unpin> Transmit for T {}
 
 /// A connection.
 #[derive(Debug)]
-pub(super) enum Stream {
+pub(crate) enum Stream {
     Tcp(TcpStream),
     Unix(UnixStream),
 }
 
 impl Stream {
     /// Its halves. It is closed when both are dropped.
-    pub(super) fn split(self) -> (Source, Sink) {
+    pub(crate) fn split(self) -> (Source, Sink) {
         match self {
             Self::Tcp(stream) => {
                 // Messages are small and waited for.
@@ -45,7 +45,7 @@ impl Stream {
 
 /// The path of the socket that an address stands for, if it is not `host:port`: `/path`, also
 /// written `unix:/path` and `unix:///path`.
-pub(super) fn socket_path(addr: &str) -> Option<&Path> {
+pub(crate) fn socket_path(addr: &str) -> Option<&Path> {
     let path = match addr.strip_prefix("unix:") {
         Some(path) => path.strip_prefix("//").unwrap_or(path),
         None => addr,

@@ -1,6 +1,7 @@
 //! The agent in numbers: counted here or by the node, and shown in three ways: pushed to statsd
 //! and statsite ([`sink`]), as Prometheus reads them ([`prometheus`]), and dumped on SIGUSR1.
 
+mod handlers;
 mod help;
 mod prometheus;
 mod services;
@@ -10,13 +11,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::handler::HandlerStats;
 use serf_core::Status;
 use serf_tokio::Stats;
 use serf_tokio::files::Store;
 
 use crate::catalogue::Host;
 use crate::sync::lock;
+pub(crate) use handlers::{HandlerStats, of_handler};
 pub(crate) use prometheus::render;
 pub(crate) use services::{of_catalogue, of_services};
 pub(crate) use sink::{Sinks, push};
@@ -277,16 +278,6 @@ pub(crate) fn dump(readings: &[Reading]) -> String {
         };
     }
     text
-}
-
-/// Returns the metrics of an event handler.
-pub(crate) fn of_handler(command: &str, stats: &HandlerStats) -> [Reading; 3] {
-    let label = Some(("script", command));
-    [
-        gauge("handler_backlog", label, stats.waiting),
-        counter("handler_dropped", label, stats.dropped),
-        counter("handler_interrupted", label, stats.interrupted),
-    ]
 }
 
 /// Returns the metrics of a store.

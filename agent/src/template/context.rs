@@ -9,7 +9,7 @@ use minijinja::{Error, ErrorKind, State};
 use serf_core::{NodeState, StateValue, Tags};
 
 use super::remote::{mask, unmask};
-use crate::agent::state::is_internal;
+use crate::catalogue::is_internal;
 use crate::catalogue::{AllStates, Endpoint, Host, LastEvent, Snapshot};
 
 /// Returns the variables for `snapshot`. A field that a [`Record`] does not have reads as `fallback`.

@@ -6,8 +6,6 @@ use std::path::{Path, PathBuf};
 
 use minijinja::ErrorKind;
 
-use super::nesting::BadValue;
-
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("cannot {action} {}: {cause}{}", path.display(), hint(cause))]
@@ -57,6 +55,19 @@ impl From<minijinja::Error> for Error {
             message: error.to_string(),
         }
     }
+}
+
+/// A mistake in a template that does not depend on the cluster.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum BadValue {
+    #[error("a value is nested more than {0} levels deep")]
+    TooDeep(usize),
+    #[error("only data and namespaces can be assigned to a namespace, not a function")]
+    NotData,
+    #[error("a namespace cannot contain itself")]
+    Cyclic,
+    #[error("namespaces are assigned to each other too often (the limit is {0} levels in total)")]
+    TooManyLinks(usize),
 }
 
 impl Error {

@@ -13,7 +13,7 @@ use minijinja::value::{DynObject, Rest, Tuple, ValueKind};
 use minijinja::{Environment, ErrorKind, State, Value, functions};
 
 use super::context::Record;
-use super::error::Error;
+use super::error::{BadValue, Error};
 
 /// How deeply a value that is written or stored may be nested.
 const MAX_DEPTH: usize = 128;
@@ -31,21 +31,6 @@ const BASE_STACK: usize = 32 << 20;
 const STACK_PER_TOKEN: usize = 4 << 10;
 
 const STORE_FILTER: &str = "_store";
-
-/// A mistake in a template that does not depend on the cluster.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum BadValue {
-    #[error("a value is nested more than {MAX_DEPTH} levels deep")]
-    TooDeep,
-    #[error("only data and namespaces can be assigned to a namespace, not a function")]
-    NotData,
-    #[error("a namespace cannot contain itself")]
-    Cyclic,
-    #[error(
-        "namespaces are assigned to each other too often (the limit is {MAX_LINKS} levels in total)"
-    )]
-    TooManyLinks,
-}
 
 impl From<BadValue> for minijinja::Error {
     fn from(cause: BadValue) -> Self {
@@ -162,7 +147,7 @@ fn text<'s>(source: &'s str, tokens: &Tokens<'_>) -> Option<&'s str> {
 /// Accounts for one step of a walk through a value, `depth` levels down.
 pub(super) fn descend(state: &State, depth: usize) -> Result<(), minijinja::Error> {
     if depth > MAX_DEPTH {
-        return Err(BadValue::TooDeep.into());
+        return Err(BadValue::TooDeep(MAX_DEPTH).into());
     }
     state.consume_fuel(1)
 }
@@ -184,7 +169,7 @@ fn store(
     let Links(total) = state.get_or_insert_extension(Links(0));
     *total += assignment.links;
     if *total > MAX_LINKS {
-        return Err(BadValue::TooManyLinks.into());
+        return Err(BadValue::TooManyLinks(MAX_LINKS).into());
     }
     Ok(copy)
 }

@@ -8,7 +8,7 @@ use serf_core::{ClusterState, StateBatch, StateScope};
 use serf_tokio::files::{explain, json_text};
 
 use super::State;
-use crate::agent::state::is_internal;
+use crate::catalogue::is_internal;
 use crate::cli::command::{Failure, read_input};
 use crate::cli::output::{complain, say};
 use crate::cli::remote::failed_unless_known;

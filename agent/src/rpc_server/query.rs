@@ -1,11 +1,9 @@
 //! Queries that a client asks, and its answers to those that others ask.
 
-use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use serf_core::{Name, Query, QueryKey, QueryParams};
+use serf_core::{Name, QueryParams};
 use serf_tokio::{Answer, Answers, Handle, NoAnswer};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -14,10 +12,6 @@ use super::subscription::Output;
 use crate::refusal;
 use crate::rpc::codec::Bytes;
 use crate::rpc::protocol::{QueryRecord, QueryRequest, error, query};
-use crate::sync::lock;
-
-/// Queries that may wait for the answer of one client; for one more the oldest is forgotten.
-const MAX_PENDING: usize = 1024;
 
 /// Members that are named at the end of a query, as they did not answer.
 const MAX_LISTED: usize = 100;
@@ -29,41 +23,6 @@ const READING: Duration = Duration::from_millis(20);
 /// The beginning of names that only Serf itself asks for, and the one that clients may use.
 const INTERNAL: &str = "_serf_";
 const PING: &str = "_serf_ping";
-
-/// The queries that a connection was told of and that can still be answered.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Pending(Arc<Mutex<Told>>);
-
-#[derive(Debug, Default)]
-struct Told {
-    last_id: u64,
-    open: BTreeMap<u64, (QueryKey, Instant)>,
-}
-
-impl Pending {
-    /// Takes a query in, and numbers it.
-    pub(super) fn add(&self, query: &Query) -> u64 {
-        let now = Instant::now();
-        let mut told = lock(&self.0);
-        told.open.retain(|_, (_, deadline)| *deadline > now);
-        if told.open.len() >= MAX_PENDING {
-            told.open.pop_first();
-        }
-        told.last_id += 1;
-        let (id, deadline) = (told.last_id, now.checked_add(query.timeout));
-        if let Some(deadline) = deadline {
-            told.open.insert(id, (query.key, deadline));
-        }
-        id
-    }
-
-    /// The query of this number, unless its time is over.
-    pub(super) fn find(&self, id: u64) -> Option<QueryKey> {
-        let told = lock(&self.0);
-        let (key, deadline) = told.open.get(&id)?;
-        (*deadline > Instant::now()).then_some(*key)
-    }
-}
 
 /// Why there is no answer from a member that was not heard.
 pub(crate) const SILENT: &str = "timed out";
@@ -175,46 +134,4 @@ fn listed(missing: &[String]) -> String {
         lines.push(&more);
     }
     lines.join("\n")
-}
-
-#[cfg(test)]
-mod tests {
-    use serf_core::{LamportTime, QueryFlags, message};
-
-    use super::*;
-
-    fn query(timeout: Duration) -> Query {
-        Query::from(&message::Query {
-            ltime: LamportTime::new(1),
-            id: 1,
-            source: ([127, 0, 0, 1], 7946).into(),
-            source_name: "b".into(),
-            filters: message::Filters::Native(&[]),
-            flags: QueryFlags::default(),
-            relay_factor: 0,
-            timeout,
-            name: "load",
-            payload: &[],
-        })
-    }
-
-    #[test]
-    fn queries_can_be_answered_by_number_until_their_time_is_over() {
-        let pending = Pending::default();
-        let over = pending.add(&query(Duration::ZERO));
-        let open = pending.add(&query(Duration::from_secs(60)));
-        assert_eq!((over, open), (1, 2));
-        assert!(pending.find(over).is_none() && pending.find(open).is_some());
-        assert!(pending.find(3).is_none());
-    }
-
-    #[test]
-    fn a_client_that_answers_nothing_costs_a_bounded_amount() {
-        let pending = Pending::default();
-        for _ in 0..MAX_PENDING + 3 {
-            pending.add(&query(Duration::from_secs(60)));
-        }
-        assert!(pending.find(3).is_none() && pending.find(4).is_some());
-        assert_eq!(pending.0.lock().unwrap().open.len(), MAX_PENDING);
-    }
 }

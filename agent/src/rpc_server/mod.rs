@@ -9,6 +9,7 @@ mod connection;
 mod keys;
 mod listener;
 mod members;
+mod pending;
 mod query;
 mod state;
 mod stats;

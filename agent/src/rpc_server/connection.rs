@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use zeroize::Zeroizing;
 
 use super::Server;
-use super::query::Pending;
+use super::pending::Pending;
 use super::subscription::Output;
 use crate::agent::Agent;
 use crate::rpc::codec::{Decode, Encode, Malformed};

@@ -9,7 +9,7 @@ use tokio::sync::{Mutex, broadcast, oneshot};
 use tokio::task::spawn_blocking;
 use zeroize::Zeroizing;
 
-use super::query::Pending;
+use super::pending::Pending;
 use crate::event::{AgentEvent, Loss};
 use crate::handler::EventFilter;
 use crate::log::{Level, Line};
