@@ -19,6 +19,7 @@
 //! - `service`: this agent's service instances and their checks
 //! - `telemetry`: metrics for Prometheus, statsd and SIGUSR1
 //! - `catalogue`: indexed snapshots of the cluster, with self-preservation and flap damping
+//! - `catch_up`: whether the agent has caught up with its cluster since it started
 //! - `signing`, `bans`: signed events and queries; the cluster's ban list
 //! - `demo`: a small cluster to look at
 //! - [`log`], [`syslog`], `level`, `printer`: the log; output that never blocks
@@ -32,6 +33,7 @@
 mod agent;
 mod bans;
 mod catalogue;
+mod catch_up;
 pub mod cli;
 pub mod config;
 mod connection_limit;

@@ -8,7 +8,7 @@
 mod collector;
 
 use std::collections::VecDeque;
-use std::fmt::{self, Write as _};
+use std::fmt::Write as _;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::broadcast;

@@ -1,6 +1,9 @@
 //! Selects the address that a node advertises (wire-protocol reference, section 6.15).
 
+use std::fs;
 use std::net::{IpAddr, SocketAddr};
+
+use if_addrs::IfAddr;
 
 use crate::error::BindError;
 
@@ -53,12 +56,85 @@ fn rank(ip: IpAddr) -> u8 {
     }
 }
 
-/// Returns the addresses of the interfaces that are up, in the system's order.
+/// Name prefixes of the bridges that container and VM runtimes create. Every host has the same address
+/// on them.
+const LOCAL_BRIDGES: [&str; 7] = ["docker", "br-", "podman", "cni", "virbr", "lxcbr", "lxdbr"];
+
+/// One address of an interface.
+struct Candidate {
+    interface: String,
+    index: Option<u32>,
+    ip: IpAddr,
+    prefix_len: u8,
+}
+
+/// Returns the addresses of the interfaces that are up, in order of preference.
 pub(crate) fn interfaces() -> std::io::Result<Vec<IpAddr>> {
-    let mut found = if_addrs::get_if_addrs()?;
-    found.sort_by_key(|interface| interface.index);
-    let up = found.into_iter().filter(|i| i.is_oper_up());
-    Ok(up.map(|interface| interface.ip()).collect())
+    let up = if_addrs::get_if_addrs()?
+        .into_iter()
+        .filter(if_addrs::Interface::is_oper_up);
+    let candidates = up.map(|it| Candidate {
+        ip: it.ip(),
+        prefix_len: match &it.addr {
+            IfAddr::V4(addr) => addr.prefixlen,
+            IfAddr::V6(addr) => addr.prefixlen,
+        },
+        index: it.index,
+        interface: it.name,
+    });
+    Ok(by_preference(
+        candidates.collect(),
+        default_interface().as_deref(),
+    ))
+}
+
+/// Orders addresses as HashiCorp's Serf does: those on the default route's interface come first, and
+/// then those of larger networks, which puts a virtual /32 address last. Unlike there, an interface that
+/// other hosts cannot reach comes after the rest.
+fn by_preference(mut candidates: Vec<Candidate>, default: Option<&str>) -> Vec<IpAddr> {
+    candidates.sort_by_key(|it| {
+        // An address can have a label, as in `eth0:1`.
+        let name = it.interface.split(':').next().unwrap_or_default();
+        let is_loopback = matches!(name, "lo" | "lo0");
+        let is_bridge = LOCAL_BRIDGES.iter().any(|it| name.starts_with(it));
+        let is_default = default == Some(name) && !is_loopback;
+        (
+            !is_default,
+            is_loopback || is_bridge,
+            it.prefix_len,
+            it.index,
+        )
+    });
+    candidates.into_iter().map(|it| it.ip).collect()
+}
+
+/// Returns the interface of the IPv4 default route, or else of the IPv6 one. Only Linux has these files.
+fn default_interface() -> Option<String> {
+    let read =
+        |name| fs::read_to_string(format!("/proc/thread-self/net/{name}")).unwrap_or_default();
+    default_route(&read("route"), &read("ipv6_route"))
+}
+
+/// Returns the interface of the default route with the lowest metric in the kernel's tables.
+fn default_route(ipv4: &str, ipv6: &str) -> Option<String> {
+    let of_ipv4 = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        // An unreachable route has `*` for its interface.
+        [interface, "00000000", _, _, _, _, metric, "00000000", ..] if interface != "*" => {
+            Some((metric.parse::<u32>().ok()?, interface.to_owned()))
+        }
+        _ => None,
+    };
+    let of_ipv6 = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        [_, "00", _, _, _, metric, _, _, _, interface] if interface != "lo" => {
+            Some((u32::from_str_radix(metric, 16).ok()?, interface.to_owned()))
+        }
+        _ => None,
+    };
+    let ipv4 = ipv4.lines().filter_map(of_ipv4);
+    let ipv6 = ipv6.lines().filter_map(of_ipv6);
+    let best = ipv4.min_by_key(|(metric, _)| *metric);
+    let best = best.or_else(|| ipv6.min_by_key(|(metric, _)| *metric));
+    best.map(|(_, interface)| interface)
 }
 
 /// Returns `true` for the blocks of RFC 6890 that are forwardable but not globally reachable.
@@ -155,6 +231,47 @@ mod tests {
     fn without_any_address_the_error_names_the_bound_one() {
         let error = choose(None, addr("0.0.0.0:7946"), true, || Ok(vec![])).unwrap_err();
         assert!(error.to_string().contains("0.0.0.0:7946"), "{error}");
+    }
+
+    #[test]
+    fn the_default_route_beats_bridges_management_links_and_virtual_addresses() {
+        let first = |default| {
+            let host = [
+                ("lo", "10.200.0.1", 8),
+                ("docker0", "172.17.0.1", 16),
+                ("eth0", "192.168.100.2", 30),
+                ("eth1:vip", "10.1.0.99", 32),
+                ("eth1", "10.1.0.2", 24),
+            ];
+            let candidates = (0..)
+                .zip(host)
+                .map(|(index, (name, ip, prefix_len))| Candidate {
+                    interface: name.to_owned(),
+                    index: Some(index),
+                    ip: ip.parse().unwrap(),
+                    prefix_len,
+                });
+            by_preference(candidates.collect(), default)[0].to_string()
+        };
+        assert_eq!(first(Some("eth0")), "192.168.100.2");
+        assert_eq!(first(Some("eth1")), "10.1.0.2");
+        assert_eq!(first(None), "10.1.0.2");
+    }
+
+    #[test]
+    fn the_default_route_with_the_lowest_metric_counts_and_ipv4_comes_first() {
+        let ipv4 = "Iface Destination Gateway Flags RefCnt Use Metric Mask MTU Window IRTT\n\
+                    tun0 00000000 0100080A 0003 0 0 0 00000080 0 0 0\n\
+                    wlan0 00000000 0101A8C0 0003 0 0 600 00000000 0 0 0\n\
+                    eth0 00000000 FE00010A 0003 0 0 100 00000000 0 0 0\n";
+        let any = "0".repeat(32);
+        let ipv6 = format!(
+            "{any} 00 {any} 00 {any} 00000400 00000001 00000000 00000003 eth6\n\
+             {any} 00 {any} 00 {any} 00000000 00000001 00000000 00200200 lo\n"
+        );
+        assert_eq!(default_route(ipv4, &ipv6).as_deref(), Some("eth0"));
+        assert_eq!(default_route("", &ipv6).as_deref(), Some("eth6"));
+        assert_eq!(default_route("", ""), None);
     }
 
     #[test]

@@ -122,6 +122,7 @@ pub struct Driver {
     pub(crate) seeds: SeedConfig,
     /// True while the node dials the members of its snapshot.
     rejoining: bool,
+    joins: u64,
     next_redial_log: Instant,
     logged: Counters,
     #[cfg(feature = "metrics")]
@@ -167,6 +168,7 @@ impl Driver {
             stopping: false,
             seeds: SeedConfig::default(),
             rejoining: false,
+            joins: 0,
             next_redial_log: Instant::ZERO,
             ending,
         };
@@ -353,6 +355,10 @@ impl Driver {
                     continue;
                 }
                 Action::Done { id, outcome } => {
+                    if let Outcome::Join { contacted, .. } = &outcome {
+                        let own = self.node.local().addr();
+                        self.joins += u64::from(contacted.iter().any(|addr| *addr != own));
+                    }
                     match self.calls.remove(&id).or_else(|| self.sends.finish(id)) {
                         Some(reply) => reply.send(Ok(outcome)),
                         // No caller waits for the delivery of a reply.
@@ -500,6 +506,7 @@ impl Driver {
             cannot_decrypt: self.node.cannot_decrypt(),
             snapshot: self.persistence.snapshot_status(),
             store: self.persistence.store_status(),
+            joins: self.joins,
             subscribers: self.publisher.subscribers(),
         }
     }

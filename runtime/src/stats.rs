@@ -40,6 +40,8 @@ pub struct Stats {
     pub snapshot: Option<SnapshotStatus>,
     /// The status of the store beside the snapshot, if the snapshot is a regular file.
     pub store: Option<StoreStatus>,
+    /// The number of joins that have reached another node, including the rejoin from a snapshot.
+    pub joins: u64,
     /// The number of event subscriptions.
     pub subscribers: usize,
 }

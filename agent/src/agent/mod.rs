@@ -26,6 +26,7 @@ use tokio::sync::{Notify, broadcast};
 
 use crate::bans::Bans;
 use crate::catalogue::{Catalogue, STABLE_AFTER};
+use crate::catch_up::CatchUp;
 use crate::config::Settings;
 use crate::event::AgentEvent;
 use crate::handler::Handlers;
@@ -164,6 +165,11 @@ impl Agent {
         &self.catalogue
     }
 
+    /// Returns how far the agent has caught up with its cluster since it started.
+    pub(crate) fn catch_up(&self) -> &CatchUp {
+        self.catalogue.catch_up()
+    }
+
     /// How the node is, by these numbers of it.
     pub(crate) fn health(&self, stats: &Stats) -> Health {
         let leaving = self.leaving.load(Ordering::Relaxed);
@@ -193,6 +199,10 @@ impl Agent {
     /// All numbers, those of its node being these.
     pub(crate) fn read(&self, node: &Stats) -> Vec<Reading> {
         let mut readings = self.telemetry.read(node, self.key_age.used(node));
+        if self.catch_up().phase().is_behind() {
+            // The members of a snapshot count as failed until the node has met them.
+            readings.retain(|it| it.name() != "members_failed");
+        }
         readings.extend(self.store.iter().flat_map(crate::telemetry::of_store));
         for (command, handler) in self.handlers.stats() {
             readings.extend(crate::telemetry::of_handler(&command, &handler));

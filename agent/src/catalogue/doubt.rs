@@ -30,6 +30,10 @@ const FAILURE_WINDOW_PER_MEMBER: Duration = Duration::from_secs(10);
 /// How long doubt outlasts its cause: after a partition, members do not all return at once.
 const RECOVERY_GRACE: Duration = Duration::from_secs(30);
 
+/// How long a restarted node withholds its listing if it has met few of the members that it remembers.
+/// Their instances that opt out of self-preservation would be missing from it.
+const REUNION: Duration = Duration::from_secs(5);
+
 /// The precision of saved times. Evidence is renewed far more often.
 const SAVED_SECONDS: u64 = 30;
 
@@ -114,7 +118,12 @@ fn healthy(host: &Host) -> impl Iterator<Item = &Arc<Instance>> {
 pub(super) struct Doubt {
     policy: Policy,
     local: String,
+    /// Whether the node has caught up with a peer since it started. The caller sets it.
+    pub(super) caught_up: bool,
+    /// Whether the listing can be acted on. This never reverts.
     informed: bool,
+    /// Set until the node has had time to meet the members that it remembers.
+    reunion_ends: Option<Duration>,
     /// The members that were alive at the last observation, this node included, ordered by name.
     alive: Vec<Arc<Host>>,
     missing: BTreeMap<String, Missing>,
@@ -131,7 +140,9 @@ impl Doubt {
         Self {
             policy,
             local: local.to_owned(),
+            caught_up: true,
             informed: false,
+            reunion_ends: Some(now + REUNION),
             alive: Vec::new(),
             missing: saved.map(|it| (it.host.name.clone(), it)).collect(),
             until: Some(now + RECOVERY_GRACE),
@@ -169,6 +180,11 @@ impl Doubt {
     /// Returns whether services are to be probed, and time alone may change the listing.
     pub(super) fn is_active(&self) -> bool {
         self.informed && self.until.is_some()
+    }
+
+    /// Returns whether time alone may make the listing available.
+    pub(super) fn is_waiting(&self) -> bool {
+        !self.informed && self.reunion_ends.is_some()
     }
 
     fn peers(&self) -> impl Iterator<Item = &Arc<Host>> {
@@ -265,15 +281,26 @@ impl Doubt {
         });
     }
 
+    /// Returns whether a node that has just started knows enough to list its cluster.
+    fn knows_enough(&self) -> bool {
+        let peers = self.peers().count();
+        let unmet = self.missing.values().filter(|it| it.remembered).count();
+        let saw_failure = self.missing.len() > unmet;
+        if peers == 0 && !saw_failure {
+            // A node without services and without members to join is a seed that waits to be joined.
+            let has_services = self.alive.iter().any(|host| !host.instances.is_empty());
+            return !self.policy.expects_peers && (has_services || self.policy.below == 0.0);
+        }
+        let awaits_reunion = unmet > peers && self.reunion_ends.is_some();
+        (self.caught_up || peers == 0) && !awaits_reunion
+    }
+
     fn decide(&mut self, score: u8, now: Duration) -> Trust {
         let Policy { below, .. } = self.policy;
         let of = self.peers().count() + self.missing.len();
         let answering = self.peers().filter(|host| !host.suspected).count();
-        // A node without services and without members to join is a seed that waits to be joined.
-        let has_services = self.alive.iter().any(|host| !host.instances.is_empty());
-        let standalone = !self.policy.expects_peers && (has_services || below == 0.0);
-        let saw_failure = self.missing.values().any(|it| !it.remembered);
-        self.informed |= self.peers().next().is_some() || saw_failure || standalone;
+        self.reunion_ends.take_if(|end| *end <= now);
+        self.informed = self.informed || self.knows_enough();
         let cut_off = (answering as f64) < below * of as f64 || score >= ISOLATED_SCORE;
         if self.missing.is_empty() || below == 0.0 {
             self.until = None;

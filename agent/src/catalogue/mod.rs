@@ -23,6 +23,7 @@ use serf_tokio::files::Store;
 use serf_tokio::{Handle, Stopped};
 use tokio::sync::{oneshot, watch};
 
+use crate::catch_up::CatchUp;
 pub(crate) use damping::STABLE_AFTER;
 pub(crate) use doubt::Policy;
 pub(crate) use events::LastEvent;
@@ -45,6 +46,7 @@ pub(crate) type Snapshots = watch::Receiver<Arc<Snapshot>>;
 pub(crate) struct Catalogue {
     handle: Handle,
     policy: Policy,
+    catch_up: CatchUp,
     store: Option<Store>,
     inbox: Arc<Inbox>,
     snapshots: OnceLock<Snapshots>,
@@ -52,15 +54,26 @@ pub(crate) struct Catalogue {
 
 impl Catalogue {
     /// Creates a catalogue. `store` carries self-preservation across restarts.
-    pub(crate) fn new(handle: Handle, policy: Policy, store: Option<Store>) -> Self {
+    pub(crate) fn new(
+        handle: Handle,
+        policy: Policy,
+        catch_up: CatchUp,
+        store: Option<Store>,
+    ) -> Self {
         store.iter().for_each(saved::import);
         Self {
             handle,
             policy,
+            catch_up,
             store,
             inbox: Arc::new(Inbox::new()),
             snapshots: OnceLock::new(),
         }
+    }
+
+    /// Returns how far the agent has caught up. Until it has, snapshots are [`Trust::Alone`].
+    pub(crate) fn catch_up(&self) -> &CatchUp {
+        &self.catch_up
     }
 
     /// Returns a receiver of the current snapshot and all later ones.
@@ -72,6 +85,7 @@ impl Catalogue {
                 handle,
                 inbox,
                 self.policy,
+                self.catch_up.clone(),
                 self.store.clone(),
                 sender,
             ));

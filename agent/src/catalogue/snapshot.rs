@@ -28,10 +28,18 @@ pub(crate) struct Snapshot {
     pub(crate) trust: Trust,
 }
 
+impl Snapshot {
+    /// Returns whether this node has met a peer, and will soon know enough to be trusted.
+    pub(crate) fn is_catching_up(&self) -> bool {
+        let is_peer = |host: &Arc<Host>| host.status == Status::Alive && host.name != self.local;
+        self.trust == Trust::Alone && self.directory.hosts.iter().any(is_peer)
+    }
+}
+
 /// How far a snapshot can be trusted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Trust {
-    /// This node has not met its cluster yet. Readers must not act on the snapshot.
+    /// This node has not caught up with its cluster yet. Readers must not act on the snapshot.
     #[default]
     Alone,
     Sure,

@@ -23,6 +23,7 @@ use super::doubt::{Dialled, Doubt, Policy};
 use super::inbox::Inbox;
 use super::saved::SavedMembers;
 use super::snapshot::{Directory, Host, Snapshot, Trust};
+use crate::catch_up::{CatchUp, Phase};
 
 /// The first change is published at once. Then the task rests for a multiple of the time it took, so
 /// that a burst is batched.
@@ -46,6 +47,7 @@ pub(super) async fn run(
     handle: Handle,
     inbox: Arc<Inbox>,
     policy: Policy,
+    catch_up: CatchUp,
     store: Option<Store>,
     sender: watch::Sender<Arc<Snapshot>>,
 ) -> Option<()> {
@@ -62,6 +64,8 @@ pub(super) async fn run(
         let waiters = take(&mut inbox.lock().waiters);
         due |= take(&mut inbox.lock().stale) || !waiters.is_empty();
         if take(&mut due) {
+            // Read first, so that the members and states are at least as recent.
+            builder.doubt.caught_up = catch_up.phase() == Phase::CaughtUp;
             let members = handle.members().await.ok()?;
             builder.snapshot.states = states.snapshot();
             let inbox = Arc::clone(&inbox);
@@ -86,6 +90,7 @@ pub(super) async fn run(
                 builder.doubt.record(&round, inbox.now());
                 due = true;
             }
+            Ok(()) = catch_up.finished(), if !builder.doubt.caught_up => due = true,
             () = handle.stopped() => return None,
         }
     }
@@ -150,7 +155,9 @@ impl Builder {
 
     fn needs_polling(&self) -> bool {
         let mut hosts = self.snapshot.directory.hosts.iter();
-        self.doubt.is_active() || hosts.any(|host| host.suspected || host.flapping)
+        self.doubt.is_active()
+            || self.doubt.is_waiting()
+            || hosts.any(|host| host.suspected || host.flapping)
     }
 
     fn rebuild(mut self, members: Vec<Member>, inbox: &Inbox) -> Self {

@@ -5,6 +5,7 @@ use serf_tokio::Handle;
 use serf_tokio::files::Store;
 
 use crate::catalogue::{Catalogue, Policy};
+use crate::catch_up::CatchUp;
 use crate::config::{Discovery, Settings};
 
 pub(super) fn start(
@@ -22,7 +23,8 @@ pub(super) fn start(
             || settings.discover.is_some()
             || snapshot_has_peers(settings),
     };
-    let catalogue = Catalogue::new(handle, policy, store);
+    let catch_up = CatchUp::start(handle.clone(), &settings.protocol, policy.expects_peers);
+    let catalogue = Catalogue::new(handle, policy, catch_up, store);
     if settings.http_addr.is_some() {
         // Self-preservation must see the cluster before the first request. DNS and templates subscribe
         // when they start.

@@ -17,7 +17,7 @@ use super::{catalogue, http, network, node, reaper, supervisor};
 use crate::agent::announcer::Announcer;
 use crate::agent::state::configure_state;
 use crate::agent::{Agent, NODE_EVENTS_KEPT, events, join, key_age, pings, storage};
-use crate::config::{Join, Settings};
+use crate::config::Join;
 use crate::demo::Demo;
 use crate::handler::Handlers;
 use crate::log::{Format, Log};

@@ -256,7 +256,7 @@ fn has_tags(tags: &Tags, params: &Params) -> bool {
 
 /// Returns the current snapshot, or status 503 if clients must not act on it.
 async fn trusted(roster: &Roster) -> Result<Arc<Snapshot>, Refusal> {
-    let reason = match roster.snapshot().await {
+    let reason = match roster.settled().await {
         Some(snapshot) if snapshot.trust != Trust::Alone => return Ok(snapshot),
         Some(_) => "this agent has not joined its cluster yet",
         None => "the node has stopped",

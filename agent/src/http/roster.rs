@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::Not;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -12,6 +13,9 @@ use serf_core::{Status, Tags};
 use crate::agent::story::Stories;
 use crate::catalogue::{Directory, Host, Instance, Snapshot, Snapshots, State};
 use crate::sync::lock;
+
+/// How long a request waits for the agent to catch up.
+const CATCH_UP_WAIT: Duration = Duration::from_secs(4);
 
 /// All members that are remembered, by name. One that stays as it is stays the same entry.
 pub(super) type Members = BTreeMap<String, Arc<Entry>>;
@@ -93,6 +97,14 @@ impl Roster {
         let mut snapshots = self.snapshots.clone();
         let first = snapshots.wait_for(|it| !it.directory.hosts.is_empty());
         first.await.ok().map(|it| Arc::clone(&it))
+    }
+
+    /// As [`snapshot`](Self::snapshot), but gives an agent that has met a peer a moment to catch up.
+    pub(super) async fn settled(&self) -> Option<Arc<Snapshot>> {
+        let mut snapshots = self.snapshots.clone();
+        let settled = snapshots.wait_for(|it| !it.is_catching_up());
+        let _ = tokio::time::timeout(CATCH_UP_WAIT, settled).await;
+        self.snapshot().await
     }
 
     /// Returns the members of the current snapshot. They are computed once for each directory.

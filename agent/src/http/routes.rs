@@ -14,6 +14,7 @@ use super::guard::Access;
 use super::limits::Limits;
 use super::roster::Roster;
 use super::{Backend, page, read, send, services, watch};
+use crate::catalogue::Trust;
 use crate::distance::DistanceCache;
 use crate::telemetry;
 
@@ -132,9 +133,12 @@ async fn own(path: &str, server: &Server) -> Reply {
     if path == "/metrics" {
         let kind = "text/plain; version=0.0.4; charset=utf-8";
         let mut readings = (server.backend.metrics)(&node);
-        let snapshot = Arc::clone(&server.roster.snapshots.borrow());
-        readings.extend(telemetry::of_members(&snapshot.directory.hosts));
-        readings.extend(telemetry::of_catalogue(&snapshot));
+        let snapshot = server.roster.settled().await.unwrap_or_default();
+        // An agent that does not know its cluster yet would report members and services as down.
+        if snapshot.trust != Trust::Alone || snapshot.directory.hosts.len() == 1 {
+            readings.extend(telemetry::of_members(&snapshot.directory.hosts));
+            readings.extend(telemetry::of_catalogue(&snapshot));
+        }
         return respond(StatusCode::OK, kind, telemetry::render(&readings));
     }
     let health = (server.backend.health)(&node);

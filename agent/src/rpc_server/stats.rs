@@ -6,6 +6,7 @@ use serf_core::Member;
 use serf_tokio::Stopped;
 
 use crate::agent::Agent;
+use crate::catch_up::Phase;
 use crate::rpc::protocol::Stats;
 
 /// What the numbers are made of.
@@ -16,6 +17,7 @@ pub(super) struct Numbers {
     has_coordinate: bool,
     event_handlers: BTreeMap<String, String>,
     tasks: usize,
+    phase: Phase,
     signature_cluster: Option<String>,
 }
 
@@ -30,6 +32,7 @@ pub(super) async fn collect(agent: &Agent) -> Result<Numbers, Stopped> {
         members: agent.handle.members().await?,
         has_coordinate: coordinate.is_some(),
         event_handlers: agent.handlers.list(),
+        phase: agent.catch_up().phase(),
         tasks: runtime.metrics().num_alive_tasks(),
         signature_cluster: agent.verifier.policy().map(|policy| policy.cluster.clone()),
     })
@@ -82,6 +85,7 @@ impl Numbers {
             .map(|member| (member.name().to_string(), member.wire().to_string()));
         [
             ("agent", agent),
+            ("cluster", section(&[("phase", &self.phase.as_str())])),
             ("event_handlers", self.event_handlers),
             ("runtime", runtime),
             ("serf", serf),

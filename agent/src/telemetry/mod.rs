@@ -71,6 +71,10 @@ impl Reading {
         let key = Key::new(name, label);
         Self { key, value }
     }
+
+    pub(crate) fn name(&self) -> &'static str {
+        self.key.name
+    }
 }
 
 impl Key {

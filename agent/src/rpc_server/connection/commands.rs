@@ -7,9 +7,9 @@ use crate::handler::EventFilter;
 use crate::log::{Level, UnknownLevel};
 use crate::refusal;
 use crate::rpc::codec::Bytes;
-use crate::rpc::server::members::search;
-use crate::rpc::server::subscription::{monitor, stream};
-use crate::rpc::server::{keys, query, state, stats};
+use crate::rpc_server::members::search;
+use crate::rpc_server::subscription::{monitor, stream};
+use crate::rpc_server::{keys, query, state, stats};
 use crate::template::preview;
 
 /// Subscriptions that one connection may have open.
@@ -253,6 +253,7 @@ impl Connection {
 
     pub(super) async fn render(&mut self) -> Replied {
         let msg::RenderRequest { name, template } = self.body().await?;
+        self.agent.catch_up().settled().await;
         let snapshot = self.agent.catalogue().fresh().await.map_err(refused)?;
         let text = preview(name, template, snapshot).await.map_err(refused)?;
         self.reply_with("", &msg::RenderResponse { text }).await
@@ -266,6 +267,7 @@ impl Connection {
             newest: request.newest.then(|| request.prefix.clone()),
             prefix: request.prefix,
         };
+        self.agent.catch_up().settled().await;
         let states = self.agent.handle.states().await.map_err(refused)?;
         self.reply_aside(move || {
             let entries = wanted.find(&states);

@@ -12,6 +12,7 @@ const MAX_WAIT: Duration = Duration::from_secs(3600);
 
 impl Connection {
     pub(super) async fn services(&self) -> Replied {
+        self.agent.catch_up().settled().await;
         let snapshot = self.agent.catalogue().fresh().await.map_err(refused)?;
         let listed = move || (String::new(), list(&snapshot));
         self.reply_aside(listed).await
