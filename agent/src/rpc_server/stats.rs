@@ -79,13 +79,15 @@ impl Numbers {
         if let Some(cluster) = self.signature_cluster {
             agent.insert("signature_cluster".to_owned(), cluster);
         }
+        if self.phase.is_behind() {
+            agent.insert("phase".to_owned(), self.phase.as_str().to_owned());
+        }
         let others = self.members.iter();
         let wires = others
             .filter(|member| member.name() != local.name())
             .map(|member| (member.name().to_string(), member.wire().to_string()));
         [
             ("agent", agent),
-            ("cluster", section(&[("phase", &self.phase.as_str())])),
             ("event_handlers", self.event_handlers),
             ("runtime", runtime),
             ("serf", serf),
