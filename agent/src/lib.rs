@@ -21,6 +21,7 @@
 //! - `catalogue`: indexed snapshots of the cluster, with self-preservation and flap damping
 //! - `catch_up`: whether the agent has caught up with its cluster since it started
 //! - `signing`, `bans`: signed events and queries; the cluster's ban list
+//! - `seeds`: seeds from SRV records and commands
 //! - `demo`: a small cluster to look at
 //! - [`log`], [`syslog`], `level`, `printer`: the log; output that never blocks
 //! - `store`, `shell`: the file that outlasts a restart; child processes
@@ -52,6 +53,7 @@ mod printer;
 mod refusal;
 pub mod rpc;
 mod rpc_server;
+mod seeds;
 mod service;
 mod shell;
 mod signing;

@@ -22,6 +22,7 @@ use crate::service::{
     self, Announcement, ENTRY_OVERHEAD_BYTES, Service, ServiceError, Services, WHOLE_HOST,
     check_capacity, widest_tags,
 };
+use crate::telemetry::Reading;
 
 /// How long an operator's change of tags waits for its broadcast. The tags are set either way.
 const BROADCAST_WAIT: Duration = Duration::from_secs(2);
@@ -96,6 +97,11 @@ impl Announcer {
             instance.address.take_if(|ip| *ip == own_ip);
         }
         instances
+    }
+
+    /// Returns the metrics of the health checks.
+    pub(crate) fn probe_metrics(&self) -> Vec<Reading> {
+        self.services.probe_metrics()
     }
 
     /// Returns the tags that the node would have with these tags of the operator.

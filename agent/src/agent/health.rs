@@ -25,6 +25,10 @@ const ONE_WAY_PROBES: usize = 3;
 /// The local health score from which the node is degraded: half of the maximum.
 const UNWELL: u8 = 4;
 
+pub(super) const LEAVING: &str = "leaving: the node is leaving the cluster";
+pub(super) const CANNOT_DECRYPT: &str =
+    "cannot-decrypt: none of this node's keys decrypts incoming traffic; install the cluster's key";
+
 /// The body of `/healthz`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Health {
@@ -71,7 +75,10 @@ impl Health {
         let loss = is_recent(stats.last_loss).then(|| {
             format!("handler-loss: '{command}' had {dropped} events dropped and {interrupted} runs interrupted")
         });
-        self.with(late).warning(loss)
+        let failure = stats.failing.then(|| {
+            format!("handler-failed: the last run of '{command}' failed; the log has its output")
+        });
+        self.with(late).warning(loss).warning(failure)
     }
 }
 
@@ -160,14 +167,12 @@ fn judge(state: &State) -> Health {
         alive: state.alive,
         failed: state.failed,
     };
-    let leaving = "leaving: the node is leaving the cluster";
-    let no_key = "cannot-decrypt: none of this node's keys decrypts incoming traffic; install the cluster's key";
     let one_way = format!("udp-one-way: {unreached} members answer over TCP but not over UDP");
     let slow =
         format!("slow: the local health score is {score}, because probes are late or unanswered");
     ready
-        .with(state.leaving.then(|| leaving.into()))
-        .with(state.cannot_decrypt.then(|| no_key.into()))
+        .with(state.leaving.then(|| LEAVING.into()))
+        .with(state.cannot_decrypt.then(|| CANNOT_DECRYPT.into()))
         .with((state.alive <= 1).then(|| "alone: no other member is alive".into()))
         .with((unreached > 0).then_some(one_way))
         .with((score >= UNWELL).then_some(slow))

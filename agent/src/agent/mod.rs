@@ -10,6 +10,8 @@ pub(crate) mod key_age;
 mod lossy;
 pub(crate) mod pings;
 mod pipeline;
+mod readiness;
+mod rotation;
 pub(crate) mod state;
 pub(crate) mod storage;
 pub(crate) mod story;
@@ -18,6 +20,7 @@ pub(crate) mod verified;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::SystemTime;
 
 use serf_core::{Event, MemberEvent, UserEvent};
 use serf_tokio::files::Store;
@@ -32,7 +35,7 @@ use crate::event::AgentEvent;
 use crate::handler::Handlers;
 use crate::log::Log;
 use crate::signing::Verifier;
-use crate::telemetry::{Reading, Telemetry, of_services};
+use crate::telemetry::{Reading, Telemetry, of_health, of_process, of_services};
 use announcer::Announcer;
 use health::{Health, Signs};
 use key_age::KeyAge;
@@ -67,6 +70,9 @@ pub(crate) struct Agent {
     pub(crate) store: Option<Store>,
     signs: Signs,
     key_age: KeyAge,
+    pub(crate) rotation: rotation::Rotation,
+    started: SystemTime,
+    is_first_member: AtomicBool,
     losses: lossy::LossMonitor,
     leaving: AtomicBool,
     dismissed: Notify,
@@ -102,6 +108,9 @@ impl Agent {
             store,
             signs: Signs::default(),
             key_age: KeyAge::new(settings),
+            rotation: rotation::Rotation::new(settings),
+            started: SystemTime::now(),
+            is_first_member: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
             dismissed: Notify::new(),
             rival: OnceLock::new(),
@@ -188,6 +197,7 @@ impl Agent {
             .warning(store.map(|trouble| format!("store: {trouble}")))
             .warning(snapshot.map(|trouble| format!("snapshot: {trouble}")))
             .warning(key_age::warning(self.key_age.used(stats)))
+            .warning(self.rotation.warning())
             .warning(self.verifier.health_warning())
     }
 
@@ -207,6 +217,10 @@ impl Agent {
         for (command, handler) in self.handlers.stats() {
             readings.extend(crate::telemetry::of_handler(&command, &handler));
         }
+        let (health, ready) = (self.health(node), self.unready_reasons(node).is_empty());
+        readings.extend(of_health(ready, &health.reasons, &health.warnings));
+        readings.extend(of_process(self.started));
+        readings.extend(self.announcer.probe_metrics());
         readings.extend(crate::telemetry::of_lossy(&self.losses.members()));
         readings.extend(of_services(
             &self.announcer.instances(),

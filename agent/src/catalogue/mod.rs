@@ -194,6 +194,7 @@ pub(crate) mod fixture {
             name: name.to_owned(),
             addr: SocketAddr::new(ip.parse().unwrap(), 7946),
             status,
+            version: String::new(),
             present: true,
             suspected: false,
             flapping: false,

@@ -70,6 +70,9 @@ pub(crate) struct Host {
     /// Its gossip address.
     pub(crate) addr: SocketAddr,
     pub(crate) status: Status,
+    /// The release that it runs; see [`Member::release`].
+    #[serde(default)]
+    pub(crate) version: String,
     /// Whether discovery lists it: it is alive and stable, or self-preservation keeps it.
     pub(crate) present: bool,
     pub(crate) suspected: bool,
@@ -94,6 +97,7 @@ impl Host {
             name: member.name().to_string(),
             addr: member.addr(),
             status: member.status(),
+            version: member.release(),
             present: member.status() == Status::Alive,
             suspected: member.suspected(),
             flapping: false,

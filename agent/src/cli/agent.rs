@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use super::command::{Failure, Run};
 use super::output::{complain, say_lines};
 use super::remote::tags;
-use crate::config::RawConfig;
+use crate::config::{Document, RawConfig};
 use crate::daemon::{Source, run};
 use crate::duration::GoDuration;
 
@@ -24,10 +24,15 @@ pub(super) struct Agent {
     /// JSON file, or directory of *.json files, to read configuration from; repeatable
     #[arg(long, value_name = "PATH", visible_alias = "config-dir")]
     config_file: Vec<PathBuf>,
+    /// Any configuration key, with its value as text or JSON; repeatable. A variable such as
+    /// SERF_SET_HTTP_ADDR also sets its key
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<String>,
     /// Address to join at startup; repeatable. The agent exits if none is reachable
     #[arg(long, value_name = "ADDR")]
     join: Vec<String>,
-    /// Address to join in the background, with retries; repeatable
+    /// Address to join in the background, with retries; repeatable. Here and in -join, srv=NAME
+    /// stands for SRV records, and exec=COMMAND for the addresses that the command prints
     #[arg(long, value_name = "ADDR")]
     retry_join: Vec<String>,
     /// Delay between join attempts [default: 30s]
@@ -189,6 +194,7 @@ impl Run for Agent {
         flags.mdns.disable_ipv6 = self.mdns_disable_ipv6;
         let source = Source {
             paths: self.config_file,
+            inline: Document::inline(std::env::vars_os(), &self.set)?,
             flags,
         };
         if self.check_config {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::command::{Failure, Run};
 use super::output::say;
-use crate::config::RawConfig;
+use crate::config::{Document, RawConfig};
 use crate::daemon::{Source, run};
 use crate::demo::Demo;
 
@@ -45,6 +45,7 @@ impl Run for Demonstration {
         };
         let source = Source {
             paths: Vec::new(),
+            inline: Document::default(),
             flags,
         };
         // It is rarely installed yet.

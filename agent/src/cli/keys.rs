@@ -5,18 +5,22 @@ use std::mem;
 use std::process::ExitCode;
 
 use serde::Serialize;
+use serde_json::json;
 
 use super::command::{Failure, Run};
 use super::output::{Format, complain, fail, say, say_json, say_table};
-use super::remote::Remote;
+use super::remote::{Remote, failed_unless_known};
 use crate::rpc::client::KeyFailure;
-use crate::rpc::protocol::KeyResponse;
+use crate::rpc::protocol::{KeyResponse, RotateKeyResponse};
 
-/// Changes the encryption keys of all members. To rotate, install the new key, use it, then remove the
-/// old one. Each step exits with status 0 only if it succeeded on every member.
+/// Changes the encryption keys of all members. `-rotate` installs a new key, uses it, and removes the old
+/// one. Each operation exits with status 0 only if it succeeded on every live member.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf keys")]
 pub(super) struct Keys {
+    /// Replace the key with a new random one. The old one stays installed while a member is absent
+    #[arg(long)]
+    rotate: bool,
     /// Install this key (from `serf keygen`) on all members, so that they can decrypt with it
     #[arg(long, value_name = "KEY")]
     install: Option<String>,
@@ -103,6 +107,13 @@ impl Run for Keys {
         .into_iter()
         .flatten()
         .collect();
+        if self.rotate {
+            if !operations.is_empty() {
+                let text = "-rotate cannot be combined with -install, -use, -remove or -list";
+                return Err(Failure::Message(text.to_owned()));
+            }
+            return rotate(&self.remote, Format::parse(&self.format)?).await;
+        }
         let operation = match (operations.pop(), operations.is_empty()) {
             (Some(operation), true) => operation,
             (Some(_), false) => {
@@ -143,6 +154,36 @@ impl Run for Keys {
             false => ExitCode::FAILURE,
         })
     }
+}
+
+async fn rotate(remote: &Remote, format: Format) -> Result<ExitCode, Failure> {
+    let client = remote.connect().await?;
+    if format == Format::Text {
+        say("==> Rotating the key on all members...");
+    }
+    let rotated = client.rotate_key().await;
+    let RotateKeyResponse {
+        members,
+        removed,
+        kept,
+        absent,
+    } = rotated.map_err(failed_unless_known("Error rotating key"))?;
+    if format == Format::Json {
+        say_json(
+            &json!({ "members": members, "removed": removed, "kept": kept, "absent": absent }),
+        );
+        return Ok(ExitCode::SUCCESS);
+    }
+    say(format_args!(
+        "==> Members with the new key: {members}. Old keys removed: {removed}"
+    ));
+    if kept > 0 {
+        let absent = absent.join(", ");
+        say(format_args!(
+            "    Old keys kept until a later rotation: {kept}, because these are absent: {absent}"
+        ));
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 fn show(operation: &Operation, response: &KeyResponse, error: &str) {

@@ -9,15 +9,18 @@ use serde::Serialize;
 use super::command::{Failure, Run};
 use super::output::{Format, say, say_json, say_table};
 use super::remote::{Remote, failed, tags};
-use crate::rpc::protocol::{Member, MembersFilteredRequest};
+use crate::rpc::protocol::{Member, MembersFilteredRequest, Stats};
 
 /// Lists the cluster members known to a running agent.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf members")]
 pub(super) struct Members {
-    /// Also show each member's protocol versions and wire format (text only)
+    /// Also show each member's protocol versions, wire format and version of Serf (text only)
     #[arg(long)]
     detailed: bool,
+    /// Also show which version of Serf each member runs
+    #[arg(long)]
+    versions: bool,
     /// Output format: text or json
     #[arg(long, default_value = "text")]
     format: String,
@@ -69,6 +72,8 @@ struct Entry {
     tags: BTreeMap<String, String>,
     status: String,
     protocol: BTreeMap<&'static str, u8>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
 }
 
 impl From<Member> for Entry {
@@ -88,12 +93,13 @@ impl From<Member> for Entry {
                 ("max", member.delegate_max),
                 ("version", member.delegate_cur),
             ]),
+            version: None,
         }
     }
 }
 
 impl Entry {
-    /// A line of the table; `wires` tells which wire is spoken to whom, if the agent knows.
+    /// Returns a row of the table. `wires` has the wire format of each member, if the agent reports it.
     fn row(&self, detailed: bool, wires: &BTreeMap<String, String>) -> Vec<String> {
         let tags: Vec<String> = self.tags.iter().map(|(k, v)| format!("{k}={v}")).collect();
         let mut row = vec![
@@ -110,9 +116,12 @@ impl Entry {
                 protocol("min"),
                 protocol("max")
             ));
-            if let Some(wire) = wires.get(&self.name) {
-                row.push(format!("Wire: {wire}"));
-            }
+            // The agent itself has no wire format, but needs the column.
+            let wire = wires.get(&self.name).map(|wire| format!("Wire: {wire}"));
+            row.push(wire.unwrap_or_default());
+            row.extend(self.version.iter().map(|it| format!("Agent: {it}")));
+        } else {
+            row.extend(self.version.clone());
         }
         row
     }
@@ -137,16 +146,24 @@ impl Run for Members {
             .map_err(failed("Error retrieving members"))?;
         let mut entries: Vec<Entry> = members.into_iter().map(Entry::from).collect();
         entries.sort_by(|a, b| a.name.cmp(&b.name));
-        match Format::parse(&self.format)? {
+        let format = Format::parse(&self.format)?;
+        // Member records must equal those of HashiCorp's agent, so the extensions are statistics.
+        let mut stats = Stats::new();
+        if self.versions || (self.detailed && format == Format::Text) {
+            let fetched = client.stats().await;
+            stats = fetched.map_err(failed("Error retrieving members"))?;
+        }
+        if self.versions && !stats.contains_key("versions") {
+            let text = "This agent does not report versions: ask one that runs 0.1.4 or later";
+            return Err(Failure::Message(text.to_owned()));
+        }
+        let mut versions = stats.remove("versions").unwrap_or_default();
+        for entry in &mut entries {
+            entry.version = versions.remove(&entry.name);
+        }
+        match format {
             Format::Text => {
-                // The records of members are as HashiCorp's agents send them, so this is not there.
-                let wires = match self.detailed {
-                    true => client.stats().await.map(|mut all| all.remove("wire")),
-                    false => Ok(None),
-                };
-                let wires = wires
-                    .map_err(failed("Error retrieving members"))?
-                    .unwrap_or_default();
+                let wires = stats.remove("wire").unwrap_or_default();
                 let rows: Vec<_> = entries
                     .iter()
                     .map(|entry| entry.row(self.detailed, &wires))

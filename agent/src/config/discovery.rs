@@ -31,30 +31,32 @@ pub(crate) struct RawTemplate {
     in_place: bool,
 }
 
-/// What an agent does for discovery.
+/// The validated settings for discovery.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Discovery {
     pub(crate) services: Vec<Service>,
     /// Where drains and run-time registrations are stored.
     pub(crate) services_file: Option<PathBuf>,
     pub(crate) templates: Vec<Template>,
-    /// The share of members below which this node doubts itself.
+    /// The fraction of live members below which self-preservation begins.
     pub(crate) doubt_below: f64,
     pub(crate) doubt_timeout: Duration,
-    /// Where names are looked up, and how they end.
+    /// The listen address and the domain of the DNS server.
     pub(crate) dns: Option<(String, String)>,
-    /// The token of those who may change something over HTTP; empty if nobody may.
+    /// The token for HTTP writes. If it is empty, all writes are refused.
     pub(crate) http_auth: String,
+    /// Further host names that the HTTP server accepts.
+    pub(crate) http_hosts: Vec<String>,
 }
 
-/// When templates are rendered, unless they say something else.
+/// The default `wait` of a template.
 const WAIT: &str = "2s:10s";
 
 impl Extensions {
     /// Validates the keys for discovery. Services must fit beside `tags`, or in `state_limit` bytes of state.
     ///
     /// # Errors
-    /// In words for the operator: which service or template, what is wrong, and what is accepted.
+    /// Fails with a message that names the service or template, and what is expected.
     pub(crate) fn discovery(self, tags: &Tags, state_limit: usize) -> Result<Discovery, String> {
         let invalid = |error| format!("Invalid services: {error}");
         let services = service::validate(self.services, Origin::Config).map_err(invalid)?;
@@ -70,6 +72,12 @@ impl Extensions {
         if !dns::is_domain(&domain) {
             return Err(format!(
                 "Invalid dns_domain: '{domain}' (expected a name such as serf or cluster.example)"
+            ));
+        }
+        if let Some(host) = self.http_hosts.iter().find(|it| !is_host_pattern(it)) {
+            return Err(format!(
+                "Invalid http_hosts: '{host}' (expected a name without a scheme or port, such as \
+                 serf.example.com or *.example.com)"
             ));
         }
         let mut templates: Vec<Template> = Vec::new();
@@ -92,12 +100,19 @@ impl Extensions {
             doubt_timeout: self.doubt_timeout.0,
             dns: (!self.dns_addr.is_empty()).then_some((self.dns_addr, domain)),
             http_auth: self.http_auth,
+            http_hosts: self.http_hosts,
         })
     }
 }
 
+fn is_host_pattern(text: &str) -> bool {
+    let name = text.strip_prefix("*.").unwrap_or(text);
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    !name.trim_matches('.').is_empty() && name.chars().all(is_allowed)
+}
+
 impl Discovery {
-    /// Whether the templates are there and can be read as such.
+    /// Checks that the templates exist and compile.
     ///
     /// # Errors
     /// As [`Extensions::discovery`].
@@ -186,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn services_and_templates_have_the_defaults_that_people_expect() {
+    fn services_and_templates_have_defaults() {
         let read = read(
             r#"{"Services": [
                     {"Name": "web", "port": 80, "check": {"HTTP": "http://127.0.0.1:80/health", "interval": null}},
@@ -207,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named_with_what_is_accepted() {
+    fn errors_name_the_expected_values() {
         let check = |check: &str| {
             format!(r#"{{"services": [{{"name": "web", "port": 80, "check": {check}}}]}}"#)
         };
@@ -264,6 +279,8 @@ mod tests {
                 r#"{"templates": [{"source": "a"}]}"#.to_owned(),
                 "destination are required",
             ),
+            (r#"{"http_hosts": ["a:80"]}"#.to_owned(), "without a scheme or port"),
+            (r#"{"http_hosts": ["*"]}"#.to_owned(), "Invalid http_hosts: '*'"),
             (r#"{"doubt_below": 2}"#.to_owned(), "expected 0 to 1"),
             (
                 r#"{"dns_domain": "a_b"}"#.to_owned(),

@@ -15,21 +15,21 @@ use crate::service;
 
 const NO_HCL: &str = "HCL is not supported; convert the file to JSON";
 
-/// All that a configuration file may have.
+/// The content of a configuration file.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub(crate) struct Document {
     #[serde(flatten)]
     pub(crate) config: RawConfig,
     #[serde(flatten)]
     pub(crate) extensions: Extensions,
-    /// What was passed over on reading, in words for the operator.
+    /// Warnings about the parts that were ignored.
     #[serde(skip)]
     pub(crate) passed_over: Vec<String>,
 }
 
 impl Document {
     /// Reads one JSON object, as [`RawConfig::from_json`] does.
-    fn from_json(text: &str) -> serde_json::Result<Self> {
+    pub(super) fn from_json(text: &str) -> serde_json::Result<Self> {
         let mut object = object(text)?;
         object
             .passed_over
@@ -54,7 +54,7 @@ impl Document {
         })
     }
 
-    /// An unknown key is mostly a known one with a slip in it.
+    /// Refuses an unknown key, and suggests the nearest known one.
     fn refuse_unknown(given: &Map<String, Value>) -> serde_json::Result<()> {
         let known = keys(&Self::default());
         let Some(key) = given.keys().find(|key| !known.contains_key(*key)) else {
@@ -106,7 +106,7 @@ impl Document {
         Ok(all)
     }
 
-    /// Lets a later one add to this one.
+    /// Merges a later source into this one.
     pub(crate) fn merge(mut self, later: Self) -> Self {
         self.config = self.config.merge(later.config);
         self.extensions = self.extensions.merge(later.extensions);
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_as_without_keys_for_discovery() {
+    fn errors_equal_those_of_the_public_parser() {
         for text in ["{", "[]", r#"{"node_name": 1}"#] {
             let error = Document::from_json(text).unwrap_err().to_string();
             assert_eq!(error, RawConfig::from_json(text).unwrap_err().to_string());
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_key_is_named_with_the_one_that_is_meant_or_with_all() {
+    fn an_unknown_key_is_refused_with_a_suggestion_or_a_list_of_all() {
         let error = |text: &str| Document::from_json(text).unwrap_err().to_string();
         for (key, meant) in [
             ("servics", "services"),

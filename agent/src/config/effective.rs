@@ -1,4 +1,4 @@
-//! The configuration that counts, once every default is filled in.
+//! The effective configuration, with all defaults.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use crate::duration::GoDuration;
 use serf_core::{Config, Versions, Wires};
 use serf_tokio::JournalLimits;
 
-/// What a secret is shown as.
+/// Replaces a secret in output.
 pub(super) const HIDDEN: &str = "(hidden)";
 
 impl RawConfig {
-    /// Fills in what nobody has set. `host_name` names the node.
+    /// Fills in the keys that are not set. `host_name` names the node.
     pub(super) fn with_defaults(mut self, host_name: &str) -> Self {
         let text = |value: &mut String, default: &str| {
             if value.is_empty() {
@@ -72,7 +72,7 @@ impl RawConfig {
     /// With all defaults, and without secrets.
     pub(super) fn shown(self, host_name: &str) -> Self {
         let mut shown = self.with_defaults(host_name);
-        // What was warned of has been told already.
+        // The warnings have been reported already.
         bound(&mut shown, &mut Vec::new());
         for raised in [&mut shown.retry_interval, &mut shown.broadcast_timeout] {
             raised.0 = raised.0.max(SHORTEST);

@@ -1,4 +1,4 @@
-//! The keys that only files have. They are not in [`RawConfig`](super::RawConfig), which is public and
+//! The keys that have no flag of their own. They are not in [`RawConfig`](super::RawConfig), which is public and
 //! cannot gain fields. `discovery`, `signing` and `state` validate their own.
 
 use std::collections::BTreeMap;
@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::de::Error as _;
 use serde_json::{Map, Value};
+use serf_core::tags::FORGET_AFTER;
 
 use super::discovery::RawTemplate;
 use super::effective::HIDDEN;
@@ -18,6 +19,9 @@ use crate::service::Definition;
 
 /// From what every IPv4 path can carry to the largest UDP payload.
 const PACKET_SIZES: RangeInclusive<usize> = 508..=65_507;
+
+/// Peers keep a departed member at least this long.
+const MIN_FORGET_AFTER: Duration = Duration::from_secs(10);
 
 config! {
     /// The keys of one source. Empty and zero values count as not set.
@@ -31,6 +35,8 @@ config! {
         dns_addr: String,
         dns_domain: String,
         http_auth: String,
+        http_hosts: Vec<String>,
+        forget_after: GoDuration,
         handler_wait: GoDuration,
         handler_timeout: GoDuration,
         packet_size: Option<usize>,
@@ -100,6 +106,23 @@ impl Extensions {
             Duration::ZERO => Ok(()),
             time => super::detection::tune(protocol, time),
         }
+    }
+
+    /// Returns the tag that asks peers to reap this member early, if `forget_after` is set.
+    pub(crate) fn forget_tag(&self) -> Result<Option<(String, String)>, String> {
+        let time = self.forget_after;
+        if time.0.is_zero() {
+            return Ok(None);
+        }
+        if time.0 < MIN_FORGET_AFTER {
+            return Err(format!(
+                "Invalid forget_after: {time} (expected at least 10s)"
+            ));
+        }
+        Ok(Some((
+            FORGET_AFTER.to_owned(),
+            time.0.as_secs().to_string(),
+        )))
     }
 
     pub(crate) fn patience(&self) -> Patience {

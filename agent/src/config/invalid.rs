@@ -1,38 +1,38 @@
-//! What can be wrong with a configuration.
+//! The errors of a configuration.
 
 use serf_core::Versions;
 use serf_core::keyring::KeyringError;
 
 use crate::handler::InvalidScript;
 
-/// A configuration that makes no sense. The text says what is accepted.
+/// An invalid configuration. The message states what is expected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidConfig {
-    /// Two settings that exclude each other, in words that operators know.
+    /// Two settings that exclude each other.
     #[error("Failed to setup the Serf agent: {0}")]
     Conflict(&'static str),
-    /// Another profile.
+    /// An unknown profile.
     #[error("Unknown profile: {0} (expected lan, wan or local)")]
     Profile(String),
-    /// Another level.
+    /// An unknown log level.
     #[error("Invalid log level: {0}. Valid log levels are: [TRACE DEBUG INFO WARN ERR]")]
     LogLevel(String),
-    /// Another format.
+    /// An unknown log format.
     #[error("Invalid log_format: '{0}' (expected text or json)")]
     LogFormat(String),
-    /// Another choice of wires.
+    /// An unknown wire format.
     #[error("Invalid wire: '{0}' (expected auto, native or memberlist)")]
     Wire(String),
-    /// Another runtime, or one that is not in this build; says which are accepted.
+    /// A runtime that is unknown, or not in this build.
     #[error("Invalid runtime: {0}")]
     Runtime(String),
-    /// Another facility.
+    /// An unknown syslog facility.
     #[error(
         "Syslog setup failed: invalid syslog facility: {0} (expected KERN, USER, MAIL, DAEMON, \
          AUTH, SYSLOG, LPR, NEWS, UUCP, CRON, AUTHPRIV, FTP or LOCAL0 to LOCAL7)"
     )]
     SyslogFacility(String),
-    /// Another protocol version, in words that operators know.
+    /// An unsupported protocol version.
     #[error(
         "Failed to start the Serf agent: Error creating Serf: Protocol version '{version}' too \
          {how}. Must be in range: [{min}, {max}]"
@@ -47,13 +47,13 @@ pub enum InvalidConfig {
         /// The newest.
         max: u8,
     },
-    /// An event handler that makes no sense.
+    /// An invalid event handler.
     #[error(transparent)]
     EventHandler(#[from] InvalidScript),
     /// A number out of bounds.
     #[error("Invalid {key}: {value} (expected {min} to {max} {unit})")]
     OutOfBounds {
-        /// Which.
+        /// The key.
         key: &'static str,
         /// As given.
         value: i64,
@@ -61,30 +61,30 @@ pub enum InvalidConfig {
         min: i64,
         /// The most that is accepted.
         max: i64,
-        /// Of what.
+        /// The unit of the numbers.
         unit: &'static str,
     },
     /// A duration out of bounds.
     #[error("Invalid {key}: {value} (expected a duration up to 720h0m0s)")]
     Duration {
-        /// Which.
+        /// The key.
         key: &'static str,
         /// As given.
         value: crate::duration::GoDuration,
     },
-    /// No key.
+    /// An invalid encryption key.
     #[error("Invalid encryption key: {0} (expected 16, 24 or 32 bytes in base64)")]
     EncryptionKey(#[from] KeyringError),
-    /// No label.
+    /// A label that is too long, with its length in bytes.
     #[error("Invalid label: {0} bytes long (expected at most 255)")]
     Label(usize),
     /// A cluster name that mDNS cannot carry.
     #[error("Invalid discover: '{0}' (expected a name of 1 to 25 bytes without dots)")]
     Discover(String),
-    /// No address.
+    /// A malformed address.
     #[error("Invalid {what} address: '{text}' (expected ip, ip:port, [v6] or [v6]:port)")]
     Address {
-        /// Which.
+        /// The setting.
         what: &'static str,
         /// As given.
         text: String,
@@ -94,7 +94,7 @@ pub enum InvalidConfig {
     Interface {
         /// As given.
         name: String,
-        /// Those there are.
+        /// The available interfaces.
         known: String,
     },
     /// The interface does not have the address to bind.
@@ -102,9 +102,9 @@ pub enum InvalidConfig {
     NotOnInterface {
         /// The interface.
         name: String,
-        /// What it should have.
+        /// The address to bind.
         ip: String,
-        /// What it has.
+        /// Its addresses.
         known: String,
     },
 }

@@ -55,7 +55,7 @@ macro_rules! config {
         }
 
         impl $name {
-            /// Lets a later configuration add to this one: its scalars win unless they are
+            /// Merges a later configuration into this one: its scalars win unless they are
             /// empty, zero or false, its tags win key by key, its lists are appended.
             #[must_use]
             $vis fn merge(mut self, later: Self) -> Self {

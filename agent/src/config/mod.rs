@@ -1,5 +1,5 @@
-//! The agent's configuration: from flags and files, as they are written ([`RawConfig`]), to what
-//! the agent runs on ([`Settings`]).
+//! The agent's configuration: flags, files and variables as they are written ([`RawConfig`]), and the
+//! validated result ([`Settings`]).
 
 mod address;
 mod detection;
@@ -7,6 +7,7 @@ mod discovery;
 mod document;
 mod effective;
 mod extensions;
+mod inline;
 mod invalid;
 mod merge;
 mod object;

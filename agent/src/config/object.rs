@@ -1,4 +1,4 @@
-//! The JSON object of a configuration file, as generously read as by the reference system.
+//! The JSON object of a configuration file, read as leniently as by HashiCorp Serf.
 
 use serde::Serialize;
 use serde::de::{DeserializeOwned, Error as _};
@@ -7,20 +7,20 @@ use serf_tokio::files::{explain, json_text};
 
 use crate::duration::GoDuration;
 
-/// Keys of newer versions of the reference system that choose what there is no choice of here. The first
-/// one as its own documentation writes it.
+/// Keys of newer versions of HashiCorp Serf that have no effect here. Its documentation uses the first
+/// spelling.
 const NEWER: &[&str] = &["msgpackusenewtimeformat", "msgpack_use_new_time_format"];
 
-/// What a file says.
+/// The content of a file.
 #[derive(Debug)]
 pub(super) struct Object {
     /// With keys in lower case, and without `null`.
     pub(super) given: Map<String, Value>,
-    /// What else was there and counts for nothing, in words for the operator.
+    /// Warnings about the parts that were ignored.
     pub(super) passed_over: Vec<String>,
 }
 
-/// The text of a file that people write.
+/// Decodes a file that a person has written.
 pub(super) fn text(bytes: &[u8]) -> serde_json::Result<&str> {
     json_text(bytes).map_err(serde_json::Error::custom)
 }
@@ -28,7 +28,7 @@ pub(super) fn text(bytes: &[u8]) -> serde_json::Result<&str> {
 /// Reads the first JSON object of a text.
 ///
 /// # Errors
-/// There is none. Says what people may have put there instead.
+/// Fails if there is none, and names the likely cause.
 pub(super) fn object(given: &str) -> serde_json::Result<Object> {
     let given = text(given.as_bytes())?;
     let mut values = Deserializer::from_str(given).into_iter::<Option<Map<String, Value>>>();
@@ -104,7 +104,7 @@ pub(super) fn keys(config: &impl Serialize) -> Map<String, Value> {
     value.as_object().cloned().unwrap_or_default()
 }
 
-/// What a configuration says that has only this key.
+/// Deserialises a configuration that has only this key.
 ///
 /// # Errors
 /// A value of the wrong type, or an unknown key in it. The text begins with the place, such as
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_passed_over_is_told() {
+    fn ignored_parts_cause_a_warning() {
         for (text, word) in [
             ("{\"a\": 1}\n\n{\"b\": 2}", "line 1"),
             ("{\n\"a\": 1} and more", "line 2"),
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_object_names_the_cause() {
+    fn a_file_without_an_object_is_refused_with_the_cause() {
         for (text, words) in [
             ("", "empty"),
             ("```\n{}\n```", "Markdown"),

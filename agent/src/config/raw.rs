@@ -11,7 +11,7 @@ use super::object::{alone, object, text, tidy};
 use crate::duration::GoDuration;
 
 config! {
-    /// What one source of configuration says: a file, or all flags together. Absent keys are
+    /// One source of configuration: a file, or all flags together. Absent keys are
     /// empty, zero or false, which counts as not set.
     pub struct RawConfig {
         /// Name of the node.
@@ -26,7 +26,7 @@ config! {
         bind: String,
         /// Network interface to bind to.
         interface: String,
-        /// Address to tell others.
+        /// Address to advertise.
         advertise: String,
         /// Cluster name for mDNS.
         discover: String,
@@ -48,9 +48,9 @@ config! {
         event_handlers: Vec<String>,
         /// Addresses to join at the start, or fail.
         start_join: Vec<String>,
-        /// Deliver user events of the past on joins.
+        /// Replay past user events on joins.
         replay_on_join: bool,
-        /// Where to keep what a restart needs.
+        /// Path of the snapshot.
         snapshot_path: String,
         /// Leave on SIGTERM.
         leave_on_terminate: bool,
@@ -62,13 +62,13 @@ config! {
         reconnect_timeout: GoDuration,
         /// How long a member that left is remembered.
         tombstone_timeout: GoDuration,
-        /// Do not settle by vote who holds a name that two claim.
+        /// Do not resolve name conflicts by vote.
         disable_name_resolution: bool,
         /// Also log to syslog.
         enable_syslog: bool,
         /// Facility for syslog.
         syslog_facility: String,
-        /// Addresses to join, again and again until it works.
+        /// Addresses to join in the background, with retries.
         retry_join: Vec<String>,
         /// How often to try again; 0 or less means for ever.
         retry_max_attempts: i64,
@@ -76,49 +76,49 @@ config! {
         retry_interval: GoDuration,
         /// Rejoin after a leave.
         rejoin_after_leave: bool,
-        /// Without effect, as in the reference system.
+        /// Has no effect, as in HashiCorp Serf.
         enable_compression: bool,
         /// Address of a statsite server.
         statsite_addr: String,
         /// Address of a statsd server.
         statsd_addr: String,
-        /// Bytes a query response may have.
+        /// Size limit of a query response, in bytes.
         query_response_size_limit: i64,
-        /// Bytes a query may have.
+        /// Size limit of a query, in bytes.
         query_size_limit: i64,
-        /// Bytes a user event may have.
+        /// Size limit of a user event, in bytes.
         user_event_size_limit: i64,
-        /// Longest wait for a message to have been spread.
+        /// Maximum wait for a broadcast to be sent.
         broadcast_timeout: GoDuration,
-        /// Keep no network coordinates. In the reference system this has no effect.
+        /// Keep no network coordinates. In HashiCorp Serf this has no effect.
         disable_coordinates: bool,
-        /// Without effect, as in the reference system.
+        /// Has no effect, as in HashiCorp Serf.
         validate_node_names: bool,
         /// Details of mDNS.
         mdns: Mdns,
-        /// Label of the cluster; whoever has another one is not heard. Ours, as are those below.
+        /// Cluster label; traffic with another is ignored. This key and the following are extensions.
         label: String,
         /// How long an agent whose machine refuses connections may take to start again.
         refusal_timeout: GoDuration,
-        /// Which wires to speak: auto, native or memberlist.
+        /// Wire formats to use: auto, native or memberlist.
         wire: String,
-        /// Send everything as it is: nothing is compressed.
+        /// Do not compress traffic.
         disable_compression: bool,
-        /// With a key, also accept what is not encrypted.
+        /// Accept plaintext even when a key is set.
         accept_unencrypted: bool,
-        /// With a key, still send what is not encrypted.
+        /// Send plaintext even when a key is set.
         send_unencrypted: bool,
         /// Address for metrics and health over HTTP.
         http_addr: String,
         /// How log lines are printed: text or json.
         log_format: String,
-        /// Where to journal everything that goes into the node.
+        /// Path of the journal of the node's inputs.
         record: String,
-        /// Bytes that a file of the journal may have.
+        /// Size at which the journal rotates, in bytes.
         record_size: i64,
-        /// Files of the journal that are kept.
+        /// Number of journal files to keep.
         record_files: i64,
-        /// What the node runs on: tokio, smol or glommio.
+        /// Async runtime of the node: tokio, smol or glommio.
         runtime: String,
     }
 }
@@ -144,12 +144,12 @@ impl Merge for Mdns {
 /// A configuration file that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigFileError {
-    /// The system gave no content.
+    /// The file cannot be read.
     #[error("Error reading '{path}': {source}")]
     Read {
         /// Which file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The I/O error.
         source: std::io::Error,
     },
     /// The content is wrong.
@@ -163,9 +163,8 @@ pub enum ConfigFileError {
 }
 
 impl RawConfig {
-    /// Reads one JSON object. Keys are taken in any case; `null` stands for a key that is not set,
-    /// and for the empty value of a tag; of `5.9` counts 5. What HashiCorp's agent passes over is
-    /// passed over, such as text behind the object.
+    /// Reads one JSON object. Keys are case-insensitive, `null` stands for an absent key or an empty
+    /// tag, and `5.9` counts as 5. Text after the object is ignored, as by HashiCorp's agent.
     ///
     /// # Errors
     /// No JSON object, an unknown key, or a value of the wrong type: the key is named.
@@ -183,7 +182,7 @@ impl RawConfig {
             }
         }
         let mut config = Self::default();
-        // One by one, as an error in a value does not tell of which key.
+        // One at a time, so that an error can name its key.
         for (key, value) in given {
             config = config.merge(alone(&key, whole(value))?);
         }
@@ -239,7 +238,7 @@ pub(super) fn read(path: &Path) -> Result<Zeroizing<String>, ConfigFileError> {
     Ok(Zeroizing::new(text.to_owned()))
 }
 
-/// A number without its fraction, or the largest there is instead of one that is larger.
+/// Truncates a number to an integer, saturating at the bounds.
 fn whole(value: Value) -> Value {
     match value.as_f64() {
         Some(number) if !value.is_i64() => Value::from(number as i64),
@@ -276,14 +275,14 @@ mod tests {
     }
 
     #[test]
-    fn null_is_as_if_the_key_were_not_there() {
+    fn null_counts_as_an_absent_key() {
         let text =
             r#"{"node_name": null, "Tags": null, "start_join": null, "mdns": {"interface": null}}"#;
         assert_eq!(config(text), RawConfig::default());
     }
 
     #[test]
-    fn values_are_taken_as_generously_as_by_the_reference() {
+    fn values_are_read_as_leniently_as_by_hashicorp_serf() {
         let read = config(r#"{"tags": {"a": null}, "protocol": 5.0}"#);
         assert_eq!(read.tags["a"], "");
         assert_eq!(read.protocol, 5);

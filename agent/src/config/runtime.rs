@@ -5,7 +5,7 @@ use std::str::FromStr;
 /// A runtime that the loop of the node runs on. Everything else of the agent runs on tokio.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Runtime {
-    /// The one of the agent itself.
+    /// The agent's own runtime.
     #[default]
     Tokio,
     /// smol's global executor, on a thread of its own.
@@ -17,7 +17,7 @@ pub enum Runtime {
 }
 
 impl Runtime {
-    /// Those of this build, by the words for them in configuration.
+    /// The runtimes of this build, with their names in the configuration.
     pub const ALL: &'static [(&'static str, Self)] = &[
         ("tokio", Self::Tokio),
         #[cfg(feature = "smol")]
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_runtime_is_one_of_this_build_or_the_refusal_says_which_are() {
+    fn an_unavailable_runtime_is_refused_with_the_available_ones() {
         assert_eq!("tokio".parse(), Ok(Runtime::Tokio));
         for name in ["smol", "glommio", "async-std"] {
             let known = Runtime::ALL.iter().any(|(known, _)| *known == name);

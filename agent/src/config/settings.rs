@@ -21,19 +21,19 @@ pub(super) const WITHOUT_EFFECT: &[&str] = &["enable_compression", "validate_nod
 /// The shortest broadcast timeout and retry interval.
 pub(super) const SHORTEST: Duration = Duration::from_secs(1);
 
-/// The longest duration for anything: the protocol measures no longer ones.
+/// The longest duration that the protocol supports.
 const LONGEST: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// The most bytes that a user event, a query or a response can be allowed to have.
+/// The highest size limit of a user event, query or response, in bytes.
 const MAX_SIZE: i64 = 9216;
 
-/// The bytes that a file of the journal can be allowed to have: 1 MiB to 1 TiB.
+/// The range of `record_size`: 1 MiB to 1 TiB.
 const JOURNAL_SIZES: [i64; 2] = [1 << 20, 1 << 40];
 
-/// The most files of the journal that can be kept: all are renamed whenever one is full.
+/// The highest `record_files`. Each rotation renames all files.
 const MAX_JOURNALS: i64 = 1000;
 
-/// What an agent runs on.
+/// The validated configuration of an agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     /// Name of the node.
@@ -42,7 +42,7 @@ pub struct Settings {
     pub tags: Tags,
     /// Address to bind for gossip, with its port.
     pub bind: String,
-    /// Address to tell others, with its port.
+    /// Address to advertise, with its port.
     pub advertise: Option<String>,
     /// The name of the timing profile.
     pub profile: String,
@@ -62,31 +62,31 @@ pub struct Settings {
     pub log_format: Format,
     /// Also log to syslog, as this facility.
     pub syslog: Option<Facility>,
-    /// Where to send metrics as statsd takes them.
+    /// Address of a statsd server.
     pub statsd_addr: Option<String>,
-    /// Where to send metrics as statsite takes them.
+    /// Address of a statsite server.
     pub statsite_addr: Option<String>,
     /// The key to encrypt gossip with, which is not kept anywhere else.
     pub keyring: Option<Keyring>,
     /// Where the keys are kept to encrypt gossip with. Never together with `keyring`.
     pub keyring_file: Option<PathBuf>,
-    /// Where it is kept what a restart needs.
+    /// Path of the snapshot.
     pub snapshot: Option<PathBuf>,
-    /// Find back into the cluster also after a leave.
+    /// Rejoin from the snapshot even after a leave.
     pub rejoin_after_leave: bool,
     /// The label of the cluster.
     pub label: Label,
-    /// Where tags are kept that are set while the agent runs.
+    /// Path of the file for tags that are set at run time.
     pub tags_file: Option<PathBuf>,
     /// The network interface to bind to: see [`Settings::bind_on`].
     pub interface: Option<String>,
-    /// Finding others by multicast.
+    /// Discovery of peers by mDNS.
     pub discover: Option<Discover>,
     /// Addresses to join at the start, or fail.
     pub start_join: Vec<String>,
     /// What to join in the background.
     pub retry_join: Join,
-    /// Deliver user events of the past on joins at the start and in the background.
+    /// Replay past user events when joining the seeds.
     pub replay_on_join: bool,
     /// Commands to run on events, in the order in which they run.
     pub event_handlers: Vec<EventScript>,
@@ -94,11 +94,11 @@ pub struct Settings {
     pub leave_on_terminate: bool,
     /// Do not leave on SIGINT.
     pub skip_leave_on_interrupt: bool,
-    /// Where everything that goes into the node is journalled, and how much of that is kept.
+    /// Path and limits of the journal of the node's inputs.
     pub record: Option<(PathBuf, JournalLimits)>,
-    /// What the node runs on.
+    /// Async runtime of the node.
     pub runtime: Runtime,
-    /// What the operator should know about the configuration.
+    /// Warnings for the operator.
     pub warnings: Vec<String>,
 }
 
@@ -116,7 +116,7 @@ pub struct Join {
 /// Finding members on the local network.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Discover {
-    /// Who shares this name, joins.
+    /// Agents with the same name join each other.
     pub cluster: String,
     /// The network interface to use; all, if none is given.
     pub interface: Option<String>,
@@ -184,7 +184,7 @@ impl Settings {
             .wire
             .parse()
             .map_err(|_| InvalidConfig::Wire(raw.wire.clone()))?;
-        // A role alone has no room to say that a node understands the native wire.
+        // Metadata that is only a role cannot advertise the native wire format.
         if protocol_version < 3 {
             if protocol.wires == Wires::Native {
                 return Err(InvalidConfig::Conflict(
@@ -273,7 +273,7 @@ impl Settings {
     }
 }
 
-/// Brings what the reference system takes, and this one does not, to the nearest that it does.
+/// Clamps values that HashiCorp Serf accepts but that are out of range here.
 pub(super) fn bound(raw: &mut RawConfig, warnings: &mut Vec<String>) {
     let longest = GoDuration(LONGEST);
     for (key, given) in [
@@ -300,7 +300,7 @@ pub(super) fn bound(raw: &mut RawConfig, warnings: &mut Vec<String>) {
         ("user_event_size_limit", &mut raw.user_event_size_limit),
     ] {
         let nearest = (*given).clamp(1, MAX_SIZE);
-        // Of these alone the reference system refuses one that is too large.
+        // This is the only one that HashiCorp Serf refuses if it is too large.
         let refused = key == "user_event_size_limit" && *given > MAX_SIZE;
         if nearest != *given && !refused {
             let how = if *given > nearest { "high" } else { "low" };
@@ -326,7 +326,7 @@ fn exclude_each_other(raw: &RawConfig) -> Result<(), InvalidConfig> {
     Ok(())
 }
 
-/// Warns of what can be set and changes nothing.
+/// Warns of settings that have no effect.
 fn warn(raw: &RawConfig, warnings: &mut Vec<String>) {
     let set = raw.set_keys();
     if raw.rejoin_after_leave && raw.snapshot_path.is_empty() {
@@ -371,7 +371,7 @@ fn discover(
         }
         return Ok(None);
     }
-    // With what goes in front, as much as a service name may have.
+    // Together with its prefix, a longer name would exceed the limit of a service name.
     if cluster.len() > 25 || cluster.contains('.') {
         let invalid = InvalidConfig::Discover(cluster);
         warnings.push(format!("Warning: discovery is disabled. {invalid}"));
@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_are_those_of_the_reference() {
+    fn defaults_equal_those_of_hashicorp_serf() {
         let settings = settings("{}").unwrap();
         assert_eq!(settings.node_name, "host");
         assert_eq!(settings.bind, "0.0.0.0:7946");
@@ -475,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_nothing_is_warned_of() {
+    fn a_setting_without_effect_causes_a_warning() {
         for (text, word) in [
             (r#"{"rejoin_after_leave": true}"#, "RejoinAfterLeave"),
             (r#"{"enable_compression": true}"#, "enable_compression"),
@@ -517,7 +517,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_reference_takes_is_brought_within_bounds_with_a_warning() {
+    fn values_that_hashicorp_serf_accepts_are_clamped_with_a_warning() {
         for (text, words) in [
             (r#"{"reconnect_timeout": "8760h"}"#, "Setting to 720h0m0s"),
             (r#"{"query_size_limit": 16384}"#, "Setting to 9216"),
@@ -536,7 +536,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_choices_are_named_with_the_right_ones() {
+    fn an_invalid_choice_is_refused_with_the_valid_ones() {
         let error = |text: &str| settings(text).unwrap_err();
         assert!(error(r#"{"profile": "x"}"#).contains("Unknown profile: x"));
         assert!(error(r#"{"log_level": "x"}"#).starts_with("Invalid log level: X."));

@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused_with_what_is_accepted() {
+    fn invalid_settings_are_refused_with_the_expected_values() {
         let error = |text: &str| {
             raw(text)
                 .unwrap()

@@ -22,14 +22,17 @@ pub(super) async fn start(
         .map_err(|error| format!("Error starting HTTP listener: listen tcp {addr}: {error}"))?;
     let shown = shown_addr(addr, listener.local_addr().ok());
     tracing::info!(target: "agent", "HTTP listener at {shown}");
+    let mut names = http::names(agent.handle.name(), addr, discovery.dns.as_ref());
+    names.extend_from_slice(&discovery.http_hosts);
     let access = Access {
         token: match &demo {
             Some(demo) => demo.token.clone(),
             None => discovery.http_auth.clone(),
         },
-        names: http::names(agent.handle.name(), addr, discovery.dns.as_ref()),
+        names,
     };
     let (for_health, for_metrics) = (Arc::clone(agent), Arc::clone(agent));
+    let for_readiness = Arc::clone(agent);
     let backend = Backend {
         snapshots: agent.catalogue().snapshots(),
         stories: Arc::clone(&agent.stories),
@@ -39,6 +42,7 @@ pub(super) async fn start(
         node: agent.handle.clone(),
         announcer: Arc::clone(&agent.announcer),
         health: Box::new(move |stats| for_health.health(stats)),
+        unready_reasons: Box::new(move |stats| for_readiness.unready_reasons(stats)),
         metrics: Box::new(move |stats| for_metrics.read(stats)),
         demo,
     };

@@ -23,9 +23,10 @@ use crate::handler::Handlers;
 use crate::log::{Format, Log};
 use crate::printer::{self, STDERR, STDOUT};
 use crate::rpc_server;
+use crate::seeds::SeedList;
 use crate::service::{Announcement, Services};
 use crate::syslog::Syslog;
-use crate::telemetry::{self, Sinks};
+use crate::telemetry::{self, Sinks, StateUsage};
 use crate::template::Templates;
 use crate::{dns, mdns};
 
@@ -168,7 +169,14 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
         tokio::spawn(key_age::watch(Arc::clone(&agent)));
     }
     tokio::spawn(reaper::run());
-    if settings.statsd_addr.is_some() || settings.statsite_addr.is_some() {
+    let pushes_metrics = settings.statsd_addr.is_some() || settings.statsite_addr.is_some();
+    if (pushes_metrics || settings.http_addr.is_some())
+        && let Ok(states) = agent.handle.states().await
+    {
+        let usage = StateUsage::new(states, agent.handle.name().clone(), &settings.protocol);
+        agent.telemetry.watch_state(usage);
+    }
+    if pushes_metrics {
         let sinks = Sinks {
             statsd: settings.statsd_addr.clone(),
             statsite: settings.statsite_addr.clone(),
@@ -209,7 +217,8 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
 
     if let Some((addr, domain)) = &discovery.dns {
         let (snapshots, node) = (agent.catalogue().snapshots(), agent.handle.clone());
-        dns::start(&listen_addr(addr), domain, snapshots, node)
+        let counters = agent.telemetry.dns();
+        dns::start(&listen_addr(addr), domain, snapshots, node, counters)
             .await
             .map_err(|error| format!("Error starting DNS listener: listen {addr}: {error}"))?;
     }
@@ -235,9 +244,12 @@ async fn join_all(
     retry_join: Join,
     replay: bool,
 ) -> Result<(), String> {
+    let mut start_join = SeedList::new(&start_join)?;
+    let retry_seeds = SeedList::new(&retry_join.addrs)?;
     if !start_join.is_empty() {
         console.status(&format!("Joining cluster...(replay: {replay})"));
-        let joined = agent.join(&start_join, replay).await;
+        start_join.refresh().await;
+        let joined = agent.join(&start_join.addresses(), replay).await;
         let joined = joined.map_err(|error| join::describe(&error))?;
         let count = joined.contacted.len();
         console.info(&format!(
@@ -249,7 +261,7 @@ async fn join_all(
     agent.log.release();
     supervisor::ready();
     tokio::spawn(supervisor::watch(agent.handle.clone()));
-    let joined = join::follow_seeds(&agent, &start_join, &retry_join, replay).await;
+    let joined = join::follow_seeds(&agent, start_join, retry_seeds, &retry_join, replay).await;
     if joined.is_ok() {
         std::future::pending().await
     }

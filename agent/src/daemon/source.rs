@@ -11,6 +11,7 @@ use serf_tokio::files::{load_keyring, load_tags};
 use crate::agent::announcer::OwnTags;
 use crate::config::{Discovery, Document, RawConfig, Settings, check_listener, interfaces};
 use crate::handler::Patience;
+use crate::seeds::SeedList;
 use crate::signing::Policy;
 
 /// The keys that a running agent takes over.
@@ -19,6 +20,7 @@ const APPLIED_AT_ONCE: &[&str] = &[
     "tags",
     "tags_file",
     "role",
+    "forget_after",
     "event_handlers",
     "services",
     "templates",
@@ -38,6 +40,8 @@ const APPLIED_AT_ONCE: &[&str] = &[
 pub(crate) struct Source {
     /// Files and directories, in the order of the command line.
     pub(crate) paths: Vec<PathBuf>,
+    /// The settings of the environment and of `-set`, which override the files.
+    pub(crate) inline: Document,
     /// What the flags say; they come last.
     pub(crate) flags: RawConfig,
 }
@@ -132,6 +136,9 @@ impl Source {
         extensions.tune(&mut settings.protocol)?;
         let limit = extensions.state_limit();
         settings.protocol.state_size_limit = limit.map_err(|why| setup(&why))?;
+        SeedList::new(&settings.start_join)?;
+        SeedList::new(&settings.retry_join.addrs)?;
+        settings.tags.extend(extensions.forget_tag()?);
         let configured_tags = settings.tags.clone();
         if let Some(path) = &settings.tags_file {
             let restored = load_tags(path).map_err(|error| setup(&error))?;
@@ -197,6 +204,7 @@ impl Source {
         for path in &self.paths {
             all = all.merge(Document::from_path(path).map_err(|error| error.to_string())?);
         }
+        all = all.merge(self.inline.clone());
         all.config = all.config.merge(self.flags.clone());
         Ok(all)
     }
@@ -241,6 +249,7 @@ mod tests {
     fn loaded(text: &str) -> Loaded {
         let source = Source {
             paths: Vec::new(),
+            inline: Document::default(),
             flags: RawConfig::from_json(text).unwrap(),
         };
         source.read().unwrap()

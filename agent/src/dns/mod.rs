@@ -26,6 +26,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::catalogue::{Snapshots, Trust};
 use crate::connection_limit::ConnectionLimit;
 use crate::distance::{DISTANCE_LIFETIME, DistanceCache, Distances};
+use crate::telemetry::DnsCounters;
 use crate::worker;
 use answer::{Transport, answer};
 use zone::Zone;
@@ -54,6 +55,7 @@ struct Server {
     distances: watch::Sender<Arc<Distances>>,
     cache: Mutex<Cache>,
     connections: ConnectionLimit,
+    counters: Arc<DnsCounters>,
 }
 
 /// Refreshed by queries, so an idle server does no work.
@@ -69,6 +71,7 @@ pub(crate) async fn start(
     domain: &str,
     snapshots: Snapshots,
     node: Handle,
+    counters: Arc<DnsCounters>,
 ) -> io::Result<()> {
     let listener = TcpListener::bind(addr).await?;
     // Both use the same port, even if the system chose it.
@@ -85,6 +88,7 @@ pub(crate) async fn start(
         distances: watch::Sender::default(),
         cache: Mutex::default(),
         connections: ConnectionLimit::new(worker::descriptors() / 16),
+        counters,
     });
     runtime.spawn(Arc::clone(&server).serve_udp(socket));
     runtime.spawn(server.serve_tcp(listener));
@@ -108,7 +112,9 @@ impl Server {
             .take_if(|zone| !zone.is_current(&snapshot, &distances));
         let index = || Zone::new(&self.domain, self.bound, &snapshot, distances);
         let zone = cache.zone.get_or_insert_with(index);
-        answer(query, zone, snapshot.trust != Trust::Alone, transport)
+        let reply = answer(query, zone, snapshot.trust != Trust::Alone, transport)?;
+        self.counters.count(&reply);
+        Some(reply)
     }
 
     async fn measure(self: Arc<Self>) {

@@ -9,7 +9,6 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serf_tokio::{AnswerError, Handle, RespondError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;
-use tokio::process::Command;
 use tokio::time::Instant;
 
 use super::invocation;
@@ -27,15 +26,24 @@ const AFTERWARDS: Duration = Duration::from_millis(500);
 /// How long a handler that was told to end may take for that.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// Runs a handler to its end, and logs how that went. What it prints answers a query, unless it
-/// fails; true if that was too large. One that takes longer than `limit` is ended, with everything that it started.
+/// How a run ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Succeeded,
+    /// It succeeded, but its output exceeds the size limit of a response.
+    ResponseTooLarge,
+    Failed,
+}
+
+/// Runs a handler and logs the result. If it succeeds, its output answers a query. After `limit` it is
+/// terminated, together with the processes that it started.
 pub(super) async fn invoke(
     command: &str,
     limit: Option<Duration>,
     node: &Handle,
     local: &Local,
     event: &AgentEvent,
-) -> bool {
+) -> Outcome {
     let mut output = Tail::default();
     let ended = {
         let running = execute(command, limit, local, event, &mut output);
@@ -68,14 +76,17 @@ pub(super) async fn invoke(
             for line in text.trim_end().split('\n') {
                 tracing::debug!(target: "agent", "Event '{kind}' script output: {line}");
             }
-            answer(node, event, output.bytes()).await
+            match answer(node, event, output.bytes()).await {
+                true => Outcome::ResponseTooLarge,
+                false => Outcome::Succeeded,
+            }
         }
         Some(failure) => {
             for line in text.lines() {
                 tracing::warn!(target: "agent", "Event '{kind}' script output: {line}");
             }
             tracing::error!(target: "agent", "Error invoking script '{command}': {failure}");
-            false
+            Outcome::Failed
         }
     }
 }
@@ -117,9 +128,8 @@ async fn execute(
     // One pipe for both, so that what is printed stays in order.
     let (write, mut read) = pipe::pipe()?;
     let write: OwnedFd = write.into_blocking_fd()?;
-    let mut shell = Command::new("/bin/sh");
+    let mut shell = crate::shell::command(command)?;
     shell
-        .args(["-c", command])
         .envs(invocation::variables(local, event))
         .stdin(Stdio::piped())
         .stdout(write.try_clone()?)

@@ -84,6 +84,10 @@ impl Queue {
     /// Returns the numbers of each command that is configured or has lost a job.
     pub(super) fn stats(&self) -> BTreeMap<Arc<str>, HandlerStats> {
         let mut stats = self.losses.clone();
+        for (command, stats) in &mut stats {
+            // A handler that was removed can never succeed again.
+            stats.failing &= self.scripts.iter().any(|it| it.command == **command);
+        }
         for script in &self.scripts {
             stats.entry(script.command.as_str().into()).or_default();
         }
@@ -92,6 +96,15 @@ impl Queue {
             (stats.waiting, stats.slow_since) = (lane.backlog.len(), lane.slow_since);
         }
         stats
+    }
+
+    /// Records the result of a run.
+    pub(super) fn record_run(&mut self, command: &Arc<str>, failed: bool) {
+        if failed || self.losses.contains_key(command) {
+            let stats = self.losses.entry(Arc::clone(command)).or_default();
+            stats.failures += u64::from(failed);
+            stats.failing = failed;
+        }
     }
 
     pub(super) fn drop_event(&mut self, event: &AgentEvent, command: &str, why: &str) {

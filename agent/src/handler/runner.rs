@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::EventScript;
 use super::backlog::Job;
-use super::command::{self, Local};
+use super::command::{self, Local, Outcome};
 use super::queue::Queue;
 use crate::event::AgentEvent;
 use crate::store::flush_unless_failing;
@@ -238,12 +238,16 @@ impl Handlers {
             (state.local.clone(), state.patience.limit)
         };
         let began = Instant::now();
-        let too_large = command::invoke(&job.command, limit, node, &local, &job.event).await;
+        let outcome = command::invoke(&job.command, limit, node, &local, &job.event).await;
         telemetry.measure("agent.invoke", "script", &job.command, began.elapsed());
         self.update(|state, batch| {
             job.delete(batch);
             state.queue.schedule.finish(&job.command, Instant::now());
+            state
+                .queue
+                .record_run(&job.command, outcome == Outcome::Failed);
             let number = job.order.0;
+            let too_large = outcome == Outcome::ResponseTooLarge;
             state.too_large.extend(too_large.then_some(number));
             if state.queue.schedule.has_query(number) {
                 return None;

@@ -1,4 +1,4 @@
-//! What is answered, and in which form.
+//! Responses and their formats.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -13,17 +13,17 @@ use hyper::header::{
 use hyper::{Response, StatusCode};
 use serde::Serialize;
 
-/// An answer that is there, or one of which the parts come one after another.
+/// A response whose body is complete or streamed.
 pub(super) type Reply = Response<Body>;
 type Body = Either<Full<Bytes>, Channel<Bytes, Infallible>>;
 
-/// What has to go on for as long as the parts come.
+/// The task that produces a streamed body.
 pub(super) type Long = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// How long a client may take for the next part before it is given up.
+/// How long a client may take to read the next part before it is disconnected.
 pub(super) const STALLED: Duration = Duration::from_secs(30);
 
-/// Parts that may wait for a client.
+/// How many parts are buffered for a client.
 pub(super) const WAITING: usize = 16;
 
 pub(super) struct Answer {
@@ -58,7 +58,7 @@ pub(super) async fn deliver(client: &mut Sender<Bytes>, part: impl Into<Bytes>) 
     matches!(sent, Ok(Ok(())))
 }
 
-/// Why something cannot be answered or done, for a person to act on.
+/// Returns an error response with a message for the operator.
 pub(super) fn failed(status: StatusCode, error: impl Into<String>) -> Reply {
     let error = error.into();
     json(status, &serde_json::json!({ "error": error }))
@@ -72,7 +72,7 @@ pub(super) fn json(status: StatusCode, value: &impl Serialize) -> Reply {
     respond(status, "application/json", written(value) + "\n")
 }
 
-/// JSON on one line. What others say does nothing on the terminal of those who read it there.
+/// Encodes JSON on one line. Control characters in remote input are escaped, so it is safe on a terminal.
 pub(super) fn written(value: &impl Serialize) -> String {
     let text = serde_json::to_string(value).expect("plain data has a JSON form");
     crate::text::json(&text).into_owned()
@@ -97,8 +97,7 @@ pub(super) fn respond(status: StatusCode, kind: &'static str, body: String) -> R
     of(status, kind, Either::Left(Full::new(Bytes::from(body))))
 }
 
-/// An answer of which the parts are still to come. It is over when the sender is dropped, and so is the
-/// connection.
+/// Returns a streamed response. Dropping the sender ends it and closes the connection.
 pub(super) fn stream(kind: &'static str, waiting: usize) -> (Reply, Sender<Bytes>) {
     let (sender, body) = Channel::new(waiting);
     let mut reply = of(StatusCode::OK, kind, Either::Right(body));

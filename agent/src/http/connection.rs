@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use super::answer::{Answer, STALLED};
 use super::limits::READ_TIMEOUT;
+use super::probes::HEALTH_PATHS;
 use super::routes::{Server, answer};
 use crate::connection_limit::ConnectionLimit;
 
@@ -107,7 +108,7 @@ async fn expired(mut activity: watch::Receiver<bool>, connections: &ConnectionLi
 
 /// Answers a request. Listings take turns; health checks and writes do not queue behind them.
 async fn respond(request: Request<Incoming>, server: &Server) -> Answer {
-    if request.method() == Method::POST || request.uri().path() == "/healthz" {
+    if request.method() == Method::POST || HEALTH_PATHS.contains(&request.uri().path()) {
         return answer(request, server).await;
     }
     let permit = Arc::clone(&server.limits.responses).acquire_owned().await;

@@ -13,9 +13,8 @@ use crate::rpc_server::same;
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
-/// The names of this machine, besides its addresses and `localhost`: of the node, also as its own name
-/// server has it, of the machine, and what `http_addr` calls it. `dns` is that server's address and
-/// domain.
+/// Returns the names that are accepted without configuration: the node's, the host's, the one in
+/// `http_addr`, and the node's in the agent's DNS zone. `dns` is that server's address and domain.
 pub(crate) fn names(node: &str, http_addr: &str, dns: Option<&(String, String)>) -> Vec<String> {
     let host = gethostname::gethostname().to_string_lossy().into_owned();
     let mut names = vec![node.to_owned(), host, name(http_addr).to_owned()];
@@ -28,7 +27,7 @@ pub(crate) fn names(node: &str, http_addr: &str, dns: Option<&(String, String)>)
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub(super) enum Denied {
     #[error(
-        "'{given}' is not a name of this agent: use its address or {own}, or send the token (http_auth)"
+        "'{given}' is not a name of this agent: use its address or {own}, or add the name to http_hosts"
     )]
     Host { given: String, own: String },
     #[error("requests from pages of other sites are refused")]
@@ -39,17 +38,18 @@ pub(super) enum Denied {
     Token,
 }
 
-/// What a request has to show.
+/// The conditions for a request.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Access {
-    /// The token of those who may change something; empty if nobody may.
+    /// The token for writes. If it is empty, all writes are refused.
     pub(crate) token: String,
-    /// Names of this machine, besides its addresses and `localhost`.
+    /// The accepted host names, besides IP addresses and `localhost`. `*.example.com` matches all
+    /// names below that domain.
     pub(crate) names: Vec<String>,
 }
 
 impl Access {
-    /// Whether this request may be answered. Links to a page may stand on any site.
+    /// Checks that a request may be answered. Any site may link to the page.
     pub(super) fn admit(&self, headers: &HeaderMap, is_page: bool) -> Result<(), Denied> {
         let host = text(headers, &HOST).unwrap_or_default();
         let trusted = host.is_empty() || self.is_own(name(host)) || self.knows_token(headers);
@@ -75,7 +75,7 @@ impl Access {
         Ok(())
     }
 
-    /// Whether this request may change something.
+    /// Checks that a request may write.
     pub(super) fn admit_change(&self, headers: &HeaderMap) -> Result<(), Denied> {
         if self.token.is_empty() {
             return Err(Denied::ReadOnly);
@@ -93,17 +93,28 @@ impl Access {
     }
 
     fn is_own(&self, name: &str) -> bool {
-        let own = || self.names.iter().any(|own| own.eq_ignore_ascii_case(name));
-        name.parse::<IpAddr>().is_ok() || name.eq_ignore_ascii_case("localhost") || own()
+        name.parse::<IpAddr>().is_ok()
+            || matches_name("localhost", name)
+            || self.names.iter().any(|own| matches_name(own, name))
+    }
+}
+
+/// Compares host names, ignoring case and a final dot.
+fn matches_name(pattern: &str, name: &str) -> bool {
+    let normalise = |text: &str| text.trim_end_matches('.').to_ascii_lowercase();
+    let (pattern, name) = (normalise(pattern), normalise(name));
+    match pattern.strip_prefix("*.") {
+        Some(domain) => name.ends_with(&format!(".{domain}")),
+        None => name == pattern,
     }
 }
 
 fn text<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Option<&'h str> {
-    // What is no text is no name of ours either.
+    // A value that is not text must match no name.
     headers.get(name).map(|it| it.to_str().unwrap_or("?"))
 }
 
-/// The name or address in `name:port`, `[address]:port`.
+/// Returns the host of `name:port` or `[address]:port`.
 fn name(host: &str) -> &str {
     match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next().unwrap_or_default(),
@@ -133,12 +144,12 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_answers_to_its_own_names_and_to_those_who_know_the_token() {
+    fn other_host_names_need_the_token() {
         for host in ["127.0.0.1:7374", "[::1]:80", "localhost", "WEB1:80"] {
             let own = access().admit(&headers(&[("host", host)]), false);
             assert_eq!(own, Ok(()), "{host}");
         }
-        // As after a name of another site was changed to lead here.
+        // This is what DNS rebinding looks like.
         let rebound = ("host", "evil.example:7374");
         for is_page in [false, true] {
             let refused = access()
@@ -152,13 +163,21 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_is_called_by_its_node_its_machine_its_zone_and_its_configuration() {
+    fn a_wildcard_matches_only_names_below_its_domain() {
+        assert!(matches_name("*.svc.local", "Serf.ns.svc.local."));
+        for name in ["svc.local", "evilsvc.local", "a.svc.local.evil.example"] {
+            assert!(!matches_name("*.svc.local", name), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_default_names_cover_the_node_the_zone_and_the_listen_address() {
         let dns = ("127.0.0.1:8600".to_owned(), "serf".to_owned());
         let found = names("n1", "serf.example:7374", Some(&dns));
         for name in ["n1", "serf.example", "n1.node.serf"] {
             assert!(found.iter().any(|it| it == name), "{found:?}");
         }
-        // Every address of the machine: no name at all, which is not to admit everything.
+        // A wildcard address has no name, and must not add an empty one.
         assert!(!names("n1", ":7374", None).contains(&String::new()));
     }
 
@@ -181,13 +200,13 @@ mod tests {
             let refused = access().admit(&headers(&[host, foreign]), false);
             assert!(refused.is_err(), "{foreign:?}");
         }
-        // A link to the page is no danger.
+        // A link to the page is harmless.
         let link = headers(&[host, ("sec-fetch-site", "cross-site")]);
         assert_eq!(access().admit(&link, true), Ok(()));
     }
 
     #[test]
-    fn only_the_token_changes_something_and_without_one_nobody_does() {
+    fn writes_need_the_token_and_are_refused_if_none_is_configured() {
         let with = |value: &str| headers(&[("authorization", value)]);
         assert_eq!(access().admit_change(&with("Bearer secret")), Ok(()));
         for wrong in ["Bearer secre", "Bearer ", "secret", "Basic secret"] {

@@ -2,6 +2,7 @@
 //!
 //! - `connection`, `limits`: accepting clients, and bounding what they hold
 //! - `routes`, `guard`, `params`, `answer`: from a request to its handler, and back
+//! - `probes`: metrics, health, liveness and readiness
 //! - `read`, `roster`, `page`: listings, from catalogue snapshots
 //! - `follow`, `watch`, `activity`: streams and history of changes
 //! - `send`, `services`: writes, which need the token
@@ -14,6 +15,7 @@ mod guard;
 mod limits;
 mod page;
 mod params;
+mod probes;
 mod read;
 mod roster;
 mod routes;
@@ -24,7 +26,7 @@ mod watch;
 use std::io;
 use std::sync::Arc;
 
-use serf_tokio::Handle;
+use serf_tokio::{Handle, Stats};
 use tokio::net::TcpListener;
 
 use crate::agent::accepted::AcceptedEvents;
@@ -43,7 +45,10 @@ use follow::Feed;
 pub(crate) use guard::{Access, names};
 use limits::Limits;
 use roster::Roster;
-use routes::{Report, Server};
+use routes::Server;
+
+/// Derives a report from the node's statistics.
+pub(crate) type Report<T> = Box<dyn Fn(&Stats) -> T + Send + Sync>;
 
 /// All that the server can read and change.
 pub(crate) struct Backend {
@@ -58,6 +63,7 @@ pub(crate) struct Backend {
     /// Changes this agent's services.
     pub(crate) announcer: Arc<Announcer>,
     pub(crate) health: Report<Health>,
+    pub(crate) unready_reasons: Report<Vec<&'static str>>,
     pub(crate) metrics: Report<Vec<Reading>>,
     pub(crate) demo: Option<Arc<Demo>>,
 }

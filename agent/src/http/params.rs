@@ -1,10 +1,10 @@
-//! What a request asks for: the part of its address behind the question mark.
+//! The query string of a request.
 
 use std::collections::BTreeMap;
 
 use serf_core::StateScope;
 
-/// Parameters that a request may have.
+/// The maximum number of parameters in a request.
 const MAX: usize = 64;
 
 /// Parameters by name, each with all its values.
@@ -12,10 +12,10 @@ const MAX: usize = 64;
 pub(super) struct Params(BTreeMap<String, Vec<String>>);
 
 impl Params {
-    /// Reads them, of which only these are known.
+    /// Parses a query string.
     ///
     /// # Errors
-    /// There is another one, or too many. In words for a person.
+    /// Fails if a parameter is unknown, or there are too many.
     pub(super) fn parse(query: Option<&str>, known: &[&str]) -> Result<Self, String> {
         let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
         let pairs = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
@@ -40,10 +40,10 @@ impl Params {
         Ok(Self(found))
     }
 
-    /// Refuses what a parameter never has: nothing would be found, as if there were nothing.
+    /// Restricts the values of a parameter, so that a typo does not look like an empty result.
     ///
     /// # Errors
-    /// It is asked for another value than these. In words for a person.
+    /// Fails if the parameter has any other value.
     pub(super) fn only(self, key: &str, accepted: &[&str]) -> Result<Self, String> {
         match self
             .all(key)
@@ -68,16 +68,16 @@ impl Params {
         self.all(key).last().map(String::as_str)
     }
 
-    /// The value of a parameter that has to be there.
+    /// Returns the value of a required parameter.
     ///
     /// # Errors
-    /// It is not, or empty. In words for a person.
+    /// Fails if it is absent or empty.
     pub(super) fn needed(&self, key: &str) -> Result<&str, String> {
         let value = self.last(key).filter(|value| !value.is_empty());
         value.ok_or_else(|| format!("the parameter '{key}' is missing"))
     }
 
-    /// Whether a value is one of those asked for. Who asks for none wants any.
+    /// Returns whether a filter accepts a value. An absent filter accepts all.
     pub(super) fn takes(&self, key: &str, value: &str) -> bool {
         let wanted = self.all(key);
         wanted.is_empty() || wanted.iter().any(|it| it == value)
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parameters_may_come_several_times_and_unknown_ones_are_refused() {
+    fn parameters_may_repeat_and_unknown_ones_are_refused() {
         let known = ["name", "tag"];
         let params = Params::parse(Some("name=a&name=b%26c&tag=role%3Dweb&tag=dc"), &known);
         let params = params.unwrap();

@@ -17,10 +17,10 @@ use crate::catalogue::{Host, Snapshot, Trust};
 use crate::distance::DistanceCache;
 use crate::rpc::protocol::Happening;
 
-/// What labels of Prometheus begin with that are for relabelling only.
+/// The prefix of labels that Prometheus uses only for relabelling.
 const META: &str = "__meta_serf_";
 
-/// What the status of a member can be, and the state of a service.
+/// The possible statuses of a member, and states of an instance.
 const STATUSES: &[&str] = &["alive", "leaving", "left", "failed"];
 const STATES: &[&str] = &["up", "down", "out", "failed"];
 
@@ -37,7 +37,7 @@ struct Shown<'e> {
 struct Instance<'v> {
     service: &'v str,
     address: String,
-    /// `up`, `down`, `out`, or `failed` as its whole member has.
+    /// `up`, `down`, `out`, or `failed` if its member has failed.
     state: &'static str,
     node: &'v str,
     id: &'v str,
@@ -78,7 +78,7 @@ pub(super) async fn members(
     Ok(json(StatusCode::OK, &found))
 }
 
-/// In steps of 10 µs, which is more than an estimate can tell.
+/// Rounds to 10 µs, which is finer than the accuracy of an estimate.
 pub(super) fn milliseconds(time: std::time::Duration) -> f64 {
     (time.as_secs_f64() * 100_000.0).round() / 100.0
 }
@@ -136,7 +136,7 @@ fn instances<'v>(
 }
 
 /// Targets for `http_sd_configs` of Prometheus: one for each instance of a service, or a port of every
-/// member. Those that failed stay: an alert is what they are wanted for.
+/// member. Failed ones stay listed, so that alerts fire.
 pub(super) async fn targets(roster: &Roster, query: Option<&str>) -> Result<Reply, Refusal> {
     let params = Params::parse(query, &["service", "state", "port", "tag", "service_tag"]);
     let params = params?.only("state", STATES)?;
@@ -193,7 +193,7 @@ pub(super) async fn targets(roster: &Roster, query: Option<&str>) -> Result<Repl
     Ok(json(StatusCode::OK, &found))
 }
 
-/// What members say beyond their tags.
+/// Lists key-value state.
 pub(super) async fn states(
     roster: &Roster,
     node: &Handle,
@@ -214,7 +214,7 @@ pub(super) async fn states(
     answer.map_err(|panicked| Refusal(StatusCode::INTERNAL_SERVER_ERROR, panicked.to_string()))
 }
 
-/// What happened to a member, or to all, and why.
+/// Returns the history of one member or of all.
 pub(super) async fn why(roster: &Roster, query: Option<&str>) -> Result<Reply, Refusal> {
     let params = Params::parse(query, &["node"])?;
     let node = params.last("node").unwrap_or_default();

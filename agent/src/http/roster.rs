@@ -1,4 +1,4 @@
-//! The members as clients are shown them: since when each is as it is, and why it is suspected.
+//! The members as clients see them, with the time of their last change and the cause of a suspicion.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ use crate::sync::lock;
 /// How long a request waits for the agent to catch up.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(4);
 
-/// All members that are remembered, by name. One that stays as it is stays the same entry.
+/// All known members by name. An unchanged member keeps its allocation.
 pub(super) type Members = BTreeMap<String, Arc<Entry>>;
 
 /// A member.
@@ -27,10 +27,12 @@ pub(super) struct Entry {
     pub(super) addr: SocketAddr,
     /// `alive`, `leaving`, `left` or `failed`.
     pub(super) status: &'static str,
-    /// Since when, if this agent was there.
+    /// The release that it runs; see [`serf_core::Member::release`].
+    pub(super) version: String,
+    /// When it got this status, if this agent saw that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) since: Option<String>,
-    /// Who suspects that it has failed, while somebody does.
+    /// The cause of the current suspicion, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) suspicion: Option<String>,
     #[serde(skip_serializing_if = "Not::not")]
@@ -38,7 +40,7 @@ pub(super) struct Entry {
     /// It has failed, and self-preservation keeps it listed.
     #[serde(skip_serializing_if = "Not::not")]
     pub(super) preserved: bool,
-    /// Its tags but for those that tell of services.
+    /// Its tags, without those that announce services.
     pub(super) tags: Tags,
     pub(super) services: Vec<Service>,
 }
@@ -119,16 +121,16 @@ impl Roster {
     }
 
     fn show(&self, members: &[Arc<Host>], before: &Members) -> Members {
-        let mut told = BTreeMap::new();
+        let mut latest = BTreeMap::new();
         for it in self.stories.of("") {
             // The latest comes last.
-            told.insert((it.node, it.event), (it.time, it.cause));
+            latest.insert((it.node, it.event), (it.time, it.cause));
         }
         let show = |member: &Arc<Host>| {
             let name = member.name.clone();
             let before = before.get(&name);
             let status = member.status.as_str();
-            let of_it = |event: &str| told.get(&(name.clone(), event.to_owned()));
+            let of_it = |event: &str| latest.get(&(name.clone(), event.to_owned()));
             let since = match (of_it(beginning(member.status)), before) {
                 (Some((time, _)), _) => Some(timestamp(*time)),
                 (None, Some(before)) if before.status == status => before.since.clone(),
@@ -147,6 +149,7 @@ impl Roster {
             let entry = Entry {
                 addr: member.addr,
                 status,
+                version: member.version.clone(),
                 since,
                 suspicion: member.suspected.then(why),
                 flapping: member.flapping,
@@ -163,7 +166,7 @@ impl Roster {
     }
 }
 
-/// What happened to a member when it became so.
+/// Returns the event that leads to a status.
 fn beginning(status: Status) -> &'static str {
     match status {
         Status::Alive => "member-join",
@@ -172,7 +175,7 @@ fn beginning(status: Status) -> &'static str {
     }
 }
 
-/// A time in milliseconds since 1970 as people and programs read it.
+/// Formats milliseconds since 1970 as in RFC 3339.
 pub(super) fn timestamp(milliseconds: i64) -> String {
     let time = Timestamp::from_millisecond(milliseconds);
     format!("{:.3}", time.unwrap_or_default())

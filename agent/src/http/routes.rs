@@ -5,21 +5,15 @@ use std::sync::Arc;
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 use serde_json::json;
-use serf_tokio::Stats;
 
 use super::activity::Activity;
-use super::answer::{Answer, Refusal, Reply, failed, json, not_allowed, respond, text};
+use super::answer::{Answer, Refusal, failed, json, not_allowed};
 use super::follow::{self, Feed};
 use super::guard::Access;
 use super::limits::Limits;
 use super::roster::Roster;
-use super::{Backend, page, read, send, services, watch};
-use crate::catalogue::Trust;
+use super::{Backend, page, probes, read, send, services, watch};
 use crate::distance::DistanceCache;
-use crate::telemetry;
-
-/// Derives a report from the node's statistics.
-pub(crate) type Report<T> = Box<dyn Fn(&Stats) -> T + Send + Sync>;
 
 /// State that connections share.
 pub(super) struct Server {
@@ -32,11 +26,13 @@ pub(super) struct Server {
     pub(super) limits: Limits,
 }
 
-/// Paths that are for reading.
-const READ: [&str; 12] = [
+/// The paths that take GET.
+const READ: [&str; 14] = [
     "/",
     "/metrics",
     "/healthz",
+    "/livez",
+    "/readyz",
     "/v1/members",
     "/v1/services",
     "/v1/states",
@@ -48,7 +44,7 @@ const READ: [&str; 12] = [
     "/v1/changes",
 ];
 
-/// Paths that change something, or ask others.
+/// The paths that take POST and need the token.
 const CHANGES: [&str; 8] = [
     "/v1/event",
     "/v1/query",
@@ -60,7 +56,7 @@ const CHANGES: [&str; 8] = [
     "/v1/state",
 ];
 
-/// Stops and starts nodes, where there is a [`Demo`].
+/// The path that stops and starts the nodes of a demo.
 const DEMO: &str = "/v1/demo";
 
 pub(super) async fn answer(request: Request<Incoming>, server: &Server) -> Answer {
@@ -86,8 +82,12 @@ async fn route(request: Request<Incoming>, server: &Server) -> Result<Answer, Re
         let text = format!("unknown path: expected one of {paths}");
         return Err(Refusal(StatusCode::NOT_FOUND, text));
     }
-    if matches!(path.as_str(), "/metrics" | "/healthz") {
-        return Ok(own(&path, server).await.into());
+    if path == "/metrics" || probes::HEALTH_PATHS.contains(&path.as_str()) {
+        return Ok(
+            probes::answer(&path, backend, &server.limits, &server.roster)
+                .await
+                .into(),
+        );
     }
     let (access, headers) = (&server.access, request.headers());
     let mut admitted = access.admit(headers, path == "/");
@@ -121,30 +121,4 @@ async fn route(request: Request<Incoming>, server: &Server) -> Result<Answer, Re
         }
     };
     Ok(reply.into())
-}
-
-/// How the node itself is. Collectors and balancers ask this, by whatever name.
-async fn own(path: &str, server: &Server) -> Reply {
-    let _turn = server.limits.stats.lock().await;
-    let node = match server.backend.node.stats().await {
-        Ok(node) => node,
-        Err(stopped) => return text(StatusCode::SERVICE_UNAVAILABLE, format!("{stopped}\n")),
-    };
-    if path == "/metrics" {
-        let kind = "text/plain; version=0.0.4; charset=utf-8";
-        let mut readings = (server.backend.metrics)(&node);
-        let snapshot = server.roster.settled().await.unwrap_or_default();
-        // An agent that does not know its cluster yet would report members and services as down.
-        if snapshot.trust != Trust::Alone || snapshot.directory.hosts.len() == 1 {
-            readings.extend(telemetry::of_members(&snapshot.directory.hosts));
-            readings.extend(telemetry::of_catalogue(&snapshot));
-        }
-        return respond(StatusCode::OK, kind, telemetry::render(&readings));
-    }
-    let health = (server.backend.health)(&node);
-    let status = match health.is_ready() {
-        true => StatusCode::OK,
-        false => StatusCode::SERVICE_UNAVAILABLE,
-    };
-    json(status, &health)
 }

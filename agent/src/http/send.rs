@@ -20,10 +20,10 @@ use crate::rpc::codec;
 use crate::rpc::protocol::QueryRequest;
 use crate::rpc_server::{SILENT, ask, declined};
 
-/// Bytes that a payload may have; the node may take fewer.
+/// The size limit of a payload, in bytes. The node's limit may be lower.
 const MAX_BODY: usize = 16 << 10;
 
-/// Bytes that a value in the state of the node may have; it may take fewer.
+/// The size limit of a value, in bytes. The node's limit may be lower.
 const MAX_VALUE: usize = 1 << 20;
 
 /// Sends a user event to all members. Its payload is the body.
@@ -76,7 +76,7 @@ pub(super) async fn demo(demo: &Demo, query: Option<&str>) -> Result<(), String>
     }
 }
 
-/// Asks the members something. The answers are objects, each on a line of its own, as they come.
+/// Sends a query, and streams each response as a line of JSON.
 pub(super) async fn query(
     node: &Handle,
     queries: &Streams,
@@ -108,7 +108,7 @@ pub(super) async fn query(
         payload: Some(codec::Bytes(payload.to_vec())),
         ..QueryRequest::default()
     };
-    // Its place first: what is asked should be heard.
+    // The permit comes first, so that no query is sent whose responses cannot be streamed.
     let (reply, mut sender) = stream("application/x-ndjson", WAITING);
     let (begin, begun) = tokio::sync::oneshot::channel::<Answers>();
     let work = queries.admit(async move {

@@ -287,6 +287,7 @@ impl Connection {
             command::WATCH_CLUSTER_STATE => self.watch_state(true).await,
             command::QUERY => self.query().await,
             command::RESPOND => self.respond().await,
+            command::ROTATE_KEY => self.rotate_key().await,
             command::LIST_KEYS => self.operate_keys(KeyOperation::List).await,
             command::INSTALL_KEY | command::USE_KEY | command::REMOVE_KEY => {
                 self.change_keys(&name).await

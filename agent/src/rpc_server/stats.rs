@@ -86,12 +86,15 @@ impl Numbers {
         let wires = others
             .filter(|member| member.name() != local.name())
             .map(|member| (member.name().to_string(), member.wire().to_string()));
+        let versions = self.members.iter();
+        let versions = versions.map(|member| (member.name().to_string(), member.release()));
         [
             ("agent", agent),
             ("event_handlers", self.event_handlers),
             ("runtime", runtime),
             ("serf", serf),
             ("tags", local.tags()),
+            ("versions", versions.collect()),
             // Ours: by member, what this agent speaks to it.
             ("wire", wires.collect()),
         ]

@@ -49,11 +49,28 @@ pub(super) enum Probe {
     Http(Box<HttpProbe>),
     /// A `host:port` that must accept a connection.
     Tcp(String),
-    /// A shell command that must exit with 0 or, with `pass_on_warning`, with 1.
+    /// A process that must exit with 0 or, with `pass_on_warning`, with 1.
     Command {
-        line: String,
+        program: Program,
         pass_on_warning: bool,
     },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Program {
+    /// A command line for the shell.
+    Line(String),
+    /// An executable and its arguments.
+    Args(Vec<String>),
+}
+
+impl Program {
+    async fn run(&self, limit: Duration) -> Result<(), String> {
+        match self {
+            Self::Line(line) => shell::run(line, limit).await,
+            Self::Args(args) => shell::run_program(args, limit).await,
+        }
+    }
 }
 
 impl Check {
@@ -83,9 +100,9 @@ impl Probe {
                 connected.map(drop).map_err(|failure| failure.at(addr))
             }
             Self::Command {
-                line,
+                program,
                 pass_on_warning,
-            } => match shell::run(line, limit).await {
+            } => match Box::pin(program.run(limit)).await {
                 Err(reason)
                     if *pass_on_warning && reason.split(": ").take(2).eq(["exit status", "1"]) =>
                 {

@@ -11,12 +11,14 @@ use super::check::{Check, Kind};
 use super::definition::Service;
 use super::health::Health;
 use crate::catalogue::{Instance, State};
+use crate::telemetry::ProbeStats;
 
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) service: Arc<Service>,
     /// One for each check.
     pub(super) health: Vec<Health>,
+    pub(super) probes: ProbeStats,
     /// The address, which changes if it is given as a host name.
     address: Option<IpAddr>,
     /// Restarts the timers of TTL checks. Dropping it ends the tasks of all checks.
@@ -39,6 +41,7 @@ impl Entry {
                 Some(old) if old.service.checks == service.checks => old.health.clone(),
                 _ => service.checks.iter().map(initial).collect(),
             },
+            probes: replaced.map(|old| old.probes).unwrap_or_default(),
             address: same.map_or(service.instance.address, |old| old.address),
             service: Arc::new(service),
             heartbeats: watch::Sender::new(()),

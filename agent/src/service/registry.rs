@@ -19,6 +19,7 @@ use super::health;
 use super::heartbeats::Heartbeats;
 use crate::catalogue::Instance;
 use crate::sync::lock;
+use crate::telemetry::{self, Reading};
 
 /// How long the agent's start waits for first results. A slower check continues in the background.
 const STARTUP_WAIT: Duration = Duration::from_secs(5);
@@ -91,6 +92,13 @@ impl Services {
             .iter()
             .map(|it| drains.apply(it.instance()))
             .collect()
+    }
+
+    /// Returns the metrics of the instances that have been probed.
+    pub(crate) fn probe_metrics(&self) -> Vec<Reading> {
+        let entries = lock(&self.entries);
+        let read = |it: &Entry| telemetry::of_probes(it.id(), it.probes);
+        entries.iter().flat_map(read).collect()
     }
 
     /// Returns the operator's tags as they are announced: a drain of the host covers `svc:` tags too.
@@ -212,8 +220,12 @@ impl Services {
         loop {
             let due = match &check.kind {
                 Kind::Probe(probe) => {
+                    let began = Instant::now();
                     let failure = probe.run(check.timeout).await.err();
-                    self.update(&service, index, |it| it.record(index, failure.as_deref()))?
+                    self.update(&service, index, |it| {
+                        it.probes.record(began.elapsed(), failure.is_some());
+                        it.record(index, failure.as_deref())
+                    })?
                 }
                 Kind::Resolve(hostname) => {
                     let found = resolve(hostname, check.timeout).await;

@@ -1,8 +1,8 @@
-//! What each number means, in a line.
+//! The description of each metric.
 
 use serf_core::Counters;
 
-/// What a number of this name means. The node describes its own.
+/// Returns the description of a metric. The core describes the node's counters.
 pub(super) fn help(name: &str) -> &'static str {
     match name {
         "agent.invoke" => "Run time of event handlers, by command line.",
@@ -30,6 +30,19 @@ pub(super) fn help(name: &str) -> &'static str {
         "service_out" => "Whether an instance of this agent is drained (1).",
         "service_up" => "Whether an instance of this agent is up (1).",
         "template_failing" => "Whether a template is failing (1) or its file is up to date (0).",
+        "service_check" => "Duration of the health checks of an instance of this agent.",
+        "service_check_failures" => "Failed health checks of an instance of this agent.",
+        "build_info" => "Always 1, with this agent's version as a label.",
+        "start_time_seconds" => "When this agent started, in seconds since 1970.",
+        "ready" => "Whether /readyz passes (1).",
+        "health_reason" => "Whether /healthz reports a reason (1), by its code.",
+        "health_warning" => "Whether /healthz reports a warning (1), by its code.",
+        "members_by_version" => "Live members, by the version that they run.",
+        "state_bytes" => "Size of the key-value state, by scope.",
+        "state_limit_bytes" => "Size limit of the key-value state, by scope.",
+        "dns_queries" => "DNS queries answered, by response code.",
+        "handler_failures" => "Handler runs that failed, timed out or could not start.",
+        "handler_failing" => "Whether the last run of a handler failed (1), by command line.",
         "accept_errors" => "Failed accepts, for example when out of file descriptors.",
         "cannot_decrypt" => "Whether all recent incoming traffic failed to decrypt (1).",
         "coordinate_resets" => "Resets of the network coordinate.",

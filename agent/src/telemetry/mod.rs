@@ -1,14 +1,18 @@
-//! The agent in numbers: counted here or by the node, and shown in three ways: pushed to statsd
-//! and statsite ([`sink`]), as Prometheus reads them ([`prometheus`]), and dumped on SIGUSR1.
+//! The metrics of the agent and its node.
+//!
+//! - `status`, `services`, `handlers`, `dns`: the metrics of one part each; `help`: their descriptions
+//! - `prometheus`, `sink`: the formats of Prometheus, and of statsd and statsite
 
+mod dns;
 mod handlers;
 mod help;
 mod prometheus;
 mod services;
 mod sink;
+mod status;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use serf_core::Status;
@@ -17,30 +21,34 @@ use serf_tokio::files::Store;
 
 use crate::catalogue::Host;
 use crate::sync::lock;
+pub(crate) use dns::DnsCounters;
 pub(crate) use handlers::{HandlerStats, of_handler};
 pub(crate) use prometheus::render;
-pub(crate) use services::{of_catalogue, of_services};
+pub(crate) use services::{ProbeStats, of_catalogue, of_probes, of_services};
 pub(crate) use sink::{Sinks, push};
+pub(crate) use status::{StateUsage, of_health, of_process};
 
-/// Names from outside, such as those of events, that are counted; others beyond that are not.
+/// How many remote names, such as those of events, get a series of their own.
 const MAX_NAMES: usize = 512;
 
-/// Members that are told of by name, those that failed first.
+/// How many members get a series of their own. Failed ones come first.
 const MAX_MEMBERS: usize = 1024;
 
-/// Which number says whether a template fails.
+/// The gauge that shows whether a template is failing.
 const TEMPLATE: &str = "template_failing";
 
-/// What the agent itself counts and measures.
+/// The metrics that the agent records itself.
 #[derive(Debug, Default)]
 pub(crate) struct Telemetry {
     own: Mutex<BTreeMap<Key, Value>>,
+    dns: OnceLock<Arc<DnsCounters>>,
+    state: OnceLock<StateUsage>,
 }
 
-/// Which number: a name, and for some one of a family.
+/// Identifies a series.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
-    /// In the words of the reference system where it has any: `serf.events`.
+    /// HashiCorp Serf's name if it has the metric, such as `serf.events`.
     name: &'static str,
     /// The name of the label and its value.
     label: Option<(&'static str, String)>,
@@ -52,11 +60,11 @@ enum Value {
     Counter(u64),
     /// Goes up and down.
     Gauge(f64),
-    /// Durations: how many, and all together.
+    /// The number and the sum of some durations.
     Sample { count: u64, total: Duration },
 }
 
-/// A number at a moment.
+/// The current value of a series.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Reading {
     key: Key,
@@ -93,13 +101,22 @@ fn counter(name: &'static str, label: Label<'_>, count: u64) -> Reading {
 }
 
 impl Telemetry {
-    /// Counts one more.
+    /// Returns the counters of the DNS server, which are reported from this call on.
+    pub(crate) fn dns(&self) -> Arc<DnsCounters> {
+        Arc::clone(self.dns.get_or_init(Arc::default))
+    }
+
+    /// Reports the usage of the key-value state from now on.
+    pub(crate) fn watch_state(&self, usage: StateUsage) {
+        self.state.get_or_init(|| usage);
+    }
+
+    /// Increments a counter.
     pub(crate) fn count(&self, name: &'static str) {
         self.update(Key { name, label: None }, Value::Counter(0), add_one);
     }
 
-    /// Counts one more of a member of a family, whose name may come from anybody: there is room
-    /// for so many.
+    /// Increments a counter whose label is remote input. Beyond [`MAX_NAMES`], new values are ignored.
     pub(crate) fn count_one_of(&self, name: &'static str, label: &'static str, value: &str) {
         let key = Key::new(name, Some((label, value)));
         let own = &mut *lock(&self.own);
@@ -114,7 +131,7 @@ impl Telemetry {
         }
     }
 
-    /// Takes note of how long one of a family took, which the operator has named.
+    /// Records a duration. The label must come from the configuration, which bounds its values.
     pub(crate) fn measure(
         &self,
         name: &'static str,
@@ -134,7 +151,7 @@ impl Telemetry {
         });
     }
 
-    /// Says which templates there are, all of them fine so far.
+    /// Replaces the known templates, and marks none as failing.
     pub(crate) fn set_templates<'t>(&self, destinations: impl Iterator<Item = &'t str>) {
         let mut own = lock(&self.own);
         own.retain(|key, _| key.name != TEMPLATE);
@@ -151,7 +168,7 @@ impl Telemetry {
             .collect()
     }
 
-    /// Says whether a template fails.
+    /// Records whether a template is failing.
     pub(crate) fn set_template(&self, destination: &str, fails: bool) {
         let key = Key::new(TEMPLATE, Some(("destination", destination)));
         let now = Value::Gauge(f64::from(u8::from(fails)));
@@ -163,12 +180,12 @@ impl Telemetry {
         change(own.entry(key).or_insert(first));
     }
 
-    /// All numbers, those of the node included, and how much of its key has been used.
+    /// Returns these metrics and the node's. `key_used` is the used fraction of the key's lifetime.
     pub(crate) fn read(&self, node: &Stats, key_used: Option<f64>) -> Vec<Reading> {
         let mut readings = Vec::with_capacity(96);
         let mut add = |name, value| readings.push(Reading::new(name, None, value));
         for (name, count) in node.counters.iter() {
-            // Together they are how long something took.
+            // The two counters of round trips are reported as one sample below.
             if !name.starts_with("round_trip") {
                 add(name, Value::Counter(count));
             }
@@ -230,6 +247,8 @@ impl Telemetry {
                 counter("queue_displaced", label, stats.displaced),
             ]);
         }
+        readings.extend(self.dns.get().into_iter().flat_map(|it| it.read()));
+        readings.extend(self.state.get().into_iter().flat_map(StateUsage::read));
         let own = lock(&self.own);
         readings.extend(own.iter().map(|(key, value)| Reading {
             key: key.clone(),
@@ -239,7 +258,7 @@ impl Telemetry {
     }
 }
 
-/// Whether each member is alive or has failed, so that an alert names it. Those that left have no number.
+/// Returns a gauge for each live or failed member, so that an alert can name it.
 pub(crate) fn of_members(members: &[Arc<Host>]) -> impl Iterator<Item = Reading> {
     let with = |status| members.iter().filter(move |it| it.status == status);
     let all = with(Status::Failed).chain(with(Status::Alive));
@@ -247,6 +266,16 @@ pub(crate) fn of_members(members: &[Arc<Host>]) -> impl Iterator<Item = Reading>
         let is_up = it.status == Status::Alive;
         gauge("member_up", Some(("member", &it.name)), is_up)
     })
+}
+
+/// Returns the number of live members that run each version.
+pub(crate) fn of_versions(members: &[Arc<Host>]) -> Vec<Reading> {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for member in members.iter().filter(|it| it.status == Status::Alive) {
+        *counts.entry(&member.version).or_default() += 1;
+    }
+    let reading = |(version, count)| gauge("members_by_version", Some(("version", version)), count);
+    counts.into_iter().take(MAX_NAMES).map(reading).collect()
 }
 
 /// Returns the number of lossy members, and a gauge that names each.
@@ -262,7 +291,7 @@ fn add_one(value: &mut Value) {
     }
 }
 
-/// The dump that SIGUSR1 asks for: a line for each number, since the start of the agent.
+/// Formats the dump for SIGUSR1: a line for each series, with totals since the start.
 pub(crate) fn dump(readings: &[Reading]) -> String {
     use std::fmt::Write as _;
 
@@ -305,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn names_from_outside_are_bounded_and_leave_room_for_all_others() {
+    fn remote_names_are_bounded_and_displace_no_other_series() {
         let telemetry = Telemetry::default();
         for n in 0..MAX_NAMES + 10 {
             telemetry.count_one_of("serf.events", "name", &n.to_string());
@@ -319,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn the_dump_has_a_line_for_each_number() {
+    fn the_dump_has_a_line_for_each_series() {
         let telemetry = Telemetry::default();
         telemetry.count("agent.ipc.accept");
         let took = Duration::from_millis(1500);

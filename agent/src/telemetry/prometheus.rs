@@ -5,11 +5,11 @@ use std::fmt::Write as _;
 use super::help::help;
 use super::{Key, Reading, Value};
 
-/// The numbers as Prometheus reads them.
+/// Formats the readings for Prometheus.
 pub(crate) fn render(readings: &[Reading]) -> String {
     let mut text = String::with_capacity(8192);
     let mut last = String::new();
-    // All of a family have to stand together.
+    // The series of one metric must be adjacent.
     let mut readings: Vec<&Reading> = readings.iter().collect();
     readings.sort_by(|a, b| a.key.cmp(&b.key));
     for Reading { key, value } in readings {

@@ -1,11 +1,41 @@
 //! Metrics of service discovery.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serf_core::{Name, Status};
 
-use super::{MAX_MEMBERS, MAX_NAMES, Reading, gauge};
+use super::{MAX_MEMBERS, MAX_NAMES, Reading, Value, counter, gauge};
 use crate::catalogue::{Instance, Snapshot, State};
+
+/// The totals of all probes of one instance.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct ProbeStats {
+    count: u64,
+    failures: u64,
+    total: Duration,
+}
+
+impl ProbeStats {
+    pub(crate) fn record(&mut self, took: Duration, failed: bool) {
+        self.count += 1;
+        self.failures += u64::from(failed);
+        self.total += took;
+    }
+}
+
+/// Returns the metrics of an instance's probes, or none if it has had no probe.
+pub(crate) fn of_probes(id: &str, stats: ProbeStats) -> Vec<Reading> {
+    let ProbeStats { count, total, .. } = stats;
+    if count == 0 {
+        return Vec::new();
+    }
+    let label = Some(("id", id));
+    vec![
+        Reading::new("service_check", label, Value::Sample { count, total }),
+        counter("service_check_failures", label, stats.failures),
+    ]
+}
 
 /// Returns the gauges of this agent's `own` instances and of flapping members.
 pub(crate) fn of_services(own: &[Instance], flapping: &BTreeSet<Name>) -> Vec<Reading> {

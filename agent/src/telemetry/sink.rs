@@ -1,4 +1,4 @@
-//! Pushing numbers to statsd (datagrams) and statsite (a stream), which take the same lines.
+//! Pushes metrics to statsd over UDP and to statsite over TCP, in the same format.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use super::{Key, Reading, Value};
 /// Time between two pushes.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a stream may take to be opened, and to take what is written.
+/// The timeout for connecting, and for each write.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Bytes in a datagram.
+/// The size limit of a datagram, in bytes.
 const DATAGRAM: usize = 1400;
 
-/// The node's numbers that the reference system has, too: name, label and name there.
+/// The metrics that HashiCorp Serf also has: the name and label here, and the name there.
 const KNOWN_AS: &[(&str, Option<&str>, &str)] = &[
     ("datagram_bytes_sent", None, "memberlist.udp.sent"),
     ("datagram_bytes_received", None, "memberlist.udp.received"),
@@ -45,19 +45,18 @@ const KNOWN_AS: &[(&str, Option<&str>, &str)] = &[
     ("serf.queries.by_name", None, "serf.queries"),
 ];
 
-/// Where numbers are pushed to.
+/// The servers that receive metrics.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sinks {
     /// `host:port` of a statsd server.
     pub(crate) statsd: Option<String>,
     /// `host:port` of a statsite server.
     pub(crate) statsite: Option<String>,
-    /// Name of this machine, which is put in front of gauges.
+    /// The host name, which prefixes gauges.
     pub(crate) host: String,
 }
 
-/// Pushes the numbers of an agent for as long as it runs. A server that cannot be reached is
-/// tried again at every push.
+/// Pushes metrics until the node stops. An unreachable server is retried at every push.
 pub(crate) async fn push(node: Handle, read: impl Fn(&Stats) -> Vec<Reading>, sinks: Sinks) {
     let mut ticks = tokio::time::interval(INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -128,18 +127,18 @@ async fn write(addr: &str, stream: &mut Option<TcpStream>, text: &str) -> Result
     written.map_err(error)
 }
 
-/// What was last pushed of the numbers that only grow.
+/// The values of counters and samples at the last push.
 #[derive(Debug, Default)]
 struct Deltas(HashMap<String, (u64, Duration)>);
 
 impl Deltas {
-    /// The lines for what has changed since the last time; gauges are always among them.
+    /// Returns a line for each gauge, and for each counter or sample that has changed.
     fn lines(&mut self, readings: &[Reading], host: &str) -> Vec<String> {
         let mut lines = Vec::new();
         for Reading { key, value } in readings {
             let name = dotted(key);
             match *value {
-                // The reference system takes samples of these.
+                // HashiCorp Serf reports these as samples.
                 Value::Gauge(depth) if key.name == "queue_depth" => {
                     lines.push(format!("{name}:{depth:.6}|ms\n"));
                 }
@@ -162,7 +161,7 @@ impl Deltas {
                         .insert(name.clone(), (count, total))
                         .unwrap_or_default();
                     if count > before {
-                        // The mean of those since the last time.
+                        // The mean since the last push.
                         let took = (total - total_before).as_secs_f64() * 1000.0;
                         let mean = took / (count - before) as f64;
                         lines.push(format!("{name}:{mean:.6}|ms\n"));
@@ -176,7 +175,7 @@ impl Deltas {
 
 const PREFIX: &str = "serf-agent.";
 
-/// The name of a number as statsd has it.
+/// Returns the name of a series for statsd.
 pub(super) fn dotted(key: &Key) -> String {
     let label = key.label.as_ref().map(|(_, value)| value.as_str());
     let known = |label| {
@@ -198,7 +197,7 @@ pub(super) fn dotted(key: &Key) -> String {
     }
 }
 
-/// Without the characters that mean something in a line.
+/// Replaces the characters that are special in a line.
 fn clean(text: &str) -> String {
     text.replace(
         |c: char| c.is_control() || matches!(c, ' ' | ':' | '|'),
@@ -213,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn growing_numbers_are_pushed_as_what_came_since_the_last_time() {
+    fn counters_are_pushed_as_increments() {
         let telemetry = Telemetry::default();
         let mut deltas = Deltas::default();
         let mut lines = |telemetry| deltas.lines(&readings(telemetry), "host 1");
@@ -237,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn gauges_have_the_host_in_front_and_known_numbers_their_old_names() {
+    fn gauges_are_prefixed_with_the_host_and_shared_metrics_keep_their_names() {
         let key = |name| Key { name, label: None };
         let gauge = Reading {
             key: key("health_score"),

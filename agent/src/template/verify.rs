@@ -172,6 +172,7 @@ fn sample(names: &BTreeSet<&str>) -> Snapshot {
         name: SAMPLE.to_owned(),
         addr: ([192, 0, 2, 1], 7946).into(),
         status: Status::Alive,
+        version: String::new(),
         present: true,
         last_announced: Vec::new(),
         suspected: false,

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 const TOKEN: &str = "t0ken";
 
 /// Status code and body of a request with these headers.
-fn ask(agent: &Agent, method: &str, path: &str, headers: &[&str]) -> (u16, String) {
+pub(crate) fn ask(agent: &Agent, method: &str, path: &str, headers: &[&str]) -> (u16, String) {
     let url = format!("http://{}:7374{path}", agent.ip);
     let mut curl = Command::new("curl");
     curl.args(["-sS", "-X", method, "-w", "\n%{http_code}", &url]);
@@ -86,7 +86,7 @@ fn the_commands_of_the_manual_work() {
 }
 
 #[test]
-fn filters_choose_and_what_is_unknown_is_refused() {
+fn filters_select_and_unknown_ones_are_refused() {
     let scratch = Scratch::new("http-filters");
     let [agent, other] = two(&scratch);
     let names = |path: &str| -> Vec<String> {
@@ -132,7 +132,7 @@ fn filters_choose_and_what_is_unknown_is_refused() {
 }
 
 #[test]
-fn an_agent_that_has_met_nobody_says_so_instead_of_listing_nobody() {
+fn an_agent_that_has_not_joined_returns_an_error_instead_of_an_empty_list() {
     let scratch = Scratch::new("http-alone");
     let agent = start(&scratch, "a", json!({}), &[]);
     for path in ["members", "services", "states", "targets"] {
@@ -143,7 +143,7 @@ fn an_agent_that_has_met_nobody_says_so_instead_of_listing_nobody() {
 }
 
 #[test]
-fn only_the_token_changes_something_and_pages_of_other_sites_get_nothing() {
+fn writes_need_the_token_and_cross_site_requests_are_refused() {
     let scratch = Scratch::new("http-token");
     let [agent, _other] = two(&scratch);
     let out = "/v1/service?name=web&state=out";
@@ -176,7 +176,7 @@ fn only_the_token_changes_something_and_pages_of_other_sites_get_nothing() {
 }
 
 #[test]
-fn who_follows_hears_of_suspicion_failure_and_events() {
+fn a_follower_receives_suspicions_failures_and_events() {
     let scratch = Scratch::new("http-changes");
     let [agent, mut other] = two(&scratch);
     let url = format!("http://{}:7374/v1/changes", agent.ip);

@@ -6,6 +6,7 @@
 
 mod cluster;
 mod command_line;
+mod containers;
 mod drains;
 mod event_bursts;
 mod eviction;
@@ -21,6 +22,7 @@ mod large_events;
 mod machines;
 mod many_members;
 mod mixed;
+mod monitoring;
 mod names;
 mod one_way;
 mod operations;
@@ -37,6 +39,7 @@ mod registration;
 mod released;
 mod reload;
 mod restarts;
+mod rotation;
 mod rpc_client;
 mod rpc_guards;
 mod rpc_oracle;

@@ -158,7 +158,7 @@ fn names_tags_and_payloads_are_text_whatever_they_contain() {
 
 #[serf_test_macros::needs(browser)]
 #[test]
-fn a_node_of_the_demo_that_is_stopped_fails_before_ones_eyes_and_returns() {
+fn a_node_of_the_demo_that_is_stopped_is_shown_as_failed_until_it_returns() {
     let browser = Browser::start(1280);
     let http = format!("{}:7374", fresh_ip());
     let demo = Process::start(Which::Ours, &["demo", "-http-addr", &http]);
@@ -180,6 +180,8 @@ fn a_node_of_the_demo_that_is_stopped_fails_before_ones_eyes_and_returns() {
     browser.wait_for(&format!("{row} && {row}.querySelector('button.act')"));
     browser.run(&format!("{row}.querySelector('button.act').click()"));
     browser.wait_for(&format!("{row}.dataset.state === 'failed'"));
+    browser.wait_for(&format!("{row} === $('list').lastChild"));
+    browser.shows("list", concat!(" · ", env!("CARGO_PKG_VERSION")));
     browser.shows("news", "web2 is suspected");
     browser.shows("services", "1 failed on web2");
     browser.run(&format!("{row}.querySelector('button.act').click()"));
@@ -276,7 +278,8 @@ fn an_outage_comes_first_with_its_reason_also_if_it_began_before_the_page_was_op
     on(&host, "service", &["-out-all", "-reason=kernel upgrade"]);
     browser.shows("outage", "2 drained on host: kernel upgrade");
     on(&host, "leave", &[]);
-    browser.shows("outage", "2 left on host");
+    browser.shows("services", "2 left on host");
+    browser.wait_for("$('outage').hidden");
 }
 
 #[serf_test_macros::needs(browser)]

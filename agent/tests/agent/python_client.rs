@@ -17,8 +17,8 @@ print(client.members(name="al.*", tags={"role": "w.*"}).body[b"Members"][0][b"Na
 print(client.event("deploy", "v1", coalesce=False).head)
 print(client.force_leave("nobody").head)
 stats = client.stats().body
-# Ours tells in a section of its own which wire it speaks to whom.
-print(sorted(set(stats) - {b"wire"}), sorted(stats[b"serf"]))
+# Ours also reports each member's version and wire format.
+print(sorted(set(stats) - {b"versions", b"wire"}), sorted(stats[b"serf"]))
 joined = client.join(["127.0.0.1:1"])
 print(joined.head[b"Error"][:18], joined.body)
 stream = client.stream("user")

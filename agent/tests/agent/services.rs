@@ -37,7 +37,7 @@ fn wait_for_services(agent: &Agent, expected: &[&str]) {
 }
 
 #[test]
-fn all_members_hear_how_a_service_is_and_tags_of_other_origin_stay() {
+fn the_state_of_a_service_reaches_all_members_and_other_tags_stay() {
     let scratch = Scratch::new("health");
     let ip = fresh_ip();
     let status = web_server(ip);

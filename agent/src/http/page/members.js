@@ -1,9 +1,12 @@
 // The member list and its counts.
 const token = document.querySelector("meta[name=token]").content;
 const rank = { suspected: 0, failed: 1, degraded: 2, leaving: 3, alive: 4, left: 5 };
+// Live members come first, so that a day of departed pods does not hide them.
+const position = { suspected: 0, degraded: 1, alive: 2, leaving: 3, failed: 4, left: 5 };
 const state = it => it.suspicion ? "suspected" : it.status;
 const degraded = it => state(it) === "alive" && it.services.some(service => service.state === "down");
-const urgency = it => rank[degraded(it) ? "degraded" : state(it)];
+const condition = it => degraded(it) ? "degraded" : state(it);
+const urgency = it => rank[condition(it)];
 const category = it => state(it) === "leaving" ? "left" : state(it);
 
 const members = new Map();  // name -> { data, row, dot }, in the order of names once drawn
@@ -24,8 +27,8 @@ function draw() {
     placed = false;
   }
   for (const name of changed) if (members.has(name)) show(members.get(name));
-  const groups = Object.keys(rank).map(() => []);
-  for (const it of members.values()) groups[urgency(it.data)].push(it);
+  const groups = Object.keys(position).map(() => []);
+  for (const it of members.values()) groups[position[condition(it.data)]].push(it);
   const words = $("search").value.toLowerCase().split(/\s+/).filter(Boolean);
   let next = $("list").firstChild, shown = 0;
   for (const it of groups.flat()) {
@@ -50,7 +53,7 @@ function paint(element, member) {
 function show(it) {
   const { row, data } = it;
   paint(row, data);
-  it.words = [data.name, data.addr, ...Object.entries(data.tags).map(tag => tag.join("=")),
+  it.words = [data.name, data.addr, data.version, ...Object.entries(data.tags).map(tag => tag.join("=")),
     ...data.services.flatMap(it => [it.name, it.id, it.address, ...it.tags ?? []])].join(" ").toLowerCase();
   const name = make("button", "name", bdi(data.name));
   name.onclick = () => more(it);
@@ -68,7 +71,8 @@ function show(it) {
     if (reason) chip.title = reason;
     return chip;
   });
-  const parts = [make("i"), name, it.how, make("span", "offers", ...offers), it.away];
+  const identity = make("span", "identity", name, make("small", "text", make("span", "", data.addr), " · ", make("span", "", data.version)));
+  const parts = [make("i"), identity, it.how, make("span", "offers", ...offers), it.away];
   if (token && data.name === cluster.node) parts.push(make("span", "act"));
   else if (token) {
     const stops = state(data) === "alive";
@@ -112,9 +116,19 @@ async function more(it) {
       make("td", "text", `${event}: ${cause}` + (count > 1 ? ` (${count} times)` : ""))));
 }
 
+// During an upgrade, shows how many live members run each version.
+function showVersions() {
+  const counts = new Map();
+  for (const { data } of members.values()) if (data.status === "alive") counts.set(data.version, (counts.get(data.version) ?? 0) + 1);
+  const parts = [...counts].sort(([a], [b]) => order(a, b)).map(([version, count]) => `${count} × ${version}`);
+  $("versions").hidden = counts.size < 2;
+  fill($("versions"), [document.createTextNode(`Mixed versions: ${parts.join(", ")}`)]);
+}
+
 function count() {
   const numbers = { alive: 0, suspected: 0, failed: 0, left: 0 };
   for (const it of members.values()) numbers[category(it.data)]++;
+  showVersions();
   if (!$("counts").children.length) for (const name in numbers) {
     const button = make("button", "", make("b"), make("span", "", name));
     button.dataset.state = name;

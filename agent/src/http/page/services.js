@@ -18,6 +18,13 @@ function instanceLine(label, it) {
   return coloured(it.state, make("p", "instance text", make("b", "", it.state), " ", bdi(parts.filter(Boolean).join(" · "))));
 }
 
+// A service whose members have all left was shut down on purpose, which is no outage.
+function serviceState(instances, up) {
+  if (instances.every(it => it.state === "left")) return "left";
+  if (!up) return "failed";
+  return instances.some(it => it.state === "down" || it.state === "failed") ? "degraded" : "alive";
+}
+
 // Returns all services, the worst first.
 function collectServices() {
   const byName = new Map();
@@ -30,8 +37,7 @@ function collectServices() {
     const current = all.filter(it => it.state !== "left"), instances = current.length ? current : all;
     instances.sort((a, b) => STATES.indexOf(a.state) - STATES.indexOf(b.state));
     const up = instances.filter(it => it.state === "up").length;
-    const state = !up ? "failed" : instances.some(it => it.state === "down" || it.state === "failed") ? "degraded" : "alive";
-    return { name, instances, up, state };
+    return { name, instances, up, state: serviceState(instances, up) };
   }).sort((a, b) => rank[a.state] - rank[b.state] || order(a.name, b.name));
 }
 
@@ -74,7 +80,7 @@ function serviceRow(service) {
     serviceRows.set(name, row);
   }
   const row = coloured(state, serviceRows.get(name));
-  fill(row.firstChild, [make("b", "", bdi(name)), bar(service), make("span", "ratio", `${up} of ${instances.length} up`),
+  fill(row.firstChild, [make("b", "", bdi(name)), bar(service), make("span", "ratio", state === "left" ? "left" : `${up} of ${instances.length} up`),
     ...causes(service, SHOWN.causes).map(it => coloured(it.state, make("span", "cause", make("b", "", it.head), bdi(it.tail))))]);
   const lines = instances.slice(0, row.open ? SHOWN.instances : 0)
     .map(it => instanceLine(it.id === name ? it.node : `${it.node} (${it.id})`, it));
@@ -84,13 +90,14 @@ function serviceRow(service) {
 }
 
 function drawServices() {
-  const services = collectServices(), outages = services.filter(it => !it.up);
+  const services = collectServices(), outages = services.filter(it => it.state === "failed");
+  const offered = services.filter(it => it.state !== "left").length;
   const [heading, list, button] = $("services").children;
   const rows = services.slice(0, allServices ? Infinity : SHOWN.services).map(serviceRow);
   if (rows.length !== list.children.length || rows.some((row, index) => row !== list.children[index])) list.replaceChildren(...rows);
   for (const [name, row] of serviceRows) if (!row.isConnected) serviceRows.delete(name);
   $("services").hidden = !services.length;
-  heading.lastChild.textContent = `${services.length - outages.length} of ${services.length} available`;
+  heading.lastChild.textContent = `${offered - outages.length} of ${offered} available`;
   button.hidden = services.length <= SHOWN.services;
   button.textContent = allServices ? "Show fewer" : `Show all ${services.length} services`;
   button.onclick = () => { allServices = !allServices; drawServices(); };

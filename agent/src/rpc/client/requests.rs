@@ -215,6 +215,16 @@ impl Client {
         self.keys(command::LIST_KEYS, None).await
     }
 
+    /// Makes all members switch to a new random key. Old keys are removed, unless a member that has
+    /// failed or left may need them to return.
+    ///
+    /// # Errors
+    /// Fails if a live member does not confirm a step, which leaves the cluster working, or if the
+    /// agent has no keyring file. HashiCorp's agents and releases before 0.1.4 lack this command.
+    pub async fn rotate_key(&self) -> Result<msg::RotateKeyResponse, ClientError> {
+        self.fetch(command::ROTATE_KEY, None).await
+    }
+
     async fn keys(&self, command: &str, key: Option<&str>) -> Result<msg::KeyResponse, KeyFailure> {
         let request = key.map(|key| msg::KeyRequest {
             key: key.to_owned().into(),

@@ -36,6 +36,8 @@ pub const USE_KEY: &str = "use-key";
 pub const REMOVE_KEY: &str = "remove-key";
 /// Lists the keys of all members.
 pub const LIST_KEYS: &str = "list-keys";
+/// Replaces the key of all members with a new one. Not supported by HashiCorp's agents.
+pub const ROTATE_KEY: &str = "rotate-key";
 /// Changes the agent's tags.
 pub const TAGS: &str = "tags";
 /// Sends a query.

@@ -27,6 +27,18 @@ records! {
         /// Members that answered.
         "NumResp" => num_resp: i64,
     }
+
+    /// Response to `rotate-key`.
+    pub struct RotateKeyResponse {
+        /// The number of members that use the new key.
+        "Members" => members: u64,
+        /// The number of old keys that were removed.
+        "Removed" => removed: u64,
+        /// The number of old keys that stay installed, because absent members may need them.
+        "Kept" => kept: u64,
+        /// The members that have failed or left, and so lack the new key.
+        "Absent" => absent: Vec<String>,
+    }
 }
 
 impl Drop for KeyResponse {

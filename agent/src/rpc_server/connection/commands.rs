@@ -168,6 +168,11 @@ impl Connection {
         }
     }
 
+    pub(super) async fn rotate_key(&self) -> Replied {
+        let rotated = self.agent.rotation.run(&self.agent.handle).await;
+        self.reply_with("", &rotated.map_err(refused)?).await
+    }
+
     pub(super) async fn operate_keys(&self, operation: KeyOperation) -> Replied {
         let lists = operation == KeyOperation::List;
         match self.agent.handle.key_operation(operation).await {

@@ -8,11 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Origin, is_default};
 use crate::duration::GoDuration;
-use crate::service::check::{Check, Kind, Probe};
+use crate::service::check::{Check, Kind, Probe, Program};
 use crate::service::error::Problem;
 use crate::service::http::{HttpProbe, Url};
 use crate::service::tls::{Tls, read_roots};
-use crate::shell;
 
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -134,8 +133,8 @@ impl CheckDefinition {
     fn kind(&self) -> Result<Kind, Problem> {
         let ttl = Some(self.ttl.0).filter(|ttl| !ttl.is_zero());
         let pass_on_warning = self.pass_on_warning == Some(true);
-        let run = |line| Probe::Command {
-            line,
+        let run = |program| Probe::Command {
+            program,
             pass_on_warning,
         };
         let probe = match (&*self.http, &*self.tcp, &*self.command, &*self.args, ttl) {
@@ -152,11 +151,8 @@ impl CheckDefinition {
                 Some((_, port)) if port.parse::<u16>().is_ok() => Probe::Tcp(addr.to_owned()),
                 _ => return Err(Problem::value("tcp", addr, "host:port")),
             },
-            ("", "", command, [], None) => run(command.to_owned()),
-            ("", "", "", args, None) => {
-                let words: Vec<_> = args.iter().map(|arg| shell::quote(arg)).collect();
-                run(words.join(" "))
-            }
+            ("", "", command, [], None) => run(Program::Line(command.to_owned())),
+            ("", "", "", args, None) => run(Program::Args(args.to_vec())),
             _ => return Err(Problem::CheckKind),
         };
         Ok(Kind::Probe(probe))

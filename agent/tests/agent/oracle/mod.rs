@@ -7,11 +7,12 @@ use std::process::Output;
 
 use crate::support::{Agent, Process, Which, concurrently, eventually, fresh_ip, stdout};
 
-/// The reference lists members and tags in random order, and does not know of wires.
+/// The reference lists members and tags in random order, and knows neither wire formats nor versions.
 fn normalised(text: &str) -> Vec<String> {
     let mut lines: Vec<String> = text
         .lines()
         .map(|line| line.split("Wire: ").next().unwrap_or_default())
+        .map(|line| line.split("Agent: ").next().unwrap_or_default())
         // Which line is the last decides where the padding is trimmed.
         .map(|line| line.trim_end().to_owned())
         .collect();
