@@ -1,0 +1,150 @@
+# promtool test rules packaging/prometheus/alerts-test.yml
+#
+# Each test lists all alerts that fire at a time.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+
+tests:
+  # A failed member is one alert. The view of a single agent that is cut off is none.
+  - interval: 1m
+    input_series:
+      - { series: 'serf_member_up{job="serf", instance="a", member="db"}', values: 0x9 }
+      - { series: 'serf_member_up{job="serf", instance="b", member="db"}', values: 0x9 }
+      - { series: 'serf_member_up{job="serf", instance="c", member="db"}', values: 0x9 }
+      - { series: 'serf_member_up{job="serf", instance="a", member="web"}', values: 0x9 }
+      - { series: 'serf_member_up{job="serf", instance="b", member="web"}', values: 1x9 }
+      - { series: 'serf_member_up{job="serf", instance="c", member="web"}', values: 1x9 }
+      - { series: 'serf_member_flapping{job="serf", instance="a", member="x"}', values: _x5 1x4 }
+    promql_expr_test:
+      - expr: &firing count by (alertname, member, service, reason, warning, script) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="SerfMemberFailed", member="db"}', value: 1 }
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="SerfMemberFailed", member="db"}', value: 1 }
+          - { labels: '{alertname="SerfMemberFlapping", member="x"}', value: 1 }
+
+  # A service without a usable instance is an outage, unless all of its members have left.
+  - interval: 1m
+    input_series:
+      - { series: 'serf_service_instances{job="serf", instance="a", service="db"}', values: 2x9 }
+      - { series: 'serf_service_instances_up{job="serf", instance="a", service="db"}', values: 2 0x8 }
+      - { series: 'serf_service_instances{job="serf", instance="a", service="batch"}', values: 0x9 }
+      - { series: 'serf_service_instances_up{job="serf", instance="a", service="batch"}', values: 0x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="SerfServiceDown", service="db"}', value: 1 }
+
+  # One restart is no alert, and other jobs are ignored.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="serf", instance="a"}', values: 1 0 1 1 0x5 }
+      - { series: 'up{job="web", instance="x"}', values: 0x9 }
+      - { series: 'serf_start_time_seconds{job="serf", instance="b"}', values: 1 1 2 2 2 3 4x3 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{alertname="SerfAgentDown"}', value: 1 }
+          - { labels: '{alertname="SerfAgentRestarting"}', value: 1 }
+
+  # Conditions of health must last. Each has exactly one alert, and a leave has none.
+  - interval: 1m
+    input_series:
+      - { series: 'serf_ready{job="serf", instance="a"}', values: 0x9 }
+      - { series: 'serf_health_reason{job="serf", instance="a", reason="alone"}', values: 1x9 }
+      - { series: 'serf_health_reason{job="serf", instance="a", reason="slow"}', values: 1x9 }
+      - { series: 'serf_health_reason{job="serf", instance="a", reason="leaving"}', values: 1x9 }
+      - { series: 'serf_health_warning{job="serf", instance="a", warning="store"}', values: 1x9 }
+      - { series: 'serf_health_warning{job="serf", instance="a", warning="template"}', values: 1x9 }
+      - { series: 'serf_template_failing{job="serf", instance="a", destination="/etc/hosts"}', values: 1x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="SerfAgentNotReady"}', value: 1 }
+          - { labels: '{alertname="SerfAgentCutOff", reason="alone"}', value: 1 }
+          - { labels: '{alertname="SerfAgentDegraded", reason="slow"}', value: 1 }
+          - { labels: '{alertname="SerfAgentNeedsAttention", warning="store"}', value: 1 }
+          - { labels: '{alertname="SerfTemplateFailing"}', value: 1 }
+
+  # A failed run is seen even if the next one succeeds before a scrape, and stays visible while none does.
+  - interval: 1m
+    input_series:
+      - { series: 'serf_handler_failing{job="serf", instance="a", script="flaky"}', values: 0x30 }
+      - { series: 'serf_handler_failures_total{job="serf", instance="a", script="flaky"}', values: 0 0 1x28 }
+      - { series: 'serf_handler_failing{job="serf", instance="a", script="deploy"}', values: 0 0 1x28 }
+      - { series: 'serf_handler_failures_total{job="serf", instance="a", script="deploy"}', values: 0 0 1x28 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="SerfHandlerFailed", script="flaky"}', value: 1 }
+          - { labels: '{alertname="SerfHandlerFailed", script="deploy"}', value: 1 }
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SerfHandlerFailed", script="deploy"}', value: 1 }
+
+  # Limits are reported before they are reached.
+  - interval: 1m
+    input_series:
+      - { series: 'serf_key_used_ratio{job="serf", instance="a"}', values: 0.7x4 0.9x20 }
+      - { series: 'serf_state_bytes{job="serf", instance="a", scope="local"}', values: 70x4 90x20 }
+      - { series: 'serf_state_limit_bytes{job="serf", instance="a", scope="local"}', values: 100x25 }
+      - { series: 'serf_state_bytes{job="serf", instance="a", scope="cluster"}', values: 70x4 90x20 }
+      - { series: 'serf_state_limit_bytes{job="serf", instance="a", scope="cluster"}', values: 100x25 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 14m
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="SerfKeyOld"}', value: 1 }
+          - { labels: '{alertname="SerfLocalStateNearLimit"}', value: 1 }
+          - { labels: '{alertname="SerfClusterStateNearLimit"}', value: 1 }
+
+  # SERVFAIL during a start, and a quick check, are no alerts.
+  - interval: 1m
+    input_series:
+      - { series: 'serf_dns_queries_total{job="serf", instance="a", code="SERVFAIL"}', values: 0 9x30 }
+      - { series: 'serf_dns_queries_total{job="serf", instance="b", code="SERVFAIL"}', values: 0+9x30 }
+      - { series: 'serf_service_check_seconds_sum{job="serf", instance="a", id="web"}', values: 0+1x30 }
+      - { series: 'serf_service_check_seconds_count{job="serf", instance="a", id="web"}', values: 0+12x30 }
+      - { series: 'serf_service_check_seconds_sum{job="serf", instance="a", id="db"}', values: 0+18x30 }
+      - { series: 'serf_service_check_seconds_count{job="serf", instance="a", id="db"}', values: 0+12x30 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+      - expr: *firing
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="SerfDnsFailing"}', value: 1 }
+          - { labels: '{alertname="SerfCheckSlow"}', value: 1 }
+
+  # An upgrade may take a day.
+  - interval: 4m
+    input_series:
+      - { series: 'serf_members_by_version{job="serf", instance="a", version="0.1.3"}', values: 1x400 }
+      - { series: 'serf_members_by_version{job="serf", instance="a", version="0.1.4"}', values: 9x400 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 23h
+      - expr: *firing
+        eval_time: 25h
+        exp_samples:
+          - { labels: '{alertname="SerfMixedVersions"}', value: 1 }

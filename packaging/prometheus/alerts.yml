@@ -1,0 +1,130 @@
+# Alerts for Serf agents. Add this file to `rule_files`, and scrape /metrics of every agent as the job `serf`.
+#
+# What all agents see, such as a failed member, is aggregated by job and fires once. So give each cluster a job
+# of its own, with a name that begins with `serf`.
+groups:
+  - name: serf-cluster
+    rules:
+      - alert: SerfMemberFailed
+        # A majority must agree, because an agent that is cut off sees all others fail.
+        expr: avg by (job, member) (serf_member_up) < 0.5
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Member {{ $labels.member }} has failed
+          description: Run `serf why {{ $labels.member }}`. If it is gone for good, run `serf force-leave`.
+      - alert: SerfMemberFlapping
+        expr: max by (job, member) (serf_member_flapping) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: Member {{ $labels.member }} keeps failing and returning
+          description: Discovery excludes it until it is stable. Check its load and its network.
+      - alert: SerfServiceDown
+        # A service whose members have all left has no instances, and is no outage.
+        expr: quantile by (job, service) (0.5, serf_service_instances_up and serf_service_instances > 0) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Service {{ $labels.service }} has no usable instance
+          description: Run `serf service -detailed` for the reasons.
+      - alert: SerfKeyOld
+        expr: max by (job) (serf_key_used_ratio) > 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The gossip key is near the end of its safe lifetime
+          description: Run `serf keys -rotate`, and enable serf-rotate-key.timer on one host.
+      - alert: SerfClusterStateNearLimit
+        expr: max by (job, scope) (serf_state_bytes{scope!="local"} / serf_state_limit_bytes) > 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The key-value state ({{ $labels.scope }}) is above 80 % of its limit
+          description: Writes will be refused or dropped. Delete keys with `serf state -delete`.
+      - alert: SerfMixedVersions
+        expr: count by (job) (count by (job, version) (serf_members_by_version{version!="unknown"})) > 1
+        for: 1d
+        labels: { severity: info }
+        annotations:
+          summary: The members have run different versions for a day
+          description: Run `serf members -versions` to find those that the upgrade has missed.
+
+  - name: serf-agent
+    rules:
+      - alert: SerfAgentDown
+        expr: up{job=~"serf.*"} == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Agent {{ $labels.instance }} does not answer
+          description: Its host runs no handlers and gets no updates. Check the service and its log.
+      - alert: SerfAgentRestarting
+        expr: changes(serf_start_time_seconds[15m]) > 2
+        labels: { severity: warning }
+        annotations:
+          summary: Agent {{ $labels.instance }} has restarted three times or more in 15 minutes
+          description: Its log has the cause.
+      - alert: SerfAgentNotReady
+        expr: serf_ready == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Agent {{ $labels.instance }} is not ready
+          description: /readyz has the reason. Usually no seed is reachable.
+      - alert: SerfAgentCutOff
+        expr: serf_health_reason{reason=~"alone|cannot-decrypt"} == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Agent {{ $labels.instance }} is cut off from its cluster ({{ $labels.reason }})
+          description: Check its seeds, its firewall and its gossip key.
+      - alert: SerfAgentDegraded
+        expr: serf_health_reason{reason!~"alone|cannot-decrypt|leaving"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Agent {{ $labels.instance }} is degraded ({{ $labels.reason }})
+          description: /healthz has the details.
+      - alert: SerfAgentNeedsAttention
+        # The omitted warnings have alerts of their own.
+        expr: serf_health_warning{warning!~"handler-failed|old-key|template"} == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Agent {{ $labels.instance }} needs attention ({{ $labels.warning }})
+          description: /healthz has the details.
+      - alert: SerfHandlerFailed
+        # The gauge lasts until a run succeeds. The counter shows a failure between two scrapes.
+        expr: serf_handler_failing == 1 or increase(serf_handler_failures_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Handler {{ $labels.script }} has failed on {{ $labels.instance }}
+          description: The agent's log has its output.
+      - alert: SerfTemplateFailing
+        expr: serf_template_failing == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.destination }} on {{ $labels.instance }} is out of date"
+          description: Its template cannot be rendered, validated or applied. The agent's log has the cause.
+      - alert: SerfLocalStateNearLimit
+        expr: serf_state_bytes{scope="local"} / serf_state_limit_bytes > 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The key-value state of {{ $labels.instance }} is above 80 % of its limit
+          description: Delete keys, or raise state_size_limit on all members.
+      - alert: SerfDnsFailing
+        expr: rate(serf_dns_queries_total{code="SERVFAIL"}[5m]) > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: Agent {{ $labels.instance }} answers DNS queries with SERVFAIL
+          description: It has not caught up with its cluster.
+      - alert: SerfCheckSlow
+        expr: rate(serf_service_check_seconds_sum[5m]) / rate(serf_service_check_seconds_count[5m]) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The checks of {{ $labels.id }} on {{ $labels.instance }} take over a second
+          description: The default timeout is two seconds, so the instance may soon be marked as down.
