@@ -141,7 +141,7 @@ pub enum StreamFailure {
     Incompatible,
     /// The two sides have no key in common, or only one of them encrypts.
     Undecryptable,
-    /// The two sides have different cluster labels.
+    /// The two sides have different cluster labels, or no member in common although neither is joining.
     OtherCluster,
     /// The peer rejected the exchange. [`Event::Declined`] has the reason.
     Declined,
@@ -175,7 +175,7 @@ impl fmt::Display for StreamFailure {
             Self::Undecryptable => {
                 "the two sides have no encryption key in common, or only one of them encrypts"
             }
-            Self::OtherCluster => "the other side belongs to another cluster (its label differs)",
+            Self::OtherCluster => "the other side belongs to another cluster (it has another label, or no member in common)",
             Self::Declined => "the other side refused",
             Self::Busy => "too many large messages in progress",
             Self::QueueFull => "the receiver has too many unread messages",

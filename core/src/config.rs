@@ -419,7 +419,7 @@ pub struct ConfigError {
 }
 
 impl ConfigError {
-    fn new<T: fmt::Debug>(field: &'static str, [value, min, max]: [T; 3]) -> Self {
+    pub(crate) fn new<T: fmt::Debug>(field: &'static str, [value, min, max]: [T; 3]) -> Self {
         let message = alloc::format!("is {value:?}, expected {min:?} to {max:?}");
         Self { field, message }
     }

@@ -116,7 +116,9 @@ mod config;
 mod context;
 mod coordinate;
 mod coordinates;
+mod detection_time;
 mod direct;
+mod dissemination;
 mod error;
 mod event;
 mod events;
@@ -152,6 +154,7 @@ pub use action::{Action, CommandId, Outcome, StreamFailure, StreamId, StreamInpu
 pub use clock::LamportTime;
 pub use config::{Config, ConfigError, Identity, Lifeguard, Params};
 pub use coordinate::Coordinate;
+pub use dissemination::{Dissemination, GossipReason};
 pub use error::CommandError;
 pub use event::{Cause, Event, Exclusion, MemberEvent, MemberEventKind, Request};
 pub use events::coalesce;

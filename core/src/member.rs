@@ -19,7 +19,7 @@ use crate::name::RawName;
 pub use crate::name::{InvalidName, Name};
 use crate::tags::Tags;
 use crate::wire::native::Announcement;
-use crate::wire::{CALLS, EXTENSIONS, TREE, Wire, advertises, run_id, understands_native};
+use crate::wire::{BATCHES, EXTENSIONS, TREE, Wire, advertises, run_id, understands_native};
 use description::Description;
 pub use status::Status;
 pub use versions::{VersionRange, Versions};
@@ -63,7 +63,9 @@ impl Profile {
             native: understands_native(meta),
             extended: understands_native(meta) && advertises(meta, EXTENSIONS),
             tree: understands_native(meta) && advertises(meta, TREE),
-            batches: understands_native(meta) && advertises(meta, TREE) && advertises(meta, CALLS),
+            batches: understands_native(meta)
+                && advertises(meta, TREE)
+                && advertises(meta, BATCHES),
             id: name_hash((&name).into()),
             position: ring_position(addr, meta),
             meta_hash: (xxh3_64(meta) >> 51) as u16,

@@ -235,6 +235,10 @@ counters! {
     verification_pings,
     /// Verification pings that the suspect answered.
     verification_acks,
+    /// Failed probes whose member answered before a large cluster was notified of a suspicion.
+    probes_answered_late,
+    /// Reports of membership updates that were sent again, to another root.
+    reports_resent,
 }
 
 /// Statistics of one broadcast queue.

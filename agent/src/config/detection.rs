@@ -1,34 +1,20 @@
-//! Derives the failure detector's settings from `detection_time`.
+//! Applies `detection_time` to the protocol's settings.
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use serf_core::Config;
 
 use crate::duration::GoDuration;
 
-const DETECTION_TIMES: RangeInclusive<Duration> = Duration::from_secs(2)..=Duration::from_secs(600);
-
-/// The fewest probe intervals in the detection time.
-const MIN_INTERVALS: u32 = 8;
-
-/// The probe intervals that pass outside the suspicion: until a member is probed, during that probe, and
-/// until all nodes have the suspicion.
-const OTHER_INTERVALS: u32 = 3;
-
 /// Makes a silent member fail after about `time`, in a cluster of any size.
 pub(super) fn tune(config: &mut Config, time: Duration) -> Result<(), String> {
-    if !DETECTION_TIMES.contains(&time) {
+    let Ok(tuned) = config.clone().with_detection_time(time) else {
         let time = GoDuration(time);
         return Err(format!(
             "Invalid detection_time: {time} (expected 2s to 10m)"
         ));
-    }
-    let intervals = MIN_INTERVALS.max(time.div_duration_f64(config.probe_interval).ceil() as u32);
-    config.probe_interval = time / intervals;
-    config.probe_timeout = config.probe_timeout.min(config.probe_interval / 2);
-    config.suspicion_mult = intervals - OTHER_INTERVALS;
-    config.suspicion_max_mult = 0;
+    };
+    *config = tuned;
     Ok(())
 }
 

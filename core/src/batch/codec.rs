@@ -23,7 +23,7 @@ pub(crate) enum Update<'a> {
     Refutation(u32, [u8; 2]),
     /// A suspicion with its accuser, whose name is relative to the member's.
     Suspect(u32, Suffix<'a>),
-    /// A verdict on the member with this [`fingerprint`].
+    /// A verdict. Only version 0.1.3 reads the [`fingerprint`], because it may not ping the member itself.
     Dead(u32, [u8; 2]),
     Left(u32),
     /// A peer lists the member as dead. Only the member reacts, with a refutation.

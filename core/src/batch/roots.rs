@@ -3,6 +3,9 @@
 //! It is the live member with the lowest name hash that acknowledges reports promptly. Nodes with
 //! equal views choose the same one, and so does each side of a partition. Several roots at once cost
 //! traffic, and nothing else.
+//!
+//! A member that has only just become live comes last, because its view is not that of this node's peers.
+//! When a partition heals, each side thus keeps its root until it has caught up with the other.
 
 use alloc::vec::Vec;
 
@@ -19,55 +22,97 @@ use crate::time::Instant;
 /// of all partitions.
 const CANDIDATES: usize = 32;
 
-/// Probe intervals for which a candidate counts as recent after it has become live.
+/// Probe intervals for which a member counts as recent after it has become live.
 const RECENT_PROBES: u32 = 10;
 
-/// A cache of the first live members, with their name hashes and the time until which they are recent.
-/// It includes those that cannot be roots now, because a leave can be refuted and an agent upgraded.
+/// A cache of the live members with the lowest name hashes, in that order. It includes those that cannot
+/// be roots now, because a leave can be refuted and an agent upgraded.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Roots(Vec<(u64, Slot, Instant)>);
+pub(super) struct Roots(Vec<Candidate>);
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct Candidate {
+    /// The hash of its name.
+    id: u64,
+    slot: Slot,
+    recent_until: Instant,
+}
+
+impl Candidate {
+    /// Returns its record, if it is still live.
+    fn record<'a>(&self, members: &'a Members) -> Option<&'a Record> {
+        let record = members.get(self.slot)?;
+        (record.profile.id == self.id && record.state().is_live()).then_some(record)
+    }
+
+    fn is_recent(&self, cx: &Cx) -> bool {
+        cx.now < self.recent_until
+    }
+}
 
 impl Roots {
-    /// Returns the reachable candidates in order. The first is the root, which may be this node.
-    pub(super) fn candidates<'a>(
+    /// Returns the root, which may be this node. With a `rank` above zero, returns one of its successors.
+    pub(super) fn choose<'a>(
         &mut self,
+        rank: usize,
         members: &'a Members,
-        broadcast: &Broadcast,
+        tree: &Broadcast,
         cx: &Cx,
-    ) -> impl Iterator<Item = (Slot, &'a Record)> {
-        let lookup = move |&(id, slot, _): &(u64, Slot, Instant)| {
-            let record = members.get(slot)?;
-            (record.profile.id == id && record.state().is_live()).then_some((slot, record))
-        };
-        if self.0.iter().filter_map(lookup).count() <= CANDIDATES * 3 / 4 {
-            let live = members.table().iter().filter(|it| it.1.state().is_live());
-            let all = live.map(|(slot, it)| (it.profile.id, slot, Instant::ZERO));
-            let mut all: Vec<_> = all.collect();
-            if all.len() > CANDIDATES {
-                all.select_nth_unstable(CANDIDATES);
-            }
-            self.0 = all[..all.len().min(CANDIDATES)].to_vec();
-            self.0.sort_unstable();
+    ) -> Option<(Slot, &'a Record)> {
+        let live = self.0.iter().filter_map(|it| it.record(members)).count();
+        if live <= CANDIDATES * 3 / 4 {
+            self.refill(members);
         }
-        let able = self.0.iter().filter_map(lookup);
-        let able = able.filter(|(_, it)| it.profile.batches && !it.is_leaving());
-        able.filter(|(_, it)| !broadcast.is_unresponsive(it.profile.id, cx))
+        let established = self.0.iter().filter(|it| !it.is_recent(cx));
+        let recent = self.0.iter().filter(|it| it.is_recent(cx));
+        established
+            .chain(recent)
+            .filter_map(|it| Some((it.slot, it.record(members)?)))
+            .filter(|(_, it)| it.profile.batches && !it.is_leaving())
+            .filter(|(_, it)| !tree.is_unresponsive(it.profile.id, cx))
+            .nth(rank)
+    }
+
+    /// Reads the candidates from the member table.
+    fn refill(&mut self, members: &Members) {
+        let live = members.table().iter().filter(|it| it.1.state().is_live());
+        let mut first: Vec<(u64, Slot)> = live.map(|(slot, it)| (it.profile.id, slot)).collect();
+        if first.len() > CANDIDATES {
+            first.select_nth_unstable(CANDIDATES);
+            first.truncate(CANDIDATES);
+        }
+        first.sort_unstable();
+        let candidate = |&(id, slot): &(u64, Slot)| {
+            let known = self.0.iter().find(|it| it.id == id);
+            Candidate {
+                id,
+                slot,
+                recent_until: known.map_or(Instant::ZERO, |it| it.recent_until),
+            }
+        };
+        self.0 = first.iter().map(candidate).collect();
     }
 
     /// Considers a member that has become live.
-    pub(crate) fn on_arrival(&mut self, id: u64, slot: Slot, cx: &Cx) {
-        if self.0.last().is_some_and(|last| id <= last.0) {
-            self.0.retain(|it| it.1 != slot);
-            let until = cx.now + cx.params.probe_interval * RECENT_PROBES;
-            self.0.push((id, slot, until));
-            self.0.sort_unstable();
-            self.0.truncate(CANDIDATES);
+    pub(super) fn on_arrival(&mut self, id: u64, slot: Slot, cx: &Cx) {
+        if self.0.last().is_none_or(|last| last.id < id) {
+            return;
         }
-    }
+        self.0.retain(|it| it.slot != slot);
+        let candidate = Candidate {
+            id,
+            slot,
+            recent_until: cx.now + cx.params.probe_interval * RECENT_PROBES,
+        };
+        let index = self.0.partition_point(|it| it.id < id);
+        self.0.insert(index, candidate);
 
-    /// Returns the candidates that have recently become live.
-    pub(super) fn recent(&self, cx: &Cx) -> Vec<Slot> {
-        let recent = self.0.iter().filter(|it| cx.now < it.2);
-        recent.map(|it| it.1).collect()
+        // Recent members must not displace the others, so each kind has its own limit.
+        let mut counts = [0, 0];
+        self.0.retain(|it| {
+            let count = &mut counts[usize::from(it.is_recent(cx))];
+            *count += 1;
+            *count <= CANDIDATES
+        });
     }
 }

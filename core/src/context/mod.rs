@@ -51,6 +51,8 @@ pub(crate) struct Cx {
     pub(crate) phase: Phase,
     /// True if this node advertises the broadcast tree. Copied from its own record.
     pub(crate) tree: bool,
+    /// True if it also advertises batches.
+    pub(crate) batches: bool,
     /// The bytes of a packet that remain after the label and encryption.
     pub(crate) packet_capacity: usize,
     pub(crate) outbox: Outbox,
@@ -59,6 +61,8 @@ pub(crate) struct Cx {
     next_command: u64,
     pub(crate) run_id: Option<u32>,
     pub(crate) release: Option<crate::member::release::Release>,
+    /// Whether this node stands for version 0.1.2 in a simulation.
+    pub(crate) predates_batches: bool,
     /// The last reading of the wall clock, and when it was taken.
     pub(crate) wall: Option<(Duration, Instant)>,
 }
@@ -81,6 +85,7 @@ impl Cx {
             next_seq: first_seq,
             phase: Phase::Running,
             tree: false,
+            batches: false,
             packet_capacity: params.packet_budget,
             outbox: Outbox::new(params.max_pending_actions),
             timers: Timers::new(),
@@ -88,6 +93,7 @@ impl Cx {
             next_command: 0,
             run_id: None,
             release: None,
+            predates_batches: false,
             wall: None,
             params,
         }

@@ -16,7 +16,7 @@ use super::peer::{Peer, PeerId};
 use super::query::{QueuedQuery, ReplyTo, Response};
 use crate::action::{CommandId, Outcome, StreamId};
 use crate::event::{Event, MemberEvent};
-use crate::member::{Name, Slot};
+use crate::member::{Member, Name, Slot};
 use crate::message::HopAck;
 use crate::query::{Answer, QueryKey, QuerySummary};
 use crate::secret::Secret;
@@ -117,6 +117,8 @@ pub(crate) enum Output {
     Event(Box<Event>),
     /// Deliver a member event without allocating, because a batch can cause thousands.
     Member(MemberEvent),
+    /// The same for [`Event::Suspected`].
+    Suspected { member: Member, by: Name },
     /// Complete a command.
     Done {
         id: CommandId,

@@ -26,6 +26,8 @@ timers! {
     ProbeTimeout,
     /// The probe is over.
     ProbeEnd,
+    /// Ping a member that has missed a probe, or suspect it.
+    Overdue,
     /// Begin the next probe.
     Probe,
     /// Send a nack for an indirect probe.
@@ -66,6 +68,8 @@ timers! {
     CatchUp,
     /// Push a large event to legacy members.
     LargeEvent,
+    /// Announce the departure of a leave.
+    Depart,
     /// Stop after a leave.
     Stop,
 }

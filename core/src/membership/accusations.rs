@@ -5,13 +5,13 @@ use core::time::Duration;
 use super::apply::{MAX_ACCUSED_LEAP, leaps};
 use super::suspicion::Suspicion;
 use super::suspicion::accuser::Accuser;
-use super::suspicion::verify::Role;
 use super::table::record::{Record, State};
 use super::{Change, Members, Transition};
 use crate::context::Cx;
-use crate::event::{Cause, Event};
+use crate::context::outbox::Output;
+use crate::event::Cause;
 use crate::member::{Name, Slot};
-use crate::message::Accusation;
+use crate::message::{Accusation, RawName};
 
 /// A member that did not answer a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,6 +19,8 @@ pub(crate) struct Silent {
     pub(crate) slot: Slot,
     /// Whether its host refused connections, which shows that the process is gone.
     pub(crate) refused: bool,
+    /// For how long it has stayed silent since the probe.
+    pub(crate) overdue_for: Duration,
 }
 
 impl Members {
@@ -49,38 +51,39 @@ impl Members {
             return Change::None;
         };
         match same {
-            true => self.confirm(slot, by, cx),
-            false => self.suspect(slot, suspect.incarnation, by, cx),
+            true => self.confirm(slot, by, Duration::ZERO, cx),
+            false => self.suspect(slot, suspect.incarnation, by, Duration::ZERO, cx),
         }
     }
 
-    /// Applies a suspicion from a batch. The root times it, and only a few observers ping the suspect:
-    /// those that its name selects, and this node if it `observes` the whole batch.
+    /// Applies a suspicion of a peer that has come in a batch. It gets no timer here, because its prober
+    /// sends a [verdict](super::suspicion::verdicts).
     pub(crate) fn on_batched_suspect(
         &mut self,
-        suspect: &Accusation<'_>,
-        observes: bool,
+        slot: Slot,
+        incarnation: u32,
+        by: Accuser,
         cx: &mut Cx,
     ) -> Change {
-        let Some((slot, state, known)) = self.accused(suspect, cx) else {
+        let Some(record) = self.table.get(slot) else {
             return Change::None;
         };
-        if slot == cx.me {
-            return self.on_accused(suspect, cx);
-        }
-        let incarnation = suspect.incarnation;
-        let claimed = || self.table.get(slot).is_some_and(Record::is_claimed);
-        if !(state == State::Alive || state == State::Suspect && incarnation > known && !claimed())
-        {
+        let is_new = match record.state() {
+            State::Alive => incarnation >= record.incarnation,
+            State::Suspect => incarnation > record.incarnation && !record.is_claimed(),
+            State::Dead | State::Left => false,
+        };
+        if !is_new || leaps(incarnation, record.incarnation, MAX_ACCUSED_LEAP, cx) {
             return Change::None;
         }
-        let by = self.unknown_names.accuser(suspect.from, &self.table);
-        let by = by.unwrap_or(Accuser::member(cx.me));
         self.transition(slot, Transition::Suspect { incarnation }, cx);
-        if observes || self.is_observer_of(slot, cx) {
-            self.time_suspicion(slot, by, Role::Observer, cx);
-        }
         Change::Suspected { slot, by }
+    }
+
+    /// Returns the accuser with this name, or this node if there are too many unknown ones.
+    pub(crate) fn accuser(&mut self, name: RawName<'_>, cx: &Cx) -> Accuser {
+        let accuser = self.unknown_names.accuser(name, &self.table);
+        accuser.unwrap_or(Accuser::member(cx.me))
     }
 
     /// Returns the accused member with its state and incarnation. Returns `None` if it is unknown,
@@ -99,14 +102,18 @@ impl Members {
 
     /// Handles a failed local probe.
     pub(crate) fn on_failed_probe(&mut self, silent: Silent, cx: &mut Cx) -> Change {
-        let Silent { slot, refused } = silent;
+        let Silent {
+            slot,
+            refused,
+            overdue_for,
+        } = silent;
         let Some(record) = self.table.get(slot) else {
             return Change::None;
         };
         let (incarnation, by) = (record.incarnation, Accuser::member(cx.me));
         let change = match record.state() {
-            State::Alive => self.suspect(slot, incarnation, by, cx),
-            State::Suspect => self.confirm(slot, by, cx),
+            State::Alive => self.suspect(slot, incarnation, by, overdue_for, cx),
+            State::Suspect => self.confirm(slot, by, overdue_for, cx),
             State::Dead | State::Left => return Change::None,
         };
         if refused
@@ -123,23 +130,30 @@ impl Members {
         suspicion.is_some_and(Suspicion::is_confirmed)
     }
 
-    /// Starts a suspicion of a live member.
-    fn suspect(&mut self, slot: Slot, incarnation: u32, by: Accuser, cx: &mut Cx) -> Change {
+    /// Starts a suspicion of a live member, which has been silent for `age`.
+    fn suspect(
+        &mut self,
+        slot: Slot,
+        incarnation: u32,
+        by: Accuser,
+        age: Duration,
+        cx: &mut Cx,
+    ) -> Change {
         self.transition(slot, Transition::Suspect { incarnation }, cx);
-        self.time_suspicion(slot, by, Role::Judge(Duration::ZERO), cx);
+        self.time_suspicion(slot, by, age, cx);
         Change::Suspected { slot, by }
     }
 
     /// Adds a confirmation, which shortens the suspicion.
-    fn confirm(&mut self, slot: Slot, by: Accuser, cx: &mut Cx) -> Change {
+    fn confirm(&mut self, slot: Slot, by: Accuser, age: Duration, cx: &mut Cx) -> Change {
         let confirm = |it: &mut Suspicion| it.confirm(by, &cx.params, cx.now);
         match self.suspicions.update(slot, confirm) {
             Some(false) => return Change::None,
             Some(true) => {}
             // The suspicion came in a batch, and has no timer here yet.
             None => {
-                let age = self.table.age(slot, cx.now);
-                self.time_suspicion(slot, by, Role::Judge(age), cx);
+                let age = age.max(self.table.age(slot, cx.now));
+                self.time_suspicion(slot, by, age, cx);
             }
         }
         self.watch_suspicions(cx);
@@ -164,7 +178,7 @@ impl Members {
         let record = self.table.get(slot).filter(|it| it.state() == State::Alive);
         if let Some(record) = record.filter(|_| cx.params.lifeguard.suspicion) {
             let by = Accuser::member(cx.me);
-            let _ = self.suspect(slot, record.incarnation, by, cx);
+            let _ = self.suspect(slot, record.incarnation, by, Duration::ZERO, cx);
             self.report_suspect(slot, by, cx);
         }
         self.hasten_suspicion(slot, cx);
@@ -175,10 +189,10 @@ impl Members {
         let record = self.table.get(slot);
         if record.is_some_and(|record| record.state() == State::Suspect) && !self.is_confirmed(slot)
         {
-            // The root's verdict on a former address can be superseded before it is sent.
+            // A suspicion from a batch has no timer, and its verdict can be superseded before it is sent.
             if self.suspicions.get(slot).is_none() {
                 let age = self.table.age(slot, cx.now);
-                self.time_suspicion(slot, Accuser::member(cx.me), Role::Judge(age), cx);
+                self.time_suspicion(slot, Accuser::member(cx.me), age, cx);
             }
             self.suspicions
                 .update(slot, |it| it.hasten(&cx.params, cx.now));
@@ -187,14 +201,8 @@ impl Members {
     }
 
     /// Handles a dead message. In the member's own name it is a departure. Otherwise it makes a
-    /// live member a suspect, unless the failure is verified: by this node, or by the observers if
-    /// the message `is_verdict` of a root.
-    pub(crate) fn on_dead(
-        &mut self,
-        dead: &Accusation<'_>,
-        is_verdict: bool,
-        cx: &mut Cx,
-    ) -> Change {
+    /// live member a suspect, unless this node has verified the failure.
+    pub(crate) fn on_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> Change {
         let Some((slot, state, known)) = self.accused(dead, cx) else {
             return Change::None;
         };
@@ -210,8 +218,7 @@ impl Members {
         if !changed {
             return Change::None;
         }
-        let verified = is_verdict && dead.incarnation == known && self.was_observed(slot, cx);
-        if state.is_live() && !left && !verified && cx.params.lifeguard.suspicion {
+        if state.is_live() && !left && cx.params.lifeguard.suspicion {
             let change = self.on_reported_dead(dead, cx);
             if !self.report_dead(slot, cx) {
                 return change;
@@ -263,9 +270,12 @@ impl Members {
 
     pub(crate) fn report_suspect(&self, slot: Slot, by: Accuser, cx: &mut Cx) {
         cx.counters.suspicions += 1;
+        cx.outbox.members = self.table.len();
         if let (Some(by), Some(record)) = (self.name_of(by), self.table.get(slot)) {
-            let (by, member) = (by.clone(), record.to_member(cx.params.wires));
-            cx.event(Event::Suspected { member, by });
+            cx.push(Output::Suspected {
+                member: record.to_member(cx.params.wires),
+                by: by.clone(),
+            });
         }
     }
 }

@@ -15,6 +15,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::Members;
+use super::Source;
 use super::lookup::sync_entries;
 use super::table::pool;
 use super::table::record::{Record, State};
@@ -36,8 +37,16 @@ const MAX_REFUSED: usize = 1024;
 /// The waiting and the refused newcomers.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Admission {
-    waiting: BTreeMap<Name, Record>,
+    waiting: BTreeMap<Name, Waiting>,
     refused: BTreeMap<Name, Refused>,
+}
+
+/// A newcomer that awaits the application's decision.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Waiting {
+    pub(crate) record: Record,
+    /// Where its announcement has come from.
+    pub(crate) source: Source,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -52,7 +61,7 @@ struct Refused {
 
 impl Admission {
     /// Asks the application about a newcomer, unless it is waiting or refused.
-    pub(crate) fn ask(&mut self, name: &Name, alive: &Alive<'_>, cx: &mut Cx) {
+    pub(crate) fn ask(&mut self, name: &Name, alive: &Alive<'_>, source: Source, cx: &mut Cx) {
         if let Some(refused) = self.refused.get_mut(name) {
             refused.listed = true;
             let record = &mut refused.record;
@@ -65,9 +74,11 @@ impl Admission {
                 return;
             }
         }
-        let asked =
-            |it: &Record| it.incarnation >= alive.incarnation && pool::matches(&it.profile, alive);
-        if self.waiting.get(name).is_some_and(asked) {
+        if let Some(waiting) = self.waiting.get_mut(name)
+            && waiting.record.incarnation >= alive.incarnation
+            && pool::matches(&waiting.record.profile, alive)
+        {
+            waiting.source = waiting.source.max(source);
             return;
         }
         if self.waiting.len() >= cx.params.max_members as usize {
@@ -79,7 +90,8 @@ impl Admission {
         let newcomer = Event::Newcomer(record.to_member(cx.params.wires));
         // If the outbox is full, the next announcement asks again.
         if cx.outbox.push(Output::Event(Box::new(newcomer))) {
-            self.waiting.insert(name.clone(), record);
+            self.waiting
+                .insert(name.clone(), Waiting { record, source });
         }
     }
 
@@ -133,21 +145,21 @@ impl Admission {
         self.refused.values_mut().for_each(|it| it.listed = false);
     }
 
-    /// Applies the verdict on a waiting newcomer. Returns its record, or `None` if it was not waiting.
+    /// Applies the verdict on a waiting newcomer. Returns it, or `None` if it was not waiting.
     pub(crate) fn decide(
         &mut self,
         member: &str,
         verdict: Result<(), &str>,
         cx: &mut Cx,
-    ) -> Option<Record> {
-        let record = self.waiting.remove(member)?;
+    ) -> Option<Waiting> {
+        let waiting = self.waiting.remove(member)?;
         if let Err(reason) = verdict {
-            self.refuse(record.clone(), reason, cx.now);
+            self.refuse(waiting.record.clone(), reason, cx.now);
             cx.counters.refused_members += 1;
         } else {
             self.refused.remove(member);
         }
-        Some(record)
+        Some(waiting)
     }
 
     /// Returns the names in a join if all are unknown here, and otherwise none.

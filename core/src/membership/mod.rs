@@ -47,8 +47,9 @@ pub(crate) use self::intents::IntentOutcome;
 use self::order::Order;
 use self::pending_intents::Intents;
 use self::suspicion::accuser::{Accuser, UnknownAccusers};
+use self::suspicion::pings::Pings;
 use self::suspicion::set::Suspicions;
-use self::suspicion::verify::Pings;
+use self::suspicion::verdicts::Rounds;
 use self::table::Table;
 use self::table::pool::{self, ProfilePool};
 use self::table::record::{Record, State};
@@ -69,6 +70,7 @@ const MAX_INTENTS: usize = 4096;
 pub(crate) struct Members {
     table: Table,
     suspicions: Suspicions,
+    rounds: Rounds,
     pings: Pings,
     /// Accusers that are not members.
     unknown_names: UnknownAccusers,
@@ -96,6 +98,17 @@ enum Transition {
     Gone { state: State, incarnation: u32 },
     /// It has a new intent.
     Intent(Intent),
+}
+
+/// Where an update comes from, which decides how a large cluster passes it on. Later variants ask for more.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Source {
+    /// The cluster has it already: it came in a broadcast, or this node is catching up.
+    Cluster,
+    /// This node or one peer. This node reports it.
+    Local,
+    /// A peer's report. This node broadcasts it.
+    Report,
 }
 
 /// A change of the local view. The caller must pass it to [`Node::changed`](crate::Node::changed).
@@ -140,6 +153,7 @@ impl Members {
         Self {
             table,
             suspicions: Suspicions::default(),
+            rounds: Rounds::default(),
             pings: Pings::default(),
             unknown_names: UnknownAccusers::default(),
             intents: Intents::new(MAX_INTENTS),
@@ -224,10 +238,11 @@ impl Members {
 
     /// Applies a transition. Nothing else changes a member's state, incarnation or intent.
     fn transition(&mut self, slot: Slot, next: Transition, cx: &mut Cx) {
+        // Any new state ends the member's suspicion.
+        let had_timer = !matches!(next, Transition::Intent(_)) && self.suspicions.remove(slot);
         match next {
             Transition::Alive { incarnation } => {
                 let gone = self.table.get(slot).is_some_and(|it| !it.state().is_live());
-                self.suspicions.remove(slot);
                 self.table
                     .set_state(slot, State::Alive, incarnation, cx.now);
                 if gone && let Some(record) = self.table.get(slot) {
@@ -237,27 +252,32 @@ impl Members {
                 }
             }
             Transition::Suspect { incarnation } => {
-                self.suspicions.remove(slot);
                 self.table
                     .set_state(slot, State::Suspect, incarnation, cx.now);
             }
             Transition::Gone { state, incarnation } => {
-                self.suspicions.remove(slot);
                 self.table.set_state(slot, state, incarnation, cx.now);
             }
             Transition::Intent(intent) => self.table.set_intent(slot, intent, cx.now),
         }
-        self.watch_suspicions(cx);
+        if had_timer {
+            self.watch_suspicions(cx);
+        }
     }
 
-    /// Arms the timer for the earliest suspicion.
+    /// Arms the timer for the earliest suspicion or round.
     pub(crate) fn watch_suspicions(&self, cx: &mut Cx) {
-        let first = self.suspicions.first_deadline();
+        let deadlines = [
+            self.suspicions.first_deadline(),
+            self.rounds.first_deadline(),
+        ];
+        let first = deadlines.into_iter().flatten().min();
         cx.timers.set_first(Timer::Suspicion, first);
     }
 
-    /// Extends all suspicions after a stall.
+    /// Extends all suspicions after a stall. The pings of the rounds in progress prove nothing now.
     pub(crate) fn postpone_suspicions(&mut self, by: Duration, cx: &mut Cx) {
+        self.rounds = Rounds::default();
         self.suspicions.postpone(by, &cx.params, cx.now);
         self.watch_suspicions(cx);
     }
@@ -298,6 +318,7 @@ mod tests {
     use super::*;
     use crate::Config;
     use crate::Versions;
+    use crate::membership::suspicion::verify::Expiry;
     use crate::message::Accusation;
 
     #[test]
@@ -324,7 +345,10 @@ mod tests {
         // It has not refuted in time.
         let gone = (0..10).find_map(|_| {
             cx.now = cx.timers.at(Timer::Suspicion);
-            members.expire_suspicion(&mut cx)
+            match members.expire_suspicion(&mut cx)? {
+                Expiry::Verdict(_) => None,
+                Expiry::Failed(change, _) => Some(change),
+            }
         });
         assert!(matches!(gone, Some(Change::Gone { slot: 1, .. })));
         assert_eq!(state(&members), Some(State::Dead));

@@ -65,6 +65,7 @@ impl Members {
             self.suspicions.remove(slot);
         }
         let forgotten: BTreeSet<Slot> = slots.iter().copied().collect();
+        self.rounds.drop_if(|slot| forgotten.contains(&slot));
         let (table, unknown_names) = (&self.table, &mut self.unknown_names);
         let mut rename = |accuser: &mut Accuser| {
             let slot = accuser.slot().filter(|slot| forgotten.contains(slot));

@@ -3,7 +3,6 @@
 use alloc::vec::Vec;
 
 use super::Node;
-use super::updates::Source;
 use crate::action::StreamFailure;
 use crate::clock::LamportTime;
 use crate::context::outbox::Output;
@@ -13,6 +12,7 @@ use crate::kv::StateUpdate;
 use crate::legacy::Gateway;
 use crate::limits::user_event_fits;
 use crate::member::{Slot, Status};
+use crate::membership::Source;
 use crate::membership::table::record::State;
 use crate::membership::{Change, Novelty};
 use crate::message::{self, Alive, Message, Payload, SerfMessage, StateDelta};
@@ -60,6 +60,7 @@ impl Node {
             }
             Change::RefutedHere { accuser } => {
                 self.cx.counters.refutations += 1;
+                self.push_pull.on_refutation();
                 let own = self.members.get(self.cx.me);
                 let incarnation = own.map_or(0, |own| own.incarnation);
                 self.cx.event(Event::Refuted {
@@ -76,12 +77,13 @@ impl Node {
     fn on_announced(&mut self, slot: Slot, before: Option<State>, updated: bool, cause: Cause) {
         let came = before.is_none_or(|before| !before.is_live());
         self.cx.counters.announcements += 1;
+        self.push_pull.on_announcement();
         let id = || self.members.get(slot).map_or(0, |it| it.profile.id);
         if came || updated {
             self.broadcast.on_return(id());
         }
         if came {
-            self.batcher.roots.on_arrival(id(), slot, &self.cx);
+            self.batcher.on_arrival(id(), slot, &self.cx);
             self.report(slot, MemberEventKind::Join, cause);
         } else if updated {
             self.report(slot, MemberEventKind::Update, cause);
@@ -109,6 +111,7 @@ impl Node {
     /// Handles a claim to a member's name from another address.
     pub(super) fn on_claimed(&mut self, slot: Slot, claimant: core::net::SocketAddr) {
         self.cx.counters.name_conflicts += 1;
+        self.push_pull.on_name_conflict();
         let Some(record) = self.members.get(slot) else {
             return;
         };
@@ -160,6 +163,7 @@ impl Node {
             if self.detector.probes(slot) {
                 self.abandon_probe();
             }
+            self.detector.forget(slot);
             self.coordinates.forget(slot);
             self.states.forget_member(slot);
             self.report(slot, MemberEventKind::Reap, cause.clone());
@@ -208,7 +212,7 @@ impl Node {
     pub(super) fn on_tags(&mut self, alive: &Alive<'_>) {
         let slot = match self.members.classify(alive, &self.cx) {
             Novelty::Member(slot) => slot,
-            Novelty::Newcomer => return self.on_newcomer(alive, Source::Tree),
+            Novelty::Newcomer => return self.on_newcomer(alive, Source::Cluster),
             Novelty::Stale => return,
         };
         match self.members.on_alive(slot, alive, &mut self.cx) {
@@ -218,7 +222,7 @@ impl Node {
                 cause,
                 ..
             } => self.on_announced(slot, Some(State::Alive), updated, cause),
-            change => self.changed(change, Source::Tree),
+            change => self.changed(change, Source::Cluster),
         }
         self.forward_to_legacy(&Message::Alive(*alive));
     }

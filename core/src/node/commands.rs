@@ -8,7 +8,6 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Node;
-use super::updates::Source;
 use crate::action::CommandId;
 use crate::clock::LamportTime;
 use crate::error::CommandError;
@@ -20,6 +19,7 @@ use crate::keyring::report::KeyOperation;
 use crate::kv::data::{ClusterState, NodeState, StateBatch, StateScope};
 use crate::member::release;
 use crate::member::{Name, Profile};
+use crate::membership::admission::Waiting;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::State;
 use crate::message::{Message, Payload, Sender, SerfMessage};
@@ -54,11 +54,15 @@ impl Node {
         let mut meta =
             tags::announce_run(tags, old.versions, self.cx.params.wires, self.cx.run_id)?;
         release::append(&mut meta, self.cx.release);
+        if self.cx.predates_batches {
+            crate::wire::remove_batches(&mut meta);
+        }
         let changed = old.meta() != meta;
         let profile = Profile::new(old.name.clone(), old.addr, old.versions, &meta);
         // The tree cannot announce a change of its own shape.
         let same_place = (old.tree, old.position) == (profile.tree, profile.position);
         self.cx.tree = profile.tree;
+        self.cx.batches = profile.batches;
         self.members.announce(profile, &mut self.cx);
         if changed {
             self.report(me, MemberEventKind::Update, Cause::Announced);
@@ -393,7 +397,8 @@ impl Node {
         let Some(admission) = &mut self.admission else {
             return;
         };
-        let Some(record) = admission.decide(member, verdict, &mut self.cx) else {
+        let Some(Waiting { record, source }) = admission.decide(member, verdict, &mut self.cx)
+        else {
             return;
         };
         let all_decided = !admission.is_waiting();
@@ -406,12 +411,6 @@ impl Node {
             && self.make_room()
         {
             let change = self.members.add(&record.profile.name, &alive, &mut self.cx);
-            // All nodes admit the member at about the same time, and only the root passes it on.
-            let (members, tree) = (&self.members, &self.broadcast);
-            let source = match self.batcher.is_first_root(members, tree, &self.cx) {
-                true => Source::Local,
-                false => Source::Tree,
-            };
             self.changed(change, source);
         }
         if all_decided {

@@ -177,9 +177,7 @@ impl Node {
             any,
             is_first: !self.events.buffer.has_joined(),
         };
-        if mode.is_first
-            && (self.cx.counters.announcements == 0 || self.events.dialled_at.is_none())
-        {
+        if mode.is_first && (!self.push_pull.has_met_member() || self.events.dialled_at.is_none()) {
             self.events.dialled_at = Some(self.cx.now);
         }
         self.push_pull.joins.begin(id, mode, to);

@@ -6,13 +6,13 @@
 //! ordered by the member clock.
 
 use core::mem;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::Node;
-use super::updates::Source;
 use crate::action::{CommandId, Outcome, StreamFailure};
-use crate::batch::Kind;
+use crate::batch::{Changes, longest_pause};
 use crate::context::Phase;
 use crate::context::timers::Timer;
 use crate::error::CommandError;
@@ -22,6 +22,7 @@ use crate::intent::{Intent, QueuedIntent};
 use crate::journal::Input;
 use crate::member::{Name, Slot, Status};
 use crate::membership::IntentOutcome;
+use crate::membership::Source;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::Record;
 use crate::message::{MemberTime, RawName};
@@ -31,6 +32,8 @@ use crate::time::Instant;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Leave {
     id: CommandId,
+    /// The earliest time for the departure.
+    departs_at: Instant,
     /// The deadline for broadcasting the departure.
     deadline: Instant,
     complete: bool,
@@ -89,6 +92,7 @@ impl Node {
         let timeout = self.cx.params.broadcast_timeout;
         self.leave = Some(Leave {
             id,
+            departs_at: self.cx.now + self.head_start().min(timeout / 2),
             deadline: self.cx.now + timeout,
             complete: true,
             packets: 0,
@@ -97,6 +101,16 @@ impl Node {
         let subject = Subject::Intent(self.cx.name.clone());
         self.await_sent(id, subject, self.cx.now + timeout / 2);
         Ok(id)
+    }
+
+    /// Returns how long a leave intent travels alone. HashiCorp's agent reports a failure unless it has
+    /// handled the intent before the departure, and it handles waiting messages newest first. The intent
+    /// may wait for a report and for a batch, and then has to pass a gateway.
+    fn head_start(&self) -> Duration {
+        match self.members.table().legacy() {
+            0 => Duration::ZERO,
+            _ => 2 * longest_pause(&self.members, &self.cx) + self.cx.params.probe_timeout,
+        }
     }
 
     /// Completes the command once its message has been gossiped, or at once without peers.
@@ -126,6 +140,9 @@ impl Node {
                 leave.complete &= complete;
                 leave.packets = packets;
                 match subject {
+                    Subject::Intent(_) if self.cx.now < leave.departs_at => {
+                        self.cx.timers.set(Timer::Depart, leave.departs_at);
+                    }
                     Subject::Intent(_) => self.depart(),
                     Subject::Update(_) => {
                         let at = self.cx.now + self.cx.params.leave_propagate_delay;
@@ -138,7 +155,7 @@ impl Node {
     }
 
     /// Broadcasts the departure, after the leave intent has spread.
-    fn depart(&mut self) {
+    pub(super) fn depart(&mut self) {
         let Some(Leave { id, deadline, .. }) = self.leave else {
             return;
         };
@@ -251,6 +268,7 @@ impl Node {
             }
             IntentOutcome::Wrong => {
                 self.cx.counters.refutations += 1;
+                self.push_pull.on_refutation();
                 self.announce_join();
                 false
             }
@@ -265,7 +283,7 @@ impl Node {
             // With the announcement, which the root may not have yet.
             true => self
                 .batcher
-                .push(self.cx.me, Kind::Profile, false, &mut self.cx),
+                .push(self.cx.me, Changes::PROFILE, Source::Local, &mut self.cx),
             false => self.queue_intent(self.cx.name.clone(), intent, false),
         }
     }

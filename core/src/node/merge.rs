@@ -4,17 +4,19 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Node;
-use super::updates::Source;
 use crate::action::StreamFailure;
-use crate::batch::Kind;
+use crate::batch::{Changes, SMALL_CLUSTER};
 use crate::event::Cause;
 use crate::intent::Intent;
 use crate::limits::user_event_fits;
+use crate::membership::Source;
 use crate::membership::lookup::sync_entries;
+use crate::membership::same_endpoint;
 use crate::membership::table::record::{Record, State};
 use crate::message::{Accusation, StateEntry, Sync, SyncEntry, SyncState};
-use crate::push_pull::arrival::Arrival;
+use crate::push_pull::arrival::{Arrival, Contact};
 use crate::push_pull::identify;
+use crate::transport::streams::Purpose;
 use crate::wire::{Wire, memberlist, native};
 
 /// The minimum size of a push/pull entry in either wire format, in bytes.
@@ -48,10 +50,17 @@ impl Node {
         if identify::is_misdirected(sync, peer, wire, &self.members, &self.cx) {
             return Err(StreamFailure::OtherCluster);
         }
-        let (from, parts) = (extension.map(|it| it.from), (&self.members, &self.events));
+        let from = extension.map(|it| it.from);
+        let contact = Contact {
+            peer,
+            from,
+            dialled,
+            join: sync.join,
+        };
+        let streams = &self.transport.streams;
         let arrival = self
             .push_pull
-            .arrival((peer, from), dialled, sync.join, parts, &self.cx);
+            .arrival(contact, &self.members, &self.events, streams);
         if arrival.newcomer {
             // Bounds the peer's member count by the size of its message.
             let most =
@@ -64,33 +73,36 @@ impl Node {
         {
             admission.unlist_refused();
         }
-        let (was_large, queued) = (self.uses_batches(), self.batcher.len());
+        // A large cluster already knows its own members.
+        let enters_large_cluster =
+            !self.uses_batches() && self.lists_large_cluster(sync, peer, wire);
+        let source = match enters_large_cluster {
+            true => Source::Cluster,
+            false => Source::Local,
+        };
         let compatible = match wire {
             Wire::Native => {
                 let count = |node: &mut Self, _| node.cx.counters.dropped_malformed += 1;
                 let skip = |entries: &mut native::SyncEntries<'_>, known: &Record| {
                     entries.skip_known(&known.profile.announced, known.intent, known.incarnation)
                 };
-                self.merge_entries(native::SyncEntries::new(sync), skip, count)
+                self.merge_entries(native::SyncEntries::new(sync), source, skip, count)
             }
             Wire::Memberlist => {
                 let origin = self.cx.origin(peer);
                 let entries = memberlist::SyncEntries::new(sync, origin);
                 let count = |node: &mut Self, error| node.cx.counters.count_refused(error);
-                self.merge_entries(entries, |_, _| false, count)
+                self.merge_entries(entries, source, |_, _| false, count)
             }
         };
         if !compatible {
             return Err(StreamFailure::Incompatible);
         }
-        // The large cluster that this node has entered already knows its own members.
-        if dialled && !was_large && self.uses_batches() {
-            self.batcher.truncate(queued, &self.cx);
+        if enters_large_cluster && self.uses_batches() {
+            // The first members were queued for gossip, while this node's cluster was still small.
             self.gossip.clear_updates();
             self.batcher
-                .push(self.cx.me, Kind::Profile, false, &mut self.cx);
-        } else {
-            self.batcher.on_merged(queued);
+                .push(self.cx.me, Changes::PROFILE, Source::Local, &mut self.cx);
         }
         let entries = sync_entries(sync, peer, wire, &self.cx);
         let sender = (from, sync.count as usize);
@@ -117,17 +129,49 @@ impl Node {
         Ok(())
     }
 
+    /// Merges the reply to a push/pull that this node has started.
+    pub(super) fn merge_reply(
+        &mut self,
+        purpose: Purpose,
+        sync: &Sync<'_>,
+        peer: SocketAddr,
+        wire: Wire,
+    ) -> Result<(), StreamFailure> {
+        self.merge(sync, peer, wire, true)?;
+        let mut records = self.members.table().iter().map(|(_, record)| record);
+        if purpose == Purpose::Reconnect
+            && records.any(|it| it.state().is_live() && same_endpoint(it.profile.addr, peer))
+        {
+            self.push_pull.redial.on_member_found(&mut self.cx);
+        }
+        Ok(())
+    }
+
+    /// Returns `true` if the peer had a large cluster before it learned of this node.
+    fn lists_large_cluster(&self, sync: &Sync<'_>, peer: SocketAddr, wire: Wire) -> bool {
+        if sync.count as usize <= SMALL_CLUSTER {
+            return false;
+        }
+        let is_live =
+            |it: &SyncEntry<'_>| matches!(it.state, SyncState::Alive | SyncState::Suspect);
+        let entries = sync_entries(sync, peer, wire, &self.cx);
+        let mut others = entries.filter(|it| is_live(it) && it.alive.name != self.cx.name);
+        others.nth(SMALL_CLUSTER).is_some()
+    }
+
     /// Merges the valid entries and counts the others. `skip` passes over an entry that equals the
     /// local record, if that is cheap to tell. Returns `false` if none of the peer's members has a
     /// compatible version.
     pub(super) fn merge_entries<'a, E, I: Iterator<Item = Result<SyncEntry<'a>, E>>>(
         &mut self,
         mut entries: I,
+        source: Source,
         skip: impl Fn(&mut I, &Record) -> bool,
         count: impl Fn(&mut Self, E),
     ) -> bool {
         let own_name = self.cx.name.clone();
-        let (mut accusations, mut has_returned) = (Vec::new(), false);
+        let mut accusations = Vec::new();
+        let mut has_returned = false;
         // New members are rebroadcast: when many join at once, most nodes learn of them this way.
         let mut near = 0;
         let (mut has_incompatible, mut has_compatible) = (false, false);
@@ -176,7 +220,7 @@ impl Node {
                 from,
             };
             match entry.state {
-                SyncState::Alive => self.on_alive(&alive, Source::Local),
+                SyncState::Alive => self.on_alive(&alive, source),
                 // The peer's suspicion may have the same accuser, so it is no confirmation.
                 SyncState::Suspect
                     if state == Some(State::Suspect) && incarnation == Some(alive.incarnation) => {}
@@ -186,7 +230,7 @@ impl Node {
                     let is_new = !self.events.buffer.has_joined();
                     let is_unknown = incarnation.map_or(is_new, |it| it == 0);
                     if is_unknown && entry.state == SyncState::Suspect {
-                        self.on_alive(&alive, Source::Local);
+                        self.on_alive(&alive, source);
                     }
                     let accused = Accused {
                         accusation: accusation((&own_name).into()),
@@ -194,10 +238,10 @@ impl Node {
                     };
                     match state == Some(State::Alive) && known != Some(self.cx.me) {
                         true => accusations.push(accused),
-                        false => self.on_accused_by_peer(&accused),
+                        false => self.on_accused_by_peer(&accused, source),
                     }
                 }
-                SyncState::Left => self.on_dead(&accusation(alive.name), Source::Local),
+                SyncState::Left => self.on_dead(&accusation(alive.name), source),
             }
             if entry.intent != Intent::NONE
                 && let Some(slot) = self.members.table().find(alive.name)
@@ -207,13 +251,13 @@ impl Node {
                 self.on_exchanged_intent(slot, entry.intent);
             }
         }
-        self.settle(&accusations, has_returned);
+        self.settle(&accusations, has_returned, source);
         has_compatible || !has_incompatible
     }
 
     /// Applies the peer's accusations of members that are alive here. `has_returned` is true if the
     /// peer also lists a member as alive that is dead here.
-    fn settle(&mut self, accusations: &[Accused<'_>], has_returned: bool) {
+    fn settle(&mut self, accusations: &[Accused<'_>], has_returned: bool, source: Source) {
         let uses_batches = self.uses_batches();
         // After a partition each side lists the other as dead. Those members only have to refute.
         let is_partition = uses_batches && has_returned && accusations.len() > MANY_ACCUSED;
@@ -222,19 +266,19 @@ impl Node {
                 name, incarnation, ..
             } = accused.accusation;
             if is_partition || uses_batches && accused.dead {
-                self.notify(name, incarnation);
+                self.notify(name, incarnation, Source::Local);
             }
             if !is_partition {
-                self.on_accused_by_peer(accused);
+                self.on_accused_by_peer(accused, source);
             }
         }
     }
 
     /// Applies one of the peer's accusations. A dead member only becomes a suspect.
-    fn on_accused_by_peer(&mut self, accused: &Accused<'_>) {
+    fn on_accused_by_peer(&mut self, accused: &Accused<'_>, source: Source) {
         let Accused { accusation, dead } = accused;
         if !dead {
-            return self.on_suspect(accusation);
+            return self.on_suspect(accusation, source);
         }
         if self.members.table().find(accusation.name) == Some(self.cx.me) {
             return self.on_dead(accusation, Source::Local);
@@ -244,7 +288,7 @@ impl Node {
         }
         let change = self.members.on_reported_dead(accusation, &mut self.cx);
         // In a large cluster the member gets a notice, and no other node has to suspect it.
-        self.changed(change, Source::Tree);
+        self.changed(change, Source::Cluster);
     }
 
     /// Merges the clocks and events of a push/pull. Missed events are delivered and not

@@ -10,6 +10,7 @@
 //! - `commands`, `view`: the application's commands and accessors
 //! - `join`, `lifecycle`: joining and rejoining; leaving
 //! - `updates`: applying membership updates, and passing them on
+//! - `batches`: applying reports and batches, and verifying their verdicts
 //! - `changed`: the consequences of a change
 //! - `replication`: dispatching broadcast payloads, and the steps of a repair
 //! - `merge`, `clocks`: merging a push/pull
@@ -19,6 +20,7 @@
 //! - `aliases`: released names of renamed methods
 
 mod aliases;
+mod batches;
 mod changed;
 mod clocks;
 mod commands;
@@ -83,7 +85,7 @@ use crate::time::{Instant, nanos};
 use crate::transport::Transport;
 use crate::wire::msgpack::Sink;
 use crate::wire::seal::PACKET_OVERHEAD;
-use crate::wire::{Wires, append_run_id};
+use crate::wire::{Wires, append_run_id, remove_batches};
 
 /// The protocol state machine of one cluster member. See the [crate documentation](crate) for how
 /// to drive it.
@@ -212,6 +214,7 @@ impl Node {
 
         let mut cx = Cx::new(params, name, addr, me, first_seq, now);
         cx.tree = members.own(&cx).profile.tree;
+        cx.batches = members.own(&cx).profile.batches;
         cx.packet_capacity -= PACKET_OVERHEAD + label.header_len();
         cx.timers.set(Timer::Probe, probe);
         cx.timers.set(Timer::Reap, reap);
@@ -253,7 +256,7 @@ impl Node {
     fn set_run_id(&mut self, id: u32) {
         self.tape.input(None, || Input::WithRunId(id));
         self.cx.run_id = Some(id);
-        self.extend_metadata(|meta| append_run_id(meta, id));
+        self.edit_metadata(|meta| append_run_id(meta, id));
     }
 
     /// Advertises the version of this crate, which peers read with [`Member::release`](crate::Member::release).
@@ -267,14 +270,26 @@ impl Node {
     fn set_release(&mut self, number: release::Release) {
         self.tape.input(None, || Input::WithRelease(number));
         self.cx.release = Some(number);
-        self.extend_metadata(|meta| release::append(meta, Some(number)));
+        self.edit_metadata(|meta| release::append(meta, Some(number)));
     }
 
-    /// Appends to the metadata of a node that has not announced itself yet.
-    fn extend_metadata(&mut self, append: impl FnOnce(&mut Vec<u8>)) {
+    /// Makes a new node stand for version 0.1.2, which has the tree but neither batches nor requests.
+    ///
+    /// Intended for simulations of an upgrade; journals do not record it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_batches(mut self) -> Self {
+        self.cx.predates_batches = true;
+        self.cx.batches = false;
+        self.edit_metadata(remove_batches);
+        self
+    }
+
+    /// Changes the metadata of a node that has not announced itself yet.
+    fn edit_metadata(&mut self, edit: impl FnOnce(&mut Vec<u8>)) {
         let own = &self.own_record().profile;
         let mut meta = own.meta().to_vec();
-        append(&mut meta);
+        edit(&mut meta);
         let profile = Profile::new(own.name.clone(), own.addr, own.versions, &meta);
         self.members.set_own_profile(profile, &self.cx);
         // Replaces the node's own join event, which has the old metadata.

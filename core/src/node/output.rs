@@ -89,6 +89,9 @@ impl Node {
                     self.pack(|it| it.write_ack(seq, to, notify.as_ref(), sums, forwarded, buf))
                 }
                 Some(Output::Member(event)) => return Action::Event(Event::Member(event)),
+                Some(Output::Suspected { member, by }) => {
+                    return Action::Event(Event::Suspected { member, by });
+                }
                 Some(Output::Event(event)) => return Action::Event(*event),
                 Some(other) => match self.render(other, buf) {
                     Some(action) => return action,
@@ -250,7 +253,11 @@ impl Node {
             }
             Output::CloseStream { id, abort } => Some(Action::CloseStream { id, abort }),
             // Handled by the caller.
-            Output::Ping { .. } | Output::Ack { .. } | Output::Member(_) | Output::Event(_) => None,
+            Output::Ping { .. }
+            | Output::Ack { .. }
+            | Output::Member(_)
+            | Output::Suspected { .. }
+            | Output::Event(_) => None,
             Output::Done { id, outcome } => Some(Action::Done {
                 id,
                 outcome: *outcome,

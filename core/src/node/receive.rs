@@ -6,7 +6,6 @@ use core::mem;
 use core::net::SocketAddr;
 
 use super::Node;
-use super::updates::Source;
 use crate::action::{StreamFailure, StreamId, StreamInput};
 use crate::context::dest::{Dest, given_or};
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
@@ -15,6 +14,7 @@ use crate::context::{Cx, Phase};
 use crate::intent::Intent;
 use crate::journal::Input;
 use crate::legacy::{Legacy, answer_versions};
+use crate::membership::Source;
 use crate::membership::same_endpoint;
 use crate::message::{
     Ack, Direct, DirectKind, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage,
@@ -154,7 +154,7 @@ impl Node {
             Message::Nack(nack) => self.detector.on_nack(nack.seq, &mut self.cx),
             Message::Alive(alive) => self.on_alive(alive, Source::Local),
             Message::Suspect(accusation) => {
-                self.on_suspect(accusation);
+                self.on_suspect(accusation, Source::Local);
                 self.detector
                     .reply_to_accuser(accusation, from, wire, &self.members, &mut self.cx);
             }
@@ -269,10 +269,10 @@ impl Node {
                     .filter(|it| it.profile.addr == to)
             });
             may_be_unknown |= differ;
-            // Checksums do not cover addresses, so they can match during a name conflict.
             let (name, members, cx) = (ping.source_name, &self.members, &self.cx);
-            if (differ || cx.counters.name_conflicts > 0)
-                && self.push_pull.should_dial_namesake(name, to, members, cx)
+            if self
+                .push_pull
+                .should_dial_namesake(name, to, differ, members, cx)
             {
                 self.exchange(Purpose::Periodic, (to, wire));
             }
@@ -344,7 +344,7 @@ impl Node {
                     self.transport.streams.abandon(stream, &mut self.cx);
                 }
             }
-            Acked::Helped => return,
+            Acked::Helped | Acked::Late => return,
             Acked::Unknown if ack.seq == KEY_OFFER_SEQ => return,
             Acked::Unknown if self.members.on_verification_ack(ack.seq, &mut self.cx) => return,
             Acked::Unknown => {
@@ -490,8 +490,8 @@ impl Node {
                     reply(StreamContent::Sync { join, unknown }, &mut self.cx);
                 })
             }
-            (Role::Sync { .. }, Ok(StreamMessage::Sync(sync))) => {
-                self.merge(&sync, peer, wire, true)
+            (Role::Sync { purpose, .. }, Ok(StreamMessage::Sync(sync))) => {
+                self.merge_reply(*purpose, &sync, peer, wire)
             }
             (Role::Identify { target, .. }, Ok(StreamMessage::Ack(ack))) => {
                 match identify::is_foreign(ack.payload, target, &self.members, &self.cx) {

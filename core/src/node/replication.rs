@@ -4,15 +4,14 @@
 //! For repair, each topic provides a checksum, its entries, a delta and a way to apply one.
 
 use alloc::vec::Vec;
-use core::net::SocketAddr;
 
 use super::Node;
 use crate::context::peer::Peer;
 use crate::context::timers::Timer;
 use crate::events::Past;
 use crate::keyring::report::KeyOperation;
-use crate::membership::MemberItem;
 use crate::membership::table::record::{Record, State};
+use crate::membership::{MemberItem, Source};
 use crate::message::{
     Checksums, Hop, Message, Payload, RepairMessage, RepairStep, SerfMessage, StateDelta,
     SyncExtension, Topic,
@@ -31,15 +30,15 @@ impl Node {
             match Payload::decode(bytes) {
                 Some(Payload::Fragment(fragment) | Payload::BatchFragment(fragment)) => {
                     if let Some(whole) = self.broadcast.reassemble(&fragment, &self.cx) {
-                        self.on_payload(Payload::decode(&whole), hop.source);
+                        self.on_payload(Payload::decode(&whole));
                     }
                 }
-                payload => self.on_payload(payload, hop.source),
+                payload => self.on_payload(payload),
             }
         }
     }
 
-    fn on_payload(&mut self, payload: Option<Payload<'_>>, relay: SocketAddr) {
+    fn on_payload(&mut self, payload: Option<Payload<'_>>) {
         let Self {
             cx,
             members,
@@ -74,7 +73,7 @@ impl Node {
                     self.flush_state();
                 }
             }
-            Some(Payload::Batch(batch)) => self.on_batch(&batch, relay),
+            Some(Payload::Batch(batch)) => self.on_batch(&batch),
             Some(Payload::Tags(alive)) => self.on_tags(&alive),
             Some(Payload::Repair(message)) => self.on_repair(&message),
             Some(Payload::Direct(message, kind)) => self.on_linked_message(&message, kind),
@@ -368,12 +367,12 @@ impl Node {
                     }
                 });
                 let entries: Vec<Result<_, ()>> = entries.map(Ok).collect();
-                let queued = self.batcher.len();
-                self.merge_entries(entries.into_iter(), |_, _| false, |_, ()| ());
                 // A node that lacked this much has missed batches. Otherwise the root may lack it too.
-                if delta.len() > self.cx.packet_capacity {
-                    self.batcher.truncate(queued, &self.cx);
-                }
+                let source = match delta.len() > self.cx.packet_capacity {
+                    true => Source::Cluster,
+                    false => Source::Local,
+                };
+                self.merge_entries(entries.into_iter(), source, |_, _| false, |_, ()| ());
             }
             Topic::Events => {
                 self.events.apply_log(delta, Past::default(), &mut self.cx);

@@ -4,12 +4,14 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Node;
-use super::updates::Source;
 use crate::action::{StreamFailure, StreamId};
 use crate::context::Phase;
 use crate::context::timers::Timer;
 use crate::event::Cause;
 use crate::journal::Input;
+use crate::membership::Source;
+use crate::membership::accusations::Silent;
+use crate::membership::suspicion::verify::Expiry;
 use crate::time::Instant;
 use crate::transport::streams::Purpose;
 use crate::wire::Wire;
@@ -58,6 +60,7 @@ impl Node {
             Timer::Suspicion => self.expire_suspicions(),
             Timer::ProbeTimeout => self.ask_helpers(),
             Timer::ProbeEnd => self.end_probe(),
+            Timer::Overdue => self.suspect_overdue(),
             Timer::Nack => self.detector.send_nacks(cx),
             Timer::HelperProbe => self.detector.expire_helping(cx),
             Timer::Stream => self.expire_streams(),
@@ -82,6 +85,7 @@ impl Node {
             }
             Timer::Gap => self.repair_gaps(),
             Timer::CatchUp => self.catch_up(),
+            Timer::Depart => self.depart(),
             Timer::Stop => self.stop(),
         }
     }
@@ -99,8 +103,12 @@ impl Node {
 
     /// Marks suspects as dead if they have not refuted in time.
     fn expire_suspicions(&mut self) {
-        while let Some(change) = self.members.expire_suspicion(&mut self.cx) {
-            self.changed(change, Source::Local);
+        self.expire_rounds();
+        while let Some(expiry) = self.members.expire_suspicion(&mut self.cx) {
+            match expiry {
+                Expiry::Verdict(verdict) => self.send_verdict(verdict),
+                Expiry::Failed(change, source) => self.changed(change, source),
+            }
         }
     }
 
@@ -121,10 +129,22 @@ impl Node {
     /// Suspects the probed member if no ack has arrived.
     fn end_probe(&mut self) {
         self.close_probe_stream();
-        if let Some(silent) = self.detector.end_probe(&self.members, &mut self.cx) {
-            let change = self.members.on_failed_probe(silent, &mut self.cx);
-            self.changed(change, Source::Local);
+        let may_wait = self.uses_batches();
+        let Self { cx, members, .. } = self;
+        if let Some(silent) = self.detector.end_probe(may_wait, members, cx) {
+            self.suspect(silent);
         }
+    }
+
+    fn suspect_overdue(&mut self) {
+        while let Some(silent) = self.detector.expire_overdue(&self.members, &mut self.cx) {
+            self.suspect(silent);
+        }
+    }
+
+    fn suspect(&mut self, silent: Silent) {
+        let change = self.members.on_failed_probe(silent, &mut self.cx);
+        self.changed(change, Source::Local);
     }
 
     fn gossip(&mut self) {

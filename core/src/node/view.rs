@@ -8,6 +8,7 @@ use crate::clock::LamportTime;
 use crate::config::Params;
 use crate::context::Phase;
 use crate::coordinate::Coordinate;
+use crate::dissemination::Dissemination;
 use crate::keyring::Keyring;
 use crate::kv::data::{ClusterState, NodeState};
 use crate::member::{Member, Name};
@@ -47,6 +48,14 @@ impl Node {
     #[must_use]
     pub fn local(&self) -> Member {
         self.own_record().to_member(self.cx.params.wires)
+    }
+
+    /// Returns how this node spreads membership updates: by gossip and why, or in batches and through which
+    /// root. Nodes with equal views name the same root. It may take time linear in the number of members.
+    #[must_use]
+    pub fn dissemination(&self) -> Dissemination {
+        self.batcher
+            .dissemination(&self.members, &self.broadcast, &self.cx)
     }
 
     /// Returns this node's incarnation number.

@@ -5,7 +5,6 @@ use core::mem;
 
 use serde::{Deserialize, Serialize};
 
-use crate::context::Cx;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::table::record::Record;
@@ -19,8 +18,8 @@ const CONTESTED_PROBERS: u64 = 64;
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Contested {
     slots: BTreeSet<Slot>,
-    /// The value of the probe counter after the last probe of a contested member.
-    last_probe: u64,
+    /// Whether the previous probe went to a contested member.
+    had_turn: bool,
     /// Whether the previous probe found the holder of a claimed name silent.
     found_move: bool,
 }
@@ -45,10 +44,11 @@ impl Contested {
     /// Returns a random contested member, if it is this node's turn to probe one. That happens less
     /// often the more peers share the work.
     #[inline]
-    pub(super) fn take(&mut self, members: &Members, rng: &mut Rng, cx: &Cx) -> Option<Slot> {
+    pub(super) fn take(&mut self, members: &Members, rng: &mut Rng) -> Option<Slot> {
         // Holders that answer get at most every second probe, so that a flood of claims cannot
         // stall the round.
-        if self.slots.is_empty() || cx.counters.probes == self.last_probe && !self.found_move {
+        let had_turn = mem::take(&mut self.had_turn);
+        if self.slots.is_empty() || had_turn && !self.found_move {
             return None;
         }
         let unresolved = |record: &Record| record.is_claimed() && record.state().is_live();
@@ -59,7 +59,7 @@ impl Contested {
         if draw >= CONTESTED_PROBERS * count {
             return None;
         }
-        self.last_probe = cx.counters.probes + 1;
+        self.had_turn = true;
         let slot = *self.slots.iter().nth((draw % count) as usize)?;
         self.slots.take(&slot)
     }

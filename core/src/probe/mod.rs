@@ -7,6 +7,7 @@
 //!
 //! - `awareness`: local health
 //! - `contested`: members that may have moved, and are probed out of turn
+//! - `overdue`: the wait before a large cluster is notified of a suspicion
 //! - `helper`: indirect probes for peers
 //! - `refute`: direct replies to peers that accuse this node
 //! - `lossy`: identifying members that lose packets
@@ -15,6 +16,7 @@ mod awareness;
 mod contested;
 mod helper;
 pub(crate) mod lossy;
+mod overdue;
 mod refute;
 
 use alloc::boxed::Box;
@@ -29,6 +31,7 @@ use serde::{Deserialize, Serialize};
 use self::awareness::Awareness;
 use self::contested::Contested;
 use self::helper::HelperProbe;
+use self::overdue::Overdue;
 use self::refute::Replies;
 use crate::action::StreamId;
 use crate::config::Params;
@@ -63,6 +66,8 @@ pub(crate) struct Detector {
     order: Order,
     awareness: Awareness,
     contested: Contested,
+    /// At most one for each of the last three probes.
+    overdue: Vec<Overdue>,
     /// Indirect probes for peers, by local sequence number.
     helping: BTreeMap<u32, HelperProbe>,
     /// The deadlines of nacks, in order. Some may be obsolete.
@@ -100,6 +105,8 @@ pub(crate) enum Acked {
     Indirect { stream: Option<StreamId> },
     /// An indirect probe for a peer.
     Helped,
+    /// A probe that has already failed.
+    Late,
     /// No probe in flight.
     Unknown,
 }
@@ -111,6 +118,7 @@ impl Detector {
             order: Order::finished(),
             awareness: Awareness::new(params.awareness_max),
             contested: Contested::default(),
+            overdue: Vec::new(),
             helping: BTreeMap::new(),
             nacks: VecDeque::new(),
             rng: Rng::new(seed, Purpose::Probe),
@@ -171,7 +179,7 @@ impl Detector {
                     .get(slot)
                     .is_some_and(|record| record.state().is_live())
         };
-        if let Some(contested) = self.contested.take(members, &mut self.rng, cx) {
+        if let Some(contested) = self.contested.take(members, &mut self.rng) {
             return Some(contested);
         }
         let mut order = self.order;
@@ -268,8 +276,14 @@ impl Detector {
         }
     }
 
-    /// Ends the probe at its deadline. Returns the member if it has not answered.
-    pub(crate) fn end_probe(&mut self, members: &Members, cx: &mut Cx) -> Option<Silent> {
+    /// Ends the probe at its deadline. Returns the member if it has not answered, unless it becomes
+    /// [overdue](overdue) first, which `may_wait` allows.
+    pub(crate) fn end_probe(
+        &mut self,
+        may_wait: bool,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Option<Silent> {
         let probe = self.take_probe(cx)?;
         let record = members.get(probe.slot)?;
         if probe.stream_acked {
@@ -294,8 +308,16 @@ impl Detector {
         }
         let refused = probe.refused.len() >= WITNESSES.max(probe.witnesses.into());
         cx.counters.refused_probes += u64::from(refused);
-        let slot = probe.slot;
-        Some(Silent { slot, refused })
+        // A refused connection or a claim from another address shows that this is no pause.
+        if may_wait && record.state() == State::Alive && !refused && !record.is_claimed() {
+            self.await_late_ack(probe.slot, record.incarnation, probe.seq, cx);
+            return None;
+        }
+        Some(Silent {
+            slot: probe.slot,
+            refused,
+            overdue_for: Duration::ZERO,
+        })
     }
 
     /// Takes the probe in flight and stops its timers.
@@ -327,9 +349,12 @@ impl Detector {
     #[inline]
     pub(crate) fn on_ack(&mut self, seq: u32, cx: &mut Cx) -> Acked {
         if self.probe.as_ref().is_none_or(|probe| probe.seq != seq) {
-            return match self.forward_ack(seq, cx) {
-                true => Acked::Helped,
-                false => Acked::Unknown,
+            return if self.forward_ack(seq, cx) {
+                Acked::Helped
+            } else if self.on_late_ack(seq, cx) {
+                Acked::Late
+            } else {
+                Acked::Unknown
             };
         }
         let Some(probe) = self.take_probe(cx) else {
@@ -449,10 +474,11 @@ mod tests {
                 assert_eq!(tried.map(|(seq, _)| seq), Some(seq), "over a stream, too");
                 cx.now = cx.timers.at(Timer::ProbeEnd);
             }
-            let failed = detector.end_probe(&members, &mut cx);
+            let failed = detector.end_probe(false, &members, &mut cx);
             let silent = Silent {
                 slot: 1,
                 refused: false,
+                overdue_for: Duration::ZERO,
             };
             assert_eq!(failed, (!answers).then_some(silent));
         }

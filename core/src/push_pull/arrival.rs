@@ -2,6 +2,8 @@
 
 use core::net::SocketAddr;
 
+use serde::{Deserialize, Serialize};
+
 use super::PushPull;
 use crate::clock::LamportTime;
 use crate::context::Cx;
@@ -9,6 +11,7 @@ use crate::events::{Events, Past};
 use crate::membership::Members;
 use crate::message::{RawName, SyncExtension};
 use crate::time::Instant;
+use crate::transport::streams::Streams;
 
 /// Describes whether a push/pull is this node's first contact with a cluster.
 #[derive(Debug, Clone, Copy)]
@@ -24,16 +27,55 @@ pub(crate) struct Arrival {
     pub(crate) newcomer: bool,
 }
 
+/// The peer of a push/pull, and how the exchange began.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Contact<'a> {
+    pub(crate) peer: SocketAddr,
+    /// The peer's name, if it states one.
+    pub(crate) from: Option<RawName<'a>>,
+    /// Whether this node opened the stream.
+    pub(crate) dialled: bool,
+    /// Whether it is a join.
+    pub(crate) join: bool,
+}
+
+/// The signs that a cluster knew this node before its first push/pull ended.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct History {
+    has_accepted_announcement: bool,
+    has_refuted: bool,
+}
+
 impl PushPull {
-    /// Classifies a push/pull before it is merged. `from` is the peer's name, if it states one.
+    /// Notes that this node has accepted another member's announcement.
+    pub(crate) const fn on_announcement(&mut self) {
+        self.history.has_accepted_announcement = true;
+    }
+
+    /// Notes that this node has refuted an accusation or an intent.
+    pub(crate) const fn on_refutation(&mut self) {
+        self.history.has_refuted = true;
+    }
+
+    /// Returns `true` if this node has ever accepted another member's announcement.
+    pub(crate) const fn has_met_member(&self) -> bool {
+        self.history.has_accepted_announcement
+    }
+
+    /// Classifies a push/pull before it is merged.
     pub(crate) fn arrival(
         &self,
-        (peer, from): (SocketAddr, Option<RawName<'_>>),
-        dialled: bool,
-        join: bool,
-        (members, events): (&Members, &Events),
-        cx: &Cx,
+        contact: Contact<'_>,
+        members: &Members,
+        events: &Events,
+        streams: &Streams,
     ) -> Arrival {
+        let Contact {
+            peer,
+            from,
+            dialled,
+            join,
+        } = contact;
         let mut profiles = members.table().iter().map(|(_, it)| &it.profile);
         // During its first join, a node may reach itself or other new nodes before the cluster.
         let enters = !events.buffer.has_joined()
@@ -41,7 +83,8 @@ impl PushPull {
                 && join
                 && self.joins.any(|it| it.is_first && !it.replay)
                 && !profiles.any(|it| it.addr == peer || from.is_some_and(|from| from == it.name));
-        let (seeds, replays) = (&self.redial.seeds, self.joins.any(|it| it.replay));
+        let seeds = &self.redial.seeds;
+        let replays = self.joins.any(|it| it.replay);
         let skips =
             self.joins.any(|it| !it.replay) || !(seeds.is_empty() || seeds.replay || replays);
         let is_unknown = from.is_some_and(|from| members.named(from).is_none());
@@ -49,9 +92,8 @@ impl PushPull {
         let meets_cluster = is_unknown && is_new && !enters && !replays;
         // The gossip that a node's only request causes can overtake the reply, which is still exact.
         // A node that has had to refute was a member before that request arrived.
-        let is_only_reply =
-            dialled && (cx.counters.syncs_started, cx.counters.refutations) == (1, 0);
-        let was_member = enters && cx.counters.announcements > 0 && !is_only_reply;
+        let is_only_reply = dialled && streams.has_dialled_one_sync() && !self.history.has_refuted;
+        let was_member = enters && self.has_met_member() && !is_only_reply;
         let dialled_at = events.dialled_at.filter(|_| was_member && skips);
         Arrival {
             enters,
@@ -71,7 +113,8 @@ impl Arrival {
         events: &mut Events,
         cx: &mut Cx,
     ) {
-        // The past is exactly what the peer has seen. If it does not list that, it is all earlier times.
+        // A node that enters a cluster skips the events that its peer has seen. If the peer does not list
+        // those, it skips all earlier Lamport times.
         let past = match self.enters {
             true => events.buffer.floor(),
             false => LamportTime::ZERO,

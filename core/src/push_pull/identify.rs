@@ -3,7 +3,8 @@
 //! A ping that names the member precedes the push/pull, so a node of another name does not answer. But
 //! names repeat between clusters, for example if they are derived from addresses. A node that has peers
 //! and does not know the dialler therefore lists some members in its ack, of which the dialler must
-//! know one, or else the very process that answers. The dialler itself counts, at its former address.
+//! know one by its name and address, or else the very process that answers. The dialler itself counts, at its
+//! former address.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -32,16 +33,14 @@ struct Reference<'a> {
     name: RawName<'a>,
     #[serde(with = "crate::wire::native::field::addr")]
     addr: SocketAddr,
-    /// Several addresses may have gone to the other cluster.
+    /// It identifies the process that answers. The other members may have restarted.
     run_id: Option<u32>,
 }
 
 impl Reference<'_> {
     fn is_known(&self, members: &Members) -> bool {
-        members.named(self.name).is_some_and(|it| {
-            let runs = self.run_id.zip(run_id(it.profile.meta()));
-            same_endpoint(it.profile.addr, self.addr) && runs.is_none_or(|(a, b)| a == b)
-        })
+        let known = members.named(self.name);
+        known.is_some_and(|it| same_endpoint(it.profile.addr, self.addr))
     }
 }
 

@@ -20,6 +20,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use self::arrival::History;
 use self::join::{Joins, MAX_SEEDS};
 use self::redial::{Redial, is_candidate};
 use crate::config::Params;
@@ -43,6 +44,8 @@ pub(crate) struct PushPull {
     /// Until then, being declared dead brings no push/pull forward.
     next_recovery: Instant,
     next_namesake: Instant,
+    has_seen_conflict: bool,
+    history: History,
     pub(crate) rng: Rng,
     pub(crate) joins: Joins,
     pub(crate) redial: Redial,
@@ -54,6 +57,8 @@ impl PushPull {
             early: params.push_pull_interval,
             next_recovery: Instant::ZERO,
             next_namesake: Instant::ZERO,
+            has_seen_conflict: false,
+            history: History::default(),
             rng: Rng::new(seed, Purpose::Sync),
             joins: Joins::default(),
             redial,
@@ -134,15 +139,25 @@ impl PushPull {
         }
     }
 
+    /// Notes that two addresses have claimed one name.
+    pub(crate) const fn on_name_conflict(&mut self) {
+        self.has_seen_conflict = true;
+    }
+
     /// Returns true, at most once per interval, if a peer at `addr` uses the name of another live
     /// member. Repair is addressed by name, so only a push/pull shows that peer the conflict.
     pub(crate) fn should_dial_namesake(
         &mut self,
         name: RawName<'_>,
         addr: SocketAddr,
+        checksums_differ: bool,
         members: &Members,
         cx: &Cx,
     ) -> bool {
+        // Checksums do not cover addresses, so they can match during a name conflict.
+        if !checksums_differ && !self.has_seen_conflict {
+            return false;
+        }
         let holder = members.named(name).filter(|it| it.state() == State::Alive);
         let due = self.next_namesake <= cx.now
             && holder.is_some_and(|it| !same_endpoint(it.profile.addr, addr));

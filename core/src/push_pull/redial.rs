@@ -42,6 +42,9 @@ const GROUP_SIZE: usize = 4;
 /// backoff is a multiple of the previous one. Otherwise a change could skip a dial.
 const BACKOFFS: [(u64, u64); 2] = [(20, 6), (4, 3)];
 
+/// The failed members that are dialled regardless of their backoff, in the turn after one was found again.
+const FOLLOW_UP_DIALS: usize = 32;
+
 /// Configured seeds that are dialled in one turn.
 const MAX_SEED_DIALS: usize = 64;
 
@@ -86,6 +89,8 @@ pub(crate) struct Redial {
     /// Counts turns from a random start.
     turn: u32,
     next_turn: Instant,
+    /// Whether the previous turn has revived a member.
+    has_found_member: bool,
 }
 
 impl Redial {
@@ -98,6 +103,7 @@ impl Redial {
             phase: random >> 1,
             turn: random as u32,
             next_turn: Instant::FAR_FUTURE,
+            has_found_member: false,
         }
     }
 
@@ -114,6 +120,16 @@ impl Redial {
         self.next_turn = cx.now + Duration::from_nanos(period - elapsed);
         let at = self.next_turn.min(cx.now + interval);
         cx.timers.set(Timer::Redial, at);
+    }
+
+    /// Brings the next turn forward, because a redial has revived a member. A turn merges with few
+    /// peers, and this node may be the only one that knows the other lost ones.
+    pub(crate) fn on_member_found(&mut self, cx: &mut Cx) {
+        if !cx.params.reconnect_interval.is_zero() {
+            self.has_found_member = true;
+            self.next_turn = self.next_turn.min(cx.now + cx.params.probe_interval);
+            cx.timers.set_earlier(Timer::Redial, self.next_turn);
+        }
     }
 
     /// Handles [`Timer::Redial`].
@@ -190,7 +206,8 @@ impl Redial {
     }
 
     /// Dials the failed members that are due. Those that failed earlier never delay a later one.
-    fn dial_failed(&self, members: &Members, streams: &mut Streams, cx: &mut Cx) {
+    fn dial_failed(&mut self, members: &Members, streams: &mut Streams, cx: &mut Cx) {
+        let is_follow_up = core::mem::take(&mut self.has_found_member);
         let departed = members.table().departed(Duration::ZERO, cx.now);
         let mut failed: Vec<_> = departed.filter(|it| is_candidate(it.2, cx)).collect();
         failed.sort_by_key(|(age, ..)| *age);
@@ -198,7 +215,8 @@ impl Redial {
             let age = nanos(age) / nanos(cx.params.reconnect_interval);
             let backoff = BACKOFFS.iter().find(|it| age >= it.0).map_or(1, |it| it.1);
             let period = backoff.max(1 + (rank / GROUP_SIZE) as u64);
-            if (u64::from(self.turn) + rank as u64).is_multiple_of(period) {
+            let is_due = (u64::from(self.turn) + rank as u64).is_multiple_of(period);
+            if is_due || is_follow_up && rank < FOLLOW_UP_DIALS {
                 let role = identify::role(Purpose::Reconnect, record, cx);
                 streams.redial(role, record.profile.addr, cx);
             }

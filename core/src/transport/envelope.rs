@@ -163,12 +163,6 @@ impl Envelope {
         }
     }
 
-    /// Returns `true` if a peer has recently used another key than this node's primary one.
-    pub(crate) fn sees_other_keys(&self, now: Instant) -> bool {
-        let mut times = self.behind.values().map(|it| it.1).chain(self.reported_at);
-        times.any(|at| now.since(at) < 2 * REPORT_INTERVAL)
-    }
-
     /// Returns the index of the key for a peer.
     pub(crate) fn key_for(&self, to: SocketAddr) -> u8 {
         self.behind.get(&to).map_or(0, |(key, _)| *key)

@@ -39,6 +39,8 @@ pub(crate) struct Streams {
     inbound: usize,
     /// Bytes of unfinished messages in all streams.
     held: usize,
+    /// The push/pulls that this node has started, up to 255.
+    dialled_syncs: u8,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -134,9 +136,17 @@ impl Streams {
         self.add(Role::Inbound, from, cx)
     }
 
+    /// Returns `true` if this node has started exactly one push/pull so far.
+    pub(crate) const fn has_dialled_one_sync(&self) -> bool {
+        self.dialled_syncs == 1
+    }
+
     /// Opens an outbound stream.
     pub(crate) fn dial(&mut self, role: Role, to: SocketAddr, cx: &mut Cx) -> StreamId {
-        cx.counters.syncs_started += u64::from(matches!(role, Role::Sync { .. }));
+        if matches!(role, Role::Sync { .. }) {
+            cx.counters.syncs_started += 1;
+            self.dialled_syncs = self.dialled_syncs.saturating_add(1);
+        }
         let id = self.add(role, to, cx);
         cx.push(Output::OpenStream { id, to });
         id

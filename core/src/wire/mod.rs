@@ -124,7 +124,7 @@ impl core::str::FromStr for Wires {
 pub struct UnknownWires;
 
 /// Marks the capability list that follows the tags in a member's metadata: the first byte of each
-/// supported format, then [`EXTENSIONS`], [`TREE`] and [`CALLS`]. A run id and a release may follow.
+/// supported format, then [`EXTENSIONS`], [`TREE`] and [`BATCHES`]. A run id and a release may follow.
 ///
 /// HashiCorp's agents ignore bytes after the tags but forward metadata verbatim, so the list
 /// reaches every member. No MessagePack value starts with this byte.
@@ -136,8 +136,8 @@ pub(crate) const EXTENSIONS: u8 = 0xd1;
 /// Advertises the broadcast tree and delta repair: kinds from 30 on.
 pub(crate) const TREE: u8 = 0xd2;
 
-/// Advertises batches of membership updates, direct messages on links, and requests.
-pub(crate) const CALLS: u8 = 0xd3;
+/// Advertises batches of membership updates. Direct messages on links and requests came with them.
+pub(crate) const BATCHES: u8 = 0xd3;
 
 /// The bytes of a run id. Each holds seven bits, so that none can be mistaken for a capability.
 pub(crate) const RUN_ID_LEN: usize = 5;
@@ -146,13 +146,21 @@ pub(crate) const RUN_ID_LEN: usize = 5;
 /// does not fit, in which case peers use the memberlist format.
 pub(crate) fn append_spoken(meta: &mut alloc::vec::Vec<u8>) -> bool {
     let room = tags::META_LIMIT.saturating_sub(meta.len());
-    let spoken = [CAPABILITIES, native::FIRST_BYTE, EXTENSIONS, TREE, CALLS];
+    let spoken = [CAPABILITIES, native::FIRST_BYTE, EXTENSIONS, TREE, BATCHES];
     meta.extend_from_slice(match room {
         0 | 1 => &[],
         2..5 => &spoken[..room],
         _ => &spoken,
     });
     room >= 2
+}
+
+/// Removes the capability for batches from metadata, along with the run id that follows it.
+pub(crate) fn remove_batches(meta: &mut alloc::vec::Vec<u8>) {
+    let trailer = tags::trailer(meta);
+    if let Some(index) = trailer.iter().position(|byte| *byte == BATCHES) {
+        meta.truncate(meta.len() - trailer.len() + index);
+    }
 }
 
 /// Returns `true` if the metadata's capability list has this byte.
@@ -167,7 +175,7 @@ pub(crate) fn understands_native(meta: &[u8]) -> bool {
 
 /// Appends a run id to metadata that ends with the capability list, if it fits.
 pub(crate) fn append_run_id(meta: &mut alloc::vec::Vec<u8>, id: u32) {
-    if advertises(meta, CALLS) && meta.len() + RUN_ID_LEN <= tags::META_LIMIT {
+    if advertises(meta, BATCHES) && meta.len() + RUN_ID_LEN <= tags::META_LIMIT {
         meta.extend((0..RUN_ID_LEN).rev().map(|n| (id >> (7 * n)) as u8 & 0x7f));
     }
 }

@@ -1,7 +1,15 @@
 //! A suspicion and its timer (Lifeguard, section IV.B; wire-protocol reference, section 6.9).
+//!
+//! - `set`: the suspicions that this node times
+//! - `verify`: the pings that precede a failure
+//! - `verdicts`: the same for a suspicion that another node has timed
+//! - `pings`: the limit on those pings
+//! - `accuser`: references to accusers
 
 pub(crate) mod accuser;
+pub(crate) mod pings;
 pub(crate) mod set;
+pub(crate) mod verdicts;
 pub(crate) mod verify;
 
 use alloc::vec;
@@ -24,8 +32,8 @@ pub(crate) struct Suspicion {
     wake: Instant,
     /// The member refuses connections, or another node has declared it dead.
     reported_dead: bool,
-    /// This node is one of the observers, which repeat their pings.
-    is_observed: bool,
+    /// When a large cluster gets the verdict: one round before the minimum timeout. `None` once that has passed.
+    verdict_at: Option<Instant>,
     /// The size of the cluster when it began.
     scale: Scale,
     /// How many independent confirmations bring the timeout down to the shortest.
@@ -67,7 +75,7 @@ impl Suspicion {
             stage: Stage::New,
             wake: now + early_round_delay(config),
             reported_dead: false,
-            is_observed: false,
+            verdict_at: Some(now + verdict_delay(config, scale)),
             deadline: now + timeout(0, wanted, suspicion_timeouts(config, scale)),
             scale,
             wanted,
@@ -86,6 +94,12 @@ impl Suspicion {
         self.accusers.push(accuser);
         self.shorten(before.saturating_sub(self.timeout(config)), config, now);
         true
+    }
+
+    /// Counts the time for which the member had been silent when the timer began.
+    pub(crate) fn backdate(&mut self, by: Duration, config: &Config, now: Instant) {
+        self.verdict_at = self.verdict_at.map(|at| (at - by).max(now));
+        self.shorten(by, config, now);
     }
 
     /// Reduces the timeout to the minimum.
@@ -109,6 +123,7 @@ impl Suspicion {
     /// Grants at least the shortest timeout from `now`, because the member has answered a ping.
     pub(crate) fn restart(&mut self, config: &Config, now: Instant) {
         self.deadline = now + self.timeout(config);
+        self.verdict_at = Some(now + verdict_delay(config, self.scale));
         self.reported_dead = false;
         self.enter(Stage::New, now + early_round_delay(config));
         self.wake_for_last_round(config, now);
@@ -131,13 +146,23 @@ impl Suspicion {
         self.stage
     }
 
-    /// Returns when the stage ends.
-    pub(crate) const fn wake(&self) -> Instant {
-        self.wake
+    /// Returns when the stage ends, or the verdict is due.
+    pub(crate) fn wake(&self) -> Instant {
+        self.verdict_at.map_or(self.wake, |at| at.min(self.wake))
+    }
+
+    /// Returns `true`, once, if the verdict is due.
+    pub(crate) fn take_verdict(&mut self, now: Instant) -> bool {
+        self.verdict_at.take_if(|at| *at <= now).is_some()
+    }
+
+    pub(crate) const fn has_sent_verdict(&self) -> bool {
+        self.verdict_at.is_none()
     }
 
     pub(crate) fn enter(&mut self, stage: Stage, until: Instant) {
-        (self.stage, self.wake) = (stage, until);
+        self.stage = stage;
+        self.wake = until;
     }
 
     /// Returns when a round has to begin in order to end at the deadline.
@@ -168,6 +193,8 @@ impl Suspicion {
     /// Adds time in which this node could not have received a refutation.
     pub(crate) fn postpone(&mut self, by: Duration, config: &Config, now: Instant) {
         // A suspicion that began with the input read after the stall has lost no time.
+        let latest = now + verdict_delay(config, self.scale);
+        self.verdict_at = self.verdict_at.map(|at| (at + by).min(latest));
         let full = self.timeout(config);
         let early_round = (self.wake + by).min(now + early_round_delay(config));
         let by = by.min((now + full).since(self.deadline));
@@ -191,6 +218,11 @@ impl Suspicion {
 /// Returns how long a round takes: `probe_timeout` for the first ping, a fifth of it for the second.
 pub(crate) fn round_time(config: &Config) -> Duration {
     config.probe_timeout + config.probe_timeout / 5
+}
+
+fn verdict_delay(config: &Config, scale: Scale) -> Duration {
+    let (shortest, _) = suspicion_timeouts(config, scale);
+    shortest.saturating_sub(round_time(config))
 }
 
 /// The second ping of the early round leaves at `refusal_timeout`. Gossip gets a head start in any

@@ -48,10 +48,12 @@ impl Suspicions {
         Some(result)
     }
 
-    pub(crate) fn remove(&mut self, member: Slot) {
-        if let Some(suspicion) = self.by_member.remove(&member) {
-            self.by_wake.remove(&(suspicion.wake(), member));
-        }
+    /// Removes the suspicion of a member, and returns `true` if there was one.
+    pub(crate) fn remove(&mut self, member: Slot) -> bool {
+        let Some(suspicion) = self.by_member.remove(&member) else {
+            return false;
+        };
+        self.by_wake.remove(&(suspicion.wake(), member))
     }
 
     pub(crate) fn members(&self) -> impl Iterator<Item = Slot> {
@@ -135,7 +137,10 @@ mod tests {
                         let ended = suspicions.first_due(now);
                         prop_assert_eq!(ended.map(|(member, it)| (it.wake(), member)), due);
                         if let Some((_, member)) = due {
-                            let wait = |it: &mut Suspicion| it.enter(Stage::Waiting, it.deadline());
+                            let wait = |it: &mut Suspicion| {
+                                it.take_verdict(now);
+                                it.enter(Stage::Waiting, it.deadline());
+                            };
                             let expected = model.get_mut(&member).map(wait);
                             prop_assert_eq!(suspicions.update(member, wait), expected);
                         }

@@ -1,5 +1,6 @@
 //! Incremental hashes of the member table.
 
+use alloc::sync::Arc;
 use core::hash::BuildHasher;
 use core::net::IpAddr;
 
@@ -44,7 +45,18 @@ impl Record {
 }
 
 impl Digests {
+    /// Returns `true` if two records of a member are sure to have the same digests, as when it becomes a
+    /// suspect. It is much cheaper than computing them.
+    pub(super) fn are_equal(one: &Record, other: &Record) -> bool {
+        Arc::ptr_eq(&one.profile, &other.profile)
+            && one.incarnation == other.incarnation
+            && one.status() == other.status()
+    }
+
     pub(super) fn of(slot: Slot, record: &Record) -> Self {
+        if !record.state().is_live() {
+            return Self::default();
+        }
         let name = &record.profile.name;
         let view = record.status() == Status::Alive;
         let live = u64::from(record.incarnation) << 1 | u64::from(record.is_leaving());
@@ -53,15 +65,12 @@ impl Digests {
                 true => view_share(&record.profile),
                 false => 0,
             },
-            live: match record.state().is_live() {
-                true => xxh3_64_with_seed(name.as_bytes(), live),
-                false => 0,
-            },
+            live: xxh3_64_with_seed(name.as_bytes(), live),
             meta: record.meta_share(),
-            legacy: u32::from(record.state().is_live() && !record.profile.tree),
-            unbatched: u32::from(record.state().is_live() && !record.profile.batches),
-            epoch: u64::from(record.state().is_live()) * record.profile.position.max(1),
-            ring: match record.state().is_live() && record.profile.tree {
+            legacy: u32::from(!record.profile.tree),
+            unbatched: u32::from(!record.profile.batches),
+            epoch: record.profile.position.max(1),
+            ring: match record.profile.tree {
                 true => FixedState::with_seed(0).hash_one((slot, record.profile.position)),
                 false => 0,
             },

@@ -246,11 +246,20 @@ impl Table {
 
     /// Replaces a record, and keeps the counts and digests consistent with it.
     fn write(&mut self, slot: Slot, record: Option<Record>) {
-        let (old, new) = (self.get(slot), record.as_ref());
-        let [before, after] = [old, new].map(|it| it.map(|it| (it.state(), it.is_leaving())));
-        let [old, new] = [old, new].map(|it| it.map(|it| Digests::of(slot, it)));
-        self.digests
-            .replace(old.unwrap_or_default(), new.unwrap_or_default());
+        let old = self.get(slot);
+        let new = record.as_ref();
+        let counted = |it: &Record| (it.state(), it.is_leaving());
+        let before = old.map(counted);
+        let after = new.map(counted);
+        if !old
+            .zip(new)
+            .is_some_and(|(old, new)| Digests::are_equal(old, new))
+        {
+            let digests =
+                |it: Option<&Record>| it.map(|it| Digests::of(slot, it)).unwrap_or_default();
+            let (old, new) = (digests(old), digests(new));
+            self.digests.replace(old, new);
+        }
         if let Some((state, is_leaving)) = before {
             self.counts[state as usize] -= 1;
             self.leaving -= u32::from(is_leaving);

@@ -472,7 +472,7 @@ fn a_join_skips_the_past_although_the_gossip_of_its_seed_overtakes_the_reply() {
     }
     let reply = core::mem::take(&mut cluster.queue);
     let gossip = cluster.nodes[0].own_record().clone();
-    cluster.nodes[1].on_alive(&gossip.alive(), crate::node::updates::Source::Local);
+    cluster.nodes[1].on_alive(&gossip.alive(), crate::membership::Source::Local);
     cluster.run(SECOND / 50);
     reply.into_values().for_each(|it| cluster.later(it));
     cluster.run(SECOND);

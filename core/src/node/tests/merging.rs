@@ -156,7 +156,12 @@ fn an_unknown_suspect_evicts_no_departed_member() {
     let (entries, suspect) = (|it| [Ok::<_, ()>(it)].into_iter(), name(1));
     for (state, is_added) in [(SyncState::Suspect, false), (SyncState::Alive, true)] {
         let entry = entry(state, &suspect, super::addr(1));
-        full.merge_entries(entries(entry), |_, _| false, |_, ()| ());
+        full.merge_entries(
+            entries(entry),
+            crate::membership::Source::Local,
+            |_, _| false,
+            |_, ()| (),
+        );
         assert_eq!(full.member(&suspect).is_some(), is_added);
     }
 }

@@ -29,6 +29,7 @@ mod refusals;
 mod restarts;
 mod states;
 mod unknown_peers;
+mod verdicts;
 mod verification;
 
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -377,10 +377,10 @@ fn a_node_that_many_unknown_peers_probe_dials_one_per_turn() {
 
 #[test]
 fn a_namesake_of_a_failed_member_stays_in_its_own_cluster() {
-    // Alone, it is that member after a restart without state.
+    // Alone, or with another lost member, it is that member after a restart without state.
     for (reused, seed, expected) in [
         (&[2][..], 4, [3, 3, 2, 3, 2]),
-        (&[2, 3], 4, [2, 2, 3, 3, 3]),
+        (&[2, 3], 4, [5; 5]),
         (&[2], 2, [4, 4, 4, 4, 1]),
     ] {
         let mut cluster = Cluster::new(5, Config::lan());
@@ -423,7 +423,7 @@ fn a_node_that_knows_only_one_member_recognises_its_process() {
     cluster.join_seeds(1, &[0]);
     cluster.partition(&[2], &[0, 1]);
     let known = cluster.nodes[1].own_record().clone();
-    cluster.nodes[2].on_alive(&known.alive(), crate::node::updates::Source::Local);
+    cluster.nodes[2].on_alive(&known.alive(), crate::membership::Source::Local);
     cluster.run(90 * SECOND);
     assert_eq!(cluster.alive(), [2, 2, 1]);
     cluster.heal();

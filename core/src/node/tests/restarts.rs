@@ -389,7 +389,7 @@ fn a_joining_node_that_loses_its_first_peer_delivers_the_events_since_its_start(
         cluster.partition(&[0], &[1]);
         cluster.join_seeds(1, &[0]);
         let peer = cluster.nodes[0].own_record().clone();
-        cluster.nodes[1].on_alive(&peer.alive(), crate::node::updates::Source::Local);
+        cluster.nodes[1].on_alive(&peer.alive(), crate::membership::Source::Local);
         cluster.run(5 * SECOND);
         cluster.send_event(0, "later");
         cluster.run(60 * SECOND);
@@ -453,7 +453,7 @@ fn a_node_that_meets_the_cluster_by_gossip_skips_no_event_since_its_start() {
     cluster.join_seeds(2, &[0]);
     cluster.events.clear();
     let seed = cluster.nodes[0].own_record().clone();
-    cluster.nodes[2].on_alive(&seed.alive(), crate::node::updates::Source::Local);
+    cluster.nodes[2].on_alive(&seed.alive(), crate::membership::Source::Local);
     cluster.deaf.extend([(0, 2), (1, 2)]);
     cluster.run(SECOND);
     cluster.send_event(0, "later");
@@ -501,7 +501,7 @@ fn a_former_member_skips_no_event_that_was_sent_while_its_only_seed_was_slow() {
     for record in former {
         let mut alive = record.alive();
         alive.incarnation += 1;
-        cluster.nodes[2].on_alive(&alive, crate::node::updates::Source::Local);
+        cluster.nodes[2].on_alive(&alive, crate::membership::Source::Local);
     }
     cluster.deaf.extend([(0, 2), (1, 2)]);
     cluster.run(SECOND / 20);

@@ -1,0 +1,71 @@
+//! The pause between two reports, or two batches.
+//!
+//! An isolated update is sent at once. While updates keep arriving, the pause doubles, so that more of
+//! them share a packet.
+
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::context::Cx;
+use crate::context::timers::Timer;
+use crate::membership::Members;
+use crate::time::Instant;
+
+/// A batch costs a packet per member, so the longest pause grows with the cluster: by one gossip interval
+/// for this many members, up to [`MAX_INTERVALS`].
+const MEMBERS_PER_INTERVAL: usize = 2_000;
+const MAX_INTERVALS: usize = 5;
+
+/// This many queued updates fill their packets, so waiting for more saves little.
+const FULL_QUEUE: usize = 64;
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Pace {
+    pause: Duration,
+    last_sent: Instant,
+    paused_until: Instant,
+}
+
+impl Pace {
+    /// Schedules the timer for a queue that has grown to `queued` updates. An urgent one waits for at most
+    /// a gossip interval.
+    pub(super) fn on_queued(&mut self, queued: usize, is_urgent: bool, cx: &mut Cx) {
+        if is_urgent || queued > FULL_QUEUE {
+            let latest = self.last_sent + cx.params.gossip_interval;
+            self.paused_until = self.paused_until.min(latest);
+        }
+        self.watch(cx);
+    }
+
+    /// Schedules the timer for the end of the pause.
+    pub(super) fn watch(&self, cx: &mut Cx) {
+        let at = self.paused_until.max(cx.now);
+        cx.timers.set_earlier(Timer::Batch, at);
+    }
+
+    /// Returns `true` if the pause is over, and then begins the next one.
+    pub(super) fn take_turn(&mut self, members: &Members, cx: &Cx) -> bool {
+        if cx.now < self.paused_until {
+            return false;
+        }
+        let longest = longest_pause(members, cx);
+        let is_busy = cx.now < self.paused_until + longest;
+        self.pause = match is_busy {
+            true => (self.pause * 2).clamp(shortest_pause(cx), longest),
+            false => shortest_pause(cx),
+        };
+        self.last_sent = cx.now;
+        self.paused_until = cx.now + self.pause;
+        true
+    }
+}
+
+pub(super) fn shortest_pause(cx: &Cx) -> Duration {
+    cx.params.gossip_interval / 8
+}
+
+pub(crate) fn longest_pause(members: &Members, cx: &Cx) -> Duration {
+    let intervals = (members.table().live() / MEMBERS_PER_INTERVAL).clamp(1, MAX_INTERVALS);
+    cx.params.gossip_interval * intervals as u32
+}

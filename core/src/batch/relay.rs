@@ -1,0 +1,99 @@
+//! Broadcasts the updates that were reported to this node.
+//!
+//! Every node that receives a report does this, whatever its settings and its own choice of the root.
+
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::pace::Pace;
+use super::queue::{self, Changes, Queue};
+use super::write::{Audience, encode};
+use crate::broadcast::Broadcast;
+use crate::context::Cx;
+use crate::context::peer::Peer;
+use crate::member::Slot;
+use crate::membership::Members;
+use crate::membership::suspicion::accuser::Accuser;
+use crate::message::{Batch, Payload};
+
+/// The new members to which a root sends a batch directly. If there are more, they use repair.
+const MAX_ARRIVALS: usize = 256;
+
+/// The unit of a batch's time, in microseconds.
+const TICK_MICROS: u64 = 250_000;
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Relay {
+    unsent: Queue,
+    pace: Pace,
+}
+
+impl Relay {
+    pub(super) fn push(&mut self, slot: Slot, changes: Changes, cx: &mut Cx) {
+        queue::push(&mut self.unsent, slot, changes);
+        self.pace
+            .on_queued(self.unsent.len(), changes.is_urgent, cx);
+    }
+
+    #[inline]
+    pub(super) fn has_unsent(&self) -> bool {
+        !self.unsent.is_empty()
+    }
+
+    pub(super) fn accusers_mut(&mut self) -> impl Iterator<Item = &mut Accuser> {
+        queue::accusers_mut(&mut self.unsent)
+    }
+
+    /// Broadcasts a batch if one is due, and returns the number of its updates.
+    pub(super) fn flush(
+        &mut self,
+        members: &Members,
+        tree: &mut Broadcast,
+        cx: &mut Cx,
+    ) -> Option<usize> {
+        let mut count = None;
+        if self.has_unsent() && self.pace.take_turn(members, cx) {
+            let encoded = encode(&mut self.unsent, Audience::Cluster, members, cx);
+            if !encoded.updates.is_empty() {
+                broadcast(&encoded.bytes, &encoded.updates, members, tree, cx);
+                count = Some(encoded.updates.len());
+            }
+        }
+        if self.has_unsent() {
+            self.pace.watch(cx);
+        }
+        count
+    }
+}
+
+fn broadcast(bytes: &[u8], updates: &Queue, members: &Members, tree: &mut Broadcast, cx: &mut Cx) {
+    let name = cx.name.clone();
+    let payload = Payload::Batch(Batch {
+        from: (&name).into(),
+        sent: Some(ticks(cx)),
+        updates: bytes,
+    });
+    let arrivals = updates.iter().filter(|(_, changes)| changes.arrival);
+    let arrivals: Vec<Slot> = arrivals.map(|(slot, _)| *slot).collect();
+    tree.send_except(&payload, &arrivals, members, cx);
+
+    // Members that join together learn of each other from this batch.
+    if updates.len() == 1 || arrivals.len() > MAX_ARRIVALS {
+        return;
+    }
+    for slot in arrivals {
+        if updates[&slot].profile
+            && let Some(record) = members.get(slot)
+            && record.profile.batches
+        {
+            tree.send(&Peer::member(&record.profile, cx), &payload, cx);
+        }
+    }
+}
+
+/// Returns the time of a batch that is sent now. Version 0.1.3 compares it with its own wall clock.
+fn ticks(cx: &Cx) -> u8 {
+    let micros = cx.wall_micros().unwrap_or(cx.now.as_nanos() / 1_000);
+    (micros / TICK_MICROS) as u8
+}

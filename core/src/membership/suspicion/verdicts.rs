@@ -1,0 +1,180 @@
+//! The last round of pings for suspects whose verdict has come in a batch.
+//!
+//! In a large cluster, only the nodes that have probed a suspect time it. One of them sends a verdict one
+//! round before the timeout. No node trusts that: each pings the suspect itself, and marks it as failed if it
+//! stays silent. It therefore does not matter who sent the verdict, with which settings, or how long ago.
+//!
+//! A verdict that is not accepted is simply dropped. If the member has failed after all, another verdict
+//! or repair follows.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::accuser::Accuser;
+use super::round_time;
+use crate::context::Cx;
+use crate::event::Cause;
+use crate::member::{Name, Slot};
+use crate::membership::scaling::{Scale, suspicion_timeouts};
+use crate::membership::table::record::State;
+use crate::membership::{Change, Members};
+use crate::time::Instant;
+
+/// With more verdicts than this in a batch, or with many suspects, a node pings only one of the members, as a
+/// sample. Other nodes choose other ones, so a member that is running still gets pings, and refutes for all.
+const FEW_VERDICTS: usize = 8;
+
+/// A suspect whose time is up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Verdict {
+    pub(crate) slot: Slot,
+    pub(crate) incarnation: u32,
+}
+
+/// The rounds in progress, oldest first.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Rounds(VecDeque<Round>);
+
+/// The verification of the verdicts of one batch.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Round {
+    /// The sender of the batch.
+    by: Name,
+    /// The members that were pinged, and have not answered.
+    pinged: Vec<Verdict>,
+    /// The members for which those are a sample.
+    unpinged: Vec<Verdict>,
+    second_ping: Option<Instant>,
+    end: Instant,
+}
+
+/// The members that have stayed silent throughout a round.
+#[derive(Debug)]
+pub(crate) struct Verified {
+    pub(crate) verdicts: Vec<Verdict>,
+    pub(crate) terms: Terms,
+}
+
+/// What all verdicts of a round have in common.
+#[derive(Debug)]
+pub(crate) struct Terms {
+    by: Name,
+    accuser: Accuser,
+    /// A younger suspicion has been cut short, because of refused connections or by a node with other settings.
+    regular_age: Duration,
+    /// Whether there were so many suspects that no failure is isolated.
+    is_outage: bool,
+}
+
+impl Rounds {
+    pub(crate) fn first_deadline(&self) -> Option<Instant> {
+        let next = |it: &Round| it.second_ping.unwrap_or(it.end);
+        self.0.iter().map(next).min()
+    }
+
+    /// Drops the verdicts on the members that `is_dropped` selects.
+    pub(crate) fn drop_if(&mut self, is_dropped: impl Fn(Slot) -> bool) {
+        for round in &mut self.0 {
+            round.pinged.retain(|it| !is_dropped(it.slot));
+            round.unpinged.retain(|it| !is_dropped(it.slot));
+        }
+    }
+}
+
+impl Members {
+    /// Returns `true` if a verdict is about this node's current suspicion of its member.
+    pub(crate) fn is_current(&self, verdict: Verdict) -> bool {
+        let record = self.table.get(verdict.slot);
+        record
+            .is_some_and(|it| it.state() == State::Suspect && it.incarnation == verdict.incarnation)
+    }
+
+    /// Returns `true` if this node has already received a verdict, and is verifying it.
+    pub(crate) fn is_verifying(&self, verdict: Verdict) -> bool {
+        let has = |it: &Round| it.pinged.contains(&verdict) || it.unpinged.contains(&verdict);
+        self.rounds.0.iter().any(has)
+    }
+
+    /// Begins the last round for the verdicts that `by` has sent.
+    pub(crate) fn verify(&mut self, mut verdicts: Vec<Verdict>, by: Name, cx: &mut Cx) {
+        if verdicts.is_empty() {
+            return;
+        }
+        let is_few = verdicts.len() <= FEW_VERDICTS && self.has_few_suspects();
+        let wanted = if is_few { verdicts.len() } else { 1 };
+        let count = wanted.min(self.pings.available(cx).div_ceil(2));
+        let mut pinged = Vec::with_capacity(count);
+        for _ in 0..count {
+            let index = self.own(cx).profile.id % verdicts.len() as u64;
+            let verdict = verdicts.remove(index as usize);
+            self.pings.send(verdict.slot, cx);
+            pinged.push(verdict);
+        }
+        self.rounds.0.push_back(Round {
+            by,
+            pinged,
+            unpinged: verdicts,
+            second_ping: is_few.then_some(cx.now + cx.params.probe_timeout),
+            end: cx.now + round_time(&cx.params),
+        });
+        self.watch_suspicions(cx);
+    }
+
+    /// Sends the pings that are due, and ends the oldest round if its time is up. Pass each of the returned
+    /// verdicts to [`accept`](Self::accept).
+    pub(crate) fn expire_round(&mut self, cx: &mut Cx) -> Option<Verified> {
+        self.ping_again(cx);
+        if self.rounds.0.front()?.end > cx.now {
+            return None;
+        }
+        let round = self.rounds.0.pop_front()?;
+        let mut verdicts = round.pinged;
+        if !self.pings.sample_answered(cx) {
+            verdicts.extend(round.unpinged);
+        }
+        let accuser = self.unknown_names.accuser((&round.by).into(), &self.table);
+        let (shortest, _) = suspicion_timeouts(&cx.params, Scale::of(self.table.live()));
+        let terms = Terms {
+            by: round.by,
+            accuser: accuser.unwrap_or(Accuser::member(cx.me)),
+            regular_age: shortest / 2,
+            is_outage: !self.has_few_suspects(),
+        };
+        Some(Verified { verdicts, terms })
+    }
+
+    /// The second ping covers a lost packet, and a process that restarted at the last moment.
+    fn ping_again(&mut self, cx: &mut Cx) {
+        let mut due = Vec::new();
+        for round in &mut self.rounds.0 {
+            if round.second_ping.take_if(|at| *at <= cx.now).is_some() {
+                due.extend_from_slice(&round.pinged);
+            }
+        }
+        for verdict in due {
+            if self.is_current(verdict) && self.pings.available(cx) > 0 {
+                self.pings.send(verdict.slot, cx);
+            }
+        }
+    }
+
+    /// Marks the member of a verified verdict as failed, unless it has refuted. As in a small cluster, only
+    /// an isolated failure may come early.
+    pub(crate) fn accept(&mut self, verdict: Verdict, terms: &Terms, cx: &mut Cx) -> Change {
+        if !self.is_current(verdict) {
+            return Change::None;
+        }
+        let Verdict { slot, incarnation } = verdict;
+        let is_early = self.table.age(slot, cx.now) < terms.regular_age;
+        if is_early && (terms.is_outage || !self.may_fail_early(slot, cx)) {
+            return Change::None;
+        }
+        let cause = Cause::Declared {
+            by: terms.by.clone(),
+        };
+        self.mark_departed(slot, State::Dead, incarnation, terms.accuser, cause, cx)
+    }
+}

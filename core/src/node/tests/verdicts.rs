@@ -1,0 +1,143 @@
+//! Suspicions and their verdicts in a cluster that is large enough for batches.
+
+use super::batches::{NODES, cluster, cluster_with, receive, roots, stop_probes, total};
+use super::*;
+use crate::batch::codec::Update;
+use crate::context::timers::Timer;
+use crate::membership::Source;
+
+const SUSPICION: Update<'_> = Update::SuspectOfRoot(1);
+const VERDICT: Update<'_> = Update::Dead(1, [0; 2]);
+
+/// Longer than half of the minimum timeout, so that a verdict is not early.
+const WARNING: Duration = Duration::from_secs(5);
+
+/// Drops all datagrams to and from `member`.
+fn silence(cluster: &mut Cluster, member: usize) {
+    for peer in 0..NODES {
+        cluster.deaf.extend([(peer, member), (member, peer)]);
+    }
+}
+
+/// Returns a cluster without probes, in which node 0 alone has suspected `members` for `time`.
+fn suspected(members: &[usize], time: Duration) -> Cluster {
+    let mut cluster = cluster();
+    stop_probes(&mut cluster);
+    receive(&mut cluster, 0, members, SUSPICION);
+    cluster.run(time);
+    cluster
+}
+
+fn failed_at_node_0(cluster: &Cluster) -> Vec<usize> {
+    let has_failed = |n: &usize| cluster.status(0, *n) == Some(Status::Failed);
+    (0..NODES).filter(has_failed).collect()
+}
+
+#[test]
+fn all_nodes_ping_a_suspect_before_they_mark_it_as_failed() {
+    for rank in [0, 50] {
+        let mut cluster = cluster();
+        let member = roots(&cluster)[rank];
+        cluster.down.insert(member);
+        cluster.run(15 * SECOND);
+        for node in (0..NODES).filter(|it| *it != member) {
+            assert_eq!(cluster.kinds(node, member), [MemberEventKind::Failed]);
+            let pings = cluster.nodes[node].counters().verification_pings;
+            assert!((1..=10).contains(&pings), "{pings}");
+        }
+    }
+}
+
+#[test]
+fn a_verdict_counts_only_if_the_member_does_not_answer() {
+    for (is_silent, failed) in [(true, &[7][..]), (false, &[])] {
+        let mut cluster = suspected(&[7], WARNING);
+        if is_silent {
+            silence(&mut cluster, 7);
+        }
+        receive(&mut cluster, 0, &[7], VERDICT);
+        assert!(failed_at_node_0(&cluster).is_empty());
+        cluster.run(SECOND);
+        assert_eq!(failed_at_node_0(&cluster), failed);
+    }
+}
+
+#[test]
+fn a_verdict_without_a_suspicion_only_begins_one() {
+    let mut cluster = suspected(&[], WARNING);
+    silence(&mut cluster, 7);
+    receive(&mut cluster, 0, &[7], VERDICT);
+    cluster.run(SECOND);
+    assert!(cluster.nodes[0].member("node-7").unwrap().suspected());
+}
+
+#[test]
+fn an_early_verdict_counts_only_for_an_isolated_failure() {
+    for (suspects, failed) in [(&[7][..], &[7][..]), (&[7, 8], &[])] {
+        let mut cluster = suspected(suspects, 2 * SECOND);
+        silence(&mut cluster, 7);
+        receive(&mut cluster, 0, &[7], VERDICT);
+        cluster.run(SECOND);
+        assert_eq!(failed_at_node_0(&cluster), failed);
+    }
+}
+
+#[test]
+fn many_verdicts_are_verified_by_a_sample() {
+    let members: Vec<usize> = (10..40).collect();
+    for (are_silent, failed) in [(true, &members[..]), (false, &[])] {
+        let mut cluster = suspected(&members, WARNING);
+        if are_silent {
+            cluster.down.extend(&members);
+        }
+        receive(&mut cluster, 0, &members, VERDICT);
+        cluster.run(SECOND * 7 / 10);
+        assert_eq!(failed_at_node_0(&cluster), failed);
+        assert_eq!(cluster.nodes[0].counters().verification_pings, 1);
+    }
+}
+
+#[test]
+fn a_node_that_stalls_during_the_last_round_drops_the_verdict() {
+    let mut cluster = suspected(&[7], WARNING);
+    silence(&mut cluster, 7);
+    receive(&mut cluster, 0, &[7], VERDICT);
+    cluster.nodes[0].handle_tick(cluster.now + 3 * SECOND);
+    assert!(failed_at_node_0(&cluster).is_empty());
+}
+
+#[test]
+fn a_member_that_answers_soon_after_a_failed_probe_is_not_suspected() {
+    for (silence_lasts, is_suspected) in [(SECOND / 2, false), (3 * SECOND, true)] {
+        let config = Config {
+            stream_ping: false,
+            ..Config::lan()
+        };
+        let mut cluster = cluster_with(|n, it| *it = node(n, config.clone(), 1, it.cx.now));
+        silence(&mut cluster, 7);
+        cluster.nodes[7].cx.timers.stop(Timer::Probe);
+        while total(&cluster, |it| it.failed_probes) == 0 {
+            cluster.run(SECOND / 10);
+        }
+        cluster.run(silence_lasts);
+        cluster.deaf.clear();
+        cluster.run(5 * SECOND);
+        assert_eq!(total(&cluster, |it| it.suspicions) > 0, is_suspected);
+        assert_eq!(cluster.nodes[7].incarnation() > 1, is_suspected);
+    }
+}
+
+#[test]
+fn a_suspect_that_is_announced_at_another_address_is_timed_without_a_verdict() {
+    let mut cluster = suspected(&[7], Duration::ZERO);
+    let record = cluster.nodes[7].own_record().clone();
+    let alive = Alive {
+        addr: addr(NODES),
+        incarnation: 2,
+        ..record.alive()
+    };
+    cluster.nodes[0].on_alive(&alive, Source::Cluster);
+    cluster.down.extend(1..NODES);
+    cluster.run(10 * SECOND);
+    assert_eq!(cluster.status(0, 7), Some(Status::Failed));
+}

@@ -1,0 +1,113 @@
+//! Members that have missed a probe, and get a little longer to answer before they are suspected.
+//!
+//! In a large cluster some member is always pausing. A suspicion and its refutation each cost a packet per
+//! node, so the prober first keeps pinging on its own. These pings carry no accusation, so a member that
+//! answers has nothing to refute. The wait counts towards the suspicion's timeout, and delays no failure.
+
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::Detector;
+use crate::context::Cx;
+use crate::context::timers::Timer;
+use crate::member::Slot;
+use crate::membership::Members;
+use crate::membership::accusations::Silent;
+use crate::membership::scaling::{Scale, suspicion_timeouts};
+use crate::time::Instant;
+
+/// The pings that are spread over the wait.
+const PINGS: u32 = 4;
+
+/// The acks that end the wait. A member that has paused answers every ping. One that answers a single ping loses
+/// packets, and its suspicions are how the cluster [finds that out](super::lossy).
+const ACKS: u32 = 2;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Overdue {
+    slot: Slot,
+    /// Its incarnation at the failed probe. A later one shows that it has run since.
+    incarnation: u32,
+    /// The number of the failed probe, so that a late ack to that counts as well.
+    seq: u32,
+    pings: u32,
+    acks: u32,
+    next: Instant,
+}
+
+/// Returns how long a member may stay overdue. With the probe itself, that covers a pause of three probe
+/// intervals. Most of the suspicion's minimum timeout is left for a refutation.
+fn wait(members: &Members, cx: &Cx) -> Duration {
+    let (shortest, _) = suspicion_timeouts(&cx.params, Scale::of(members.table().live()));
+    (cx.params.probe_interval * 9 / 4).min(shortest / 3)
+}
+
+impl Detector {
+    /// Keeps pinging a member whose probe, with the number `seq`, has failed.
+    pub(super) fn await_late_ack(&mut self, slot: Slot, incarnation: u32, seq: u32, cx: &mut Cx) {
+        self.overdue.push(Overdue {
+            slot,
+            incarnation,
+            seq,
+            pings: 0,
+            acks: 0,
+            next: cx.now,
+        });
+        self.watch_overdue(cx);
+    }
+
+    /// Handles an ack. Returns `false` if it is from no overdue member.
+    pub(super) fn on_late_ack(&mut self, seq: u32, cx: &mut Cx) -> bool {
+        let Some(index) = self.overdue.iter().position(|it| it.seq == seq) else {
+            return false;
+        };
+        self.overdue[index].acks += 1;
+        if self.overdue[index].acks == ACKS {
+            self.overdue.remove(index);
+            self.watch_overdue(cx);
+            cx.counters.probes_answered_late += 1;
+        }
+        true
+    }
+
+    /// Pings the overdue members that are due, until one has used up its time. Returns that member, or
+    /// `None` when no more are due.
+    pub(crate) fn expire_overdue(&mut self, members: &Members, cx: &mut Cx) -> Option<Silent> {
+        while let Some(index) = self.overdue.iter().position(|it| it.next <= cx.now) {
+            let mut overdue = self.overdue.remove(index);
+            let Some(record) = members.get(overdue.slot) else {
+                continue;
+            };
+            if !record.state().is_live() || record.incarnation != overdue.incarnation {
+                continue;
+            }
+            if overdue.pings == PINGS {
+                return Some(Silent {
+                    slot: overdue.slot,
+                    refused: false,
+                    overdue_for: match overdue.acks {
+                        0 => wait(members, cx),
+                        _ => Duration::ZERO,
+                    },
+                });
+            }
+            cx.ping(overdue.seq, &record.profile.name, cx.dest(&record.profile));
+            overdue.pings += 1;
+            overdue.next = cx.now + wait(members, cx) / PINGS;
+            self.overdue.push(overdue);
+        }
+        self.watch_overdue(cx);
+        None
+    }
+
+    /// Stops waiting for a member that is being erased.
+    pub(crate) fn forget(&mut self, slot: Slot) {
+        self.overdue.retain(|it| it.slot != slot);
+    }
+
+    fn watch_overdue(&self, cx: &mut Cx) {
+        let first = self.overdue.iter().map(|it| it.next).min();
+        cx.timers.set_first(Timer::Overdue, first);
+    }
+}
