@@ -66,6 +66,8 @@ pub(crate) struct Host {
     pub(crate) apart: u32,
     /// The keyring for the next start.
     pub(crate) keyring: Option<Keyring>,
+    /// Whether the node stands for version 0.1.2, which has the tree but no batches.
+    pub(crate) predates_batches: bool,
     /// Whether the node has an admission rule.
     pub(crate) has_rule: bool,
     /// Whether admission rules refuse the node.
@@ -126,6 +128,7 @@ impl Host {
             journal: None,
             apart: 0,
             keyring: None,
+            predates_batches: false,
             has_rule: false,
             refused: false,
             wall_offset: 0,

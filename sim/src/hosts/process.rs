@@ -74,6 +74,9 @@ impl Hosts {
                 false => node,
             }
         });
+        if host.predates_batches {
+            node = node.without_batches();
+        }
         if let Some(keys) = &host.keyring {
             node = node.with_keyring(keys.clone());
         }

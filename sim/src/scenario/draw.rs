@@ -1,6 +1,7 @@
 //! Random scenarios, for swarm testing.
 
 mod faults;
+mod large;
 mod load;
 mod operations;
 mod redundancy;

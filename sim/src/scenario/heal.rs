@@ -9,7 +9,7 @@ use super::run::{INTERVENTIONS, count};
 use crate::world::Truth;
 use crate::{Link, Op, World};
 
-/// Makes a world recoverable. This is the only place where a run acts on the ground truth.
+/// Makes a world recoverable, as an operator who knows the ground truth would.
 ///
 /// The cluster has had its settling time, so whatever is left is permanent: a duplicate name without
 /// a majority, an unfinished key rotation, or groups that have no address of each other. The

@@ -61,6 +61,7 @@ mod settings;
 mod shrink;
 mod trial;
 mod value;
+mod variant;
 mod work;
 mod workload;
 

@@ -59,7 +59,11 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
     let (mut audit, mut recovers, mut deployment) = (false, false, Deployment::default());
     let (mut settings, mut options) = (MoreSettings::default(), Vec::new());
     let (mut admission, mut kinds) = (None, Vec::new());
+    let mut variants = Vec::new();
     if let DeValue::Table(table) = root.get_mut() {
+        if let Some(value) = table.remove("variant") {
+            variants = Vec::deserialize(ValueDeserializer::from(value))?;
+        }
         if let Some(value) = table.remove("admission") {
             admission = Some(Rule::deserialize(ValueDeserializer::from(value))?);
         }
@@ -103,6 +107,7 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
             .map(|(work, options)| Workload { work, options })
             .collect(),
         settings,
+        variants,
     })
 }
 

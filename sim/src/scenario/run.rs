@@ -127,6 +127,11 @@ impl Trial {
             let nodes = group.nodes.pick(world.len(), &mut draws(seed, group));
             group.apply(&mut world, &params, nodes);
         }
+        for variant in &self.variants {
+            variant
+                .apply(&mut world, seed)
+                .map_err(|error| wrong(&empty, error.to_string()))?;
+        }
         for fault in &self.faults {
             // These are the nodes that will crash, because the fault draws them first.
             if let Some(snapshot_nodes) = fault.snapshot_nodes() {

@@ -64,6 +64,11 @@ macro_rules! settings {
                     Profile::Local => Config::local(),
                 };
                 config.max_coordinates = MAX_COORDINATES;
+                self.replace_in(config)
+            }
+
+            /// Returns `config` with these overrides. The profile is not one.
+            pub(super) fn replace_in(&self, mut config: Config) -> Config {
                 $(if let Some(Span(time)) = self.$time {
                     config.$time = time;
                 })*
@@ -111,16 +116,22 @@ macro_rules! more_settings {
         /// The keys of `[config]` that [`Settings`] cannot gain without breaking struct literals.
         #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
         pub(super) struct MoreSettings {
+            /// See [`Config::with_detection_time`]. It is applied last, as in the agent.
+            pub(super) detection_time: Option<Span>,
             $($key: Option<$type>,)*
         }
 
         impl MoreSettings {
-            pub(super) const KEYS: &[&str] = &[$(stringify!($key)),*];
+            pub(super) const KEYS: &[&str] = &["detection_time", $(stringify!($key)),*];
 
             pub(super) fn params(&self, base: &Settings) -> Result<Params, Invalid> {
                 let mut config = base.config();
                 $(config.$key = self.$key$(.map($convert))?.unwrap_or(config.$key);)*
-                Params::new(config).map_err(|error| Invalid(format!("config.{error}")))
+                let invalid = |error| Invalid(format!("config.{error}"));
+                if let Some(Span(time)) = self.detection_time {
+                    config = config.with_detection_time(time).map_err(invalid)?;
+                }
+                Params::new(config).map_err(invalid)
             }
         }
     };

@@ -9,6 +9,7 @@ use super::HostFault;
 use super::admission::Rule;
 use super::deployment::Deployment;
 use super::settings::MoreSettings;
+use super::variant::Variant;
 use super::{Invalid, Progress, Report, Scenario, Span, Workload, is_default, overrides};
 use crate::check::Check;
 use crate::world::World;
@@ -42,6 +43,7 @@ pub struct Trial {
     pub(super) admission: Option<Rule>,
     pub(super) deployment: Deployment,
     pub(super) settings: MoreSettings,
+    pub(super) variants: Vec<Variant>,
 }
 
 impl From<Scenario> for Trial {
@@ -58,6 +60,7 @@ impl From<Scenario> for Trial {
             host_faults: Vec::new(),
             admission: None,
             settings: MoreSettings::default(),
+            variants: Vec::new(),
         }
     }
 }
@@ -102,6 +105,9 @@ impl Trial {
             rule.validate(&trial.cluster)?;
         }
         trial.deployment.validate(nodes)?;
+        for (nth, variant) in trial.variants.iter().enumerate() {
+            variant.validate(&format!("variant.{nth}"), &trial.cluster, &params)?;
+        }
         trial.sort_faults(&mut plain, &params)?;
         for (nth, entry) in all.into_iter().enumerate() {
             entry.try_query(&format!("work.{nth}"), nodes, &params)?;
@@ -164,6 +170,10 @@ impl Trial {
         if !self.host_faults.is_empty() {
             text.push('\n');
             text += &toml::to_string(&BTreeMap::from([("fault", &self.host_faults)])).expect(valid);
+        }
+        if !self.variants.is_empty() {
+            text.push('\n');
+            text += &toml::to_string(&BTreeMap::from([("variant", &self.variants)])).expect(valid);
         }
         if let Some(rule) = &self.admission {
             text += &format!("\n[admission]\n{}", toml::to_string(rule).expect(valid));

@@ -1,5 +1,6 @@
 //! Facts about a world that several checks need.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serf_core::wire::Wires;
@@ -35,28 +36,27 @@ impl World {
         member.is_some_and(|it| it.status() == Status::Alive && it.addr() == self.address_of(other))
     }
 
-    /// Returns `true` if `node` reaches `peer`, a member of its list, without an operator.
+    /// Returns `true` if an operator can expect `node` to reach `peer` without help. It lists `peer` under its
+    /// present name and address.
     pub(crate) fn can_find(&self, node: usize, peer: usize) -> bool {
         // A failed member is not redialled once it is reaped, or another group knows that it has left.
         let is_retained = self.settling_time() < Some(self.params.reconnect_timeout);
         self.lists_alive(node, peer)
-            || is_retained && self.holders(peer, Status::Left) == 0 && self.recognises(node, peer)
+            || is_retained
+                && self.holders(peer, Status::Left) == 0
+                && !self.looks_foreign(node, peer)
     }
 
-    /// Returns `true` if `node` can tell `peer` from a namesake in another cluster: it is alone, or the two
-    /// have another member in common, in the same run.
-    fn recognises(&self, node: usize, peer: usize) -> bool {
-        let (Some(node), Some(other)) = (self.node(node), self.node(peer)) else {
-            return false;
+    /// Returns `true` if an operator who compares the two member lists would take `peer` for a namesake in
+    /// another cluster: it has running companions, and none of its other members is in the list of `node`.
+    fn looks_foreign(&self, node: usize, peer: usize) -> bool {
+        let listed_by = |index| {
+            let members = self.node(index).into_iter().flat_map(Node::members);
+            let others = members.filter(|it| it.name() != self.name(peer));
+            BTreeSet::from_iter(others.map(|it| (it.name().clone(), it.addr())))
         };
-        let is_known = |it: Member| {
-            node.member(it.name()).is_some_and(|known| {
-                let runs = known.run_id().zip(it.run_id());
-                known.addr() == it.addr() && runs.is_none_or(|(a, b)| a == b)
-            })
-        };
-        let mut thirds = other.members().filter(|it| it.name() != self.name(peer));
-        other.alive_count() == 1 || thirds.any(is_known)
+        let has_companions = self.node(peer).is_none_or(|it| it.alive_count() > 1);
+        has_companions && listed_by(node).is_disjoint(&listed_by(peer))
     }
 
     /// Returns `true` if an earlier node that is still up has the same name.

@@ -9,6 +9,7 @@ mod detector;
 mod faults;
 mod gaps;
 mod host_faults;
+mod large_clusters;
 mod latency;
 mod layer;
 mod lifeguard;

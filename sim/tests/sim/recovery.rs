@@ -188,9 +188,9 @@ fn a_legacy_event_that_repair_has_evicted_can_be_masked_by_another() {
     }
 }
 
-/// With new runs and no other peer, nodes 2 and 3 look like another cluster that has taken their addresses.
+/// Nodes 2 and 3 have new runs and no other peer, but their old names and addresses.
 #[test]
-fn two_nodes_that_restart_empty_and_find_only_each_other_need_an_operator() {
+fn two_nodes_that_restart_empty_and_find_only_each_other_are_reunited_with_their_cluster() {
     let text = "cluster.nodes = 4\ndeployment = { seeds = 0, by_name = false, snapshots = [0, 1] }
         fault = [
             { at = '5s', for = '2s', move.nodes = 0 },
@@ -199,6 +199,6 @@ fn two_nodes_that_restart_empty_and_find_only_each_other_need_an_operator() {
             { at = '55s', join = { nodes = 3, through = 2 } },
         ]";
     for seed in 0..4 {
-        assert_eq!(interventions(text, seed), [0, 0, 1]);
+        assert_eq!(interventions(text, seed), [0; 3]);
     }
 }

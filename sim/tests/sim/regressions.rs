@@ -49,6 +49,7 @@ scenarios_hold! {
     events_during_a_slow_join_are_not_owed: "20062-slow-join",
     missed_moves_do_not_slow_a_node_down: "100269-missed-moves",
     many_missed_moves_are_verified_at_once: "many-quick-moves",
+    a_node_that_alone_knows_many_lost_members_finds_them_soon: "901274-one-node-knows-the-rest",
     a_lagging_root_fails_no_member_that_has_returned: "922128-lagging-root",
     a_bad_health_score_does_not_delay_missed_moves: "166125-moves-with-bad-health",
     a_backlog_of_events_explains_later_traffic: "172074-backlog-across-regions",

@@ -92,9 +92,9 @@ impl Sample {
 
     fn verify_probes(&self, world: &World) -> Verdict {
         let elapsed = world.now().since(self.at);
-        let expected = elapsed.div_duration_f64(world.params.probe_interval);
         for (((index, node), before), &score) in world.nodes().zip(&self.counters).zip(&self.scores)
         {
+            let expected = elapsed.div_duration_f64(world.hosts[index].params.probe_interval);
             let probes = node.counters().probes - before.probes;
             // A healthy clock may be off by 1 %. A health score stretches each interval by
             // its value, and falls by one with each probe.

@@ -49,12 +49,12 @@ impl Suspicions {
         let is_lone = self.lone.applies(world);
         let has_batches = world.node(node).is_some_and(|it| it.counters().batches > 0);
         let shortest = match &event.cause {
+            // In a large cluster, the timer runs from the first failed probe, which only its prober sees.
+            _ if has_batches => Duration::ZERO,
             Cause::SuspicionExpired { accusers } if is_first => {
                 self.judged_in_full += 1;
                 timeout(params, size, accusers.len().saturating_sub(1))
             }
-            // A root has timed the suspicion, which reached this node later.
-            Cause::Declared { .. } if has_batches => params.probe_timeout / 2,
             _ if params.refusal_timeout.is_zero() => timeout(params, 1, 0),
             _ if size > FEW_SUSPECTS => Duration::ZERO,
             _ => timeout(params, 1, 0).min(params.refusal_timeout),

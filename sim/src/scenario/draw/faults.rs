@@ -11,7 +11,18 @@ pub(super) const KINDS: u64 = 17;
 
 impl Draw {
     pub(super) fn fault(&mut self, kind: u64) -> Fault {
-        let (mut fault, nodes) = (self.period(), self.some());
+        let fault = self.period();
+        let nodes = self.some();
+        self.complete(fault, kind, nodes)
+    }
+
+    /// Draws a fault of these nodes.
+    pub(super) fn fault_of(&mut self, kind: u64, nodes: Nodes) -> Fault {
+        let fault = self.period();
+        self.complete(fault, kind, nodes)
+    }
+
+    fn complete(&mut self, mut fault: Fault, kind: u64, nodes: Nodes) -> Fault {
         match kind {
             0 => {
                 let back = self.pick(&[Back::Remembering, Back::Snapshot, Back::Empty]);

@@ -15,14 +15,17 @@ impl Trial {
     /// Generates the random scenario that `serf-sim explore` runs for a seed.
     ///
     /// It extends [`Scenario::draw`] to every kind of fault and work, admission rules and the `wan`
-    /// profile, and ends with a heal step and fresh work. One seed in a hundred has 100 to 300 nodes, unless `nodes` fixes the cluster size.
+    /// profile, and ends with a heal step and fresh work. Unless `nodes` fixes the cluster size, a third of
+    /// the seeds have more than 32 nodes, and one in a hundred has 100 to 300.
     #[must_use]
     pub fn draw(seed: u64, nodes: Option<usize>) -> Self {
         let mut operations = Draw::apart(seed, 17);
         let large = operations.large_cluster().filter(|_| nodes.is_none());
+        let mut scale = Draw::apart(seed, 19);
+        let size = nodes.or(large).or(scale.medium_cluster());
         let mut base = Draw::apart(seed, 0);
         base.profile = operations.one_in(10).then_some(Profile::Wan);
-        let mut scenario = base.scenario(seed, nodes.or(large).map(|it| it.max(2)));
+        let mut scenario = base.scenario(seed, size.map(|it| it.max(2)));
         let mut draw = Draw::apart(seed, 16);
         draw.nodes = scenario.cluster.nodes - scenario.cluster.late;
         operations.nodes = draw.nodes;
@@ -32,6 +35,9 @@ impl Trial {
         if large.is_some() {
             Draw::thin_out(&mut scenario);
         }
+        scale.nodes = draw.nodes;
+        scale.outage(&mut scenario);
+        scale.root_fault(&mut scenario);
         draw.events(&mut scenario);
         effect::remove_ineffective(&mut scenario);
         let mut workloads = draw.workloads(&scenario);
@@ -49,6 +55,8 @@ impl Trial {
             deployment: operations.deployment(),
             ..scenario.into()
         };
+        scale.detection_time(&mut trial);
+        scale.variants(&mut trial);
         Draw::apart(seed, 18).reduce_redundancy(&mut trial);
         trial
     }

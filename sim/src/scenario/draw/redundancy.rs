@@ -52,6 +52,8 @@ impl Draw {
         scenario.expect.converged_within = Some(seconds(20));
         trial.scenario.lasts = Span(trial.busy_until());
         trial.host_faults.clear();
+        trial.variants.clear();
+        trial.settings.detection_time = None;
         (trial.admission, trial.region_tags) = (None, false);
     }
 }

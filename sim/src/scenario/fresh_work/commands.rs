@@ -219,6 +219,9 @@ impl FreshWork<'_> {
 
     /// Sends a request, over a link or a stream. The reply has a payload if `is_handled`.
     pub(super) fn request(&mut self, is_handled: bool) -> Step {
+        if !self.has_requests() {
+            return Ok(());
+        }
         let (node, peer) = (self.any_node(), self.any_node());
         let payload = vec![b'x'; self.pick(&[0, 200, 20_000])];
         let reply = is_handled.then(|| self.pick(&[&payload[..], b"done"]));
@@ -233,6 +236,9 @@ impl FreshWork<'_> {
     }
 
     pub(super) fn unanswered_requests(&mut self) -> Step {
+        if !self.has_requests() {
+            return Ok(());
+        }
         self.request(false)?;
         let ((node, peer), sent) = (self.two_nodes(), self.world.now());
         let (command, _) = self.send_request(node, peer, b"", PAUSE)?;
@@ -305,6 +311,10 @@ impl FreshWork<'_> {
             }
         }
         self.require("a key operation succeeds on all nodes", false)
+    }
+
+    fn has_requests(&self) -> bool {
+        self.world.hosts.iter().all(|it| !it.predates_batches)
     }
 
     pub(super) fn has_queries(&self) -> bool {

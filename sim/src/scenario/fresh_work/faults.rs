@@ -7,9 +7,6 @@ use super::{FreshWork, PAUSE, Step, wait};
 use crate::check::Operation;
 use crate::{Cut, Failure, Op, State, World};
 
-/// More nodes than a suspect has observers.
-const LARGE_CLUSTER: usize = 64;
-
 fn has_key(node: &Node, key: &str) -> bool {
     node.cluster_state().is_some_and(|it| it.get(key).is_some())
 }
@@ -24,8 +21,6 @@ impl FreshWork<'_> {
         let (node, prune) = (self.any_node(), self.pick(&[false, true]));
         let leaves = matches!(stop(victim), Op::Leave(_));
         let open_query = leaves.then(|| self.unanswered_query(victim)).flatten();
-        let pings = |it: &Node| it.counters().verification_pings;
-        let before = Vec::from_iter((0..self.world.len()).map(|it| self.world.node(it).map(pings)));
         self.world.apply(stop(victim));
         if self.world.is_tree_only() && !leaves {
             self.query(node, false)?;
@@ -35,18 +30,6 @@ impl FreshWork<'_> {
             node.member(&name)
                 .is_none_or(|it| matches!(it.status(), Status::Failed | Status::Left))
         })?;
-        // Nodes verify all verdicts after short suspicions, with clocks apart, or during a key rotation.
-        let has_one_key = |it: &Node| it.keyring().is_none_or(|it| it.keys().len() == 1);
-        let trusts = |it: &Node| it.counters().batches > 0 && has_one_key(it);
-        let has_observers = self.nodes.len() > LARGE_CLUSTER
-            && self.world.total_drift() < self.world.params.probe_interval
-            && self.world.params.suspicion_mult > 2
-            && self.world.is_tree_only()
-            && self.world.nodes().any(|it| trusts(it.1));
-        let is_spared = |&&it: &&usize| before[it] == self.world.node(it).map(pings);
-        let spared = self.nodes.iter().filter(is_spared).count();
-        let is_cheap = !has_observers || spared > self.nodes.len() / 8;
-        self.require("not all nodes of a large cluster verify a stop", is_cheap)?;
         self.world.run_for(PAUSE)?;
         let accepted = self.world.force_leave(node, &name, prune).is_ok();
         let is_gone = |world: &World, node: usize| {

@@ -1,10 +1,11 @@
 //! The last phase of a run: fresh work and single faults in a cluster that has recovered.
 //!
-//! Each step starts from a known state, so it requires its result without exemptions. Meanwhile the
-//! checks of a steady world judge latency, traffic and timeouts.
+//! Each step starts from a known state, so it can require an exact result. It is skipped if the settings rule
+//! that result out. Meanwhile the checks of a steady world judge latency, traffic and timeouts.
 
 mod commands;
 mod faults;
+mod main_path;
 mod network;
 
 use std::time::Duration;
@@ -73,7 +74,9 @@ pub(super) fn run(world: &mut World, limit: Duration) -> Step {
         work.world.run_for(PAUSE)?;
         // One of these for each seed keeps a sweep cheap.
         let is_encrypted = work.world.hosts[work.nodes[0]].keyring.is_some();
+        let is_large = work.is_uniform_and_large() && work.pick(&[true, true, false]);
         match below(&mut work.rng, if is_encrypted { 19 } else { 13 }) {
+            _ if is_large => work.main_path()?,
             // Without push/pull and redials, a cluster does not recover from every fault.
             _ if work.world.settling_time().is_none() => {}
             // Few seeds reap members this soon, so those prefer the step that needs it.

@@ -1,0 +1,87 @@
+//! `[[variant]]`: nodes with other settings, or of an older version.
+
+use serde::{Deserialize, Serialize};
+use serf_core::{Config, Params};
+
+use super::settings::Profile;
+use super::{Cluster, Invalid, Nodes, Settings, Span};
+use crate::World;
+
+/// Differences of some nodes from `[config]`. Later variants add to earlier ones.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Variant {
+    pub(super) nodes: Nodes,
+    /// See [`Config::with_detection_time`].
+    pub(super) detection_time: Option<Span>,
+    /// Whether they have the tree but no batches, like version 0.1.2.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub(super) without_batches: bool,
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub(super) config: Settings,
+}
+
+impl Variant {
+    pub(super) fn new(nodes: Nodes) -> Self {
+        Self {
+            nodes,
+            detection_time: None,
+            without_batches: false,
+            config: Settings::default(),
+        }
+    }
+
+    pub(super) fn validate(
+        &self,
+        key: &str,
+        cluster: &Cluster,
+        base: &Config,
+    ) -> Result<(), Invalid> {
+        self.nodes
+            .validate(&format!("{key}.nodes"), cluster.nodes)?;
+        if *self == Self::new(self.nodes.clone()) {
+            let accepted = "at least one of config, detection_time, without_batches";
+            return Err(Invalid::new(key, "only a list of nodes", accepted));
+        }
+        if self.config.profile != Profile::default() {
+            let accepted = "single settings, which replace those of `[config]`";
+            return Err(Invalid::new(
+                &format!("{key}.config"),
+                "a profile",
+                accepted,
+            ));
+        }
+        if self.without_batches && cluster.knows_itself() {
+            return Err(Invalid(format!(
+                "{key}.without_batches requires `cluster.joined = false`"
+            )));
+        }
+        match self.params(base) {
+            Ok(_) => Ok(()),
+            Err(error) => Err(Invalid(format!("{key}: {error}"))),
+        }
+    }
+
+    fn params(&self, base: &Config) -> Result<Params, serf_core::ConfigError> {
+        let mut config = self.config.replace_in(base.clone());
+        if let Some(Span(time)) = self.detection_time {
+            config = config.with_detection_time(time)?;
+        }
+        Params::new(config)
+    }
+
+    /// Configures a world whose nodes have not started.
+    pub(super) fn apply(&self, world: &mut World, seed: u64) -> Result<(), Invalid> {
+        for node in self
+            .nodes
+            .pick(world.len(), &mut super::run::draws(seed, self))
+        {
+            let params = self.params(&world.hosts[node].params);
+            let params =
+                params.map_err(|error| Invalid(format!("variant of node {node}: {error}")))?;
+            world.set_params(node, params);
+            world.hosts[node].predates_batches |= self.without_batches;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,127 @@
+//! No member of a large cluster is special, and its short pauses concern no other node.
+
+use serf_core::{Event, Instant, MemberEventKind};
+use serf_sim::check::{Check, Observation, Operation, What};
+use serf_sim::scenario::{Report, Trial};
+
+/// Among `node-0` to `node-59`, this one has the lowest name hash.
+const ROOT: usize = 54;
+
+const SEEDS: u64 = 4;
+
+fn run(text: &str, seed: u64) -> Report {
+    let report = Trial::parse(text).unwrap().run(seed);
+    assert!(report.held(), "{text}\n{report}");
+    report
+}
+
+/// Records when node 59 stops, and when each node but the root marks it as failed.
+#[derive(Default)]
+struct Detections {
+    stopped: Instant,
+    times: Vec<Instant>,
+}
+
+impl Check for Detections {
+    fn name(&self) -> &'static str {
+        "detections are recorded"
+    }
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
+        match seen.what {
+            What::Done(Operation::Crash) => self.stopped = seen.at,
+            What::Event(Event::Member(event))
+                if event.kind == MemberEventKind::Failed
+                    && event.member.name().as_str() == "node-59"
+                    && seen.node != ROOT =>
+            {
+                self.times.push(seen.at);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+/// Returns the mean seconds until all nodes but the root notice that node 59 has lost power. `special` is a part of
+/// the scenario, and `fault` a further fault.
+fn detection(special: &str, fault: &str) -> f64 {
+    let text = format!(
+        "lasts = '90s'
+        cluster = {{ nodes = 60, late = 1 }}
+        fault = [
+            {{ at = '2s', join = {{ nodes = 59, through = 58 }} }},
+            {{ at = '30s', power_off.nodes = 59 }},
+            {fault}
+        ]
+        {special}"
+    );
+    let trial = Trial::parse(&text).unwrap();
+    let last = |seed| {
+        let checks: Vec<Box<dyn Check>> = vec![Box::new(Detections::default())];
+        let (report, world) = trial.run_observed(seed, checks, &mut |_| true);
+        assert!(report.held(), "{text}\n{report}");
+        let Detections { stopped, times } = world.find_check().unwrap();
+        assert_eq!(times.len(), 58, "{text}");
+        times[57].since(*stopped).as_secs_f64()
+    };
+    (0..SEEDS).map(last).sum::<f64>() / SEEDS as f64
+}
+
+#[test]
+fn the_root_is_the_member_that_these_tests_aim_at() {
+    let world = serf_sim::World::builder(1).nodes(60).joined().build();
+    let root = world.name(ROOT).clone();
+    let expected = serf_core::Dissemination::Batches { root };
+    assert_eq!(world.node(0).unwrap().dissemination(), expected);
+}
+
+#[test]
+fn the_settings_of_the_root_do_not_delay_detection() {
+    let usual = detection("", "");
+    for settings in [
+        "detection_time = '5m'",
+        "config.gossip_burst = 0",
+        "config.gossip_interval = '20s'",
+        "config.push_pull_interval = '0s'",
+        "config.lifeguard_suspicion = false",
+        "without_batches = true",
+    ] {
+        let took = detection(&format!("variant = [{{ nodes = {ROOT}, {settings} }}]"), "");
+        assert!(took < 1.5 * usual, "{settings}: {took} s, not {usual} s");
+    }
+}
+
+#[test]
+fn the_admission_rule_of_the_root_does_not_delay_detection() {
+    let usual = detection("", "");
+    let took = detection(
+        &format!("admission = {{ nodes = {ROOT}, refuse = 59 }}"),
+        "",
+    );
+    assert!(took < 1.5 * usual, "{took} s, not {usual} s");
+}
+
+#[test]
+fn the_clock_and_the_load_of_the_root_do_not_delay_detection() {
+    let usual = detection("", "");
+    for fault in [
+        format!("drift = {{ nodes = {ROOT}, ppm = -900000 }}"),
+        format!("wall_clock = {{ nodes = {ROOT}, behind = '30s' }}"),
+        format!("slow = {{ nodes = {ROOT}, per_input = '100ms' }}"),
+        format!("narrow = {{ nodes = {ROOT}, bytes_per_second = 500, queue = 2000 }}"),
+    ] {
+        let took = detection("", &format!("{{ at = '20s', for = '40s', {fault} }}"));
+        assert!(took < 1.5 * usual, "{fault}: {took} s, not {usual} s");
+    }
+}
+
+#[test]
+fn pauses_of_up_to_three_seconds_cost_next_to_no_traffic() {
+    let cluster = "lasts = '60s'\ncluster = { nodes = 300, joined = true }\n";
+    let pause = |node| format!("{{ at = '{node}s', for = '3s', pause.nodes = {node} }},");
+    let pauses: String = (1..50).map(pause).collect();
+    let idle = run(cluster, 1).bytes_per_node_per_second;
+    let noisy = run(&format!("{cluster}fault = [{pauses}]"), 1).bytes_per_node_per_second;
+    assert!(noisy < 1.05 * idle, "{noisy} B/s, and {idle} B/s without");
+}
