@@ -67,30 +67,39 @@
 //! Each node has one wake-up in the queue. Every input and action feeds a rolling [`TraceHash`], so
 //! equal hashes mean equal runs.
 //!
+//! A module imports only from those above it in this table.
+//!
 //! | Module | Owns |
 //! |---|---|
-//! | `engine` | virtual time, the event queue, randomness and the trace |
+//! | `rng` | the random streams that derive from the seed |
 //! | `network` | links, partitions, regions and the packets in flight |
+//! | `engine` | virtual time, the event queue and the trace |
 //! | `hosts` | each node's process, clock, disk and sockets; addresses and names |
 //! | `world` | the public interface and the main loop, which connect those three |
+//! | [`chronicle`] | the data of reports |
 //! | [`check`] | the invariants |
+//! | `builder` | a new world, with the standard checks |
 //! | [`scenario`] | runs that are described in TOML or drawn at random |
-//! | `analysis` | [`chronicle`], [`lifeguard`], [`postmortem`] and [`replay`] |
+//! | `analysis` | [`lifeguard`], [`postmortem`] and [`replay`] |
 
 #![forbid(unsafe_code)]
 
 mod analysis;
+mod builder;
 pub mod check;
+pub mod chronicle;
 mod engine;
 mod faults;
 mod hosts;
 mod network;
 mod node_set;
+mod rng;
 mod rows;
 pub mod scenario;
 mod world;
 
-pub use analysis::{chronicle, lifeguard, postmortem, replay};
+pub use analysis::{lifeguard, postmortem, replay};
+pub use builder::{Builder, MAX_COORDINATES};
 pub use engine::event::Op;
 pub use engine::queue::{Queue, Ticket};
 pub use engine::trace::TraceHash;
@@ -102,7 +111,7 @@ pub use network::{
 pub use serf_core::keyring::{Key, Keyring};
 pub use serf_core::wire::label::Label;
 pub use serf_core::{self, *};
-pub use world::{Builder, Failure, Logged, MAX_COORDINATES, World};
+pub use world::{Failure, Logged, World};
 
 /// The program that README.md shows.
 #[cfg(doctest)]

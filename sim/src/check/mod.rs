@@ -36,149 +36,24 @@ macro_rules! describe {
 pub(crate) use describe;
 
 mod liveness;
-mod observation;
 mod phase;
 mod safety;
+pub(crate) mod standard;
 #[cfg(test)]
 mod tests;
-mod views;
 
-use std::any::Any;
-
+#[cfg(doc)]
 use crate::world::World;
 
-pub use liveness::*;
-pub use observation::{NetworkChange, Observation, Operation, Wants, What};
+pub use crate::world::{
+    Check, NetworkChange, Observation, Operation, Tally, Views, Wants, What, Wrong,
+};
 #[doc(hidden)]
-pub use observation::{NetworkChange as NetworkDeed, Operation as Deed};
+pub use crate::world::{NetworkChange as NetworkDeed, Operation as Deed};
+pub use liveness::*;
 pub(crate) use phase::Phase;
 pub use phase::settling_time;
 pub use safety::*;
-pub use views::{Views, Wrong};
-
-/// A check's named counters.
-pub type Tally = Vec<(&'static str, u64)>;
 
 /// The description of a violation, if there is one.
 pub(crate) type Verdict = Result<(), String>;
-
-/// An invariant that is checked by observing a world.
-pub trait Check: Any + Send {
-    /// Returns a short statement of the invariant, used in failure messages.
-    fn name(&self) -> &'static str;
-
-    /// Returns the observations that the check needs. Fewer make the simulation faster.
-    fn wants(&self) -> Wants {
-        Wants::ALL
-    }
-
-    /// Handles one observation.
-    ///
-    /// # Errors
-    /// Returns a description of the violation, which ends the run.
-    fn observe(&mut self, _seen: &Observation<'_>) -> Result<(), String> {
-        Ok(())
-    }
-
-    /// Samples the whole world, once per simulated second.
-    fn sample(&mut self, _world: &World) {}
-
-    /// Checks the whole world, every five simulated seconds.
-    ///
-    /// # Errors
-    /// Returns a description of the violation, which ends the run.
-    fn verify(&mut self, _world: &World) -> Result<(), String> {
-        Ok(())
-    }
-
-    /// Returns the check's counters.
-    fn tally(&self) -> Tally {
-        Vec::new()
-    }
-
-    // The world calls `glance` and `look`, so a check can implement either name.
-    #[doc(hidden)]
-    fn glance(&mut self, world: &World) {
-        self.sample(world);
-    }
-
-    #[doc(hidden)]
-    fn look(&mut self, world: &World) -> Result<(), String> {
-        self.verify(world)
-    }
-
-    #[doc(hidden)]
-    fn is_local(&self) -> bool {
-        false
-    }
-}
-
-/// The name of a failed check, and the violation.
-type Violation = (&'static str, String);
-
-/// All checks of a world, each with its subscription.
-#[derive(Default)]
-pub(crate) struct Checks {
-    all: Vec<(Box<dyn Check>, Wants)>,
-    /// The union of the subscriptions.
-    wanted: Option<Wants>,
-}
-
-impl Checks {
-    /// Returns the checks that are on by default.
-    pub(crate) fn standard() -> Self {
-        let mut checks = Self::default();
-        for check in crate::scenario::Standard::ALL {
-            checks.add(check.create());
-        }
-        checks
-    }
-
-    /// Adds a check, replacing any of the same name.
-    pub(crate) fn add(&mut self, check: Box<dyn Check>) {
-        self.remove(check.name());
-        let wants = check.wants();
-        self.wanted = Some(self.wanted.map_or(wants, |all| all | wants));
-        self.all.push((check, wants));
-    }
-
-    pub(crate) fn remove(&mut self, name: &str) {
-        self.all.retain(|(check, _)| check.name() != name);
-        self.wanted = self.all.iter().map(|it| it.1).reduce(|all, it| all | it);
-    }
-
-    #[inline]
-    pub(crate) fn want(&self, what: &What<'_>) -> bool {
-        self.wanted.is_some_and(|it| it.includes(what.kind()))
-    }
-
-    /// Returns the first violation. All checks still run, so that recorders see the last moment.
-    pub(crate) fn observe(&mut self, seen: &Observation<'_>) -> Result<(), Violation> {
-        let (kind, mut verdict) = (seen.what.kind(), Ok(()));
-        for (check, _) in self.all.iter_mut().filter(|it| it.1.includes(kind)) {
-            if let Err(found) = check.observe(seen) {
-                verdict = verdict.and(Err((check.name(), found)));
-            }
-        }
-        verdict
-    }
-
-    pub(crate) fn sample(&mut self, world: &World) {
-        self.all.iter_mut().for_each(|(it, _)| it.glance(world));
-    }
-
-    pub(crate) fn verify(&mut self, world: &World) -> Result<(), Violation> {
-        let all = self.all.iter_mut();
-        let verdicts = all.map(|(it, _)| it.look(world).map_err(|found| (it.name(), found)));
-        verdicts.fold(Ok(()), Result::and)
-    }
-
-    pub(crate) fn find<T: Check>(&self) -> Option<&T> {
-        let mut all = self.all.iter().map(|(it, _)| it.as_ref() as &dyn Any);
-        all.find_map(|check| check.downcast_ref())
-    }
-
-    pub(crate) fn tallies(&self) -> impl Iterator<Item = (&'static str, Tally)> + '_ {
-        self.all.iter().map(|(it, _)| (it.name(), it.tally()))
-    }
-}

@@ -2,7 +2,7 @@
 
 use std::mem::{Discriminant, discriminant};
 
-use crate::Op;
+use super::event::Op;
 
 /// The faults that have begun and not ended, oldest first.
 #[derive(Debug, Clone, Default)]

@@ -3,18 +3,18 @@
 //! - `event`: queue entries, and the operations that can be scheduled
 //! - `queue`: the timing wheel
 //! - `lasting`: faults that have a duration and can overlap
-//! - `rng`, `trace`: seeded randomness, and the hash of a run
+//! - `trace`: the hash of a run
 
 pub(crate) mod event;
 pub(crate) mod lasting;
 pub(crate) mod queue;
-pub(crate) mod rng;
 pub(crate) mod trace;
 
 use std::time::Duration;
 
 use serf_core::Instant;
 
+pub(crate) use crate::rng;
 use event::{Occurrence, Planned};
 use queue::Queue;
 use trace::{Entry, Trace};

@@ -2,7 +2,7 @@
 //!
 //! - `host`, `process`: the state of one machine; starting and stopping its node
 //! - `alarm`, `clock`, `disk`, `usage`: its timer, clock, snapshot and traffic counters
-//! - `sockets`: its datagrams and streams
+//! - `sockets`, `forge`: its datagrams and streams; forged datagrams in its name
 //! - `directory`: which host has which address and name
 //! - `clusters`: which nodes have joined each other
 //! - `seeds`, `rejoin`: its configured seeds; the joins that an operator makes without them
@@ -12,6 +12,7 @@ pub(crate) mod clock;
 mod clusters;
 mod directory;
 pub(crate) mod disk;
+mod forge;
 mod host;
 mod process;
 mod rejoin;
@@ -32,7 +33,7 @@ pub(crate) use seeds::SeedList;
 pub(crate) use sockets::Sockets;
 pub use usage::Usage;
 
-use crate::engine::rng::{Domain, derive};
+use crate::rng::{Domain, derive};
 
 /// All hosts, by node index.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use serf_core::{Instant, Node, StateBatch, Status};
 
 use super::disk::Disk;
 use super::{Directory, Host, Hosts, State};
-use crate::engine::rng::{Domain, derive};
+use crate::rng::{Domain, derive};
 
 /// The wall time at which every world begins: 1 January 2026.
 const WALL_ORIGIN: Duration = Duration::from_secs(1_767_225_600);

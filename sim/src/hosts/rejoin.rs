@@ -5,9 +5,9 @@ use std::time::Duration;
 use serf_core::Instant;
 
 use super::Hosts;
-use crate::Op;
-use crate::engine::rng::{Domain, below, generator};
+use crate::engine::event::Op;
 use crate::network::Network;
+use crate::rng::{Domain, below, generator};
 
 /// A node's plan for joining.
 #[derive(Debug, Clone, Default)]

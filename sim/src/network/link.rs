@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serf_core::Params;
 
-use crate::engine::rng::{Draws, scale};
 use crate::faults::Faults;
+use crate::rng::{Draws, scale};
 
 /// A fixed-point probability in units of 2^-32, which behaves the same on every platform.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use crate::engine::rng::{Draws, scale};
 use crate::network::link::{Burst, nanos};
+use crate::rng::{Draws, scale};
 
 /// An assignment of nodes to regions. The latency between regions is added to that of each link.
 #[derive(Debug, Clone, PartialEq)]

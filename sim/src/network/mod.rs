@@ -34,7 +34,7 @@ use medium::{Bursts, Replays, Uplinks};
 pub use medium::{Regions, Uplink};
 use stream::Streams;
 
-use crate::Faults;
+use crate::faults::Faults;
 
 /// The default of [`Builder::stream_chunk`](crate::Builder::stream_chunk).
 pub(crate) const DEFAULT_STREAM_CHUNK: usize = 16_384;

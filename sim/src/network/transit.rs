@@ -6,58 +6,12 @@ use serf_core::Instant;
 
 use super::medium::Old;
 use super::{Network, Ratio, Traffic};
-use crate::engine::Engine;
-use crate::engine::event::Occurrence;
-use crate::engine::rng::Draws;
+use crate::rng::Draws;
 
 impl Network {
-    /// Queues the arrival of a datagram. Returns `false` if it is lost.
-    #[inline(always)]
-    pub(crate) fn transmit(
-        &mut self,
-        path: (usize, usize),
-        payload: Vec<u8>,
-        nth: u32,
-        engine: &mut Engine,
-    ) -> bool {
-        let Some(delay) = self.plain_datagram(path, payload.len(), engine.nanos(), nth) else {
-            return self.transmit_with_faults(path, payload, nth, engine);
-        };
-        let (from, to) = (path.0 as u32, path.1 as u32);
-        engine.push_after(delay, Occurrence::Datagram { from, to, payload });
-        true
-    }
-
-    #[inline(never)]
-    fn transmit_with_faults(
-        &mut self,
-        path: (usize, usize),
-        mut payload: Vec<u8>,
-        nth: u32,
-        engine: &mut Engine,
-    ) -> bool {
-        let now = engine.nanos();
-        if let Some((delay, (from, to, payload))) = self.replay(path, &payload, now, nth) {
-            engine.push_after(delay, Occurrence::Datagram { from, to, payload });
-        }
-        let [Some(delay), duplicate] = self.datagram(path, &mut payload, now, nth) else {
-            self.buffers.give(payload);
-            return false;
-        };
-        let (from, to) = (path.0 as u32, path.1 as u32);
-        let arrival = |payload| Occurrence::Datagram { from, to, payload };
-        if let Some(delay) = duplicate {
-            let mut copy = self.buffers.take();
-            copy.extend_from_slice(&payload);
-            engine.push_after(delay, arrival(copy));
-        }
-        engine.push_after(delay, arrival(payload));
-        true
-    }
-
     /// The fast path of [`datagram`](Self::datagram). Returns `None` if a fault is possible.
     #[inline]
-    pub(super) fn plain_datagram(
+    pub(crate) fn plain_datagram(
         &self,
         (from, to): (usize, usize),
         len: usize,
@@ -70,7 +24,7 @@ impl Network {
     }
 
     /// Returns the delays of a datagram and of its duplicate, if they arrive. May damage it.
-    pub(super) fn datagram(
+    pub(crate) fn datagram(
         &mut self,
         (from, to): (usize, usize),
         payload: &mut Vec<u8>,
@@ -111,7 +65,7 @@ impl Network {
     }
 
     /// Returns an old datagram that is replayed along with this one, and its delay.
-    pub(super) fn replay(
+    pub(crate) fn replay(
         &mut self,
         (from, to): (usize, usize),
         payload: &[u8],

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Span;
-use crate::check;
+pub use crate::check::standard::Standard;
 
 /// Expectations in addition to the standard [checks](crate::check).
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -60,48 +60,3 @@ impl Expect {
         }
     }
 }
-
-macro_rules! standard {
-    ($($name:ident),*) => {
-        /// A standard [check](crate::check). Scenario files use its type name in kebab case, such
-        /// as `false-failures`.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-        #[serde(rename_all = "kebab-case")]
-        #[allow(missing_docs, reason = "each is the type of that name")]
-        pub enum Standard {
-            $($name,)*
-        }
-
-        impl Standard {
-            /// Returns the check's name.
-            #[must_use]
-            pub fn name(self) -> &'static str {
-                self.create().name()
-            }
-
-            pub(crate) fn create(self) -> Box<dyn check::Check> {
-                match self {
-                    $(Self::$name => Box::new(check::$name::default()),)*
-                }
-            }
-
-            /// All standard checks.
-            pub const ALL: &[Self] = &[$(Self::$name),*];
-        }
-    };
-}
-
-standard!(
-    Agreement,
-    Bounds,
-    Clocks,
-    Deadlines,
-    Delivery,
-    Differences,
-    FalseFailures,
-    Incarnations,
-    Packets,
-    Queries,
-    Returns,
-    Traffic
-);

@@ -10,7 +10,7 @@ use serf_core::{
 };
 
 use super::World;
-use crate::check::{Operation, What};
+use super::{Operation, What};
 use crate::engine::trace::Entry;
 
 impl World {

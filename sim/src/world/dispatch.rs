@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use serf_core::{Action, CommandId, Event, Instant, Outcome};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::What;
 use super::World;
 use crate::State;
-use crate::check::What;
 use crate::engine::event::{Occurrence, Planned};
 use crate::engine::trace::Entry;
 use crate::hosts::Host;

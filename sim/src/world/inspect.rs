@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 
 use serf_core::{Answer, CommandId, Instant, Name, Node, Outcome, QueryKey, QuerySummary};
 
+use super::Views;
 use super::{Logged, World};
-use crate::check::Views;
 use crate::hosts::Directory;
 use crate::network::Traffic;
 use crate::{Faults, State, TraceHash, Usage};

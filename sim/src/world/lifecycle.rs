@@ -6,7 +6,7 @@ use serf_core::snapshot::State as Snapshot;
 use serf_core::{Instant, StateScope};
 
 use super::World;
-use crate::check::{Operation, What};
+use super::{Operation, What};
 use crate::engine::event::Occurrence;
 use crate::hosts::{Memory, SeedList};
 use crate::network::link::nanos;

@@ -5,31 +5,36 @@
 //! - `setup`, `lifecycle`: configuring hosts; starting, stopping and slowing their nodes
 //! - `commands`, `operations`: commands to nodes; network faults and scheduled operations
 //! - `inspect`, `facts`, `truth`: read-only access, for users and for the checks
-//! - `builder`, `observers`, `failure`: the builder, the checks and event log, and the error type
+//! - `check`, `observation`, `views`: the trait of a check, what it observes, and the judged views
+//! - `observers`, `failure`: the checks and event log of one world, and the error type
 
-mod builder;
+mod check;
 mod commands;
 mod dispatch;
 mod facts;
 mod failure;
 mod inspect;
 mod lifecycle;
+mod observation;
 mod observers;
 mod operations;
 mod setup;
 mod truth;
+mod views;
 
 use std::time::Duration;
 
 use serf_core::{Instant, Params};
 
-pub use builder::{Builder, MAX_COORDINATES};
+pub(crate) use check::Checks;
+pub use check::{Check, Tally};
 pub use failure::Failure;
+pub use observation::{NetworkChange, Observation, Operation, Wants, What};
 pub use observers::Logged;
 use observers::Observers;
 pub(crate) use truth::Truth;
+pub use views::{Views, Wrong};
 
-use crate::check::{Check, Checks, NetworkChange, Observation, Operation, Tally, What};
 use crate::engine::Engine;
 use crate::engine::lasting::Lasting;
 use crate::engine::trace::Entry;
@@ -61,12 +66,7 @@ pub struct World {
 }
 
 impl World {
-    /// Returns a builder for a world with this seed.
-    pub fn builder(seed: u64) -> Builder {
-        Builder::new(seed)
-    }
-
-    fn new(seed: u64, params: Params, network: Network, checks: Checks) -> Self {
+    pub(crate) fn new(seed: u64, params: Params, network: Network, checks: Checks) -> Self {
         Self {
             seed,
             params,
@@ -90,7 +90,7 @@ impl World {
     }
 
     /// Adds a check, replacing any of the same name. It misses everything before this call, so
-    /// prefer [`Builder::check`].
+    /// prefer [`Builder::check`](crate::Builder::check).
     pub fn check(&mut self, check: impl Check + 'static) {
         self.observers
             .checks

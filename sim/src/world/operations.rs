@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use super::NetworkChange;
 use super::World;
-use crate::check::NetworkChange;
 use crate::engine::event::Planned;
 use crate::engine::lasting::LastingId;
 use crate::network::{Cut, CutId, Forgery, Link, Regions, Route, RouteId, Uplink};

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use serf_core::{Node, Status};
 
 use super::World;
-use crate::check::{Views, Wrong};
+use super::{Views, Wrong};
 
 /// Which nodes run, and which of them belong in one view.
 #[derive(Debug)]

@@ -4,6 +4,7 @@
 //! It passes inputs to nodes, but never polls their actions. Methods that deliver an input return
 //! the node that the caller has to drain.
 
+mod datagrams;
 mod streams;
 
 use std::collections::VecDeque;
@@ -144,7 +145,7 @@ impl Sockets<'_> {
     pub(crate) fn transmit(&mut self, from: usize, to: SocketAddr, payload: Vec<u8>) {
         let nth = self.hosts[from].nth_sent(self.engine.now());
         let sent = match self.directory.node_at(self.hosts, to) {
-            Some(to) => self.network.transmit((from, to), payload, nth, self.engine),
+            Some(to) => self.queue_arrival((from, to), payload, nth),
             None => {
                 self.network.buffers.give(payload);
                 false

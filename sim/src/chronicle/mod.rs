@@ -13,9 +13,8 @@ mod views;
 
 use serf_core::{Event, Instant, MemberEvent, MemberEventKind};
 
-use crate::check::{Check, NetworkChange, Observation, Tally, What, describe};
 use crate::hosts::State;
-use crate::world::World;
+use crate::world::{Check, NetworkChange, Observation, Tally, Wants, What, World};
 
 pub use incidents::{Accusation, Excuse, Incident};
 #[doc(hidden)]
@@ -125,7 +124,13 @@ impl Chronicle {
 }
 
 impl Check for Chronicle {
-    describe! { "what happened is written down", STARTED | EVENTS | SENT | WAITS | OPERATIONS }
+    fn name(&self) -> &'static str {
+        "what happened is written down"
+    }
+
+    fn wants(&self) -> Wants {
+        Wants::STARTED | Wants::EVENTS | Wants::SENT | Wants::WAITS | Wants::OPERATIONS
+    }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let (at, node, world) = (seen.at, seen.node, seen.world);

@@ -4,7 +4,7 @@ use serf_core::{Event, MemberEvent, MemberEventKind};
 
 use super::incidents::{Excuse, Incidents};
 use super::views::FailureViews;
-use crate::check::{NetworkChange, Observation, Operation, What};
+use crate::world::{NetworkChange, Observation, Operation, What};
 
 /// Tracks failure verdicts. The counts depend only on the observations.
 #[derive(Debug, Clone, Default)]

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serf_core::{Cause, Event, Name, Request};
 
-use crate::check::{Check, Observation, Tally, What, describe};
+use crate::world::{Check, Observation, Tally, Wants, What};
 
 /// Emits one line per state change, with columns for time, node, change, subject and cause.
 pub struct Tracer<W> {
@@ -23,7 +23,13 @@ impl<W> Tracer<W> {
 }
 
 impl<W: FnMut(&str) + Send + 'static> Check for Tracer<W> {
-    describe! { "changes are traced", EVENTS | SENT | OPERATIONS }
+    fn name(&self) -> &'static str {
+        "changes are traced"
+    }
+
+    fn wants(&self) -> Wants {
+        Wants::EVENTS | Wants::SENT | Wants::OPERATIONS
+    }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let world = seen.world;

@@ -7,12 +7,11 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use serf_core::{Cause, Instant, MemberEvent, Name, Node};
 
-use crate::check::{Observation, Operation};
 use crate::hosts::{Host, State};
 use crate::network::Ratio;
 use crate::network::Traffic;
 use crate::rows::grown;
-use crate::world::World;
+use crate::world::{Observation, Operation, World};
 
 /// A period during which a running node was marked as failed.
 #[derive(Debug, Clone)]

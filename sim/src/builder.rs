@@ -2,9 +2,9 @@
 
 use serf_core::{Config, Params};
 
-use super::World;
-use crate::check::{Check, Checks};
+use crate::check::standard::Standard;
 use crate::network::{DEFAULT_STREAM_CHUNK, Latency, Link, Network, Ratio};
+use crate::world::{Check, Checks, World};
 
 /// The default number of peer coordinates that a simulated node caches.
 ///
@@ -24,8 +24,19 @@ pub struct Builder {
     checks: Checks,
 }
 
+impl World {
+    /// Returns a builder for a world with this seed.
+    pub fn builder(seed: u64) -> Builder {
+        Builder::new(seed)
+    }
+}
+
 impl Builder {
     pub(crate) fn new(seed: u64) -> Self {
+        let mut checks = Checks::default();
+        for check in Standard::ALL {
+            checks.add(check.create());
+        }
         let config = Config {
             max_coordinates: MAX_COORDINATES,
             ..Config::lan()
@@ -37,7 +48,7 @@ impl Builder {
             params: Params::new(config).expect("the profile keeps its own bounds"),
             link: Link::lan(),
             stream_chunk: DEFAULT_STREAM_CHUNK,
-            checks: Checks::standard(),
+            checks,
         }
     }
 

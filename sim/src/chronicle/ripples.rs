@@ -6,7 +6,7 @@ use serde::Serialize;
 use serf_core::{Event, MemberEventKind};
 
 use super::views::FailureViews;
-use crate::check::{Check, Observation, Operation, Tally, What, describe};
+use crate::world::{Check, Observation, Operation, Tally, Wants, What};
 
 /// A node's first receipt of an update.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
@@ -91,7 +91,13 @@ impl Ripples {
 }
 
 impl Check for Ripples {
-    describe! { "news is followed", STARTED | EVENTS | WAITS | OPERATIONS }
+    fn name(&self) -> &'static str {
+        "news is followed"
+    }
+
+    fn wants(&self) -> Wants {
+        Wants::STARTED | Wants::EVENTS | Wants::WAITS | Wants::OPERATIONS
+    }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let (node, world) = (seen.node, seen.world);
