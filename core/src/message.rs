@@ -120,7 +120,8 @@ pub struct Direct<'a> {
 
 impl<'a> Direct<'a> {
     pub(crate) fn new(id: u64, target: &'a Name, from: &'a Name, payload: &'a [u8]) -> Self {
-        let (target, from) = (target.into(), from.into());
+        let target = target.into();
+        let from = from.into();
         Self {
             id,
             target,

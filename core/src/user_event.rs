@@ -36,14 +36,14 @@ pub struct UserEvent {
     /// The sender's name. It is not authenticated.
     ///
     /// `None` if the event arrived by gossip, or was sent or repaired by HashiCorp's agent or by release
-    /// da044f1 or older.
+    /// 0.1.2 or older.
     #[serde(default)]
     pub from: Option<Name>,
     /// When a coalesced event was sent, in microseconds since 1970. It is later than that of the events
     /// that its sender had received.
     ///
-    /// `None` if the event arrived by gossip, if HashiCorp's agent or release da044f1 or older sent it,
-    /// and if the sender's wall clock and this node's differ by more than a minute. If da044f1 repaired
+    /// `None` if the event arrived by gossip, if HashiCorp's agent or version 0.1.2 or older sent it,
+    /// and if the sender's wall clock and this node's differ by more than a minute. If 0.1.2 repaired
     /// the event, the time is estimated from its age.
     #[serde(default)]
     pub sent_micros: Option<u64>,

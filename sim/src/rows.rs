@@ -60,8 +60,9 @@ impl Rows {
 
     /// Clears the row of a node that starts and, if it has a new name, its column.
     pub(crate) fn start(&mut self, node: usize, name: &Name) {
-        let row = self.pages.iter_mut().filter_map(|it| it.get_mut(node));
-        row.for_each(|page| *page = None);
+        for page in self.pages.iter_mut().filter_map(|it| it.get_mut(node)) {
+            *page = None;
+        }
         let before = grown(&mut self.names, node).replace(name.clone());
         if before.is_some_and(|before| before != *name) {
             for observer in 0..self.pages.iter().map(Vec::len).max().unwrap_or(0) {

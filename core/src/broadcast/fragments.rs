@@ -29,7 +29,8 @@ pub(super) fn split(payload: &Payload<'_>, limit: usize) -> Vec<Vec<u8>> {
         return vec![whole];
     }
     let chunks = whole.chunks(limit - FRAGMENT_OVERHEAD);
-    let (hash, count) = (xxh3_64(&whole), chunks.len() as u32);
+    let hash = xxh3_64(&whole);
+    let count = chunks.len() as u32;
     let fragment = |(index, bytes)| Fragment {
         hash,
         index,

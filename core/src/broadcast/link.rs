@@ -104,7 +104,8 @@ impl Item {
             after: position,
             span: self.span,
         };
-        (self.span, self.members) = (0, 0);
+        self.span = 0;
+        self.members = 0;
         let copy = Self {
             attempts: 0,
             is_detour: true,
@@ -196,7 +197,8 @@ impl Link {
 
     /// Moves up to `room` bytes, but at least one item, from the queue into a packet.
     pub(super) fn transmit(&mut self, seq: u32, room: usize, cx: &mut Cx) -> &[Item] {
-        let (mut items, mut size) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut size = 0;
         // Repeated losses may be due to the path MTU.
         let repeated = |it: &Item| it.attempts >= SILENT_TIMEOUTS;
         let room = if self.queue.front().is_some_and(repeated) {
@@ -206,7 +208,7 @@ impl Link {
         };
         while !self.is_silent()
             && let Some(next) = self.queue.front()
-            && (items.is_empty() || size + next.size <= room && items.len() < MAX_PACKET_ITEMS)
+            && (items.is_empty() || (size + next.size <= room && items.len() < MAX_PACKET_ITEMS))
             && let Some(mut item) = self.queue.pop_front()
         {
             cx.counters.link_retransmits += u64::from(item.attempts > 0);
@@ -225,7 +227,8 @@ impl Link {
     /// Handles an ack and returns the packet's items; none if it has already timed out.
     pub(super) fn on_ack(&mut self, seq: u32, round_trip: Duration) -> Vec<Item> {
         self.round_trip.sample(round_trip);
-        (self.timeouts, self.unanswered_since) = (0, None);
+        self.timeouts = 0;
+        self.unanswered_since = None;
         self.window.on_ack();
         let index = self.in_flight.iter().position(|packet| packet.seq == seq);
         let packet = index.and_then(|index| self.in_flight.remove(index));
@@ -317,7 +320,9 @@ impl Link {
 
     /// Forgets the timeouts of a peer that has returned.
     pub(super) fn reset_timeouts(&mut self) {
-        (self.timeouts, self.losses, self.unanswered_since) = (0, 0, None);
+        self.timeouts = 0;
+        self.losses = 0;
+        self.unanswered_since = None;
     }
 
     pub(super) const fn is_silent(&self) -> bool {

@@ -125,7 +125,8 @@ impl Links {
     pub(super) fn transmit(&mut self, peer: PeerId, cx: &mut Cx) -> Option<Transmission> {
         let link = self.by_peer.get_mut(&peer)?;
         link.scheduled = false;
-        let (to, room) = (link.peer.dest, link.peer.room(cx));
+        let to = link.peer.dest;
+        let room = link.peer.room(cx);
         let ready = link.ready_at(room).is_some_and(|at| at <= cx.now);
         let transmission = ready.then(|| {
             let seq = cx.take_seq();

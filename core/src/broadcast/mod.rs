@@ -111,7 +111,8 @@ impl Broadcast {
     ) {
         let mut ring = self.ring.without(excluded, members.table());
         for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {
-            let (item, ring) = (item(&piece, cx), ring.view(members.table()));
+            let item = item(&piece, cx);
+            let ring = ring.view(members.table());
             tree::cover(whole_ring(members, cx), &item, ring, &mut self.links, cx);
         }
     }
@@ -168,7 +169,8 @@ impl Broadcast {
             cx.counters.dropped_misdirected += 1;
             return Vec::new();
         }
-        let (mut payloads, mut partial) = (Vec::new(), false);
+        let mut payloads = Vec::new();
+        let mut partial = false;
         for received in Items::<HopItem<'_>>::new(hop.items) {
             let Ok(received) = received else {
                 cx.counters.dropped_malformed += 1;

@@ -80,7 +80,8 @@ impl<'a> RingView<'a> {
         if members.is_empty() {
             return Vec::new();
         }
-        let (count, children) = (members.len(), members.len().min(FAN_OUT));
+        let count = members.len();
+        let children = members.len().min(FAN_OUT);
         let evenly = (0..children).map(|n| members.start + n * count / children);
         // Scattered public addresses are no sign of distance, so subnets must be populated.
         let subnets = || {

@@ -34,11 +34,15 @@ pub(super) fn cover(
     for (mut members, last) in ring.split(sector) {
         let mut child = ring.get(members.start);
         let first = members.start;
-        while members.len() > 1
-            && let next = ring.get(members.start + 1)
-            && (next.profile.position == child.profile.position
-                || members.start == first && is_faster(next, child, links, cx))
-        {
+        while members.len() > 1 {
+            let next = ring.get(members.start + 1);
+            // A sector cannot separate two members at one position, so this node sends to both.
+            let shares_position = next.profile.position == child.profile.position;
+            let yields_range =
+                shares_position || (members.start == first && is_faster(next, child, links, cx));
+            if !yields_range {
+                break;
+            }
             links.push(Peer::member(&child.profile, cx), item.clone(), cx);
             members.start += 1;
             child = next;
@@ -49,7 +53,8 @@ pub(super) fn cover(
         };
         let mut copy = item.clone();
         if relay_delay(child, links, cx).is_some() {
-            (copy.span, copy.members) = (rest.span, members.len() as u32 - 1);
+            copy.span = rest.span;
+            copy.members = members.len() as u32 - 1;
         } else {
             copy.is_detour = true;
             children.extend(cover(rest, &copy, ring, links, cx));

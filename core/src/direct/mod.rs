@@ -107,14 +107,16 @@ impl Direct {
             let name = member.into();
             return Err(CommandError::UnknownMember { name });
         };
-        let (profile, name) = (&record.profile, record.profile.name.clone());
+        let profile = &record.profile;
+        let name = record.profile.name.clone();
         if !record.state().is_live() {
             let status = record.status();
             return Err(CommandError::MemberGone { name, status });
         }
         let linked = profile.batches && members.own(cx).profile.batches;
         let is_local = name == cx.name;
-        if !(is_local || linked || kind == DirectKind::Message && cx.dest(profile).extended) {
+        let is_supported = linked || (kind == DirectKind::Message && cx.dest(profile).extended);
+        if !is_local && !is_supported {
             return Err(CommandError::NoMessages { name });
         }
         let frame = cx.params.max_stream_message.saturating_sub(FRAME_OVERHEAD);
@@ -123,10 +125,13 @@ impl Direct {
             return Err(CommandError::TooLarge(SizeError::Message { size, limit }));
         }
         // Replies have their own quota. Otherwise two nodes could use it up with requests to each other.
-        let (quota, mut count, mut bytes) = (1 + usize::from(kind.is_reply()), 0, size);
+        let quota = if kind.is_reply() { 2 } else { 1 };
+        let mut count = 0;
+        let mut bytes = size;
         for (_, other) in self.in_flight.range(self.ids(&name)) {
             if other.kind.is_reply() == kind.is_reply() {
-                (count, bytes) = (count + 1, bytes + other.payload.len());
+                count += 1;
+                bytes += other.payload.len();
             }
         }
         if count >= quota * MAX_COMMANDS || bytes > quota * LARGEST_IN_FLIGHT * limit {
@@ -151,15 +156,14 @@ impl Direct {
                 _ => Instant::FAR_FUTURE,
             },
         };
-        let (own, outgoing) = (
-            cx.name.clone(),
-            self.in_flight.entry(id).or_insert(outgoing),
-        );
+        let own = cx.name.clone();
+        let outgoing = self.in_flight.entry(id).or_insert(outgoing);
         let message = message::Direct::new(id, &profile.name, &own, payload);
         if linked && !is_local && size <= LINK_MESSAGE && bytes <= LINK_BYTES {
             let peer = Peer::member(profile, cx);
             links.send(&peer, &Payload::Direct(message, kind), cx);
-            (outgoing.due, outgoing.was_sent) = (cx.now + cx.params.probe_timeout * 3 / 2, true);
+            outgoing.due = cx.now + cx.params.probe_timeout * 3 / 2;
+            outgoing.was_sent = true;
         }
         let wake = outgoing.due.min(outgoing.deadline);
         cx.timers.set_earlier(Timer::Direct, wake);
@@ -189,18 +193,21 @@ impl Direct {
             // The end of a stream that a receipt has made obsolete.
             Err(_) if outgoing.was_sent && outgoing.stream.is_none() => {}
             Ok(()) if matches!(outgoing.kind, DirectKind::Request { .. }) => {
-                (outgoing.due, outgoing.payload) = (Instant::FAR_FUTURE, Arc::default());
+                outgoing.due = Instant::FAR_FUTURE;
+                outgoing.payload = Arc::default();
                 release(outgoing, &mut self.released, cx);
             }
             Err(StreamFailure::Reset) if outgoing.attempts < MAX_ATTEMPTS => {
                 // The next stream is not opened immediately, which reduces the load on the peer.
                 let backoff = cx.params.probe_timeout / 16 * (1 << outgoing.attempts);
-                (outgoing.due, outgoing.stream) = (cx.now + backoff, None);
+                outgoing.due = cx.now + backoff;
+                outgoing.stream = None;
                 cx.timers.set_earlier(Timer::Direct, outgoing.due);
             }
             Err(why @ StreamFailure::TimedOut) => {
                 // Otherwise each waiting message would time out separately, one after another.
-                let (to, now) = (outgoing.to.clone(), cx.now);
+                let to = outgoing.to.clone();
+                let now = cx.now;
                 outgoing.due = now;
                 self.fail_if(Some(&to), |it| it.due <= now, why, cx);
             }
@@ -222,7 +229,8 @@ impl Direct {
         for (&id, outgoing) in self.in_flight.iter_mut().filter(|(_, it)| it.due <= now) {
             let open = open.entry(id >> 32).or_default();
             if *open < STREAMS_PER_PEER {
-                (*open, outgoing.attempts) = (*open + 1, outgoing.attempts + 1);
+                *open += 1;
+                outgoing.attempts += 1;
                 outgoing.stream = Some(streams.dial(Role::Direct(id), outgoing.addr, cx));
                 outgoing.due = Instant::FAR_FUTURE;
                 cx.counters.messages_resent += u64::from(outgoing.was_sent);
@@ -279,7 +287,8 @@ impl Direct {
             cx.counters.dropped_unknown_member += 1;
             return Err(StreamFailure::Declined);
         };
-        let (id, from) = (message.id, sender.profile.name.clone());
+        let id = message.id;
+        let from = sender.profile.name.clone();
         let hash = xxh3_64_with_seed(from.as_bytes(), id);
         if self.received.iter().any(|it| it.contains(&hash)) {
             cx.counters.duplicate_messages += 1;

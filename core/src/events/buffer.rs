@@ -190,7 +190,8 @@ impl EventBuffer {
             if last.is_some_and(|(last, _)| last.after(1) < reach) {
                 // The cluster is so far ahead that these events cannot be from it.
                 self.by_time.clear();
-                (self.bytes, self.digest) = (0, 0);
+                self.bytes = 0;
+                self.digest = 0;
             }
         }
         self.advance_floor(reach);

@@ -110,7 +110,8 @@ impl GossipedEvents {
     }
 
     pub(crate) fn restore(&mut self, saved: &GossipCursor) {
-        (self.start, self.restored) = (saved.from, saved.hashes.clone());
+        self.start = saved.from;
+        self.restored = saved.hashes.clone();
     }
 
     pub(crate) fn newest(&self) -> Option<LamportTime> {
@@ -137,17 +138,16 @@ impl GossipedEvents {
 
     /// Returns the time before which a peer's events would not be kept.
     pub(crate) fn floor(&self) -> LamportTime {
-        let oldest = self
-            .recent
-            .keys()
-            .next()
-            .filter(|_| self.recent.len() >= MAX_RECENT);
-        oldest.map_or(LamportTime::ZERO, |(time, _)| *time)
+        match self.recent.keys().next() {
+            Some((oldest, _)) if self.recent.len() >= MAX_RECENT => *oldest,
+            _ => LamportTime::ZERO,
+        }
     }
 
     /// Writes the events that a requester lacks, including those that only the buffer still has.
     pub(crate) fn delta(&self, request: &Request, buffer: &EventBuffer, out: &mut Delta) {
-        let (since, floor) = (LamportTime::new(request.since), self.floor());
+        let since = LamportTime::new(request.since);
+        let floor = self.floor();
         let older = buffer.iter().take_while(|it| it.ltime <= floor);
         let older = older.map(|it| (key(it), it)).filter(|(key, _)| {
             key.0 >= since && self.unclaimed.contains(key) && !self.recent.contains_key(key)

@@ -42,7 +42,7 @@ use crate::wire::native::{self, Items};
 /// Bytes of event history for each unit of `event_buffer`.
 const HISTORY_PER_TIME: usize = 4096;
 
-/// The bits that mark an origin whose coalesced events have send times. Release da044f1 drops those
+/// The bits that mark an origin whose coalesced events have send times. Version 0.1.2 drops those
 /// when it repairs an event, but keeps its origin and age.
 const DATING: u64 = 0xffff;
 
@@ -167,9 +167,10 @@ impl Events {
             let mut event = buffered.unwrap_or_else(|_| UserEvent::from(&event));
             event.from = sender.name.and_then(|name| name.try_into().ok());
             let is_stripped = event.coalesce && sender.name.is_none() && origin & DATING == DATING;
-            let estimate = age
-                .filter(|_| is_stripped)
-                .and_then(|it| wall_time_at(it, cx));
+            let estimate = match age {
+                Some(age) if is_stripped => wall_time_at(age, cx),
+                _ => None,
+            };
             event.sent_micros = self.send_clock.witness(sender.sent.or(estimate), age, cx);
             self.log.insert(
                 Logged {

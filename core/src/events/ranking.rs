@@ -30,10 +30,19 @@ impl Ranking {
         self.candidates.reserve_exact(1);
         self.candidates.insert(at, event);
         let last_sent = last_sent(self.candidates.iter(), horizon).cloned();
-        let (top, mut excess) = (self.ltime(), self.candidates.len() > MAX_CANDIDATES);
+        let top = self.ltime();
+        let mut excess = self.candidates.len() > MAX_CANDIDATES;
         self.candidates.retain(|it| {
+            if Some(it) == last_sent.as_ref() {
+                return true;
+            }
             let can_win = it.sent_micros.is_none() || it.ltime == top;
-            Some(it) == last_sent.as_ref() || can_win && !core::mem::take(&mut excess)
+            if can_win && excess {
+                // The earliest one makes room.
+                excess = false;
+                return false;
+            }
+            can_win
         });
     }
 
@@ -41,7 +50,8 @@ impl Ranking {
     pub(super) fn date(&mut self, copy: &UserEvent) {
         let is_same = |it: &&mut UserEvent| it.ltime == copy.ltime && it.payload == copy.payload;
         if let Some(event) = self.candidates.iter_mut().find(is_same) {
-            (event.sent_micros, event.from) = (copy.sent_micros, copy.from.clone());
+            event.sent_micros = copy.sent_micros;
+            event.from = copy.from.clone();
         }
     }
 
@@ -54,7 +64,10 @@ impl Ranking {
     ) -> Option<&'a UserEvent> {
         let all = || self.candidates.iter().chain(extra);
         let top = all().max_by_key(|it| (it.ltime, sent(it, horizon), &it.payload))?;
-        sent(top, horizon).map_or(Some(top), |_| last_sent(all(), horizon))
+        match sent(top, horizon) {
+            None => Some(top),
+            Some(_) => last_sent(all(), horizon),
+        }
     }
 
     pub(super) fn contains(&self, event: &UserEvent) -> bool {

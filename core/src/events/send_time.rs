@@ -21,7 +21,8 @@ impl SendClock {
 
     /// Follows a send time, and returns it if it fits an event that is `age` milliseconds old.
     pub(crate) fn witness(&mut self, sent: Option<u64>, age: Option<u32>, cx: &Cx) -> Option<u64> {
-        let (sent, wall) = (sent?, cx.wall_micros()?);
+        let sent = sent?;
+        let wall = cx.wall_micros()?;
         self.0 = plausible(self.0, wall).max(plausible(sent, wall));
         let expected = age.map_or(Some(sent.min(wall)), |it| wall_time_at(it, cx))?;
         (sent.abs_diff(expected) <= MAX_CLOCK_SKEW).then_some(sent)

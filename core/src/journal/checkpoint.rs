@@ -37,7 +37,8 @@ impl Checkpoint<'_> {
         nonces: &mut Rng,
     ) -> Self {
         if let Some(keys) = keys {
-            let (sealer, label) = (Sealer::new(keys), Label::none());
+            let sealer = Sealer::new(keys);
+            let label = Label::none();
             let nonce = sealer.nonce(nonces.nonce(), &label, false, &node);
             sealer.seal_packet(&mut node, 0, nonce, &label);
         }

@@ -116,7 +116,8 @@ impl ClusterKeys {
     /// Merges a write, and forgets the deletions that it displaces. Returns false if nothing changes.
     fn apply(&mut self, change: &ClusterChange<'_>, cx: &Cx) -> bool {
         let state = Arc::make_mut(&mut self.state);
-        let (checksum, before) = (state.checksum(), tombstone(state, change.key));
+        let checksum = state.checksum();
+        let before = tombstone(state, change.key);
         state.merge(change, cx.wall_micros());
         let after = tombstone(state, change.key);
         for (order, latest) in self.tombstones.iter_mut().enumerate() {
@@ -148,7 +149,8 @@ impl ClusterKeys {
         };
         let micros = change.stamp.micros;
         // A write that was repaired or restored can be of any age.
-        if micros.abs_diff(wall) <= MAX_CLOCK_SKEW || micros < wall && sender.is_none() {
+        let may_be_old = micros < wall && sender.is_none();
+        if micros.abs_diff(wall) <= MAX_CLOCK_SKEW || may_be_old {
             return;
         }
         cx.counters.skewed_writes += 1;
@@ -165,10 +167,8 @@ impl ClusterKeys {
 
 /// Returns a deleted key's entries in [`ClusterKeys::tombstones`].
 fn tombstone(state: &ClusterState, key: &str) -> Option<[(u64, Arc<str>); 2]> {
-    let (it, key) = (
-        state.latest(key).filter(|it| it.value.is_none())?,
-        Arc::from(key),
-    );
+    let it = state.latest(key).filter(|it| it.value.is_none())?;
+    let key = Arc::from(key);
     Some([it.version.get(), it.stamp.micros].map(|rank| (rank, Arc::clone(&key))))
 }
 

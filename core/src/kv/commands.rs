@@ -59,7 +59,8 @@ impl States {
         cx.check_running()?;
         batch.iter().try_for_each(|(key, ..)| check_key(key))?;
         let store = self.store();
-        let (own, version) = (store.get(cx.me), store.clock.time());
+        let own = store.get(cx.me);
+        let version = store.clock.time();
         let next = (scope != StateScope::Cluster).then(|| own.write(scope, batch, version, cx.now));
         if let Some(next) = next.as_ref().filter(|it| it.size() > own.size()) {
             check_state_size(next, cx)?;

@@ -35,7 +35,8 @@ impl States {
             return Vec::new();
         };
         let budget = cx.params.max_stream_message / 8;
-        let (mut states, mut cluster) = (Delta::new(budget), Delta::new(budget));
+        let mut states = Delta::new(budget);
+        let mut cluster = Delta::new(budget);
         if with_data {
             let everything = Request::everything(Vec::new());
             self.delta(&everything, members, cx.now, &mut states);
@@ -71,12 +72,13 @@ impl States {
         members: &Members,
         cx: &mut Cx,
     ) {
-        if cx.params.state_size_limit == 0 || section.is_empty() && !self.is_in_use() {
+        if cx.params.state_size_limit == 0 || (section.is_empty() && !self.is_in_use()) {
             return;
         }
         let section: Section<'_> = postcard::from_bytes(section).unwrap_or_default();
         let clock = &mut self.store().clock;
-        if !(clock.witness(section.clock) || dialled && clock.adopt(section.clock)) {
+        let is_plausible = clock.witness(section.clock) || (dialled && clock.adopt(section.clock));
+        if !is_plausible {
             cx.counters.dropped_implausible += 1;
             return;
         }
@@ -95,7 +97,8 @@ impl States {
         // A newcomer lacks every state, and gets them with the reply.
         let peer_is_new = !dialled && section.versions.len() <= 1 && remembered.is_none();
         if own != generation && own != store.announced && !peer_is_new {
-            (store.announced, store.unsent) = (own, Some(LamportTime::ZERO));
+            store.announced = own;
+            store.unsent = Some(LamportTime::ZERO);
         }
     }
 

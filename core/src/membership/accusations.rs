@@ -94,7 +94,8 @@ impl Members {
             return None;
         };
         let record = self.table.get(slot)?;
-        let (state, known) = (record.state(), record.incarnation);
+        let state = record.state();
+        let known = record.incarnation;
         let current = accusation.incarnation >= known
             && !leaps(accusation.incarnation, known, MAX_ACCUSED_LEAP, cx);
         current.then_some((slot, state, known))
@@ -110,7 +111,8 @@ impl Members {
         let Some(record) = self.table.get(slot) else {
             return Change::None;
         };
-        let (incarnation, by) = (record.incarnation, Accuser::member(cx.me));
+        let incarnation = record.incarnation;
+        let by = Accuser::member(cx.me);
         let change = match record.state() {
             State::Alive => self.suspect(slot, incarnation, by, overdue_for, cx),
             State::Suspect => self.confirm(slot, by, overdue_for, cx),

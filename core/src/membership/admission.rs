@@ -142,7 +142,9 @@ impl Admission {
     /// Stops counting refused members until a peer announces them again. A difference that repair
     /// does not resolve may be a newcomer that no node admitted.
     pub(crate) fn unlist_refused(&mut self) {
-        self.refused.values_mut().for_each(|it| it.listed = false);
+        for refused in self.refused.values_mut() {
+            refused.listed = false;
+        }
     }
 
     /// Applies the verdict on a waiting newcomer. Returns it, or `None` if it was not waiting.

@@ -141,7 +141,8 @@ impl Members {
         };
         if moved {
             // A conflict does not depend on the incarnation, which may be lower at the claimant.
-            let (slot, claimant) = (cx.me, alive.addr);
+            let slot = cx.me;
+            let claimant = alive.addr;
             return Change::Claimed { slot, claimant };
         }
         let known = record.incarnation;

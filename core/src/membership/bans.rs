@@ -99,7 +99,8 @@ impl Bans {
             // and one at the peer's IP address if there is any.
             (StreamMessage::Sync(sync), Wire::Memberlist) => {
                 let entries = memberlist::SyncEntries::new(sync, cx.origin(peer)).flatten();
-                let (mut all_at_peer, mut all) = (None, None);
+                let mut all_at_peer = None;
+                let mut all = None;
                 for entry in entries.filter(|entry| entry.state == SyncState::Alive) {
                     let known = members.named(entry.alive.name);
                     if known.is_some_and(|known| cx.dest(&known.profile).wire == Wire::Native) {

@@ -58,7 +58,8 @@ impl Members {
         if alive.incarnation > 0 && self.is_plausible(alive, 0, cx) {
             let profile = self.intern(&name, alive);
             self.table.set_profile(slot, profile);
-            let (state, incarnation) = (State::Dead, alive.incarnation);
+            let state = State::Dead;
+            let incarnation = alive.incarnation;
             self.transition(slot, Transition::Gone { state, incarnation }, cx);
         }
     }

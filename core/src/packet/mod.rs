@@ -42,8 +42,10 @@ impl Packer<'_> {
         checksums: Option<Checksums>,
         buf: &mut Vec<u8>,
     ) -> Option<SocketAddr> {
-        let (source, name) = (self.cx.addr, self.cx.name.clone());
-        let (target, source_name) = (target.into(), (&name).into());
+        let source = self.cx.addr;
+        let name = self.cx.name.clone();
+        let target = target.into();
+        let source_name = (&name).into();
         let ping = Message::Ping(Ping {
             seq,
             target,
@@ -123,7 +125,8 @@ impl Packer<'_> {
         suspect: Slot,
         buf: &mut Vec<u8>,
     ) -> Option<SocketAddr> {
-        let (record, name) = (self.members.get(suspect)?, self.cx.name.clone());
+        let record = self.members.get(suspect)?;
+        let name = self.cx.name.clone();
         let ping = Message::Ping(Ping {
             seq,
             target: (&record.profile.name).into(),

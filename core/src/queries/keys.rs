@@ -305,7 +305,8 @@ impl KeyReport {
             self.failed.insert(from, message);
             return;
         }
-        let (mut listed, lists) = (response.keys, response.keys.count() > 0);
+        let mut listed = response.keys;
+        let lists = response.keys.count() > 0;
         let lacks = |primary| !listed.any(|key| key == primary);
         if lists && message.is_empty() && primary.is_some_and(lacks) {
             self.messages.insert(from, LACKS_KEY.to_owned());

@@ -268,7 +268,8 @@ impl QueryHandler<'_> {
         }
         if self.state.collectors.lacks_ack(response) {
             // A response implies the ack, which may be late or lost.
-            let (flags, payload) = (QueryFlags::ACK, &[][..]);
+            let flags = QueryFlags::ACK;
+            let payload = &[][..];
             self.on_response(&QueryResponse {
                 flags,
                 payload,

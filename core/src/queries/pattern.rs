@@ -117,7 +117,8 @@ fn rewrite_class<'p>(class: &'p str, out: &mut String) -> &'p str {
         if c == '-' && may_range && !rest[1..].starts_with(']') {
             out.push('-');
             rest = &rest[1..];
-            (may_range, ranges) = (false, true);
+            may_range = false;
+            ranges = true;
             continue;
         }
         let mut single = true;
@@ -144,7 +145,8 @@ fn rewrite_class<'p>(class: &'p str, out: &mut String) -> &'p str {
         if c == ']' {
             break;
         }
-        (may_range, ranges) = (single && !ranges, false);
+        may_range = single && !ranges;
+        ranges = false;
     }
     rest
 }

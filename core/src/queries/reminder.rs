@@ -41,7 +41,7 @@ impl Reminders {
 
     fn take_due(&mut self, cx: &mut Cx) -> Option<QueuedQuery> {
         let due = self.0.front().is_some_and(|(at, _)| *at <= cx.now);
-        let query = due.then(|| self.0.pop_front()).flatten();
+        let query = if due { self.0.pop_front() } else { None };
         self.watch(cx);
         query.map(|(_, query)| query)
     }

@@ -67,7 +67,8 @@ impl QueryHandler<'_> {
         if reply_to.native {
             response.flags = response.flags | QueryFlags::NATIVE;
         }
-        let (to, factor) = (reply_to.addr, usize::from(reply_to.relay_factor));
+        let to = reply_to.addr;
+        let factor = usize::from(reply_to.relay_factor);
         if factor > 0 && self.members.table().len() > factor && self.relay_fits(&response, reply_to)
         {
             for via in self.relays(factor, to) {

@@ -113,7 +113,8 @@ impl Repair {
             let schedule = &mut self.topics[topic as usize];
             let difference = [own, theirs, members];
             if core::mem::replace(&mut schedule.difference, difference) != difference {
-                (schedule.fruitless, schedule.stuck_until) = (0, Instant::ZERO);
+                schedule.fruitless = 0;
+                schedule.stuck_until = Instant::ZERO;
             }
             schedule.streak *= u8::from(own != theirs);
             (own != theirs && schedule.stuck_until <= cx.now).then_some(topic)
@@ -157,8 +158,10 @@ impl Repair {
     /// Records a delta of `bytes` that brought something new.
     pub(crate) fn on_progress(&mut self, topic: Topic, bytes: usize) {
         let schedule = &mut self.topics[topic as usize];
-        (schedule.awaited_until, schedule.streak) = (Instant::ZERO, 0);
-        (schedule.fruitless, schedule.stuck_until) = (0, Instant::ZERO);
+        schedule.awaited_until = Instant::ZERO;
+        schedule.streak = 0;
+        schedule.fruitless = 0;
+        schedule.stuck_until = Instant::ZERO;
         schedule.budget = (bytes as u32).saturating_mul(2);
     }
 

@@ -104,7 +104,8 @@ impl Request {
             return None;
         }
         let mut buckets = vec![0; theirs.len() / 8];
-        let (count, salt) = (theirs.len(), u32::from_le_bytes(*salt));
+        let count = theirs.len();
+        let salt = u32::from_le_bytes(*salt);
         let own: Vec<_> = bucket_hashes(&entries, count, salt).collect();
         // A large set is repaired piece by piece. The salt gives every bucket its turn.
         let order = (0..count).map(|index| (index + salt as usize % count) % count);

@@ -31,7 +31,8 @@ impl Recorder {
     pub fn event(&mut self, event: &Event, out: &mut Vec<Record>) {
         match event {
             Event::Member(change) => {
-                let (name, addr) = (change.member.name().clone(), change.member.addr());
+                let name = change.member.name().clone();
+                let addr = change.member.addr();
                 match change.kind {
                     MemberEventKind::Join | MemberEventKind::Update => {
                         out.push(Record::Alive { name, addr });

@@ -158,7 +158,8 @@ impl Envelope {
         if !self.behind.is_empty() && member.tree && self.key_for(member.addr) > 0 {
             let mut to = cx.dest(member);
             // The member may lack the key, so gossip in this packet could be lost.
-            (to.primary_key, to.piggyback) = (true, false);
+            to.primary_key = true;
+            to.piggyback = false;
             cx.ping(KEY_OFFER_SEQ, &member.name, to);
         }
     }

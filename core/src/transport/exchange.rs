@@ -92,7 +92,8 @@ impl Transport {
             // The connection itself was the test.
             Role::IndirectDial { .. } => return self.close_stream(id, Ok(()), cx),
             Role::Sync { purpose, wire } => {
-                let (join, unknown) = (purpose.is_join(), Box::default());
+                let join = purpose.is_join();
+                let unknown = Box::default();
                 (wire, StreamContent::Sync { join, unknown })
             }
             Role::Ping { seq, target, wire } => (wire, StreamContent::Ping(seq, target)),
@@ -184,7 +185,8 @@ impl Transport {
         cx: &mut Cx,
     ) -> Option<Closed> {
         let stream = self.streams.get(id)?;
-        let (inbound, peer) = (stream.role == Role::Inbound, stream.peer);
+        let inbound = stream.role == Role::Inbound;
+        let peer = stream.peer;
         if fault == StreamFailure::Undecryptable {
             self.envelope.not_decrypted(peer, cx);
         }
@@ -236,7 +238,8 @@ impl Transport {
             id,
             abort: result.is_err(),
         });
-        let (mut role, peer) = (stream.role, stream.peer);
+        let mut role = stream.role;
+        let peer = stream.peer;
         if let Role::Sync { wire, .. } | Role::Identify { wire, .. } = &mut role
             && *wire == Wire::Native
             && may_redial(result, cx)

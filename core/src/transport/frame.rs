@@ -56,7 +56,8 @@ impl Transport {
         buf: &mut Vec<u8>,
         cx: &mut Cx,
     ) {
-        let (start, refusal) = (buf.len(), StreamMessage::Refusal(reason));
+        let start = buf.len();
+        let refusal = StreamMessage::Refusal(reason);
         match wire {
             Wire::Native => native::write_stream_message(buf, &refusal),
             Wire::Memberlist => memberlist::write_stream_message(buf, &refusal, None),

@@ -170,7 +170,8 @@ impl Streams {
 
     /// Probes a member over a stream.
     pub(crate) fn ping(&mut self, seq: u32, member: &Profile, cx: &mut Cx) -> StreamId {
-        let (target, wire) = (member.name.clone(), cx.wire_to(member));
+        let target = member.name.clone();
+        let wire = cx.wire_to(member);
         self.dial(Role::Ping { seq, target, wire }, member.addr, cx)
     }
 

@@ -289,7 +289,8 @@ impl Sealer {
         }
         let (nonce, rest) = rest.split_first_chunk_mut().ok_or(too_short)?;
         let (bytes, tag) = rest.split_last_chunk_mut().ok_or(too_short)?;
-        let (nonce, tag) = (*nonce, Tag::from(*tag));
+        let nonce = *nonce;
+        let tag = Tag::from(*tag);
         let mut ciphers = self.ciphers.iter();
         let key = ciphers.position(|cipher| cipher.decrypt(nonce, aad, bytes, &tag));
         let key = key.ok_or(SealError::NoKey)?;

@@ -139,7 +139,8 @@ impl Incidents {
     }
 
     pub(super) fn done(&mut self, seen: &Observation<'_>, operation: Operation) {
-        let (at, node) = (seen.at, seen.node);
+        let at = seen.at;
+        let node = seen.node;
         // A node that starts joined at time zero is not a recent starter.
         let known = seen.world.node(node).map_or(0, Node::alive_count);
         let always_there = operation == Operation::Start && at == Instant::ZERO && known > 1;

@@ -133,7 +133,9 @@ impl Check for Chronicle {
     }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
-        let (at, node, world) = (seen.at, seen.node, seen.world);
+        let at = seen.at;
+        let node = seen.node;
+        let world = seen.world;
         self.verdicts.observe(seen);
         match seen.what {
             What::Sent { ltime, name, .. } => self.spreads.sent(world, node, ltime, name),

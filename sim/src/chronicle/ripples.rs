@@ -100,7 +100,8 @@ impl Check for Ripples {
     }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
-        let (node, world) = (seen.node, seen.world);
+        let node = seen.node;
+        let world = seen.world;
         match seen.what {
             What::Started { .. } => self.views.start(node, world.name(node)),
             What::Waits { until: None, .. } => self.views.forget(node),

@@ -100,13 +100,16 @@ impl Samples {
 
     fn traffic(&mut self, world: &World, passed: f64, sample: &mut Sample) {
         self.sent.resize(world.len(), (0, 0));
-        let (mut bytes, mut datagrams) = (0, 0);
-        let (mut most_bytes, mut most_datagrams) = (0, 0);
+        let mut bytes = 0;
+        let mut datagrams = 0;
+        let mut most_bytes = 0;
+        let mut most_datagrams = 0;
         for (node, sent) in self.sent.iter_mut().enumerate() {
             let usage = world.usage(node);
             let total = usage.datagram_bytes_sent + usage.stream_bytes_sent;
             let before = std::mem::replace(sent, (total, usage.datagrams_sent));
-            let (more, packets) = (total - before.0, usage.datagrams_sent - before.1);
+            let more = total - before.0;
+            let packets = usage.datagrams_sent - before.1;
             bytes += more;
             datagrams += packets;
             most_bytes = most_bytes.max(more);
@@ -121,12 +124,14 @@ impl Samples {
 }
 
 fn cells(world: &World, views: &mut FailureViews, running: usize, sample: &mut Sample) {
-    let (nodes, count) = (world.len(), world.len().min(CELLS));
+    let nodes = world.len();
+    let count = world.len().min(CELLS);
     let observers = running.max(1) as f32;
     for cell in 0..count {
         let range = cell * nodes / count..(cell + 1) * nodes / count;
         let size = range.len() as f32;
-        let (mut value, mut of) = (Cell::default(), 0.0);
+        let mut value = Cell::default();
+        let mut of = 0.0;
         for node in range {
             if matches!(world.state(node), State::Down | State::Left) {
                 views.forget(node);

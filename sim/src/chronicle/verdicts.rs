@@ -17,7 +17,9 @@ impl Verdicts {
     /// Processes one observation. Returns the likely cause if it starts a new incident for a
     /// running node.
     pub(crate) fn observe(&mut self, seen: &Observation<'_>) -> Option<Excuse> {
-        let (at, node, world) = (seen.at, seen.node, seen.world);
+        let at = seen.at;
+        let node = seen.node;
+        let world = seen.world;
         match seen.what {
             What::Started { .. } => self.views.start(node, world.name(node)),
             What::Event(Event::Member(change)) => return self.member_event(seen, change),

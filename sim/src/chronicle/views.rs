@@ -21,7 +21,8 @@ pub(super) struct FailureViews {
 
 impl FailureViews {
     pub(super) fn set(&mut self, observer: usize, member: usize, failed: bool) {
-        let (word, bit) = (self.rows.get(observer, member / 16), 1 << (member % 16));
+        let word = self.rows.get(observer, member / 16);
+        let bit = 1 << (member % 16);
         if (word & bit != 0) == failed {
             return;
         }
@@ -30,7 +31,8 @@ impl FailureViews {
             (&mut self.about, &mut self.most_about, member),
             (&mut self.of, &mut self.most_of, observer),
         ] {
-            let (count, peak) = (grown(counts, node), grown(peaks, node));
+            let count = grown(counts, node);
+            let peak = grown(peaks, node);
             *count = if failed { *count + 1 } else { *count - 1 };
             *peak = (*peak).max(*count);
         }
@@ -65,7 +67,8 @@ impl FailureViews {
             let most = most.get_mut(node);
             most.map_or(now, |most| std::mem::replace(most, now))
         };
-        let (about, of) = (self.about(node), self.of(node));
+        let about = self.about(node);
+        let of = self.of(node);
         (
             take(&mut self.most_about, about),
             take(&mut self.most_of, of),

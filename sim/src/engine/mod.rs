@@ -64,7 +64,8 @@ impl Engine {
     }
 
     pub(crate) fn schedule(&mut self, after: Duration, planned: Planned) {
-        let (at, planned) = (self.now + after, Occurrence::Planned(Box::new(planned)));
+        let at = self.now + after;
+        let planned = Occurrence::Planned(Box::new(planned));
         self.queue.push(at.as_nanos(), planned);
     }
 

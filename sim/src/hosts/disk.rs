@@ -59,7 +59,8 @@ impl Disk {
         let mut disk = Self::empty();
         let mut records = Vec::new();
         for member in node.members() {
-            let (name, addr) = (member.name().clone(), member.addr());
+            let name = member.name().clone();
+            let addr = member.addr();
             match member.status() {
                 Status::Failed => records.extend(Record::failure(name, addr)),
                 Status::Left => {}
@@ -142,7 +143,8 @@ impl Disk {
     }
 
     fn save_key_values(&mut self, node: &Node) {
-        (self.own_state, self.cluster_state) = (node.own_state(), node.cluster_state());
+        self.own_state = node.own_state();
+        self.cluster_state = node.cluster_state();
     }
 
     /// Restores a node from all files. Returns its own keys as a batch, for the checks.

@@ -225,7 +225,8 @@ impl Host {
     }
 
     pub(crate) fn respond_with_name(&mut self, query: QueryKey, now: Instant) {
-        let (now, name) = (self.clock.local(now), self.identity.name.clone());
+        let now = self.clock.local(now);
+        let name = self.identity.name.clone();
         if let Some(node) = self.running() {
             // The response is neither late nor too large.
             let _ = node.respond(query, name.as_bytes(), now);

@@ -94,10 +94,12 @@ impl Hosts {
     /// probes at the highest health score. The settling time assumes neither.
     pub(crate) fn note_saturation(&mut self, now: Instant) {
         let is_saturated = |node: &Node| {
-            let (members, params) = (node.alive_count(), node.params());
+            let members = node.alive_count();
+            let params = node.params();
             let is_full = members > self.len() && members >= params.max_members as usize;
             let score = node.health_score();
-            is_full || members > 1 && score > 0 && score + 1 == params.awareness_max
+            let is_slowest = members > 1 && score > 0 && score + 1 == params.awareness_max;
+            is_full || is_slowest
         };
         let running = self.iter().filter(|it| self.attended && it.is_up());
         if running.flat_map(|it| it.node.as_deref()).any(is_saturated) {

@@ -55,7 +55,8 @@ impl Hosts {
         let host = &mut self.all[index];
         let seed = derive(seed, Domain::Node, index as u64, host.starts);
         host.reset(now);
-        let (wall_time, now) = (host.wall_time(now), host.clock.local(now));
+        let wall_time = host.wall_time(now);
+        let now = host.clock.local(now);
         let fork = match memory {
             Memory::Of(template) => template.clone_as(&host.identity.name, seed, now),
             Memory::Empty | Memory::Snapshot(_) => None,
@@ -129,7 +130,9 @@ impl Host {
         self.starts += 1;
         self.started = now;
         self.state = State::Running;
-        (self.tick_due, self.off, self.leaving) = (false, false, false);
+        self.tick_due = false;
+        self.off = false;
+        self.leaving = false;
         self.wall_jumped = false;
         self.rejoin.reset();
         if let Some(journal) = &mut self.journal {
@@ -172,8 +175,9 @@ impl Host {
 
     /// Passes a jump of the wall clock on to the node, if it is running.
     pub(crate) fn sync_wall_clock(&mut self, now: Instant) {
-        let (jumped, wall_time, now) =
-            (self.wall_jumped, self.wall_time(now), self.clock.local(now));
+        let jumped = self.wall_jumped;
+        let wall_time = self.wall_time(now);
+        let now = self.clock.local(now);
         if let Some(node) = self.running().filter(|_| jumped) {
             node.set_wall_time(wall_time, now);
             self.wall_jumped = false;

@@ -15,8 +15,8 @@ pub(crate) struct Paths {
 
 impl Paths {
     pub(crate) fn leads(&self, from: usize, to: usize) -> bool {
-        self.from.contains(from) && self.to.contains(to)
-            || self.both_ways && self.from.contains(to) && self.to.contains(from)
+        let connects = |from, to| self.from.contains(from) && self.to.contains(to);
+        connects(from, to) || (self.both_ways && connects(to, from))
     }
 }
 

@@ -186,10 +186,8 @@ impl Network {
 
     /// Returns `true` if datagrams pass promptly and without loss, apart from the sender's uplink.
     pub(crate) fn is_reliable(&self, from: usize, to: usize, params: &Params) -> bool {
-        let (link, far) = (
-            self.links.of(from, to),
-            self.regions.as_ref().map_or(0, Regions::farthest),
-        );
+        let link = self.links.of(from, to);
+        let far = self.regions.as_ref().map_or(0, Regions::farthest);
         self.passes(from, to, Traffic::Datagrams)
             && link.is_fair(far, params)
             && link.plain().is_some()

@@ -90,13 +90,14 @@ impl Checks {
 
     /// Returns the first violation. All checks still run, so that recorders see the last moment.
     pub(crate) fn observe(&mut self, seen: &Observation<'_>) -> Result<(), Violation> {
-        let (kind, mut verdict) = (seen.what.kind(), Ok(()));
+        let kind = seen.what.kind();
+        let mut first = None;
         for (check, _) in self.all.iter_mut().filter(|it| it.1.includes(kind)) {
             if let Err(found) = check.observe(seen) {
-                verdict = verdict.and(Err((check.name(), found)));
+                first.get_or_insert((check.name(), found));
             }
         }
-        verdict
+        first.map_or(Ok(()), Err)
     }
 
     pub(crate) fn sample(&mut self, world: &World) {
@@ -104,9 +105,13 @@ impl Checks {
     }
 
     pub(crate) fn verify(&mut self, world: &World) -> Result<(), Violation> {
-        let all = self.all.iter_mut();
-        let verdicts = all.map(|(it, _)| it.look(world).map_err(|found| (it.name(), found)));
-        verdicts.fold(Ok(()), Result::and)
+        let mut first = None;
+        for (check, _) in &mut self.all {
+            if let Err(found) = check.look(world) {
+                first.get_or_insert((check.name(), found));
+            }
+        }
+        first.map_or(Ok(()), Err)
     }
 
     pub(crate) fn find<T: Check>(&self) -> Option<&T> {

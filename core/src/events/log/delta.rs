@@ -166,7 +166,8 @@ impl EventLog {
         }
         // A restarted peer knows no ages, so others must tell whether the events predate the floor.
         let seen = seen_at(age, now);
-        if evicted || last < self.floor && age.is_some() && seen <= Some(self.floor_set) {
+        let predates_floor = last < self.floor && age.is_some() && !self.is_after_floor(seen);
+        if evicted || predates_floor {
             self.skip(origin, last, seen, now);
         } else {
             let gap = self.gap(origin, now);

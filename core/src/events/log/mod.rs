@@ -184,7 +184,8 @@ impl EventLog {
     /// Ignores the events before `floor` that were sent until `now`.
     pub(crate) fn raise_floor(&mut self, floor: LamportTime, now: Instant) {
         if floor > self.floor {
-            (self.floor, self.floor_set) = (floor, now);
+            self.floor = floor;
+            self.floor_set = now;
         }
     }
 
@@ -196,7 +197,8 @@ impl EventLog {
     /// Replaces the floor of a snapshot by its cursors. Nothing below the saved floor is ignored any more,
     /// because the age of an event no longer shows whether it followed the join.
     pub(crate) fn restore(&mut self, saved: &EventCursors, now: Instant) {
-        (self.floor, self.uncertain) = (LamportTime::ZERO, saved.gossiped.until.max(saved.floor));
+        self.floor = LamportTime::ZERO;
+        self.uncertain = saved.gossiped.until.max(saved.floor);
         for (&origin, &last) in &saved.origins {
             self.ignore(origin, last, None, now);
         }
@@ -240,6 +242,11 @@ impl EventLog {
         cursor
     }
 
+    /// Returns `true` if an event is known to have been seen after the floor was set.
+    fn is_after_floor(&self, seen: Option<Instant>) -> bool {
+        seen.is_some_and(|at| at > self.floor_set)
+    }
+
     /// Advances past events without delivering them, and reports those that concern this run.
     fn lose(&mut self, origin: u64, last: LamportTime, seen: Option<Instant>) {
         let first = self.last(origin).after(1);
@@ -247,7 +254,7 @@ impl EventLog {
             return;
         }
         self.advance(origin, last).absent = seen;
-        if last >= self.floor || seen > Some(self.floor_set) {
+        if last >= self.floor || self.is_after_floor(seen) {
             // Without a cursor, only a snapshot bounds the range. A join does not: a sender's clock can
             // be behind it.
             let saved = self.floor.min(self.uncertain);
@@ -260,8 +267,10 @@ impl EventLog {
     }
 
     fn release(&mut self, logged: Logged) {
-        let (origin, time) = (logged.origin, logged.event.ltime);
-        if time < self.uncertain || time < self.floor && logged.seen <= Some(self.floor_set) {
+        let origin = logged.origin;
+        let time = logged.event.ltime;
+        let predates_floor = time < self.floor && !self.is_after_floor(logged.seen);
+        if time < self.uncertain || predates_floor {
             self.lose(origin, time, logged.seen);
         } else if time > self.last(origin) {
             self.advance(origin, time);

@@ -70,7 +70,10 @@ struct Register {
 
 impl Register {
     fn get(&self) -> Option<ClusterValue<'_>> {
-        Some((self.writer.as_ref()?, &self.value)).filter(|_| !self.is_deleted)
+        if self.is_deleted {
+            return None;
+        }
+        Some((self.writer.as_ref()?, &self.value))
     }
 
     fn change<'a>(&'a self, key: &'a str) -> ClusterChange<'a> {
@@ -144,7 +147,8 @@ impl ClusterState {
     #[must_use]
     pub fn changed_since<'a>(&'a self, earlier: &'a Self) -> BTreeSet<&'a str> {
         let mut keys = BTreeSet::new();
-        let (mut recent, mut checksum) = (self.recent.iter(), self.checksum);
+        let mut recent = self.recent.iter();
+        let mut checksum = self.checksum;
         while checksum != earlier.checksum {
             let Some((before, key)) = recent.next() else {
                 let all = self.registers.keys().chain(earlier.registers.keys());

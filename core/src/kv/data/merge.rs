@@ -48,7 +48,8 @@ impl NodeState {
             Self::default()
         };
         let known = next.upto;
-        (next.generation, next.upto) = (delta.generation, delta.upto);
+        next.generation = delta.generation;
+        next.upto = delta.upto;
         for change in changes.iter().filter(|it| it.version > known) {
             next.insert(change, now);
         }

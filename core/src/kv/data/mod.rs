@@ -162,7 +162,8 @@ impl NodeState {
         for value in next.entries.values_mut() {
             if value.expires.is_some_and(|at| at <= now) {
                 // Expiry is local, so the version stays.
-                (value.text, value.expires) = (None, None);
+                value.text = None;
+                value.expires = None;
             }
         }
         Some(next.settle())

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::{MAX_CLOCK_SKEW, MAX_LEAP};
 
-/// The epochs that stand for a time, in seconds since 1970. Release da044f1 counts epochs from one,
+/// The epochs that stand for a time, in seconds since 1970. Version 0.1.2 counts epochs from one,
 /// and rejects those above [`MAX_LEAP`].
 const TIMED_EPOCHS: RangeInclusive<u64> = 1 << 24..=MAX_LEAP - (1 << 24);
 
@@ -36,7 +36,8 @@ impl Stamp {
     ///
     /// `plausible` is the latest write that was not ahead. A delayed copy of it must not be promoted.
     pub(crate) fn next(self, plausible: Self, wall: Option<u64>) -> Self {
-        let (mut epoch, mut micros) = (self.epoch, wall.unwrap_or(0));
+        let mut epoch = self.epoch;
+        let mut micros = wall.unwrap_or(0);
         if !plausible.is_ahead_of(wall) {
             micros = micros.max(plausible.micros.saturating_add(1));
         }

@@ -81,9 +81,15 @@ pub(crate) struct Table {
     /// Interns the pages and rings.
     #[serde(skip)]
     pub(super) pool: Option<ProfilePool>,
-    /// The page of the last write, and the number of consecutive writes to it.
     #[serde(skip)]
-    run: (usize, usize),
+    run: WriteRun,
+}
+
+/// Consecutive writes to one page.
+#[derive(Debug, Clone, Copy, Default)]
+struct WriteRun {
+    page: usize,
+    writes: usize,
 }
 
 impl Table {
@@ -93,7 +99,7 @@ impl Table {
             index: Index::default(),
             base: Index::default(),
             pool: None,
-            run: (0, 0),
+            run: WriteRun::default(),
             hasher: FixedState::with_seed(hash_key),
             free: Vec::new(),
             slots: 0,
@@ -152,7 +158,8 @@ impl Table {
 
     /// Reserves index capacity for `more` members.
     pub(crate) fn reserve(&mut self, more: usize) {
-        let (pages, hasher) = (&self.pages, &self.hasher);
+        let pages = &self.pages;
+        let hasher = &self.hasher;
         self.index.reserve(more, rehash(pages, hasher));
     }
 
@@ -174,7 +181,8 @@ impl Table {
         }
         let key = hash(&self.hasher, (&record.profile.name).into());
         self.write(slot, Some(record));
-        let (pages, hasher) = (&self.pages, &self.hasher);
+        let pages = &self.pages;
+        let hasher = &self.hasher;
         self.index.insert(key, slot, rehash(pages, hasher));
         slot
     }
@@ -217,7 +225,8 @@ impl Table {
         let Some(mut record) = record.cloned() else {
             return;
         };
-        let (before, state) = (record.status(), record.state());
+        let before = record.status();
+        let state = record.state();
         record.intent = intent;
         if record.status() != before {
             record.set_state(state);
@@ -273,14 +282,21 @@ impl Table {
 
     /// Stores a record in a pooled page, or in a private one during a long run of writes to that page.
     fn write_page(&mut self, slot: Slot, record: Option<Record>) {
-        let (slots, page) = (self.slots as usize, slot as usize / STEP);
-        let pool = self.pool.as_ref().filter(|_| slots >= MIN_POOLED);
-        let (pool, (last, writes)) = (pool.zip(Some(slots)), &mut self.run);
-        if *last != page && mem::take(writes) > MAX_POOLED_WRITES {
-            Page::share(&mut self.pages[*last], pool);
+        let slots = self.slots as usize;
+        let page = slot as usize / STEP;
+        let pool = match &self.pool {
+            Some(pool) if slots >= MIN_POOLED => Some((pool, slots)),
+            _ => None,
+        };
+        if self.run.page != page {
+            let ended = mem::replace(&mut self.run, WriteRun { page, writes: 0 });
+            if ended.writes > MAX_POOLED_WRITES {
+                Page::share(&mut self.pages[ended.page], pool);
+            }
         }
-        (*last, *writes) = (page, writes.saturating_add(1));
-        let pool = pool.filter(|_| *writes <= MAX_POOLED_WRITES);
+        self.run.writes = self.run.writes.saturating_add(1);
+        let is_private = self.run.writes > MAX_POOLED_WRITES;
+        let pool = if is_private { None } else { pool };
         Page::write(&mut self.pages[page], slot as usize % STEP, record, pool);
     }
 

@@ -49,7 +49,8 @@ impl Page {
             return;
         }
         let own = Arc::make_mut(page);
-        (own.hash, own.records[at]) = (sum, record);
+        own.hash = sum;
+        own.records[at] = record;
         Self::share(page, pool);
     }
 

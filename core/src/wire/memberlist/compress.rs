@@ -61,7 +61,8 @@ impl Unpacker {
         body: &[u8],
         cap: usize,
     ) -> Result<(), InflateError> {
-        let (mut algorithm, mut compressed) = (LZW, &[][..]);
+        let mut algorithm = LZW;
+        let mut compressed = &[][..];
         let reader = &mut Reader::new(body);
         let read = record!(reader: MessageError, {
             b"Algo" => algorithm = reader.u64()?,
@@ -176,7 +177,8 @@ impl Compressor {
             .get_mut();
         encoder.reset();
         encoder.finish();
-        let (out, mut len) = (&mut self.compressed, 0);
+        let out = &mut self.compressed;
+        let mut len = 0;
         out.clear();
         loop {
             if len == out.len() {

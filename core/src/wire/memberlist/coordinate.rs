@@ -42,7 +42,10 @@ pub fn read_coordinate(payload: &[u8]) -> Result<Coordinate, CoordinateError> {
 }
 
 fn read(body: &[u8]) -> Result<Coordinate, Fault> {
-    let (mut vec, mut error, mut adjustment, mut height) = (None, 0.0, 0.0, 0.0);
+    let mut vec = None;
+    let mut error = 0.0;
+    let mut adjustment = 0.0;
+    let mut height = 0.0;
     let reader = &mut Reader::new(body);
     record!(reader: Fault, {
         b"Vec" => vec = Some(read_vec(reader)?),

@@ -101,7 +101,8 @@ fn read_filter(filter: &[u8]) -> Result<Filter<'_>, MessageError> {
             Ok(Filter::Nodes(message::Names::Memberlist(names)))
         }
         kind::TAG => {
-            let (mut key, mut pattern) = ("", "");
+            let mut key = "";
+            let mut pattern = "";
             let reader = &mut Reader::new(body);
             record!(reader: MessageError, {
                 b"Tag" => key = read_str(reader)?,

@@ -131,7 +131,9 @@ fn append_keys<'k>(out: &mut Vec<u8>, keys: Option<impl ExactSizeIterator<Item =
 /// See [`MessageError`].
 pub fn read_key_response(payload: &[u8]) -> Result<KeyResponse<'_>, MessageError> {
     let reader = &mut begin(payload, kind::KEY_RESPONSE)?;
-    let (mut done, mut message, mut primary) = (false, "", "");
+    let mut done = false;
+    let mut message = "";
+    let mut primary = "";
     let mut keys = Keys(List::EMPTY);
     record!(reader: MessageError, {
         b"Result" => done = reader.bool()?,
@@ -194,7 +196,9 @@ pub fn read_conflict_response(payload: &[u8]) -> Result<Option<MemberRecord<'_>>
     if reader.is_nil() {
         return Ok(None);
     }
-    let (mut name, mut ip, mut port) = (RawName::new(b""), &[][..], 0);
+    let mut name = RawName::new(b"");
+    let mut ip = &[][..];
+    let mut port = 0;
     let (mut tags, mut status, mut v) = (&[][..], 0, [0; 6]);
     record!(reader: MessageError, {
         b"Name" => name = read_name(reader)?,

@@ -82,7 +82,9 @@ pub(super) fn read_ping<'a>(
     reader: &mut Reader<'a>,
     origin: Origin,
 ) -> Result<Ping<'a>, MessageError> {
-    let (mut seq, mut target, mut source_name) = (0, NO_NAME, NO_NAME);
+    let mut seq = 0;
+    let mut target = NO_NAME;
+    let mut source_name = NO_NAME;
     let (mut ip, mut port) = (&[][..], 0);
     record!(reader: MessageError, {
         b"SeqNo" => seq = reader.u32()?,
@@ -102,7 +104,9 @@ pub(super) fn read_ping<'a>(
 
 /// Unknown parts of the reply address are omitted.
 pub(super) fn append_ping(out: &mut Vec<u8>, ping: &Ping<'_>) {
-    let (ip, port, name) = (ping.source.ip(), ping.source.port(), ping.source_name);
+    let ip = ping.source.ip();
+    let port = ping.source.port();
+    let name = ping.source_name;
     out.push(kind::PING);
     append_record!(out, {
         b"Node" => append_text(ping.target.as_bytes()),
@@ -117,8 +121,12 @@ fn read_indirect_ping<'a>(
     reader: &mut Reader<'a>,
     origin: Origin,
 ) -> Result<IndirectPing<'a>, MessageError> {
-    let (mut seq, mut target, mut source_name) = (0, NO_NAME, NO_NAME);
-    let (mut target_ip, mut target_port, mut nack) = (&[][..], 0, false);
+    let mut seq = 0;
+    let mut target = NO_NAME;
+    let mut source_name = NO_NAME;
+    let mut target_ip = &[][..];
+    let mut target_port = 0;
+    let mut nack = false;
     let (mut ip, mut port) = (&[][..], 0);
     record!(reader: MessageError, {
         b"SeqNo" => seq = reader.u32()?,
@@ -141,7 +149,9 @@ fn read_indirect_ping<'a>(
 }
 
 fn append_indirect_ping(out: &mut Vec<u8>, ping: &IndirectPing<'_>) {
-    let (ip, port, name) = (ping.source.ip(), ping.source.port(), ping.source_name);
+    let ip = ping.source.ip();
+    let port = ping.source.port();
+    let name = ping.source_name;
     out.push(kind::INDIRECT_PING);
     append_record!(out, {
         b"Nack" => append_bool(ping.nack),
@@ -156,7 +166,8 @@ fn append_indirect_ping(out: &mut Vec<u8>, ping: &IndirectPing<'_>) {
 }
 
 pub(super) fn read_ack<'a>(reader: &mut Reader<'a>) -> Result<Ack<'a>, MessageError> {
-    let (mut seq, mut payload) = (0, &[][..]);
+    let mut seq = 0;
+    let mut payload = &[][..];
     record!(reader: MessageError, {
         b"SeqNo" => seq = reader.u32()?,
         b"Payload" => payload = reader.bytes()?,
@@ -181,7 +192,9 @@ fn read_nack(reader: &mut Reader<'_>) -> Result<Nack, MessageError> {
 }
 
 fn read_accusation<'a>(reader: &mut Reader<'a>) -> Result<Accusation<'a>, MessageError> {
-    let (mut incarnation, mut name, mut from) = (0, NO_NAME, NO_NAME);
+    let mut incarnation = 0;
+    let mut name = NO_NAME;
+    let mut from = NO_NAME;
     record!(reader: MessageError, {
         b"Incarnation" => incarnation = reader.u32()?,
         b"Node" => name = read_name(reader)?,
@@ -219,7 +232,8 @@ pub(super) fn read_canonical_member<'a>(
     origin: Origin,
     entry: bool,
 ) -> Option<(Alive<'a>, u64)> {
-    let (mut ahead, mut state) = (*reader, 0);
+    let mut ahead = *reader;
+    let mut state = 0;
     ahead.literal(if entry { b"\x87" } else { b"\x86" })?;
     ahead.literal(b"\xa4Addr")?;
     let ip = ahead.bytes().ok()?;
@@ -249,8 +263,12 @@ pub(super) fn read_canonical_member<'a>(
 
 #[inline(never)]
 fn read_any_alive<'a>(reader: &mut Reader<'a>, origin: Origin) -> Result<Alive<'a>, MessageError> {
-    let (mut incarnation, mut name) = (0, NO_NAME);
-    let (mut ip, mut port, mut meta, mut versions) = (&[][..], 0, &[][..], &[][..]);
+    let mut incarnation = 0;
+    let mut name = NO_NAME;
+    let mut ip = &[][..];
+    let mut port = 0;
+    let mut meta = &[][..];
+    let mut versions = &[][..];
     record!(reader: MessageError, {
         b"Incarnation" => incarnation = reader.u32()?,
         b"Node" => name = read_name(reader)?,

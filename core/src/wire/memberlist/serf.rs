@@ -72,7 +72,9 @@ pub(super) fn read_ltime(reader: &mut Reader<'_>) -> Result<LamportTime, Message
 }
 
 fn read_leave_intent<'a>(reader: &mut Reader<'a>) -> Result<LeaveIntent<'a>, MessageError> {
-    let (mut ltime, mut node, mut prune) = (LamportTime::ZERO, NO_NAME, false);
+    let mut ltime = LamportTime::ZERO;
+    let mut node = NO_NAME;
+    let mut prune = false;
     record!(reader: MessageError, {
         b"LTime" => ltime = read_ltime(reader)?,
         b"Node" => node = read_name(reader)?,
@@ -91,7 +93,8 @@ fn append_leave_intent(out: &mut impl Sink, intent: &LeaveIntent<'_>) {
 }
 
 fn read_join_intent<'a>(reader: &mut Reader<'a>) -> Result<JoinIntent<'a>, MessageError> {
-    let (mut ltime, mut node) = (LamportTime::ZERO, NO_NAME);
+    let mut ltime = LamportTime::ZERO;
+    let mut node = NO_NAME;
     record!(reader: MessageError, {
         b"LTime" => ltime = read_ltime(reader)?,
         b"Node" => node = read_name(reader)?,
@@ -108,8 +111,10 @@ fn append_join_intent(out: &mut impl Sink, intent: &JoinIntent<'_>) {
 }
 
 fn read_user_event<'a>(reader: &mut Reader<'a>) -> Result<UserEvent<'a>, MessageError> {
-    let (mut ltime, mut name) = (LamportTime::ZERO, "");
-    let (mut payload, mut coalesce) = (&[][..], false);
+    let mut ltime = LamportTime::ZERO;
+    let mut name = "";
+    let mut payload = &[][..];
+    let mut coalesce = false;
     record!(reader: MessageError, {
         b"LTime" => ltime = read_ltime(reader)?,
         b"Name" => name = read_str(reader)?,
@@ -135,10 +140,17 @@ fn append_user_event(out: &mut impl Sink, event: &UserEvent<'_>) {
 }
 
 fn read_query<'a>(reader: &mut Reader<'a>) -> Result<Query<'a>, MessageError> {
-    let (mut ltime, mut id) = (LamportTime::ZERO, 0);
-    let (mut ip, mut port, mut source_name) = (&[][..], 0, NO_NAME);
-    let (mut filters, mut flags, mut relay_factor) = (Filters::default(), 0, 0);
-    let (mut timeout, mut name, mut payload) = (0, "", &[][..]);
+    let mut ltime = LamportTime::ZERO;
+    let mut id = 0;
+    let mut ip = &[][..];
+    let mut port = 0;
+    let mut source_name = NO_NAME;
+    let mut filters = Filters::default();
+    let mut flags = 0;
+    let mut relay_factor = 0;
+    let mut timeout = 0;
+    let mut name = "";
+    let mut payload = &[][..];
     record!(reader: MessageError, {
         b"LTime" => ltime = read_ltime(reader)?,
         b"ID" => id = reader.u32()?,
@@ -186,8 +198,11 @@ fn append_query(out: &mut impl Sink, query: &Query<'_>) {
 }
 
 fn read_query_response<'a>(reader: &mut Reader<'a>) -> Result<QueryResponse<'a>, MessageError> {
-    let (mut ltime, mut id, mut from) = (LamportTime::ZERO, 0, NO_NAME);
-    let (mut flags, mut payload) = (0, &[][..]);
+    let mut ltime = LamportTime::ZERO;
+    let mut id = 0;
+    let mut from = NO_NAME;
+    let mut flags = 0;
+    let mut payload = &[][..];
     record!(reader: MessageError, {
         b"LTime" => ltime = read_ltime(reader)?,
         b"ID" => id = reader.u32()?,
@@ -216,7 +231,9 @@ fn append_query_response(out: &mut impl Sink, response: &QueryResponse<'_>) {
 }
 
 fn read_relay<'a>(reader: &mut Reader<'a>) -> Result<Relay<'a>, MessageError> {
-    let (mut ip, mut port, mut dest_name) = (&[][..], 0, NO_NAME);
+    let mut ip = &[][..];
+    let mut port = 0;
+    let mut dest_name = NO_NAME;
     record!(reader: MessageError, {
         b"DestAddr" => record!(reader: MessageError, {
             b"IP" => ip = reader.bytes()?,

@@ -152,7 +152,9 @@ impl<'a> StateEntries<'a> {
             return Err(MessageError::UnknownSerf { kind });
         }
         let mut clocks = Clocks::default();
-        let (mut times, mut left, mut slots) = (List::EMPTY, List::EMPTY, List::EMPTY);
+        let mut times = List::EMPTY;
+        let mut left = List::EMPTY;
+        let mut slots = List::EMPTY;
         let mut left_end = 0;
         let reader = &mut Reader::new(body);
         let read = record!(reader: MessageError, {
@@ -189,7 +191,8 @@ impl<'a> StateEntries<'a> {
 
     fn next_slot(&mut self) -> Option<Result<(), MessageError>> {
         let slot = self.slots.next(|reader| {
-            let (mut ltime, mut events) = (LamportTime::ZERO, List::EMPTY);
+            let mut ltime = LamportTime::ZERO;
+            let mut events = List::EMPTY;
             record!(reader: MessageError, {
                 b"LTime" => ltime = read_ltime(reader)?,
                 b"Events" => events = List::array(reader.raw()?)?,
@@ -259,7 +262,8 @@ fn read_event<'a>(
     reader: &mut Reader<'a>,
     ltime: LamportTime,
 ) -> Result<UserEvent<'a>, MessageError> {
-    let (mut name, mut payload) = ("", &[][..]);
+    let mut name = "";
+    let mut payload = &[][..];
     record!(reader: MessageError, {
         b"Name" => name = read_str(reader)?,
         b"Payload" => payload = reader.bytes()?,

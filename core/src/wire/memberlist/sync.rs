@@ -103,8 +103,13 @@ fn read_fields<'a>(
     reader: &mut Reader<'a>,
     origin: Origin,
 ) -> Result<(Alive<'a>, u64), MessageError> {
-    let (mut incarnation, mut name, mut state) = (0, NO_NAME, 0);
-    let (mut ip, mut port, mut meta, mut versions) = (&[][..], 0, &[][..], &[][..]);
+    let mut incarnation = 0;
+    let mut name = NO_NAME;
+    let mut state = 0;
+    let mut ip = &[][..];
+    let mut port = 0;
+    let mut meta = &[][..];
+    let mut versions = &[][..];
     record!(reader: MessageError, {
         b"Name" => name = read_name(reader)?,
         b"Addr" => ip = reader.bytes()?,

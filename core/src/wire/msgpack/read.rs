@@ -292,7 +292,11 @@ impl<'a> List<'a> {
         read: impl FnOnce(&mut Reader<'a>) -> Result<T, E>,
     ) -> Option<Result<T, E>> {
         self.left = self.left.checked_sub(1)?;
-        Some(read(&mut self.reader).inspect_err(|_| self.left = 0))
+        let value = read(&mut self.reader);
+        if value.is_err() {
+            self.left = 0;
+        }
+        Some(value)
     }
 }
 

@@ -151,7 +151,8 @@ pub(super) fn read_alive(bytes: &[u8]) -> Option<Alive<'_>> {
     let (addr, bytes) = split_sized(bytes)?;
     let (spoken, bytes) = bytes.split_first_chunk()?;
     let (meta, _) = split_sized(bytes)?;
-    let (addr, versions) = (addr::from_bytes(addr)?, Versions::from_bytes(*spoken));
+    let addr = addr::from_bytes(addr)?;
+    let versions = Versions::from_bytes(*spoken);
     Some(Alive {
         incarnation,
         name,

@@ -16,7 +16,8 @@ pub(super) fn append_ping(out: &mut Vec<u8>, ping: &Ping<'_>) {
     append_bytes(out, ping.target.as_bytes());
     match ping.source {
         SocketAddr::V4(source) => {
-            let ([a, b, c, d], [low, high]) = (source.ip().octets(), source.port().to_le_bytes());
+            let [a, b, c, d] = source.ip().octets();
+            let [low, high] = source.port().to_le_bytes();
             out.extend_from_slice(&[6, a, b, c, d, low, high]);
         }
         SocketAddr::V6(_) => addr::with_bytes(&ping.source, |bytes| append_bytes(out, bytes)),

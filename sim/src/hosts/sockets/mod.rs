@@ -135,7 +135,8 @@ impl Sockets<'_> {
         host.usage.datagrams_sent += 1;
         host.usage.datagram_bytes_sent += payload.len() as u64;
         if host.blocked {
-            return host.held.push(Held::Datagram { to, payload });
+            host.held.push(Held::Datagram { to, payload });
+            return;
         }
         self.transmit(from, to, payload);
     }

@@ -34,7 +34,8 @@ impl Sockets<'_> {
 
     pub(crate) fn write_stream(&mut self, node: usize, id: StreamId, payload: Vec<u8>) {
         let Some(&(connection, side)) = self.hosts[node].streams.get(&id) else {
-            return self.network.buffers.give(payload);
+            self.network.buffers.give(payload);
+            return;
         };
         self.send_segment(connection, side.other(), Segment::Data(payload));
     }
@@ -89,7 +90,8 @@ impl Sockets<'_> {
             payload.truncate(len / 2);
             self.queue_segment(connection, to, Segment::Data(payload), at);
             self.queue_segment(connection, to, Segment::Reset, at);
-            return self.queue_segment(connection, to.other(), Segment::Reset, at);
+            self.queue_segment(connection, to.other(), Segment::Reset, at);
+            return;
         }
         self.queue_segment(connection, to, segment, at);
     }
@@ -129,7 +131,7 @@ impl Sockets<'_> {
             self.network.streams.head(connection, to),
             Some((_, Segment::Refused))
         );
-        let passes = way == Passage::Passes || refusal && way == Passage::Refused;
+        let passes = way == Passage::Passes || (refusal && way == Passage::Refused);
         let passes = passes && !self.hosts[receiver].off;
         let delivered = match self.network.streams.head(connection, to) {
             None => false,
