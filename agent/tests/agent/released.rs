@@ -1,8 +1,11 @@
 //! What the released version stored opens, whole: its files are in `released/`.
 
+use std::fs;
+use std::process::Command;
+
 use serf_core::{Config, Params};
 
-use crate::support::{Agent, Scratch, Which, eventually, fresh_ip, stdout};
+use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip, stdout};
 
 #[test]
 fn an_agent_goes_on_from_the_files_of_the_released_version() {
@@ -36,11 +39,11 @@ fn an_agent_goes_on_from_the_files_of_the_released_version() {
 }
 
 #[test]
-fn state_and_drained_services_of_faf300c_are_restored() {
+fn state_and_drained_services_of_0_1_1_are_restored() {
     let scratch = Scratch::new("faf300c");
     let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/faf300c");
     for file in ["agent.json", "services.json", "snapshot", "snapshot.state"] {
-        let mut text = std::fs::read_to_string(format!("{released}/{file}")).unwrap();
+        let mut text = fs::read_to_string(format!("{released}/{file}")).unwrap();
         // The configuration has relative paths.
         for name in ["snapshot", "services.json"] {
             text = text.replace(&format!("{name:?}"), &format!("{:?}", scratch.path(name)));
@@ -68,8 +71,74 @@ fn state_and_drained_services_of_faf300c_are_restored() {
     }
 }
 
+/// Starts `n1` in a copy of the files that version 0.1.3 had written when it was killed.
+fn start_from_the_files_of_0_1_3(scratch: &Scratch) -> Agent {
+    let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/f966fa3");
+    for file in ["agent.json", "services.json", "snapshot.store"] {
+        fs::copy(format!("{released}/{file}"), scratch.path(file)).unwrap();
+    }
+    // Keep the restored members away from any agent on this machine.
+    let ip = fresh_ip();
+    let snapshot = include_str!("../released/f966fa3/snapshot")
+        .replace("127.0.0.1:", &format!("{ip}:"))
+        .replace("127.0.0.2:", &format!("{}:", fresh_ip()));
+    scratch.write("snapshot", &snapshot);
+
+    // The configuration and its handler have relative paths.
+    let rpc_addr = format!("{ip}:7373");
+    let process = Process::of(
+        Command::new(Which::Ours.program())
+            .args(["agent", "-node", "n1", "-config-file", "agent.json"])
+            .args(["-bind", &ip.to_string(), "-rpc-addr", &rpc_addr])
+            .current_dir(scratch.path("")),
+    );
+    process.wait_for("Log data will now stream in");
+    Agent {
+        process,
+        ip,
+        rpc_addr,
+    }
+}
+
 #[test]
-fn a_config_serialised_by_d0ac3ab_loads_with_defaults_for_newer_fields() {
+fn keys_bans_services_and_waiting_events_of_0_1_3_are_restored() {
+    let scratch = Scratch::new("f966fa3");
+    let agent = start_from_the_files_of_0_1_3(&scratch);
+    let ask = |command, args: &[&str]| stdout(&agent.run(Which::Ours, command, args));
+
+    agent.wait_for_members(&[("n1", "alive"), ("n2", "failed")]);
+    for (key, value) in [
+        ("config/max", "10\n"),
+        ("motd", "grüß dich\n"),
+        ("theirs", "yes\n"),
+        ("load", "0.4\n"),
+        ("gone", ""),
+    ] {
+        assert_eq!(ask("state", &["-get", key]), value, "{key}");
+    }
+    assert!(ask("ban", &["-list"]).contains("stray"));
+    // Whether `blue` is up depends on today's date, because its heartbeat expires.
+    for words in [["web", "out", "upgrade"], ["api", ":9000", "blue"]] {
+        eventually(words[0], || {
+            let listed = ask("service", &["-detailed"]);
+            let has_all = |line: &str| words.iter().all(|word| line.contains(word));
+            listed.lines().any(has_all).then_some(()).ok_or(listed)
+        });
+    }
+
+    // The first of three events was running, and is not repeated.
+    agent
+        .process
+        .wait_for("was interrupted on 'user-event: job' of time 1");
+    eventually("the waiting events", || {
+        let ran = fs::read_to_string(scratch.path("ran")).unwrap_or_default();
+        (ran == "second\nthird\n").then_some(()).ok_or(ran)
+    });
+    assert!(!fs::exists(scratch.path("snapshot.store.damaged")).unwrap());
+}
+
+#[test]
+fn a_config_serialised_by_0_1_0_loads_with_defaults_for_newer_fields() {
     let loaded: Config = serde_json::from_str(include_str!("../released/config.json")).unwrap();
     let (probe_interval, default) = (Config::wan().probe_interval, Config::lan());
     assert_eq!(loaded.probe_interval, probe_interval);

@@ -7,6 +7,7 @@ mod command_line;
 mod explore;
 mod live;
 mod postmortem;
+mod released;
 mod replay;
 mod results;
 mod support;
