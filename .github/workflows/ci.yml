@@ -82,6 +82,18 @@ jobs:
           name: fault-run
           path: target/serf-faults-*
 
+  large-cluster:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo build --locked -p serf --bin serf
+      # The namespaces share the kernel's neighbour table, which fits only 32 of them by default.
+      - run: sudo sysctl net.ipv4.neigh.default.gc_thresh2=4096 net.ipv4.neigh.default.gc_thresh3=8192
+      - name: Run enough real agents for batches through ten faults
+        run: sudo tests/faults/run.py target/debug/serf --seed "$GITHUB_RUN_NUMBER" --agents 40 --faults 10 --out target
+
   explore:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest

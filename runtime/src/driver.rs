@@ -497,6 +497,7 @@ impl Driver {
             alive: self.node.alive_count(),
             failed,
             left,
+            dissemination: self.node.dissemination(),
             queues: self.node.queues(),
             member_time: self.node.member_time(),
             event_time: self.node.event_time(),

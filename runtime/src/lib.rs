@@ -84,6 +84,7 @@ pub use serf_core::{
     Versions,
 };
 pub use serf_core::{ClusterState, ClusterValue, NodeState, StateBatch, StateScope, StateValue};
+pub use serf_core::{Dissemination, GossipReason};
 pub use serf_core::{Exclusion, QueryFilters, Request, UnknownWires, Wire, Wires, tags};
 pub use state::{StateChange, StateChanges, StateSnapshot, States};
 pub use stats::{SocketCounters, Stats};

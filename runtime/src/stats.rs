@@ -1,7 +1,7 @@
 //! Statistics of a running node.
 
 use crate::files::{SnapshotStatus, StoreStatus};
-use serf_core::{Counters, LamportTime, QueueReport};
+use serf_core::{Counters, Dissemination, LamportTime, QueueReport};
 
 /// A snapshot of a node's statistics, returned by [`Handle::stats`](crate::Handle::stats).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub struct Stats {
     pub failed: usize,
     /// Members that left or are leaving.
     pub left: usize,
+    /// How the node spreads membership updates.
+    pub dissemination: Dissemination,
     /// The state of the broadcast queues.
     pub queues: QueueReport,
     /// The Lamport time of the next join or leave.

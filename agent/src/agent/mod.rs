@@ -3,6 +3,7 @@
 pub(crate) mod accepted;
 pub(crate) mod announcer;
 pub(crate) mod applied;
+pub(crate) mod dissemination;
 pub(crate) mod events;
 pub(crate) mod health;
 pub(crate) mod join;

@@ -16,7 +16,7 @@ use super::source::{Loaded, Source, bind_addr, host_name, read_keyring};
 use super::{catalogue, http, network, node, reaper, supervisor};
 use crate::agent::announcer::Announcer;
 use crate::agent::state::configure_state;
-use crate::agent::{Agent, NODE_EVENTS_KEPT, events, join, key_age, pings, storage};
+use crate::agent::{Agent, NODE_EVENTS_KEPT, dissemination, events, join, key_age, pings, storage};
 use crate::config::Join;
 use crate::demo::Demo;
 use crate::handler::Handlers;
@@ -167,6 +167,7 @@ async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<Started, Stri
     }
     if settings.keyring.is_some() || settings.keyring_file.is_some() {
         tokio::spawn(key_age::watch(Arc::clone(&agent)));
+        tokio::spawn(dissemination::watch(Arc::clone(&agent)));
     }
     tokio::spawn(reaper::run());
     let pushes_metrics = settings.statsd_addr.is_some() || settings.statsite_addr.is_some();

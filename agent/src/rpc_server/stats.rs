@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serf_core::Member;
+use serf_core::{Dissemination, GossipReason, Member};
 use serf_tokio::Stopped;
 
 use crate::agent::Agent;
@@ -74,6 +74,17 @@ impl Numbers {
         if self.has_coordinate {
             let resets = node.coordinate_resets.to_string();
             serf.insert("coordinate_resets".to_owned(), resets);
+        }
+        // A small cluster has neither key, so that its output equals that of HashiCorp's agent.
+        match &node.dissemination {
+            Dissemination::Gossip(GossipReason::SmallCluster) => {}
+            Dissemination::Gossip(reason) => {
+                serf.insert("gossip_fallback".to_owned(), reason.as_str().to_owned());
+            }
+            Dissemination::Batches { root } => {
+                serf.insert("root".to_owned(), root.to_string());
+            }
+            _ => {}
         }
         let mut agent = section(&[("name", &local.name())]);
         if let Some(cluster) = self.signature_cluster {

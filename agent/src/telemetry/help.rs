@@ -32,6 +32,10 @@ pub(super) fn help(name: &str) -> &'static str {
         "template_failing" => "Whether a template is failing (1) or its file is up to date (0).",
         "service_check" => "Duration of the health checks of an instance of this agent.",
         "service_check_failures" => "Failed health checks of an instance of this agent.",
+        "root_info" => {
+            "Always 1, with the member that broadcasts a large cluster's updates as a label."
+        }
+        "gossip_fallback" => "1 while a large cluster gossips its membership updates, by reason.",
         "build_info" => "Always 1, with this agent's version as a label.",
         "start_time_seconds" => "When this agent started, in seconds since 1970.",
         "ready" => "Whether /readyz passes (1).",

@@ -247,6 +247,7 @@ impl Telemetry {
                 counter("queue_displaced", label, stats.displaced),
             ]);
         }
+        readings.extend(status::of_dissemination(&node.dissemination));
         readings.extend(self.dns.get().into_iter().flat_map(|it| it.read()));
         readings.extend(self.state.get().into_iter().flat_map(StateUsage::read));
         let own = lock(&self.own);

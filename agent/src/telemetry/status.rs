@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use serf_core::{ClusterState, Config, Name};
+use serf_core::{ClusterState, Config, Dissemination, GossipReason, Name};
 use serf_tokio::States;
 
 use super::{Reading, Value, gauge};
@@ -20,6 +20,20 @@ pub(crate) fn of_process(started: SystemTime) -> [Reading; 2] {
             Value::Gauge(seconds.as_secs_f64()),
         ),
     ]
+}
+
+/// Returns the root of a large cluster, or the reason why it has none.
+pub(super) fn of_dissemination(dissemination: &Dissemination) -> Option<Reading> {
+    match dissemination {
+        Dissemination::Gossip(GossipReason::SmallCluster) => None,
+        Dissemination::Gossip(reason) => Some(gauge(
+            "gossip_fallback",
+            Some(("reason", reason.as_str())),
+            true,
+        )),
+        Dissemination::Batches { root } => Some(gauge("root_info", Some(("member", root)), true)),
+        _ => None,
+    }
 }
 
 /// Returns the readiness, and a gauge for each reason and warning of `/healthz`.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use crate::support::{Agent, Process, Scratch, Which, eventually};
+use crate::support::{Agent, Process, Scratch, Which, eventually, stdout};
 use rmpv::Value;
 use serf_core::Tags;
 
@@ -81,4 +81,18 @@ fn whoever_sets_tags_does_not_wait_for_members_that_do_not_answer() {
         &["tags", "-rpc-addr", &agent.rpc_addr, "-set=a=b"],
     );
     assert_eq!(set.exit_code(), Some(0));
+}
+
+#[test]
+fn a_large_cluster_shows_why_it_falls_back_to_gossip() {
+    let agent = Agent::start(Which::Ours, "alpha", &[]);
+    announce(&agent, 500, &Tags::new());
+    let info = stdout(&agent.run(Which::Ours, "info", &[]));
+    assert!(
+        info.contains("gossip_fallback = unsupported_by_members"),
+        "{info}"
+    );
+    agent
+        .process
+        .wait_for("Membership updates fall back to gossip, because more than one member in 16");
 }
