@@ -38,7 +38,8 @@ pub struct Incident {
     pub believed_at: f64,
     /// When it refuted, if it did.
     pub refuted_at: Option<f64>,
-    /// When the last node stopped listing it as failed.
+    /// When the last node stopped listing it as failed, which it also does by
+    /// [reaping](super::Chronicle::forgotten) it.
     pub over_at: Option<f64>,
 }
 
@@ -261,6 +262,27 @@ impl Incidents {
             over_at: None,
         });
         Some(excuse)
+    }
+
+    /// Describes a verdict on a running member, with the first suspicion and the faults at that time.
+    pub(super) fn explain(&self, seen: &Observation<'_>, change: &MemberEvent) -> String {
+        let (world, name) = (seen.world, change.member.name());
+        let verdict = format!("{} marked {name} as failed", world.name(seen.node));
+        let Some(member) = world.index_of(name) else {
+            return verdict;
+        };
+        let rounds = self.suspected.get(&member);
+        let suspicion = rounds.and_then(|rounds| rounds.get(&change.member.incarnation()));
+        match suspicion.and_then(|it| it.accusations.first()) {
+            Some(Accusation { by, at, fault, .. }) => format!(
+                "{verdict}, after {} had suspected it at {at:.3} s, when {fault}",
+                world.name(*by)
+            ),
+            None => {
+                let (_, fault) = self.fault(world, seen.at, seen.node, member);
+                format!("{verdict}, when {fault}")
+            }
+        }
     }
 
     /// Records that a node refuted a suspicion or failure.

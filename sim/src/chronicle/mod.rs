@@ -3,6 +3,7 @@
 //! A [`Chronicle`] is a [`Check`] that never fails. It keeps a bounded number of samples, events
 //! and incidents, plus a bit per affected pair of nodes, so it scales to 10,000 nodes.
 
+mod absences;
 mod incidents;
 mod ripples;
 mod samples;
@@ -16,6 +17,7 @@ use serf_core::{Event, Instant, MemberEvent, MemberEventKind};
 use crate::hosts::State;
 use crate::world::{Check, NetworkChange, Observation, Tally, Wants, What, World};
 
+pub use absences::Forgotten;
 pub use incidents::{Accusation, Excuse, Incident};
 #[doc(hidden)]
 pub use ripples::UpdateKind as News;
@@ -25,6 +27,7 @@ pub use spread::Spread;
 pub use tracer::Tracer;
 pub(crate) use tracer::cause;
 
+use absences::Absences;
 use samples::Samples;
 use spread::Spreads;
 pub(crate) use verdicts::Verdicts;
@@ -34,6 +37,7 @@ pub(crate) use verdicts::Verdicts;
 pub struct Chronicle {
     samples: Samples,
     verdicts: Verdicts,
+    absences: Absences,
     spreads: Spreads,
     cuts: Vec<(f64, Option<f64>)>,
     /// A histogram of detection times per crash and node, in tenths of a second.
@@ -70,6 +74,15 @@ impl Chronicle {
     #[must_use]
     pub fn incidents(&self) -> Vec<&Incident> {
         self.verdicts.incidents.all()
+    }
+
+    /// Returns the period in which nodes had reaped the member of an incident, if the incident led to
+    /// one. Its `over_at` is then no recovery.
+    #[must_use]
+    pub fn forgotten(&self, incident: &Incident) -> Option<Forgotten> {
+        let periods = self.absences.periods(incident.node).iter();
+        let during = incident.declared_at..=incident.over_at.unwrap_or(f64::INFINITY);
+        periods.copied().find(|it| during.contains(&it.at))
     }
 
     /// Returns the number of incidents by cause.
@@ -137,6 +150,7 @@ impl Check for Chronicle {
         let node = seen.node;
         let world = seen.world;
         self.verdicts.observe(seen);
+        self.absences.observe(seen);
         match seen.what {
             What::Sent { ltime, name, .. } => self.spreads.sent(world, node, ltime, name),
             What::Event(Event::User(event)) => {
@@ -153,8 +167,9 @@ impl Check for Chronicle {
 
     fn sample(&mut self, world: &World) {
         self.verdicts.share();
+        self.absences.views.rows.share();
         if self.samples.due(world.now()) {
-            self.samples.take(world, &mut self.verdicts.views);
+            self.samples.take(world, &mut self.absences.views);
         }
     }
 

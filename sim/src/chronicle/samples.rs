@@ -31,7 +31,8 @@ pub struct Sample {
     pub observers: Vec<f32>,
 }
 
-/// The mean fraction of running nodes that list a cell's members as failed.
+/// The mean fraction of running nodes that list a cell's members as failed, or have reaped them while
+/// they ran.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Cell {
     /// The part for members that are down, paused or have left.

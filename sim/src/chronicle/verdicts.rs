@@ -9,7 +9,7 @@ use crate::world::{NetworkChange, Observation, Operation, What};
 /// Tracks failure verdicts. The counts depend only on the observations.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Verdicts {
-    pub(super) views: FailureViews,
+    views: FailureViews,
     pub(super) incidents: Incidents,
 }
 
@@ -70,6 +70,14 @@ impl Verdicts {
             self.incidents.close(member);
         }
         self.incidents.failed(seen, member, change, holders)
+    }
+
+    /// Describes the incident that this observation has started: who marked whom as failed, and why.
+    pub(crate) fn explain(&self, seen: &Observation<'_>) -> String {
+        let What::Event(Event::Member(change)) = seen.what else {
+            return String::new();
+        };
+        self.incidents.explain(seen, change)
     }
 
     /// Makes equal views share their memory.

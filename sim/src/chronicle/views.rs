@@ -38,6 +38,10 @@ impl FailureViews {
         }
     }
 
+    pub(super) fn has(&self, observer: usize, member: usize) -> bool {
+        self.rows.get(observer, member / 16) & (1 << (member % 16)) != 0
+    }
+
     /// Clears the view of a node that has stopped.
     pub(super) fn forget(&mut self, observer: usize) {
         for word in 0..self.about.len().div_ceil(16) {

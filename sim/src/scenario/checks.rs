@@ -2,6 +2,8 @@
 
 use super::Trial;
 use super::coverage::{Coverage, Marks};
+use super::detection::Detection;
+use super::marked::Marked;
 use crate::Builder;
 use crate::check::{
     Admission, Backpressure, Calm, Check, ClockSkew, ClusterKeys, Commands, Coordinates, Delivery,
@@ -21,6 +23,12 @@ impl Trial {
             builder = builder
                 .without(FalseFailures::default().name())
                 .check(strict);
+        }
+        if let Some(most) = self.taken_for_failed {
+            builder = builder.check(Marked::at_most(most));
+        }
+        if let Some(bound) = self.expect.detected_within {
+            builder = builder.check(Detection::within(bound.0));
         }
         let delivered = self.expect.delivered_to_all_within;
         let caught_up = self.expect.caught_up_within;

@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
-use serf_core::Outcome;
+use serf_core::{KeyReport, Outcome};
 
+use super::detection::Detection;
+use super::marked::Marked;
 use super::run::WRONG_VIEWS;
 use super::{Report, Span, Standard, Trial, quantile};
 use crate::Failure;
 use crate::check::Freshness;
+use crate::hosts::State;
 use crate::world::{Truth, World};
 
 pub(super) const ONE_CLUSTER: &str = "nodes that can reach each other are one cluster in the end";
@@ -40,7 +43,28 @@ impl Trial {
             .then(|| format!("there are {count} clusters with no address of each other: {listed}"))
     }
 
+    /// Returns the first violation of an expectation that lets the run go on.
+    fn first_violation(&self, world: &World, report: &Report) -> Option<Failure> {
+        let marked = self.taken_for_failed.and_then(|most| {
+            let (at, found) = world.find_check::<Marked>()?.violation()?;
+            let expected = format!("at most {most} running nodes are taken for failed");
+            let failure = world.failure(&expected, found);
+            Some(Failure { at, ..failure })
+        });
+        let late = self.expect.detected_within.and_then(|bound| {
+            let (at, mut found) = world.find_check::<Detection>()?.violation()?;
+            let slowest = quantile(&report.noticed_last, 1.0);
+            if let Some(slowest) = slowest.filter(|&it| it > bound.0.as_secs_f64()) {
+                found += &format!("; the slowest detection took {slowest:.3} s");
+            }
+            let failure = world.failure(&format!("crashes are noticed within {bound}"), found);
+            Some(Failure { at, ..failure })
+        });
+        marked.into_iter().chain(late).min_by_key(|it| it.at)
+    }
+
     pub(super) fn judge(&self, world: &World, report: &Report) -> Result<(), Failure> {
+        self.first_violation(world, report).map_or(Ok(()), Err)?;
         let (expect, count) = (&self.expect, |what| report.tally(what).unwrap_or(0));
         let fail = |expected: &str, found: String| Err(world.failure(expected, found));
         if count(WRONG_VIEWS) > 0
@@ -60,29 +84,26 @@ impl Trial {
         let sent = report.bytes_per_node_per_second;
         if let Some(limit) = expect.most_bytes(report.nodes).filter(|&it| sent > it) {
             let expected = format!("a node sends {limit:.0} bytes per second at most");
-            return fail(&expected, format!("it sent {sent:.0} on average"));
+            let busiest = (0..world.len()).max_by_key(|&it| world.usage(it).bytes_sent());
+            let busiest = world.name(busiest.unwrap_or(0));
+            let found = format!("it sent {sent:.0} on average, and {busiest} sent the most");
+            return fail(&expected, found);
         }
         let down = world.len() - world.running().count();
         if let Some(expected) = expect.down_at_end.filter(|&it| it != down) {
             let expected = format!("{expected} nodes do not run at the end");
-            return fail(&expected, format!("{down} do not"));
-        }
-        let taken = count("running nodes taken for failed");
-        if let Some(most) = self.taken_for_failed.filter(|&it| taken > it) {
-            let expected = format!("at most {most} running nodes are taken for failed");
-            return fail(&expected, format!("{taken} were"));
-        }
-        let slowest = Duration::from_secs_f64(quantile(&report.noticed_last, 1.0).unwrap_or(0.0));
-        if let Some(bound) = expect.detected_within.filter(|it| slowest > it.0) {
-            let expected = format!("crashes are noticed within {bound}");
-            return fail(&expected, format!("one took {slowest:?}"));
+            let stopped = (0..world.len()).filter(|&it| world.state(it) != State::Running);
+            let names = listed(stopped.map(|it| world.name(it)));
+            return fail(&expected, format!("{down} do not: {names}"));
         }
         let mut key_operations = 0;
-        for (_, outcome) in world.hosts.iter().flat_map(|host| &host.outcomes) {
-            if let (true, Outcome::Keys(it)) = (expect.keys_done_by_all, outcome) {
+        for node in (0..world.len()).filter(|_| expect.keys_done_by_all) {
+            for (_, outcome) in &world.hosts[node].outcomes {
+                let Outcome::Keys(it) = outcome else { continue };
                 key_operations += 1;
                 if !it.is_complete() {
-                    return fail("key operations are done by all members", format!("{it:?}"));
+                    let found = format!("{} began one: {}", world.name(node), incomplete(it));
+                    return fail("key operations are done by all members", found);
                 }
             }
         }
@@ -109,5 +130,28 @@ impl Trial {
         let found = "none could be judged: that needs healthy, connected nodes, an unchanged network, \
                      and a deadline before the end of the run";
         fail(&format!("there are {subject}"), found.to_owned())
+    }
+}
+
+/// Describes why a key operation is incomplete.
+fn incomplete(report: &KeyReport) -> String {
+    let errors = report.failed.iter();
+    let errors = errors.map(|(name, error)| format!("{name} ({error})"));
+    format!(
+        "{} of {} members answered; it failed at {}; silent: {}",
+        report.responses,
+        report.expected,
+        listed(errors),
+        listed(report.silent.iter())
+    )
+}
+
+/// Names the first few items.
+fn listed(mut items: impl Iterator<Item: ToString>) -> String {
+    let named = Vec::from_iter(items.by_ref().take(5).map(|it| it.to_string()));
+    match items.count() {
+        _ if named.is_empty() => "none".to_owned(),
+        0 => named.join(", "),
+        more => format!("{}, and {more} more", named.join(", ")),
     }
 }

@@ -34,6 +34,7 @@ mod checks;
 mod cluster;
 mod coverage;
 mod deployment;
+mod detection;
 mod draw;
 mod effect;
 mod expect;
@@ -46,6 +47,8 @@ mod judge;
 mod keys;
 mod live;
 mod load;
+mod marked;
+mod mistakes;
 mod network;
 mod nodes;
 mod overrides;
@@ -59,6 +62,7 @@ mod required;
 mod run;
 mod settings;
 mod shrink;
+mod size;
 mod trial;
 mod value;
 mod variant;
@@ -211,25 +215,6 @@ impl Scenario {
         payload::validate(self, params)?;
         effect::validate(self)
     }
-}
-
-/// Converts a parser error, and replaces Rust's numeric type names with plain words.
-fn not_toml(error: toml::de::Error) -> Invalid {
-    let kinds = [
-        ("expected usize", "expected a whole number from 0 up"),
-        ("expected u64", "expected a whole number from 0 up"),
-        (
-            "expected u32",
-            "expected a whole number from 0 to 4294967295",
-        ),
-        ("expected u8", "expected a whole number from 0 to 255"),
-        ("expected i32", "expected a whole number"),
-        ("expected f64", "expected a number"),
-    ];
-    let text = kinds.iter().fold(error.to_string(), |text, (kind, words)| {
-        text.replace(kind, words)
-    });
-    Invalid(text)
 }
 
 #[cfg(test)]

@@ -172,6 +172,7 @@ impl Network {
         let of = (0u16..)
             .zip(&places.nodes)
             .flat_map(|(region, part)| std::iter::repeat_n(region, part.of(count)))
+            .take(super::Cluster::MOST)
             .collect();
         let rows = places.distances.iter();
         let distances: Vec<Vec<_>> = rows

@@ -9,9 +9,10 @@ use toml::de::{DeArray, DeTable, DeValue, Error, ValueDeserializer};
 use super::admission::Rule;
 use super::deployment::Deployment;
 use super::host_fault::{HostFault, HostFaultKind};
+use super::mistakes::{check_forms, in_words};
 use super::settings::MoreSettings;
 use super::workload::Options;
-use super::{Invalid, Scenario, Trial, Workload, not_toml};
+use super::{Invalid, Scenario, Trial, Workload};
 
 /// A key of the `expect` table that [`Expect`](super::Expect) has no field for.
 const TAKEN_FOR_FAILED: &str = "taken_for_failed";
@@ -30,6 +31,7 @@ pub(super) fn parse(text: &str, overrides: &[(&str, &str)]) -> Result<Trial, Inv
     for (key, value) in overrides {
         set(root.get_mut(), key, value)?;
     }
+    check_forms(&root, read)?;
     read(root).map_err(|mut error| {
         // Show the source location only for errors that also occur without the overrides.
         match overrides.is_empty() {
@@ -40,7 +42,7 @@ pub(super) fn parse(text: &str, overrides: &[(&str, &str)]) -> Result<Trial, Inv
                 }
             }
         }
-        not_toml(error)
+        in_words(&error)
     })
 }
 
@@ -162,7 +164,7 @@ fn no_toml(text: &str, error: Error) -> Invalid {
                 "plain spaces, and quotes like \" there",
             )
         }
-        None => not_toml(error),
+        None => in_words(&error),
     }
 }
 

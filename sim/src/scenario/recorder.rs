@@ -1,11 +1,12 @@
-//! Records crash detection times.
+//! Records crash detection times, and the running nodes that peers forget.
 
 use std::time::Duration;
 
-use serf_core::{Event, Instant, MemberEventKind};
+use serf_core::{Event, Instant, MemberEventKind, Status};
 
 use crate::check::{Check, Observation, Tally, What, describe};
 use crate::hosts::State;
+use crate::node_set::NodeSet;
 use crate::rows::grown;
 
 /// Records crash detection times. It never fails.
@@ -13,6 +14,8 @@ use crate::rows::grown;
 pub struct Recorder {
     /// By node, oldest first.
     crashes: Vec<Vec<Noticed>>,
+    /// The nodes that a peer reaped as failed while they ran.
+    forgotten: NodeSet,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -37,10 +40,17 @@ impl Check for Recorder {
         let What::Event(Event::Member(change)) = seen.what else {
             return Ok(());
         };
+        let world = seen.world;
+        if change.kind == MemberEventKind::Reap
+            && change.member.status() == Status::Failed
+            && let Some(node) = world.index_of(change.member.name())
+            && world.hosts[node].is_up()
+        {
+            self.forgotten.insert(node);
+        }
         if change.kind != MemberEventKind::Failed {
             return Ok(());
         }
-        let world = seen.world;
         let node = world.index_of(change.member.name());
         if let Some(node) = node.filter(|node| world.state(*node) == State::Down) {
             let crashed = world.hosts[node].ended;
@@ -64,6 +74,7 @@ impl Check for Recorder {
         vec![
             ("crashes noticed", self.detections().count() as u64),
             ("times they were", by),
+            ("running nodes forgotten", self.forgotten.len() as u64),
         ]
     }
 }

@@ -154,9 +154,10 @@ pub const TAIL: [(&str, f64); 5] = [
 ];
 
 /// The counters that are shown among the statistics.
-const COUNTED: [&str; 9] = [
+const COUNTED: [&str; 10] = [
     "seconds in which views were wrong again",
     "running nodes taken for failed",
+    "running nodes forgotten",
     "false failures",
     "taken for failed for no known reason",
     "events that did not reach everybody",

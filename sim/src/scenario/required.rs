@@ -74,7 +74,11 @@ impl Trial {
         }
         if expect.no_false_failure {
             let what = "no healthy, reachable node is marked as failed";
-            add(what, &count("false failures"));
+            let found = match count("running nodes taken for failed") {
+                0 => "none was".to_owned(),
+                others => format!("none was, but {others} paused, slow or unreachable ones were"),
+            };
+            add(what, &found);
         }
         if let Some(bound) = self.taken_for_failed {
             let what = format!("at most {bound} running nodes are taken for failed");

@@ -20,37 +20,91 @@ pub struct Shrunk {
 
 /// Minimises a failing scenario, calling `fails` at most `limit` times.
 ///
-/// It removes faults, work, nodes, time and settings. It avoids candidates that would fail
-/// trivially: expectations keep enough time, leaves can complete, and moved nodes can reclaim their
-/// names.
+/// It removes faults, work, nodes, time and settings. It keeps the causes of the failure: if the
+/// original passes without one of its settings or network properties, without its groups or without its
+/// faults, then so does the result. It also avoids candidates that would fail trivially: expectations
+/// keep enough time, leaves can complete, and moved nodes can reclaim their names.
 pub fn shrink(
     scenario: &Scenario,
     limit: usize,
     fails: &mut dyn FnMut(&Scenario) -> bool,
 ) -> Shrunk {
+    let mut tries = Tries {
+        fails,
+        tried: 0,
+        limit,
+    };
     let mut best = scenario.clone();
-    let mut tried = 0;
-    loop {
-        let mut smaller = None;
-        for candidate in candidates(&best) {
-            if tried >= limit {
-                break;
-            }
-            tried += 1;
-            if candidate.validate().is_ok() && fails(&candidate) {
-                smaller = Some(candidate);
-                break;
-            }
+    let mut causes = Cause::all(scenario);
+    causes.retain(|cause| tries.fails(&cause.removed_from(scenario)) == Some(false));
+    while let Some(smaller) = candidates(&best)
+        .into_iter()
+        .find(|candidate| tries.fails_because(candidate, &causes))
+    {
+        best = smaller;
+    }
+    Shrunk {
+        scenario: best,
+        tried: tries.tried,
+    }
+}
+
+/// Runs candidates, up to a limit.
+struct Tries<'a> {
+    fails: &'a mut dyn FnMut(&Scenario) -> bool,
+    tried: usize,
+    limit: usize,
+}
+
+impl Tries<'_> {
+    /// Returns `None` if the scenario is invalid, or no try is left.
+    fn fails(&mut self, scenario: &Scenario) -> Option<bool> {
+        if self.tried >= self.limit {
+            return None;
         }
-        match smaller {
-            Some(found) => best = found,
-            None => {
-                return Shrunk {
-                    scenario: best,
-                    tried,
-                };
-            }
+        self.tried += 1;
+        scenario.validate().ok().map(|()| (self.fails)(scenario))
+    }
+
+    /// Returns `true` if the scenario fails, and needs each of the causes for that.
+    fn fails_because(&mut self, scenario: &Scenario, causes: &[Cause]) -> bool {
+        let mut others = causes.iter().map(|it| it.removed_from(scenario));
+        others.clone().all(|it| it != *scenario)
+            && self.fails(scenario) == Some(true)
+            && others.all(|it| it.validate().is_err() || self.fails(&it) == Some(false))
+    }
+}
+
+/// A part of a scenario that a failure can depend on.
+enum Cause {
+    Setting(String),
+    Network(String),
+    Groups,
+    Faults,
+}
+
+impl Cause {
+    fn all(scenario: &Scenario) -> Vec<Self> {
+        let settings = keys(&scenario.config).into_iter().map(Self::Setting);
+        let network = keys(&scenario.network).into_iter().map(Self::Network);
+        let groups = (!scenario.groups.is_empty()).then_some(Self::Groups);
+        let faults = (!scenario.faults.is_empty()).then_some(Self::Faults);
+        settings
+            .chain(network)
+            .chain(groups)
+            .chain(faults)
+            .collect()
+    }
+
+    fn removed_from(&self, scenario: &Scenario) -> Scenario {
+        let mut less = scenario.clone();
+        match self {
+            Self::Setting(key) => less.config = without(&scenario.config, key),
+            Self::Network(key) => less.network = without(&scenario.network, key),
+            Self::Groups => less.groups.clear(),
+            Self::Faults => less.faults.clear(),
         }
+        less
     }
 }
 
@@ -80,7 +134,9 @@ fn candidates(from: &Scenario) -> Vec<Scenario> {
     offer(&|it| it.network = Default::default());
     offer(&|it| it.config = Default::default());
     offer(&|it| it.cluster.cold = false);
-    offer_defaults(from, &mut offer);
+    for cause in Cause::all(from) {
+        offer(&|it| *it = cause.removed_from(from));
+    }
     for nth in 0..faults {
         offer(&|it| it.faults[nth].at = half(it.faults[nth].at));
         offer(&|it| it.faults[nth].lasts = it.faults[nth].lasts.map(half));
@@ -105,29 +161,21 @@ fn candidates(from: &Scenario) -> Vec<Scenario> {
 /// A callback that receives each reduction.
 type Offer<'a> = dyn FnMut(&dyn Fn(&mut Scenario)) + 'a;
 
-/// Offers to reset each setting and each network property to its default.
-fn offer_defaults(from: &Scenario, offer: &mut Offer<'_>) {
-    for config in without_each(&from.config) {
-        offer(&|it| it.config.clone_from(&config));
-    }
-    for network in without_each(&from.network) {
-        offer(&|it| it.network.clone_from(&network));
-    }
-}
-
-/// Returns one copy of `part` per key, with that key removed.
-fn without_each<T: Serialize + DeserializeOwned>(part: &T) -> Vec<T> {
+/// Returns the keys that are set in a table of the scenario.
+fn keys(part: &impl Serialize) -> Vec<String> {
     let text = toml::to_string(part).expect("every part is representable in TOML");
     let table = DeTable::parse(&text).expect("it was just written");
-    let (span, table) = (table.span(), table.into_inner());
+    table.get_ref().keys().map(ToString::to_string).collect()
+}
+
+/// Returns a table of the scenario with one key reset to its default.
+fn without<T: Serialize + DeserializeOwned>(part: &T, key: &str) -> T {
+    let text = toml::to_string(part).expect("every part is representable in TOML");
+    let mut table = DeTable::parse(&text).expect("it was just written");
+    table.get_mut().remove(key);
     // Each kind of deserialiser compiles its own copy of `T`'s code, so this is the parser's kind.
-    let without = |key| {
-        let mut less = table.clone();
-        less.remove(key);
-        let less = Spanned::new(span.clone(), DeValue::Table(less));
-        T::deserialize(ValueDeserializer::from(less)).ok()
-    };
-    table.keys().filter_map(without).collect()
+    let less = Spanned::new(table.span(), DeValue::Table(table.into_inner()));
+    T::deserialize(ValueDeserializer::from(less)).expect("every key has a default")
 }
 
 /// Offers to remove one node from one selection of a fault.

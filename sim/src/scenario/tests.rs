@@ -308,7 +308,7 @@ fn mistakes_about_groups_keys_queries_and_forgeries_are_named_too() {
         ),
         (
             refused("[[work]]\nevery = \"1s\""),
-            "work.0 is nothing, expected one of event, tags, query, join, leave, churn",
+            "work.0 is nothing, expected one of event, tags, query, join, leave, churn, state, message",
         ),
     ] {
         assert_eq!(said, wanted);

@@ -5,12 +5,15 @@ use std::ops::Deref;
 
 use serf_core::Params;
 
-use super::HostFault;
 use super::admission::Rule;
 use super::deployment::Deployment;
+use super::mistakes::with_all_kinds;
 use super::settings::MoreSettings;
 use super::variant::Variant;
-use super::{Invalid, Progress, Report, Scenario, Span, Workload, is_default, overrides};
+use super::{
+    Fault, HostFault, Invalid, Progress, Report, Scenario, Span, Workload, is_default, overrides,
+    size,
+};
 use crate::check::Check;
 use crate::world::World;
 
@@ -95,6 +98,7 @@ impl Trial {
             ));
         }
         let (params, nodes) = (trial.params()?, trial.cluster.nodes);
+        let in_file_order = trial.clone();
         let all = std::mem::take(&mut trial.workloads);
         let mut plain = trial.scenario.clone();
         for (nth, entry) in all.iter().enumerate() {
@@ -108,7 +112,9 @@ impl Trial {
         for (nth, variant) in trial.variants.iter().enumerate() {
             variant.validate(&format!("variant.{nth}"), &trial.cluster, &params)?;
         }
-        trial.sort_faults(&mut plain, &params)?;
+        let sorted = trial.sort_faults(&mut plain, &params);
+        sorted.map_err(with_all_kinds)?;
+        size::validate(&in_file_order)?;
         for (nth, entry) in all.into_iter().enumerate() {
             entry.try_query(&format!("work.{nth}"), nodes, &params)?;
             if is_default(&entry.options) {
@@ -145,6 +151,51 @@ impl Trial {
             }
         }
         Ok(())
+    }
+
+    /// Returns the top-level keys in which two scenarios differ, such as `cluster` or `config`. The
+    /// description and the default seed do not count, and `variant` counts as `config`.
+    #[must_use]
+    pub fn differences(&self, other: &Self) -> Vec<&'static str> {
+        macro_rules! differ {
+            ($($field:ident),*) => { $(self.$field != other.$field)||* };
+        }
+        let keys = [
+            ("lasts", differ!(lasts)),
+            ("cluster", differ!(cluster, region_tags)),
+            ("group", differ!(groups)),
+            ("deployment", differ!(deployment)),
+            ("admission", differ!(admission)),
+            ("config", differ!(config, settings, variants)),
+            ("network", differ!(network)),
+            ("fault", differ!(faults, host_faults)),
+            ("work", differ!(work, workloads)),
+            (
+                "expect",
+                differ!(expect, taken_for_failed, state_visible_within, audit),
+            ),
+            // Unlike the other expectations, it adds faults and work to the run.
+            ("expect.recovers", differ!(recovers)),
+        ];
+        keys.into_iter().filter(|it| it.1).map(|it| it.0).collect()
+    }
+
+    /// Describes the fault or work that makes a run longer than `lasts`, if there is one.
+    #[must_use]
+    pub fn overrun(&self) -> Option<String> {
+        let (end, lasts) = (self.calm_from(), self.lasts);
+        if end <= lasts.0 {
+            return None;
+        }
+        let ends_last = |it: &&Fault| it.end(self.cluster.nodes).unwrap_or(it.at.0) == end;
+        let cause = match self.faults.iter().find(ends_last) {
+            Some(fault) => format!("the fault `{}` at {}", fault.kind(), fault.at),
+            None => "the work that stops and starts nodes".to_owned(),
+        };
+        Some(format!(
+            "lasts is {lasts}, but {cause} ends at {}, so the run goes on until then",
+            Span(end)
+        ))
     }
 
     /// Returns the node settings that `[config]` describes.

@@ -31,7 +31,8 @@ fn false_positives_are_counted_and_can_be_bounded() {
 
     let bound = |most: u64| run(&format!("[expect]\ntaken_for_failed = {most}"));
     let wrong = bound(taken - 1).0.failure.expect("there was one more");
-    assert_eq!(wrong.found, format!("{taken} were"));
+    let total = format!("; {taken} in the whole run");
+    assert!(wrong.found.ends_with(&total), "{wrong:?}");
     let (held, trial) = bound(taken);
     assert!(held.held(), "{held}");
     let required = trial.required(&held);

@@ -1,0 +1,98 @@
+//! `expect.detected_within`: a deadline for noticing each crash.
+
+use std::time::Duration;
+
+use serf_core::{Event, Instant, MemberEventKind, Status};
+
+use crate::check::{Check, Observation, What, describe};
+use crate::hosts::State;
+use crate::rows::grown;
+use crate::world::World;
+
+/// Finds the first crash that a node notices late, or never. The run goes on, so that its report has
+/// all detection times.
+#[derive(Debug, Default)]
+pub(super) struct Detection {
+    bound: Duration,
+    /// For each node, the last crash whose deadline has been judged.
+    judged: Vec<Option<Instant>>,
+    first: Option<(Instant, String)>,
+}
+
+impl Detection {
+    pub(super) fn within(bound: Duration) -> Self {
+        Self {
+            bound,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the first deadline that was missed, and who missed it.
+    pub(super) fn violation(&self) -> Option<(Instant, String)> {
+        self.first.clone()
+    }
+
+    /// Returns when a node crashed, if it is still down after the deadline.
+    fn overdue(&self, world: &World, node: usize) -> Option<Instant> {
+        let host = &world.hosts[node];
+        let has_crashed = host.state == State::Down && host.starts > 0;
+        (has_crashed && host.ended + self.bound < world.now()).then_some(host.ended)
+    }
+
+    fn missed(&mut self, world: &World, observer: usize, node: usize) {
+        let crashed = world.hosts[node].ended;
+        let deadline = crashed + self.bound;
+        if self.first.as_ref().is_none_or(|it| deadline < it.0) {
+            let what = format!(
+                "{} went down at {:.3} s, and {} still listed it as alive",
+                world.name(node),
+                crashed.since(Instant::ZERO).as_secs_f64(),
+                world.name(observer)
+            );
+            self.first = Some((deadline, what));
+        }
+    }
+}
+
+/// Returns a healthy node that ran when `node` crashed, and still lists it as alive.
+fn unaware(world: &World, node: usize) -> Option<usize> {
+    let name = world.name(node);
+    // Another node may have taken the name over.
+    if world.index_of(name) != Some(node) {
+        return None;
+    }
+    world.running().find(|&observer| {
+        let host = &world.hosts[observer];
+        let member = world.node(observer).and_then(|it| it.member(name));
+        host.is_healthy()
+            && host.started <= world.hosts[node].ended
+            && member.is_some_and(|it| it.status() == Status::Alive)
+    })
+}
+
+impl Check for Detection {
+    describe!("crashes are noticed in time", EVENTS);
+
+    /// Finds the nodes that are late by less than the time between two samples, or were unhealthy.
+    fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
+        if let What::Event(Event::Member(change)) = seen.what
+            && change.kind == MemberEventKind::Failed
+            && let Some(node) = seen.world.index_of(change.member.name())
+            && self.overdue(seen.world, node).is_some()
+        {
+            self.missed(seen.world, seen.node, node);
+        }
+        Ok(())
+    }
+
+    fn sample(&mut self, world: &World) {
+        for node in 0..world.len() {
+            if let Some(crashed) = self.overdue(world, node)
+                && grown(&mut self.judged, node).replace(crashed) != Some(crashed)
+                && let Some(observer) = unaware(world, node)
+            {
+                self.missed(world, observer, node);
+            }
+        }
+    }
+}
