@@ -1,5 +1,6 @@
 //! `serf-sim bench`: times and costs at several cluster sizes.
 
+mod findings;
 mod load;
 mod membership;
 mod plot;
@@ -8,16 +9,20 @@ mod repair;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use serde_json::json;
 use serf_sim::scenario::{Cluster, Report, quantile};
 
-use crate::arguments::{count, pair};
+use crate::arguments::{bench_seeds, count, jobs, pair};
+use crate::distribution::percentile;
+use crate::gate::{self, Gate, Subject};
 use crate::lifeguard;
 use crate::page::{Samples, distributions};
 use crate::pool::{Limits, run_all};
-use crate::run::json;
 use crate::source::{check_writable, parse, write};
-use crate::table::{seconds, table};
+use crate::table::{TOO_FEW, seconds, table};
 use crate::{BadInput, Verdict};
+
+pub(crate) use findings::Findings;
 
 /// The benchmark to run.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -48,7 +53,7 @@ pub(crate) struct Args {
     #[arg(long, value_delimiter = ',')]
     pub(crate) nodes: Vec<usize>,
     /// Seeds per case (default: 20; lifeguard 3, load and membership 1, repair 5)
-    #[arg(long, value_parser = count)]
+    #[arg(long, value_parser = bench_seeds)]
     pub(crate) seeds: Option<usize>,
     /// Override a scenario key, such as `network.loss=0.1`; not for lifeguard
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = pair)]
@@ -58,7 +63,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     beside: Vec<(String, String)>,
     /// Simulations to run in parallel (default: one per core); not for membership
-    #[arg(long, value_parser = count)]
+    #[arg(long, value_parser = jobs)]
     pub(crate) jobs: Option<usize>,
     /// Has no effect: a simulation runs on one thread
     #[arg(long, hide = true, value_parser = count)]
@@ -66,6 +71,11 @@ pub(crate) struct Args {
     /// Print the results as JSON
     #[arg(long)]
     pub(crate) json: bool,
+    /// Write the result as JUnit XML to this file
+    #[arg(long, value_name = "FILE")]
+    junit: Option<String>,
+    #[command(flatten)]
+    gate: gate::Options,
     /// Write a plot to this file: SVG for load and membership, HTML otherwise
     #[arg(long, value_name = "FILE")]
     pub(crate) plot: Option<String>,
@@ -89,12 +99,21 @@ impl Args {
         }
     }
 
-    /// Prints the rows as JSON or as a table.
-    pub(crate) fn print<R: Serialize>(&self, rows: &[R], table: impl Fn(&[R]) -> String) {
-        match self.json {
-            true => outln!("{}", json(&rows)),
-            false => out!("{}", table(rows)),
-        }
+    /// Returns what a baseline must have measured too.
+    fn subject(&self) -> Subject {
+        let what = format!("{:?}", self.what).to_lowercase();
+        let sizes = Vec::from_iter(self.nodes.iter().map(usize::to_string)).join(",");
+        let name = match sizes.is_empty() {
+            true => format!("bench {what}"),
+            false => format!("bench {what} --nodes {sizes}"),
+        };
+        let options = match self.what {
+            What::Convergence | What::Detection | What::Partition => json!(self.beside),
+            What::Lifeguard => json!(self.grid),
+            What::Load | What::Repair => json!([self.beside, self.load]),
+            What::Membership => json!(self.cases),
+        };
+        Subject::generated(&name, &options.to_string(), &self.set)
     }
 
     fn beside_label(&self) -> Option<String> {
@@ -148,26 +167,40 @@ fault = [{ at = "1s", for = "60s", partition.side = "50%" }]
 expect.converged_within = "9m""#;
 
 pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
-    args.plot.as_deref().map_or(Ok(()), check_writable)?;
+    for path in args.plot.iter().chain(&args.junit) {
+        check_writable(path)?;
+    }
+    let gate = &args.gate.load(Some(args.subject()))?;
     let event: Measurement = ("event at the last node", |it| &it.delivered_after);
     let first: Measurement = ("noticed by the first node", |it| &it.noticed_first);
-    let last: Measurement = ("noticed by the last node", |it| &it.noticed_last);
+    let last: Measurement = ("noticed by the last node", |it| {
+        // Until the views agree, the last node has yet to notice.
+        match it.converged_after {
+            Some(_) => &it.noticed_last,
+            None => &[],
+        }
+    });
     let healed: Measurement = ("all views equal after the cut", |it| {
         it.converged_after.as_slice()
     });
     match args.what {
-        What::Convergence => times(args, EVENTS, &[event]),
-        What::Detection => times(args, CRASH, &[first, last]),
-        What::Partition => times(args, PARTITION, &[healed]),
-        What::Lifeguard => lifeguard::bench(args),
-        What::Load => load::bench(args),
-        What::Repair => repair::bench(args),
-        What::Membership => membership::bench(args),
+        What::Convergence => times(args, gate, EVENTS, &[event]),
+        What::Detection => times(args, gate, CRASH, &[first, last]),
+        What::Partition => times(args, gate, PARTITION, &[healed]),
+        What::Lifeguard => lifeguard::bench(args, gate),
+        What::Load => load::bench(args, gate),
+        What::Repair => repair::bench(args, gate),
+        What::Membership => membership::bench(args, gate),
     }
 }
 
 /// Runs a scenario at each size, and reports the percentiles of each measurement.
-fn times(args: &Args, toml: &str, measurements: &[Measurement]) -> Result<Verdict, BadInput> {
+fn times(
+    args: &Args,
+    gate: &Gate<'_>,
+    toml: &str,
+    measurements: &[Measurement],
+) -> Result<Verdict, BadInput> {
     let mut variants = vec![(None, &[][..])];
     variants.extend(args.beside_label().map(|it| (Some(it), &args.beside[..])));
     // Validate all scenarios before running any.
@@ -181,43 +214,54 @@ fn times(args: &Args, toml: &str, measurements: &[Measurement]) -> Result<Verdic
             scenarios.push((label, parse(&toml, &[&args.set, *keys, &size].concat())?));
         }
     }
-    let mut rows = Vec::new();
+    let (mut rows, mut findings) = (Vec::new(), Findings::default());
     for (beside, scenario) in scenarios {
-        let seeds = 0..args.seeds.unwrap_or(20) as u64;
-        let work: Vec<_> = seeds.map(|seed| (scenario.clone(), seed)).collect();
+        let with = beside
+            .as_ref()
+            .map_or(String::new(), |it| format!(" with {it}"));
+        let case = format!("{} nodes{with}", scenario.cluster.nodes);
+        let (seeds, limits) = (
+            args.seeds.unwrap_or(20) as u64,
+            Limits::new(args.jobs, None),
+        );
+        let job = |seed| Ok((scenario.clone(), seed));
         let mut reports = Vec::new();
-        let all = run_all(&work, Limits::new(args.jobs, None), |_, report| {
-            if let Some(wrong) = &report.failure {
-                errln!("seed {}: {}: {}", report.seed, wrong.expected, wrong.found);
-            }
+        let all = run_all(seeds, limits, job, |_, _, report| {
+            findings.check(&case, &report);
             reports.push(report);
-        });
+        })?;
         for &(what, samples) in measurements.iter().filter(|_| !reports.is_empty()) {
+            for report in &reports {
+                findings.measure(
+                    format!("{what}, {case} [s]"),
+                    quantile(samples(report), 0.5),
+                );
+            }
             let mut seconds: Vec<f64> = reports.iter().flat_map(samples).copied().collect();
             seconds.sort_by(f64::total_cmp);
-            let percentile = |&(name, share)| Some((name, quantile(&seconds, share)?));
+            let named = |&(name, share)| Some((name, quantile(&seconds, share)?));
             rows.push(Row {
                 nodes: scenario.cluster.nodes,
                 what,
                 beside: beside.clone(),
-                percentiles: PERCENTILES.iter().filter_map(percentile).collect(),
+                percentiles: PERCENTILES.iter().filter_map(named).collect(),
                 seconds,
                 failed: reports.iter().filter(|it| it.failure.is_some()).count(),
             });
         }
         if !all {
-            errln!("stopped early");
+            findings.stop_early();
             break;
         }
     }
-    args.print(&rows, percentiles);
+    let verdict = findings.conclude(args, gate, &rows, percentiles)?;
     if let Some(path) = &args.plot {
         write(path, &plot(&rows))?;
     }
-    Ok(Verdict::of(rows.iter().all(|row| row.failed == 0)))
+    Ok(verdict)
 }
 
-fn check_nodes(count: usize) -> Result<(), BadInput> {
+pub(crate) fn check_nodes(count: usize) -> Result<(), BadInput> {
     let most = Cluster::MOST;
     if !(2..=most).contains(&count) {
         return Err(BadInput(format!(
@@ -236,11 +280,15 @@ fn percentiles(rows: &[Row]) -> String {
             Some(set) => format!("{} with {set}", row.what),
             None => row.what.to_owned(),
         };
+        let what = match row.failed {
+            0 => what,
+            failed => format!("{what} ({failed} seeds FAILED)"),
+        };
         let mut line = vec![what, row.nodes.to_string(), row.seconds.len().to_string()];
-        line.extend(PERCENTILES.map(|(_, share)| seconds(quantile(&row.seconds, share))));
+        line.extend(PERCENTILES.map(|(_, share)| seconds(percentile(&row.seconds, share))));
         line
     };
-    table(heads, rows.iter().map(cells))
+    format!("{}{TOO_FEW}\n", table(heads, rows.iter().map(cells)))
 }
 
 /// Strips the table prefix from a `KEY=VALUE` setting, to fit a chart label.

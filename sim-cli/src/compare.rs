@@ -3,24 +3,28 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use serf_sim::scenario::{Report, TAIL, Trial};
+use serde::Serialize;
+use serf_sim::scenario::{Report, TAIL};
 
-use crate::arguments::{count, pair, seeds};
+use crate::arguments::{jobs, pair, seeds};
 use crate::distribution::{Distribution, Numbers, share};
+use crate::failure::Failed;
+use crate::gate::{Comparison, Measurements, Tolerances};
+use crate::junit::{self, Case};
+use crate::output::print_json;
 use crate::pool::{Limits, run_all};
 use crate::results::Results;
-use crate::run::announce_failure;
-use crate::source::Source;
+use crate::source::{Scenarios, Source, check_writable};
 use crate::stored::{Stored, any};
-use crate::table::{heading, optional, table};
-use crate::{BadInput, Verdict};
+use crate::table::{TOO_FEW, heading, optional, table};
+use crate::{BadInput, Verdict, interrupt};
 
 /// Compares two scenarios, or two results of `run --json` or `explore --json`
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// A scenario, or a file `*.json` with the result of `run --json` or `explore --json`
     a: String,
-    /// The scenario or result to compare it with
+    /// The scenario or result to compare it with. With --tolerance, the first is its baseline
     b: String,
     /// Override a key of the first scenario
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
@@ -35,15 +39,75 @@ pub(crate) struct Args {
     #[arg(long, value_name = "A..B", value_parser = seeds, default_value = "0..10")]
     seeds: Range<u64>,
     /// Simulations to run in parallel (default: one per core)
-    #[arg(long, value_parser = count)]
+    #[arg(long, value_parser = jobs)]
     jobs: Option<usize>,
+    #[command(flatten)]
+    tolerances: Tolerances,
+    /// Write the result as JUnit XML to this file
+    #[arg(long, value_name = "FILE")]
+    junit: Option<String>,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// The JSON output.
+#[derive(Serialize)]
+struct Outcome<'a> {
+    verdict: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    baseline: Option<&'a Comparison>,
+    a: &'a Side,
+    b: &'a Side,
 }
 
 pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
     // Validate both sides before running either.
     let a = given(args, &args.a, "--set-a", &args.set_a)?;
     let b = given(args, &args.b, "--set-b", &args.set_b)?;
-    let (a, b) = (a.side(args.jobs), b.side(args.jobs));
+    args.junit.as_deref().map_or(Ok(()), check_writable)?;
+    let (a, b) = (a.side(args)?, b.side(args)?);
+    let (before, now) = (Measurements::of(&a.numbers), Measurements::of(&b.numbers));
+    let is_gated = args.tolerances.are_given();
+    let comparison = is_gated.then(|| Comparison::of(&before, &now, &args.tolerances));
+    let comparison = comparison.transpose()?;
+
+    let (one, other) = (label(&args.a, &args.set_a), label(&args.b, &args.set_b));
+    let mut cases = vec![a.case(&one, is_gated), b.case(&other, is_gated)];
+    cases.extend(comparison.iter().flat_map(Comparison::cases));
+    let verdict = Verdict::of(cases.iter().all(Case::passed));
+    if interrupt::requested() {
+        let failure = Some("it was interrupted".to_owned());
+        cases.push(Case::of("the comparison is complete".to_owned(), failure));
+    }
+    let written = junit::save(args.junit.as_deref(), "compare", &cases);
+    if args.json {
+        print_json(&Outcome {
+            verdict: verdict.label(),
+            baseline: comparison.as_ref(),
+            a: &a,
+            b: &b,
+        });
+    } else {
+        outln!(
+            "{}{TOO_FEW}",
+            table(["", &one, &other, "change"], rows(&a, &b))
+        );
+        if !is_gated {
+            outln!("A change can be chance, and fails nothing. --tolerance 10% judges it.");
+        }
+    }
+    for failure in cases[..2].iter().filter_map(Case::message) {
+        errln!("{failure}");
+    }
+    if let Some(comparison) = &comparison {
+        comparison.print(args.json);
+    }
+    written.map(|()| verdict)
+}
+
+/// Returns the table of all statistics.
+fn rows(a: &Side, b: &Side) -> Vec<Vec<String>> {
     let mut rows = Vec::new();
     let faults = || {
         let both = a.numbers.fault_names().chain(b.numbers.fault_names());
@@ -77,17 +141,16 @@ pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
         format!("{} of {}", a.failed, a.runs),
         format!("{} of {}", b.failed, b.runs),
     ]);
-    let (one, other) = (label(&args.a, &args.set_a), label(&args.b, &args.set_b));
-    out!("{}", table(["", &one, &other, "change"], rows));
-    Ok(Verdict::of(a.failed + b.failed == 0))
+    rows
 }
 
 /// Returns the rows for one statistic: a single row if it is constant, otherwise its percentiles
 /// and the share of seeds in which it occurred.
 fn about(name: &str, one: (&Distribution, u64), other: (&Distribution, u64)) -> Vec<Vec<String>> {
     let varies = |it: &Distribution| it.quantile(0.0) != it.quantile(1.0);
-    let quantiles = |name, at| row(name, one.0.quantile(at), other.0.quantile(at));
-    if !varies(one.0) && !varies(other.0) {
+    let quantiles = |name, at| row(name, one.0.percentile(at), other.0.percentile(at));
+    let is_partial = |(of, seeds): (&Distribution, u64)| (1..seeds).contains(&of.seeds);
+    if !varies(one.0) && !varies(other.0) && !is_partial(one) && !is_partial(other) {
         return vec![quantiles(name.to_owned(), 0.5)];
     }
     let mut rows = Vec::from(TAIL.map(|(label, at)| match at == 0.5 {
@@ -123,8 +186,8 @@ fn label(name: &str, set: &[(String, String)]) -> String {
 /// One input of the comparison.
 enum Given {
     Result(Stored),
-    /// Scenarios with their seeds, and the arguments that name them.
-    Runs(Vec<(Trial, u64)>, String),
+    /// Scenarios, and the arguments that name them.
+    Runs(Scenarios, String),
 }
 
 /// Loads the scenario or result `name`, and applies `set`, the overrides of the flag `option`.
@@ -149,43 +212,56 @@ fn given(
         set: set.to_vec(),
     };
     let scenarios = source.load()?;
-    let runs = args.seeds.clone();
-    let runs = runs.map(|seed| Ok((scenarios.of(seed)?, seed)));
-    Ok(Given::Runs(
-        runs.collect::<Result<_, BadInput>>()?,
-        source.arguments(),
-    ))
+    scenarios.of(args.seeds.start)?;
+    Ok(Given::Runs(scenarios, source.arguments()))
 }
 
 /// The statistics of one side of the comparison.
+#[derive(Default, Serialize)]
 struct Side {
+    runs: u64,
+    failed: u64,
+    /// Whether it is a stored result that was interrupted, or lacks shards.
+    incomplete: bool,
     numbers: Numbers,
     /// The mean count of each fault per seed, for results that have no distributions.
+    #[serde(skip)]
     means: Option<BTreeMap<String, f64>>,
-    runs: usize,
-    failed: usize,
 }
 
 impl Side {
-    fn of(reports: &[Report]) -> Self {
-        Self {
-            numbers: Numbers::all(reports),
-            means: None,
-            runs: reports.len(),
-            failed: reports.iter().filter(|it| it.failure.is_some()).count(),
-        }
+    fn add(&mut self, report: &Report) {
+        self.numbers.add(report);
+        self.runs += 1;
+        self.failed += u64::from(report.failure.is_some());
+        self.incomplete |= report.stopped;
     }
 
     fn of_sweep(results: Results) -> Self {
         let runs = results.seeds.len();
         let mean = |(name, count): (&String, &u64)| (name.clone(), *count as f64 / runs as f64);
-        let partly = results.numbers.seeds < runs as u64;
+        let partly = results.numbers.seeds < runs;
         Self {
+            runs,
+            failed: results.failed(),
+            incomplete: !results.unfinished.is_empty() || !results.missing().is_empty(),
             means: partly.then(|| results.faults.iter().map(mean).collect()),
             numbers: results.numbers,
-            runs,
-            failed: results.failures.len(),
         }
+    }
+
+    fn case(&self, name: &str, must_be_complete: bool) -> Case {
+        let failure = if self.failed > 0 {
+            Some(format!(
+                "{name}: {} of {} runs failed",
+                self.failed, self.runs
+            ))
+        } else if self.incomplete && must_be_complete {
+            Some(format!("{name} was interrupted, or lacks shards"))
+        } else {
+            None
+        };
+        Case::of(name.to_owned(), failure)
     }
 
     /// Returns the mean fault counts, computed from the distributions if necessary.
@@ -197,21 +273,26 @@ impl Side {
 }
 
 impl Given {
-    fn side(self, jobs: Option<usize>) -> Side {
-        let (runs, arguments) = match self {
-            Self::Result(Stored::Run(report)) => return Side::of(&[*report]),
-            Self::Result(Stored::Sweep(results)) => return Side::of_sweep(*results),
-            Self::Runs(runs, arguments) => (runs, arguments),
-        };
-        let mut reports = Vec::new();
-        let all = run_all(&runs, Limits::new(jobs, None), |_, report| {
-            announce_failure(&report, &arguments);
-            reports.push(report);
-        });
-        if !all {
-            let (ran, wanted) = (reports.len(), runs.len());
-            errln!("stopped early: {ran} of {wanted} seeds run");
+    fn side(self, args: &Args) -> Result<Side, BadInput> {
+        let mut side = Side::default();
+        match self {
+            Self::Result(Stored::Run(report)) => side.add(&report),
+            Self::Result(Stored::Sweep(results)) => side = Side::of_sweep(*results),
+            Self::Runs(scenarios, arguments) => {
+                let Range { start, end } = args.seeds;
+                let job = |nth| Ok((scenarios.of(start + nth)?, start + nth));
+                let limits = Limits::new(args.jobs, None);
+                let all = run_all(end - start, limits, job, |_, trial, report| {
+                    if let Some(failed) = Failed::of(trial, &report, &arguments) {
+                        failed.announce();
+                    }
+                    side.add(&report);
+                })?;
+                if !all {
+                    errln!("stopped early: {} of {} seeds run", side.runs, end - start);
+                }
+            }
         }
-        Side::of(&reports)
+        Ok(side)
     }
 }

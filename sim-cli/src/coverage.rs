@@ -1,4 +1,13 @@
 //! The features and operations that a sweep has exercised.
+//!
+//! | Operation | Counts as judged when |
+//! |---|---|
+//! | event | every node that stayed up has delivered it or reported it as missed |
+//! | query | it has ended, and each addressed member has answered or is named as silent |
+//! | write | the copies of healthy nodes were compared after the settling time |
+//!
+//! The rest are operations whose node stopped, or that the guarantees exclude, such as keys on the
+//! memberlist wire format. Their order and uniqueness are still checked.
 
 use std::collections::BTreeMap;
 

@@ -3,29 +3,105 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serf_sim::scenario::{Report, TAIL};
+use serf_sim::scenario::{Report, TAIL, quantile};
 
-/// A mergeable histogram with a resolution of 0.001.
+use crate::table::rank;
+
+/// A count that a report has only if it is not zero.
+const REFUSED: &str = "events refused";
+
+/// A mergeable histogram. Whole numbers are exact. Others have three decimals and at most five digits,
+/// so that its size does not grow with the number of samples.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Distribution {
     /// The number of seeds in which the statistic occurred.
     pub(crate) seeds: u64,
     /// The count of each value, keyed by thousandths.
     sizes: BTreeMap<u64, u64>,
+    /// Absent in the results of earlier versions.
+    #[serde(default)]
+    sums: Sums,
+}
+
+/// The sums of values in millionths, which are too coarse in the histogram to compare short times.
+/// They are integers, so that they do not depend on the order of the seeds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Sums {
+    count: u64,
+    values: u128,
+    squares: u128,
+}
+
+impl Sums {
+    fn add(&mut self, value: f64, count: u64) {
+        let millionths = (value * 1e6).round() as u128;
+        let values = millionths.saturating_mul(count.into());
+        self.merge(Self {
+            count,
+            values,
+            squares: values.saturating_mul(millionths),
+        });
+    }
+
+    fn merge(&mut self, other: Self) {
+        self.count += other.count;
+        self.values = self.values.saturating_add(other.values);
+        self.squares = self.squares.saturating_add(other.squares);
+    }
+}
+
+/// The size, the mean and the standard deviation of a sample.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Sample {
+    pub(crate) count: u64,
+    pub(crate) mean: f64,
+    pub(crate) deviation: f64,
+}
+
+/// Returns a value's key in a histogram.
+fn bucket(value: f64) -> u64 {
+    let thousandths = (value * 1_000.0).round() as u64;
+    let unit = match value.fract() == 0.0 {
+        true => 1,
+        false => 10_u64.pow(thousandths.max(1).ilog10().saturating_sub(4)),
+    };
+    thousandths.saturating_add(unit / 2) / unit * unit
+}
+
+/// Returns `true` if so many samples say anything about a quantile: the 99th percentile of fewer than
+/// 100 is just their maximum.
+pub(crate) fn resolves(samples: u64, share: f64) -> bool {
+    share <= 0.5 || share >= 1.0 || samples >= (1.0 / (1.0 - share)).round() as u64
+}
+
+/// Returns a quantile of the values, if they resolve it.
+pub(crate) fn percentile(values: &[f64], share: f64) -> Option<f64> {
+    quantile(values, share).filter(|_| resolves(values.len() as u64, share))
 }
 
 impl Distribution {
     /// Adds the samples of one seed.
-    fn add(&mut self, happened: bool, numbers: &[f64]) {
+    pub(crate) fn add(&mut self, happened: bool, numbers: &[f64]) {
         self.seeds += u64::from(happened);
-        for number in numbers {
-            let thousandths = (number * 1_000.0).round() as u64;
-            *self.sizes.entry(thousandths).or_default() += 1;
+        for &number in numbers {
+            *self.sizes.entry(bucket(number)).or_default() += 1;
+            self.sums.add(number, 1);
         }
+    }
+
+    /// Adds zeros until there are as many samples as seeds.
+    fn padded(mut self, seeds: u64) -> Self {
+        let without = seeds.saturating_sub(self.len());
+        if without > 0 {
+            *self.sizes.entry(0).or_default() += without;
+            self.sums.add(0.0, without);
+        }
+        self
     }
 
     fn merge(&mut self, other: Self) {
         self.seeds += other.seeds;
+        self.sums.merge(other.sums);
         for (size, count) in other.sizes {
             *self.sizes.entry(size).or_default() += count;
         }
@@ -54,8 +130,37 @@ impl Distribution {
             .collect()
     }
 
+    /// Like [`quantile`](Self::quantile), but only if the samples resolve it.
+    pub(crate) fn percentile(&self, share: f64) -> Option<f64> {
+        self.quantile(share).filter(|_| resolves(self.len(), share))
+    }
+
+    /// Like [`tail`](Self::tail), without the percentiles that the samples do not resolve.
+    pub(crate) fn resolved_tail(&self) -> Vec<Option<f64>> {
+        TAIL.map(|(_, share)| self.percentile(share)).into()
+    }
+
+    /// Returns the mean and the spread, unless there are no samples.
+    pub(crate) fn sample(&self) -> Option<Sample> {
+        let mut sums = self.sums;
+        if sums.count != self.len() {
+            sums = Sums::default();
+            for (size, count) in &self.sizes {
+                sums.add(*size as f64 / 1_000.0, *count);
+            }
+        }
+        let count = sums.count as f64;
+        let mean = sums.values as f64 / count;
+        let variance = (sums.squares as f64 - count * mean * mean) / (count - 1.0).max(1.0);
+        (sums.count > 0).then(|| Sample {
+            count: sums.count,
+            mean: mean / 1e6,
+            deviation: variance.max(0.0).sqrt() / 1e6,
+        })
+    }
+
     pub(crate) fn count_above(&self, limit: f64) -> u64 {
-        let first = (limit * 1_000.0).round() as u64 + 1;
+        let first = ((limit * 1_000.0).round() as u64).saturating_add(1);
         self.sizes.range(first..).map(|(_, count)| count).sum()
     }
 }
@@ -71,13 +176,6 @@ pub(crate) struct Numbers {
 }
 
 impl Numbers {
-    /// Aggregates many reports.
-    pub(crate) fn all(reports: &[Report]) -> Self {
-        let mut numbers = Self::default();
-        reports.iter().for_each(|report| numbers.add(report));
-        numbers
-    }
-
     pub(crate) fn add(&mut self, report: &Report) {
         self.seeds += 1;
         for (name, number) in report.totals() {
@@ -123,29 +221,38 @@ impl Numbers {
         self.faults.iter().map(mean).collect()
     }
 
-    /// Returns all statistics by name, followed by the given faults. Seeds without a fault count as
-    /// zero.
+    pub(crate) fn get(&self, name: &str) -> Option<&Distribution> {
+        self.of.get(name)
+    }
+
+    /// Returns all statistics by name, harms first, followed by the given faults. Seeds without a fault
+    /// count as zero.
     pub(crate) fn named<'a>(
         &'a self,
         faults: impl Iterator<Item = &'a String>,
     ) -> Vec<(&'a str, Distribution)> {
-        let of = self.of.iter().map(|(name, it)| (name.as_str(), it.clone()));
-        let faults = faults.map(|name| {
-            let mut all = self.faults.get(name).cloned().unwrap_or_default();
-            let without = self.seeds - all.len().min(self.seeds);
-            if without > 0 {
-                *all.sizes.entry(0).or_default() += without;
-            }
-            (name.as_str(), all)
+        let of = self.of.iter().map(|(name, it)| match name == REFUSED {
+            true => (REFUSED, it.clone().padded(self.seeds)),
+            false => (name.as_str(), it.clone()),
         });
-        of.chain(faults).collect()
+        let faults = faults.map(|name| {
+            let all = self.faults.get(name).cloned().unwrap_or_default();
+            (name.as_str(), all.padded(self.seeds))
+        });
+        let mut named = Vec::from_iter(of.chain(faults));
+        named.sort_by_key(|it| rank(it.0));
+        named
     }
 
     /// Returns the statistics that have one value per seed, unlike the pooled latencies.
-    pub(crate) fn per_seed(&self) -> impl Iterator<Item = (&str, &Distribution)> {
+    pub(crate) fn per_seed(&self) -> impl Iterator<Item = (&str, Distribution)> {
         let pooled = Report::default().times().map(|(name, _)| name);
-        let all = self.of.iter().map(|(name, it)| (name.as_str(), it));
-        all.filter(move |(name, _)| !pooled.contains(&name.trim_end_matches(" [s]")))
+        let mut all = self.named(std::iter::empty());
+        all.retain(|(name, _)| !pooled.contains(&name.trim_end_matches(" [s]")));
+        if self.get(REFUSED).is_none() {
+            all.push((REFUSED, Distribution::default().padded(self.seeds)));
+        }
+        all.into_iter()
     }
 }
 
@@ -190,7 +297,10 @@ mod tests {
             converged_after: Some(0.0),
             ..Report::default()
         };
-        let numbers = Numbers::all(&[report(4), calm.clone(), calm]);
+        let mut numbers = Numbers::default();
+        for report in [report(4), calm.clone(), calm] {
+            numbers.add(&report);
+        }
         let named = numbers.named(numbers.fault_names());
         let converged = named.iter().find(|it| it.0 == "converged after [s]");
         assert_eq!(converged.map(|it| it.1.seeds), Some(2));
@@ -200,6 +310,14 @@ mod tests {
             (crashes.quantile(0.5), crashes.quantile(1.0)),
             (Some(0.0), Some(4.0))
         );
+    }
+
+    #[test]
+    fn a_percentile_needs_a_sample_beyond_it() {
+        let shown = |count| TAIL.map(|(_, share)| percentile(&vec![1.0; count], share).is_some());
+        assert_eq!(shown(2), [true, false, false, false, true]);
+        assert_eq!(shown(100), [true, true, true, false, true]);
+        assert_eq!(shown(1_000), [true; 5]);
     }
 
     #[test]

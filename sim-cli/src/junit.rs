@@ -1,40 +1,58 @@
 //! JUnit XML output for CI systems.
 
-use crate::results::Results;
+use crate::BadInput;
+use crate::source::write;
 
-/// Renders one test case per seed.
-pub(crate) fn xml(results: &Results) -> String {
-    let suite = match results.scenario.as_str() {
-        "" => "drawn",
-        scenario => scenario,
-    };
+/// A test case: a seed, a statistic, or another condition for success.
+pub(crate) struct Case {
+    name: String,
+    /// Why it failed. The first line is the summary.
+    failure: Option<String>,
+}
+
+impl Case {
+    pub(crate) fn of(name: String, failure: Option<String>) -> Self {
+        Self { name, failure }
+    }
+
+    pub(crate) fn passed(&self) -> bool {
+        self.failure.is_none()
+    }
+
+    /// Returns the summary of the failure.
+    pub(crate) fn message(&self) -> Option<&str> {
+        self.failure.as_ref()?.lines().next()
+    }
+}
+
+/// Writes the cases to a file, if one is wanted.
+pub(crate) fn save(path: Option<&str>, suite: &str, cases: &[Case]) -> Result<(), BadInput> {
+    path.map_or(Ok(()), |path| write(path, &xml(suite, cases)))
+}
+
+fn xml(suite: &str, cases: &[Case]) -> String {
+    let suite = escaped(suite);
     let mut out = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
-         <testsuites>\n<testsuite name=\"{}\" tests=\"{}\" failures=\"{}\">\n",
-        escaped(suite),
-        results.seeds.len(),
-        results.failures.len()
+         <testsuites>\n<testsuite name=\"{suite}\" tests=\"{}\" failures=\"{}\">\n",
+        cases.len(),
+        cases.iter().filter(|it| !it.passed()).count()
     );
-    for seed in &results.seeds {
-        let case = format!(
-            "<testcase classname=\"serf-sim.{}\" name=\"seed {seed}\"",
-            escaped(suite)
-        );
-        match results.failures.iter().find(|failed| failed.seed == *seed) {
-            None => out.push_str(&format!("{case}/>\n")),
-            Some(failed) => out.push_str(&format!(
-                "{case}>\n<failure message=\"{}\">{}\nat {:.3} s, trace {}\n{}</failure>\n\
-                 </testcase>\n",
-                escaped(&failed.wrong.expected),
-                escaped(&failed.wrong.found),
-                failed.wrong.at,
-                failed.trace,
-                escaped(&failed.repeat)
-            )),
+    for case in cases {
+        let name = escaped(&case.name);
+        out += &format!("<testcase classname=\"serf-sim.{suite}\" name=\"{name}\"");
+        match &case.failure {
+            None => out += "/>\n",
+            Some(failure) => {
+                out += &format!(
+                    ">\n<failure message=\"{}\">{}</failure>\n</testcase>\n",
+                    escaped(case.message().unwrap_or_default()),
+                    escaped(failure)
+                );
+            }
         }
     }
-    out.push_str("</testsuite>\n</testsuites>\n");
-    out
+    out + "</testsuite>\n</testsuites>\n"
 }
 
 fn escaped(text: &str) -> String {

@@ -7,7 +7,9 @@ use serde::Serialize;
 use serf_sim::lifeguard::{Anomaly, Experiment, Outcome, Variant};
 use serf_sim::scenario::quantile;
 
-use crate::bench::Args;
+use crate::bench::{Args, Findings, check_nodes};
+use crate::distribution::percentile;
+use crate::gate::Gate;
 use crate::page::distributions;
 use crate::pool::{Limits, Stop, spread};
 use crate::source::write;
@@ -15,7 +17,7 @@ use crate::table::{seconds, table};
 use crate::{BadInput, Verdict};
 
 /// Options of `bench lifeguard`.
-#[derive(Debug, Clone, clap::Args)]
+#[derive(Debug, Clone, Serialize, clap::Args)]
 pub(crate) struct Grid {
     /// The kind of anomaly
     #[arg(long, value_enum, default_value_t = What::Blocked, help_heading = "For lifeguard")]
@@ -33,7 +35,7 @@ pub(crate) struct Grid {
     runs: Vec<Duration>,
 }
 
-#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+#[derive(Debug, Clone, Copy, Serialize, clap::ValueEnum)]
 enum What {
     /// Messages are delayed in both directions while timers run, as in the paper
     Blocked,
@@ -47,6 +49,9 @@ const ONCE: Duration = Duration::from_millis(32_768);
 /// The number of single-anomaly runs per seed. They are cheap, and a 99.9th percentile needs a
 /// thousand samples.
 const ONCE_SEEDS: u64 = 7;
+
+/// The most runs of one benchmark.
+const MAX_RUNS: usize = 1_000_000;
 
 /// The paper's results in per cent of plain SWIM: FP and FP- from Table IV, then messages and bytes
 /// from Table VI.
@@ -76,31 +81,53 @@ struct Row {
     full: Vec<f64>,
 }
 
-pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
+pub(crate) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
     let work = plan(args)?;
     let mut rows = Variant::ALL.map(|variant| Row {
         variant: variant.name(),
         ..Row::default()
     });
-    let run = |(experiment, seed): &(Experiment, u64), _: &Stop<'_>| experiment.run(*seed).ok();
+    let run = |nth: u64, _: &Stop<'_>| {
+        let (experiment, seed) = &work[nth as usize];
+        let outcome = experiment.run(*seed);
+        outcome.inspect_err(|failure| errln!("{failure}")).ok()
+    };
+    let mut by_seed = BTreeMap::<_, Row>::new();
     let limits = Limits::new(args.jobs, None);
-    let all = spread(&work, limits, run, |bar, nth, outcome| {
-        let (experiment, _) = &work[nth];
+    let all = spread(work.len() as u64, limits, run, |bar, nth, outcome| {
+        let (experiment, seed) = &work[nth as usize];
         let variant = experiment.variant.name();
         if let Some(row) = rows.iter_mut().find(|it| it.variant == variant) {
             bar.set_message(row.variant);
             row.add(experiment, &outcome);
         }
+        let seed = experiment.runs.map_or(seed / ONCE_SEEDS, |_| *seed);
+        by_seed
+            .entry((variant, seed))
+            .or_default()
+            .add(experiment, &outcome);
     });
+    let mut findings = Findings::default();
     if !all {
-        errln!("stopped early: the variants have different sample sizes");
+        findings.stop_early();
+        errln!("the variants have different sample sizes");
+    }
+    for ((variant, _), row) in by_seed {
+        let detection = quantile(&row.first, 0.5);
+        findings.measure(format!("first detection: {variant} [s]"), detection);
+        for (what, count) in [
+            ("false positives", row.false_failures),
+            ("bytes", row.bytes),
+        ] {
+            findings.measure(format!("{what}: {variant}"), Some(count as f64));
+        }
     }
     for row in &mut rows {
         // Runs finish in arbitrary order.
         row.first.sort_by(f64::total_cmp);
         row.full.sort_by(f64::total_cmp);
     }
-    args.print(&rows, tables);
+    let verdict = findings.conclude(args, gate, &rows, tables)?;
     if let Some(path) = &args.plot {
         let lines = |of: fn(&Row) -> &[f64]| {
             let lines = rows.iter().map(|row| (row.variant.to_owned(), of(row)));
@@ -115,7 +142,7 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         ];
         write(path, &distributions("serf-sim bench lifeguard", &charts))?;
     }
-    Ok(Verdict::of(all))
+    Ok(verdict)
 }
 
 /// Returns all experiments with their seeds. The variant varies fastest, so that an interruption
@@ -129,6 +156,7 @@ fn plan(args: &Args) -> Result<Vec<(Experiment, u64)>, BadInput> {
         [nodes] => nodes,
         _ => return Err(BadInput("lifeguard takes one --nodes".to_owned())),
     };
+    check_nodes(nodes)?;
     let grid = &args.grid;
     if let Some(wrong) = grid.concurrent.iter().find(|&&it| it < 1 || it >= nodes) {
         let accepted = nodes.saturating_sub(1);
@@ -146,6 +174,16 @@ fn plan(args: &Args) -> Result<Vec<(Experiment, u64)>, BadInput> {
     };
     let mut work = Vec::new();
     let seeds = args.seeds.unwrap_or(3) as u64;
+    let per_seed = grid.stops.len() * grid.runs.len() + ONCE_SEEDS as usize;
+    let factors = [per_seed, grid.concurrent.len(), seeds as usize];
+    let runs = factors
+        .into_iter()
+        .fold(Variant::ALL.len(), usize::saturating_mul);
+    if runs > MAX_RUNS {
+        return Err(BadInput(format!(
+            "that makes {runs} runs, expected {MAX_RUNS} at most: use fewer --seeds or values"
+        )));
+    }
     let mut cell = |concurrent, stops, runs, seed| {
         work.extend(Variant::ALL.map(|variant| {
             let experiment = Experiment {
@@ -248,7 +286,7 @@ fn tables(rows: &[Row]) -> String {
         let mut line = vec![row.variant.to_owned()];
         for times in [&row.first, &row.full] {
             line.push(format!("{} of {}", times.len(), row.once));
-            line.extend([0.5, 0.99, 0.999].map(|share| seconds(quantile(times, share))));
+            line.extend([0.5, 0.99, 0.999].map(|share| seconds(percentile(times, share))));
         }
         line
     });

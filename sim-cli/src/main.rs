@@ -3,7 +3,8 @@
 //! The `serf-sim` library does the simulation. This crate adds files, the terminal and real time.
 //!
 //! Each command has its own module. `source` loads scenarios, `pool` runs simulations in parallel,
-//! `results` holds mergeable results, `page` renders reports, and `resources` watches the memory.
+//! `results` holds mergeable results, `gate` compares them with a baseline, `conclusion` reports the
+//! verdict, `failure` and `harm` explain it, `page` renders reports, and `resources` watches the memory.
 
 #![forbid(unsafe_code)]
 // The standard macros panic on a closed pipe; use those in `output`.
@@ -13,12 +14,15 @@
 mod output;
 
 mod arguments;
-mod baseline;
 mod bench;
 mod compare;
+mod conclusion;
 mod coverage;
 mod distribution;
 mod explore;
+mod failure;
+mod gate;
+mod harm;
 mod interrupt;
 mod junit;
 mod lifeguard;
@@ -33,6 +37,7 @@ mod replay;
 mod resources;
 mod results;
 mod run;
+mod seeds;
 mod shrink;
 mod source;
 mod stored;
@@ -46,8 +51,8 @@ use clap::{Parser, Subcommand};
 
 /// Simulates Serf clusters in virtual time. Every run is reproducible from its seed.
 ///
-/// Exit code: 0 on success, 1 if an expectation or invariant failed, 2 on invalid input or if
-/// memory ran out, 130 if interrupted before any failure.
+/// Exit code: 0 on success, 1 if an expectation, an invariant or a baseline failed, 2 on invalid
+/// input or if memory ran out, 130 if interrupted before any failure.
 #[derive(Parser)]
 #[command(name = "serf-sim", version, long_version = serf_core::BUILD)]
 struct Cli {
@@ -83,6 +88,15 @@ enum Verdict {
 impl Verdict {
     fn of(passed: bool) -> Self {
         if passed { Self::Passed } else { Self::Failed }
+    }
+
+    /// Returns the word for the exit code, as JSON has it.
+    fn label(self) -> &'static str {
+        match self {
+            Self::Passed if interrupt::requested() => "interrupted",
+            Self::Passed => "passed",
+            Self::Failed => "failed",
+        }
     }
 }
 

@@ -1,9 +1,8 @@
 //! `serf-sim merge`: combines the results of several shards.
 
-use crate::explore::report;
 use crate::results::Results;
 use crate::stored::sweep;
-use crate::{BadInput, Verdict};
+use crate::{BadInput, Verdict, conclusion};
 
 /// Merges the results of several `explore --json` runs
 #[derive(clap::Args)]
@@ -11,48 +10,58 @@ pub(crate) struct Args {
     /// Files with results
     #[arg(required = true)]
     files: Vec<String>,
-    /// Write the result as JUnit XML to this file
-    #[arg(long, value_name = "FILE")]
-    junit: Option<String>,
-    /// Print the result as JSON
-    #[arg(long)]
-    json: bool,
-    /// Also print each check's counters
-    #[arg(long)]
-    checks: bool,
+    #[command(flatten)]
+    conclusion: conclusion::Options,
 }
 
 pub(crate) fn merge(args: &Args) -> Result<Verdict, BadInput> {
     let mut merged: Option<Results> = None;
+    let mut rejected = Vec::new();
     for path in &args.files {
         let results = sweep(path)?;
+        if results.baseline.as_ref().is_some_and(|it| !it.passed()) {
+            rejected.push(path);
+        }
         match &mut merged {
             None => merged = Some(results),
-            Some(merged) if merged.scenario == results.scenario => merged.merge(results),
             Some(merged) => {
-                return Err(BadInput(format!(
-                    "{path} has results for {:?}, but the earlier files are for {:?}",
-                    results.scenario, merged.scenario
-                )));
+                check_alike(path, &results, merged)?;
+                merged.merge(results);
             }
         }
     }
     let mut merged = merged.unwrap_or_default();
+    if let Some(seed) = merged.seeds.duplicate() {
+        return Err(BadInput(format!("seed {seed} appears twice in the files")));
+    }
+    let gate = args.conclusion.prepare(merged.subject.clone())?;
     merged.sort();
-    if let Some(pair) = merged.seeds.windows(2).find(|pair| pair[0] == pair[1]) {
+    let missing = merged.missing().into_iter();
+    merged.gaps = Vec::from_iter(missing.map(|part| format!("{part} is in none of the files")));
+    merged.note_unfinished();
+    // Merging must not lose a verdict, unless it reaches its own.
+    if !gate.has_baseline() {
+        let advice = "give `merge` the --baseline, to judge all seeds together";
+        let gap = |path| format!("{path} did not pass its baseline: {advice}");
+        merged.gaps.extend(rejected.into_iter().map(gap));
+    }
+    args.conclusion.conclude(&mut merged, &gate)
+}
+
+fn check_alike(path: &str, results: &Results, earlier: &Results) -> Result<(), BadInput> {
+    if results.scenario != earlier.scenario {
         return Err(BadInput(format!(
-            "seed {} appears twice in the files",
-            pair[0]
+            "{path} has results for {:?}, but the earlier files are for {:?}",
+            results.scenario, earlier.scenario
         )));
     }
-    let missing = merged.missing();
-    for part in &missing {
-        errln!("{part} is in none of the files");
+    let subjects = results.subject.as_ref().zip(earlier.subject.as_ref());
+    match subjects.map(|(one, other)| one.differences(other)) {
+        Some(keys) if !keys.is_empty() => Err(BadInput(format!(
+            "{path} has results for another version of {:?} than the earlier files: they differ in {}",
+            results.scenario,
+            keys.join(", ")
+        ))),
+        _ => Ok(()),
     }
-    for part in &merged.unfinished {
-        errln!("{part} was interrupted or never started");
-    }
-    let complete = missing.is_empty() && merged.unfinished.is_empty();
-    let verdict = report(&merged, (args.json, args.checks), args.junit.as_deref())?;
-    Ok(Verdict::of(verdict == Verdict::Passed && complete))
 }

@@ -2,15 +2,21 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::panic::AssertUnwindSafe;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::mpsc;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{OnceLock, mpsc};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use serf_sim::scenario::{Report, Trial, Wrong};
 
-use crate::interrupt;
+use crate::{BadInput, interrupt};
+
+/// What a seed that panics has violated.
+pub(crate) const NO_PANIC: &str = "nothing panics";
+
+/// How many jobs may start beyond the oldest unfinished one. This bounds the results that wait for it.
+const WINDOW: u64 = 4_096;
 
 /// Limits on parallelism and wall-clock time.
 #[derive(Debug, Clone, Copy)]
@@ -33,63 +39,81 @@ impl Limits {
     }
 }
 
-/// Runs all scenarios and passes the reports to `take` in input order. Returns `false` if Ctrl-C or
-/// the budget stopped it early, which abandons the runs in progress.
+/// Runs `count` simulations, and passes their reports to `take` in order. `job` returns the scenario and
+/// the seed for an index. Returns `false` if a signal or the budget stopped it early, which abandons the
+/// runs in progress.
 pub(crate) fn run_all(
-    work: &[(Trial, u64)],
+    count: u64,
     limits: Limits,
-    mut take: impl FnMut(usize, Report),
-) -> bool {
-    let run = |(scenario, seed): &(Trial, u64), stop: &Stop<'_>| {
-        let report = guarded(scenario, *seed, stop);
-        (!report.stopped).then_some(report)
+    job: impl Fn(u64) -> Result<(Trial, u64), BadInput> + Sync,
+    mut take: impl FnMut(u64, &Trial, Report),
+) -> Result<bool, BadInput> {
+    let invalid = OnceLock::new();
+    let run = |nth, stop: &Stop<'_>| {
+        let (scenario, seed) = job(nth).map_err(|error| invalid.set(error)).ok()?;
+        let report = guarded(&scenario, seed, stop);
+        (!report.stopped || report.failure.is_some()).then_some((scenario, report))
     };
-    spread(work, limits, run, |bar, nth, report| {
+    let all = spread(count, limits, run, |bar, nth, (scenario, report)| {
         if let Some(wrong) = &report.failure {
             bar.set_message(format!("seed {}: {}", report.seed, wrong.expected));
         }
         // Keep output from mixing with the progress bar.
-        bar.suspend(|| take(nth, report));
-    })
+        bar.suspend(|| take(nth, &scenario, report));
+    });
+    invalid.into_inner().map_or(Ok(all), Err)
 }
 
 /// Returns `true` when the work should stop.
 pub(crate) type Stop<'a> = dyn Fn() -> bool + Sync + 'a;
 
-/// Like [`run_all`], for any job. A job returns `None` if it was stopped.
-pub(crate) fn spread<W: Sync, R: Send>(
-    work: &[W],
+/// Like [`run_all`], for any job. A job that returns `None` has stopped, and stops all others.
+pub(crate) fn spread<R: Send>(
+    count: u64,
     limits: Limits,
-    run: impl Fn(&W, &Stop<'_>) -> Option<R> + Sync,
-    mut take: impl FnMut(&ProgressBar, usize, R),
+    run: impl Fn(u64, &Stop<'_>) -> Option<R> + Sync,
+    mut take: impl FnMut(&ProgressBar, u64, R),
 ) -> bool {
     interrupt::watch();
-    let (next, over, start) = (AtomicUsize::new(0), AtomicBool::new(false), Instant::now());
+    let (next, taken) = (AtomicU64::new(0), AtomicU64::new(0));
+    let (over, start) = (AtomicBool::new(false), Instant::now());
     let stop = || {
         let late = limits.budget.is_some_and(|budget| start.elapsed() > budget);
         over.fetch_or(late, Ordering::Relaxed) || late || interrupt::requested()
     };
-    let bar = ProgressBar::new(work.len() as u64);
+    let bar = ProgressBar::new(count);
     bar.set_style(
         ProgressStyle::with_template("{pos} of {len} {wide_bar} {eta} {msg}")
             .expect("the template is valid"),
     );
+    let work = |results: mpsc::Sender<_>| {
+        loop {
+            let nth = next.fetch_add(1, Ordering::Relaxed);
+            while nth < count && nth - taken.load(Ordering::Relaxed) > WINDOW && !stop() {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+            if nth >= count || stop() {
+                return;
+            }
+            // A job that panics must not leave the others waiting for its result.
+            let result = catch_unwind(AssertUnwindSafe(|| run(nth, &stop)));
+            over.fetch_or(!matches!(result, Ok(Some(_))), Ordering::Relaxed);
+            let result = result.unwrap_or_else(|panic| resume_unwind(panic));
+            if results.send((nth, result)).is_err() {
+                return;
+            }
+        }
+    };
     let mut complete = 0;
     std::thread::scope(|scope| {
         let (sender, reports) = mpsc::channel();
-        for _ in 0..limits.jobs.min(work.len()) {
-            let (sender, next, stop, run) = (sender.clone(), &next, &stop, &run);
-            scope.spawn(move || {
-                loop {
-                    let nth = next.fetch_add(1, Ordering::Relaxed);
-                    let Some(work) = work.get(nth).filter(|_| !stop()) else {
-                        return;
-                    };
-                    if sender.send((nth, run(work, stop))).is_err() {
-                        return;
-                    }
-                }
-            });
+        for _ in 0..count.min(limits.jobs as u64) {
+            let (sender, work) = (sender.clone(), &work);
+            let worker = std::thread::Builder::new().spawn_scoped(scope, move || work(sender));
+            if let Err(error) = worker {
+                errln!("warning: running fewer than {} jobs: {error}", limits.jobs);
+                break;
+            }
         }
         drop(sender);
         let mut take = |nth, result: Option<R>| {
@@ -106,6 +130,7 @@ pub(crate) fn spread<W: Sync, R: Send>(
             while let Some(result) = early.remove(&next) {
                 take(next, result);
                 next += 1;
+                taken.store(next, Ordering::Relaxed);
             }
         }
         for (nth, result) in early {
@@ -113,7 +138,7 @@ pub(crate) fn spread<W: Sync, R: Send>(
         }
     });
     bar.finish_and_clear();
-    complete == work.len()
+    complete == count
 }
 
 thread_local! {
@@ -140,14 +165,14 @@ pub(crate) fn name_panics(repeat: impl Fn(u64) -> String + Send + Sync + 'static
 fn guarded(scenario: &Trial, seed: u64, stop: &Stop<'_>) -> Report {
     SEED.set(Some(seed));
     let run = || scenario.run_observed(seed, Vec::new(), &mut |_| !stop()).0;
-    std::panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|cause| {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|cause| {
         let text = cause.downcast_ref::<String>().cloned();
         let text = text.or_else(|| cause.downcast_ref::<&str>().map(|it| (*it).to_owned()));
         Report {
             seed,
             nodes: scenario.cluster.nodes,
             failure: Some(Wrong {
-                expected: "nothing panics".to_owned(),
+                expected: NO_PANIC.to_owned(),
                 found: text.unwrap_or_else(|| "a panic without a message".to_owned()),
                 at: 0.0,
             }),

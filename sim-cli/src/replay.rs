@@ -9,7 +9,7 @@ use serf_core::{BUILD, Instant};
 use serf_sim::replay::{Replay, Step, Stop, describe};
 
 use crate::arguments::time;
-use crate::run::json;
+use crate::output::json;
 use crate::source::decoded;
 use crate::table::columns;
 use crate::{BadInput, Verdict, interrupt};

@@ -1,16 +1,22 @@
 //! The results of exploring many seeds, which can be merged across shards.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use serf_sim::scenario::{Report, TAIL, Wrong};
+use serf_sim::scenario::{Report, TAIL};
 
 use crate::coverage::Coverage;
 use crate::distribution::{Numbers, share};
+use crate::failure::Failed;
+use crate::gate::{Comparison, Subject};
+use crate::harm;
 use crate::run::print_checks;
+use crate::seeds::{Part, Seeds};
 use crate::stored::FORMAT;
-use crate::table::{heading, number, table};
+use crate::table::{TOO_FEW, heading, optional, table};
+
+/// The most failures that are listed. Later ones are only counted, so that memory stays bounded.
+const MAX_FAILURES: usize = 1_000;
 
 type Counts = BTreeMap<String, u64>;
 
@@ -22,6 +28,18 @@ pub(crate) struct Results {
     pub(crate) format: u64,
     /// The arguments that select the scenario, or empty for random scenarios.
     pub(crate) scenario: String,
+    /// `passed`, `failed` or `interrupted`, like the exit code.
+    #[serde(skip_deserializing)]
+    pub(crate) verdict: String,
+    /// What the results lack, such as a shard.
+    #[serde(skip_deserializing)]
+    pub(crate) gaps: Vec<String>,
+    /// The comparison with a baseline, if there was one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) baseline: Option<Comparison>,
+    /// The scenario itself. Absent in the results of earlier versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) subject: Option<Subject>,
     /// The shards that these results cover.
     #[serde(default)]
     pub(crate) parts: BTreeSet<Part>,
@@ -32,12 +50,15 @@ pub(crate) struct Results {
     /// The number of seeds in those shards.
     pub(crate) wanted: u64,
     /// The seeds that ran.
-    pub(crate) seeds: Vec<u64>,
+    pub(crate) seeds: Seeds,
     /// Simulated seconds times nodes. Rounded per seed, so that the sum does not depend on the
     /// order.
     pub(crate) node_seconds: u64,
-    /// The seeds that failed.
+    /// The first seeds that failed.
     pub(crate) failures: Vec<Failed>,
+    /// The number of later seeds that failed.
+    #[serde(default)]
+    pub(crate) unlisted_failures: u64,
     /// The total count of each fault.
     pub(crate) faults: BTreeMap<String, u64>,
     /// The counters of each check. They are summed, except that those named "most" keep the
@@ -51,80 +72,56 @@ pub(crate) struct Results {
     pub(crate) coverage: Option<Coverage>,
 }
 
-/// A shard: the seeds in `first..end` for which `seed % of == nth`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Part {
-    pub(crate) first: u64,
-    pub(crate) end: u64,
-    pub(crate) of: u64,
-    pub(crate) nth: u64,
-}
-
-impl Part {
-    pub(crate) fn holds(&self, seed: u64) -> bool {
-        seed % self.of == self.nth
-    }
-
-    /// Returns the first shard of the same sweep, which identifies the sweep.
-    fn sweep(&self) -> Self {
-        Self { nth: 0, ..*self }
-    }
-
-    pub(crate) fn len(&self) -> u64 {
-        let before = |end: u64| end / self.of + u64::from(end % self.of > self.nth);
-        before(self.end) - before(self.first)
-    }
-}
-
-impl fmt::Display for Part {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (nth, of) = (self.nth, self.of);
-        write!(f, "part {nth}/{of} of seeds {}..{}", self.first, self.end)
-    }
-}
-
-/// A seed that failed.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Failed {
-    pub(crate) seed: u64,
-    #[serde(flatten)]
-    pub(crate) wrong: Wrong,
-    pub(crate) trace: String,
-    /// The command that reproduces it.
-    pub(crate) repeat: String,
-}
-
 impl Results {
-    pub(crate) fn of(scenario: &str, part: Part) -> Self {
+    pub(crate) fn of(scenario: &str, subject: Subject, part: Part) -> Self {
         Self {
             format: FORMAT,
             scenario: scenario.to_owned(),
+            subject: Some(subject),
             parts: BTreeSet::from([part]),
             wanted: part.len(),
             ..Self::default()
         }
     }
 
-    pub(crate) fn add(&mut self, report: Report, repeat: String) {
+    pub(crate) fn add(&mut self, report: Report, failed: Option<Failed>) {
         self.seeds.push(report.seed);
         self.numbers.add(&report);
         self.node_seconds += (report.simulated * report.nodes as f64).round() as u64;
         self.add_counts(report.faults, report.checks);
-        if let Some(wrong) = report.failure {
-            self.failures.push(Failed {
-                seed: report.seed,
-                wrong,
-                trace: report.trace,
-                repeat,
-            });
+        match self.lists_more_failures() {
+            true => self.failures.extend(failed),
+            false => self.unlisted_failures += u64::from(failed.is_some()),
         }
     }
 
+    pub(crate) fn lists_more_failures(&self) -> bool {
+        self.failures.len() < MAX_FAILURES
+    }
+
+    /// Returns the number of seeds that failed.
+    pub(crate) fn failed(&self) -> u64 {
+        self.failures.len() as u64 + self.unlisted_failures
+    }
+
+    /// Returns the number of seeds that passed.
+    pub(crate) fn passed(&self) -> u64 {
+        self.seeds.len().saturating_sub(self.failed())
+    }
+
+    /// Adds the unfinished shards to the gaps.
+    pub(crate) fn note_unfinished(&mut self) {
+        let gap = |part| format!("{part} was interrupted or never started");
+        self.gaps.extend(self.unfinished.iter().map(gap));
+    }
+
     pub(crate) fn merge(&mut self, other: Self) {
+        self.subject = self.subject.take().or(other.subject);
+        self.unlisted_failures += other.unlisted_failures;
         self.parts.extend(other.parts);
         self.unfinished.extend(other.unfinished);
-        self.wanted += other.wanted;
-        self.seeds.extend(other.seeds);
+        self.wanted = self.wanted.saturating_add(other.wanted);
+        self.seeds.merge(other.seeds);
         self.node_seconds += other.node_seconds;
         self.failures.extend(other.failures);
         self.numbers.merge(other.numbers);
@@ -158,8 +155,9 @@ impl Results {
         });
         self.parts = parts.collect();
         self.coverage = Coverage::of(&self.faults, &self.checks);
-        self.seeds.sort_unstable();
         self.failures.sort_by_key(|failed| failed.seed);
+        self.unlisted_failures += self.failures.len().saturating_sub(MAX_FAILURES) as u64;
+        self.failures.truncate(MAX_FAILURES);
     }
 
     /// Prints the results, and with `checks` also the counters of the checks.
@@ -168,7 +166,7 @@ impl Results {
         outln!(
             "{} of {wanted} seeds run, {} failed, {} node-seconds",
             seeds.len(),
-            self.failures.len(),
+            self.failed(),
             self.node_seconds
         );
         let mut kinds = BTreeMap::<&str, u64>::new();
@@ -178,12 +176,13 @@ impl Results {
         for (expected, count) in kinds {
             outln!("  {count} times: {}", heading(expected));
         }
-        for failed in &self.failures {
-            let wrong = &failed.wrong;
-            let (at, expected, found) = (wrong.at, heading(&wrong.expected), &wrong.found);
-            outln!("\nseed {} at {at:.3} s: {expected}: {found}", failed.seed);
-            outln!("  repeat it: {}", failed.repeat);
+        if self.unlisted_failures > 0 {
+            outln!("  {} later failures are not listed", self.unlisted_failures);
         }
+        for failed in &self.failures {
+            outln!("\nseed {} {failed}", failed.seed);
+        }
+        out!("\n{}", harm::paragraph(&harm::of_sweep(&self.numbers)));
         self.print_numbers();
         if let Some(coverage) = &self.coverage {
             coverage.print();
@@ -196,10 +195,10 @@ impl Results {
     /// Prints the frequency and percentiles of each statistic.
     fn print_numbers(&self) {
         let numbers = &self.numbers;
-        let without = self.seeds.len() as u64 - numbers.seeds.min(self.seeds.len() as u64);
+        let without = self.seeds.len().saturating_sub(numbers.seeds);
         if without > 0 {
             outln!(
-                "\n{without} seeds were run by an earlier version, which only recorded these \
+                "{without} seeds were run by an earlier version, which only recorded these \
                  totals:"
             );
             for (fault, count) in &self.faults {
@@ -209,15 +208,17 @@ impl Results {
         if numbers.seeds == 0 {
             return;
         }
-        let head = ["", "seeds"].into_iter().chain(TAIL.map(|(name, _)| name));
+        let head = ["", "in seeds"]
+            .into_iter()
+            .chain(TAIL.map(|(name, _)| name));
         let mut rows = Vec::new();
         for (name, of) in numbers.named(numbers.fault_names()) {
-            let tail = of.tail().into_iter().flatten().map(number);
+            let tail = of.resolved_tail().into_iter().map(optional);
             let start = [heading(name), share(of.seeds, numbers.seeds)];
             rows.push(start.into_iter().chain(tail).collect());
         }
-        outln!("\nfrequency and distribution over {} seeds:", numbers.seeds);
-        out!("{}", table(head, rows));
+        outln!("frequency and distribution over {} seeds:", numbers.seeds);
+        outln!("{}{TOO_FEW}", table(head, rows));
     }
 }
 

@@ -8,16 +8,18 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serf_sim::World;
 use serf_sim::check::Check;
 use serf_sim::chronicle::Chronicle;
-use serf_sim::scenario::{Report, TAIL, Trial, quantile};
+use serf_sim::scenario::{Report, TAIL, Trial};
 
 use crate::arguments::{count, seed};
+use crate::distribution::percentile;
+use crate::failure::{Failed, repeat};
+use crate::output::print_json;
 use crate::page::Page;
 use crate::resources::Resources;
 use crate::source::{Source, check_writable, write};
-use crate::stored;
-use crate::table::{columns, heading, number, optional, seconds, table};
-use crate::trace::TraceFile;
-use crate::{BadInput, Verdict, interrupt};
+use crate::table::{TOO_FEW, columns, heading, number, optional, rank, seconds, table};
+use crate::trace::{self, TraceFile};
+use crate::{BadInput, Verdict, harm, interrupt, stored};
 
 /// Runs a scenario and prints its statistics
 #[derive(clap::Args)]
@@ -39,9 +41,8 @@ pub(crate) struct Args {
     /// Also print the CPU time and peak memory, which are not deterministic
     #[arg(long)]
     resources: bool,
-    /// Write one line for each change of state to this file
-    #[arg(long, value_name = "FILE")]
-    trace: Option<String>,
+    #[command(flatten)]
+    trace: trace::Options,
     /// Write an HTML report to this file
     #[arg(long, value_name = "FILE.html")]
     report: Option<String>,
@@ -52,7 +53,7 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     let scenario = scenarios.of(args.seed.unwrap_or(0))?;
     let seed = args.seed.unwrap_or(scenario.seed);
     let mut checks: Vec<Box<dyn Check>> = Vec::new();
-    let trace = args.trace.as_deref().map(TraceFile::create).transpose()?;
+    let trace = args.trace.create(scenario.cluster.nodes)?;
     if let Some(trace) = &trace {
         checks.push(Box::new(trace.tracer()));
     }
@@ -65,22 +66,14 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     let (report, world) = watched(&scenario, seed, checks);
     let took = start.elapsed().as_secs_f64();
     let resources = args.resources.then(Resources::used);
-    let again = repeat(&args.source.arguments(), seed);
-    let mut written = Ok(());
-    if let (Some(path), Some(chronicle)) = (&args.report, world.find_check::<Chronicle>()) {
-        let page = Page {
-            name: args.source.scenario.as_deref().unwrap_or("drawn"),
-            scenario: &scenario,
-            report: &report,
-            chronicle,
-            repeat: &again,
-        };
-        written = write(path, &page.html());
-    }
+    let page = args.report.as_deref();
+    let written = page.map_or(Ok(()), |path| {
+        write_page(path, &args.source, &scenario, &report, &world)
+    });
     drop(world);
     let written = written.and(trace.map_or(Ok(()), TraceFile::finish));
     if args.json {
-        outln!("{}", json(&stored::Run::of(&scenario, &report, resources)));
+        print_json(&stored::Run::of(&scenario, &report, resources));
     } else {
         summarize(&scenario, &report, took);
         if let Some(used) = resources {
@@ -92,26 +85,41 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
             print_checks(&report.checks);
         }
     }
-    if let Some(wrong) = &report.failure {
-        let (at, expected, found) = (wrong.at, heading(&wrong.expected), &wrong.found);
-        errln!("FAILED at {at:.3} s: {expected}: {found}\nrepeat it: {again}");
+    if let Some(failed) = Failed::of(&scenario, &report, &args.source.arguments()) {
+        errln!("FAILED {failed}");
     }
     written?;
     Ok(Verdict::of(report.failure.is_none()))
 }
 
-/// Returns the command that reproduces a seed.
-pub(crate) fn repeat(arguments: &str, seed: u64) -> String {
-    format!("serf-sim run{arguments} --seed {seed}")
+/// Runs a seed again, to write its HTML report.
+pub(crate) fn write_report(
+    path: &str,
+    source: &Source,
+    scenario: &Trial,
+    seed: u64,
+) -> Result<(), BadInput> {
+    let (report, world) = watched(scenario, seed, vec![Box::new(Chronicle::default())]);
+    write_page(path, source, scenario, &report, &world)
 }
 
-/// Reports a failed seed of many on standard error, with the command that reproduces it.
-pub(crate) fn announce_failure(report: &Report, arguments: &str) {
-    if let Some(wrong) = &report.failure {
-        let (seed, again) = (report.seed, repeat(arguments, report.seed));
-        let expected = heading(&wrong.expected);
-        errln!("seed {seed}: {expected}; repeat it: {again}");
-    }
+fn write_page(
+    path: &str,
+    source: &Source,
+    scenario: &Trial,
+    report: &Report,
+    world: &World,
+) -> Result<(), BadInput> {
+    // A world that could not be built has no checks.
+    let empty = Chronicle::default();
+    let page = Page {
+        name: source.scenario.as_deref().unwrap_or("drawn"),
+        scenario,
+        report,
+        chronicle: world.find_check().unwrap_or(&empty),
+        repeat: &repeat(&source.arguments(), report.seed),
+    };
+    write(path, &page.html())
 }
 
 /// Runs the scenario, with a progress bar if the output is a terminal.
@@ -136,6 +144,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
         outln!("{}", report.about);
     }
     outln!("{}\n", heading(&report.to_string()));
+    out!("{}", harm::paragraph(&harm::of_run(report)));
     // The speed is not deterministic, so it is only shown on a terminal.
     if std::io::stderr().is_terminal() {
         let speed = report.simulated * report.nodes as f64 / took.max(1e-9);
@@ -151,22 +160,27 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
             outln!("these faults did not happen: {}\n", missed.join("; "));
         }
     }
-    let totals = report.totals().into_iter();
-    let totals = totals.map(|(name, value)| vec![heading(name), number(value)]);
+    let mut totals = report.totals();
+    totals.sort_by_key(|it| rank(it.0));
+    let totals = totals
+        .into_iter()
+        .map(|(name, value)| vec![heading(name), number(value)]);
     let faults = report.faults.iter();
     let faults = faults.map(|(name, count)| vec![name.clone(), count.to_string()]);
     out!("{}", columns(&totals.chain(faults).collect::<Vec<_>>()));
     let times = report.times().into_iter().filter(|it| !it.1.is_empty());
     let times: Vec<Vec<String>> = times
         .map(|(name, times)| {
-            let tail = TAIL.iter().filter_map(|(_, share)| quantile(times, *share));
+            let tail = TAIL.map(|(_, share)| optional(percentile(times, share)));
             let start = [format!("{name} [s]"), times.len().to_string()];
-            start.into_iter().chain(tail.map(number)).collect()
+            start.into_iter().chain(tail).collect()
         })
         .collect();
     if !times.is_empty() {
-        let head = ["", "times"].into_iter().chain(TAIL.map(|(name, _)| name));
-        out!("\n{}", table(head, times));
+        let head = ["", "samples"]
+            .into_iter()
+            .chain(TAIL.map(|(name, _)| name));
+        outln!("\n{}{TOO_FEW}", table(head, times));
     }
 }
 
@@ -177,8 +191,4 @@ pub(crate) fn print_checks(checks: &BTreeMap<String, BTreeMap<String, u64>>) {
         let line = format!("  {check}: {}", tally.collect::<Vec<_>>().join(", "));
         outln!("{}", heading(&line));
     }
-}
-
-pub(crate) fn json(value: &impl serde::Serialize) -> String {
-    serde_json::to_string_pretty(value).expect("maps have text as keys")
 }

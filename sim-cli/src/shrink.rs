@@ -42,23 +42,17 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
     };
     errln!("it fails with: {}", crate::table::heading(&wrong.expected));
     let bar = ProgressBar::new_spinner();
-    let mut found = wrong.found;
-    let mut fails = |candidate: &scenario::Trial| {
+    let failure = |candidate: &scenario::Trial| {
         bar.tick();
         // A workload may name nodes that a smaller cluster lacks.
         if interrupt::requested() || scenario::Trial::parse(&candidate.to_toml()).is_err() {
-            return false;
+            return None;
         }
         let report = candidate.run_watched(args.seed, &mut |_| !interrupt::requested());
         let same = |it: &scenario::Wrong| kind(&it.expected) == kind(&wrong.expected);
-        match report.failure.filter(same) {
-            Some(wrong) => {
-                found = wrong.found;
-                true
-            }
-            None => false,
-        }
+        report.failure.filter(same)
     };
+    let fails = |candidate: &scenario::Trial| failure(candidate).is_some();
     for nth in (0..trial.workloads.len()).rev() {
         let mut candidate = trial.clone();
         candidate.workloads.remove(nth);
@@ -78,10 +72,11 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
         candidate.scenario.clone_from(smaller);
         fails(&candidate)
     });
-    bar.finish_and_clear();
     let mut small = trial.clone();
     small.scenario = shrunk.scenario;
-    small.scenario.about = format!("Fails: {}: {found}", wrong.expected);
+    let found = failure(&small).map_or(String::new(), |it| format!(": {}", it.found));
+    bar.finish_and_clear();
+    small.scenario.about = format!("Fails: {}{found}", wrong.expected);
     write(&path, &small.to_toml())?;
     outln!(
         "{path}: faults {}, nodes {}, lasts {}; tried {}\nrepeat it: serf-sim run {}",
@@ -91,7 +86,24 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
         shrunk.tried,
         quoted(&path)
     );
+    let (before, after) = (settings(&trial), settings(&small));
+    let dropped = Vec::from_iter(before.iter().filter(|it| !after.contains(it)).cloned());
+    for (what, keys) in [("kept", after), ("dropped, as it fails without", dropped)] {
+        if !keys.is_empty() {
+            outln!("{what}: {}", keys.join(", "));
+        }
+    }
     Ok(Verdict::Failed)
+}
+
+/// Returns the keys of the settings and the network properties that a scenario sets.
+fn settings(scenario: &scenario::Scenario) -> Vec<String> {
+    let all = serde_json::to_value(scenario).unwrap_or_default();
+    let keys = |table: &'static str| {
+        let keys = all[table].as_object().into_iter().flat_map(|it| it.keys());
+        keys.map(move |key| format!("{table}.{key}"))
+    };
+    keys("config").chain(keys("network")).collect()
 }
 
 /// Strips the numbers from an expectation, because they change as the scenario shrinks.

@@ -1,6 +1,7 @@
 //! Loads scenarios: built-in, from a file, or generated from a seed.
 
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
+use std::io::Read;
 use std::path::Path;
 use std::sync::Once;
 
@@ -49,6 +50,7 @@ impl Source {
         let scenario = parse(&text(name)?, &overrides)
             .map_err(|BadInput(what)| BadInput(format!("{name}: {what}")))?;
         hint(&scenario.cluster);
+        warn_of_overrun(&scenario);
         Ok(Scenarios::One(Box::new(scenario)))
     }
 
@@ -115,6 +117,14 @@ fn hint(cluster: &Cluster) {
     }
 }
 
+/// Says, once, that a run will be longer than its scenario states.
+fn warn_of_overrun(scenario: &Trial) {
+    static SHOWN: Once = Once::new();
+    if let Some(overrun) = scenario.overrun() {
+        SHOWN.call_once(|| errln!("warning: {overrun}"));
+    }
+}
+
 pub(crate) fn parse(text: &str, overrides: &[(String, String)]) -> Result<Trial, BadInput> {
     let overrides: Vec<(&str, &str)> = overrides
         .iter()
@@ -132,12 +142,26 @@ fn text(name: &str) -> Result<String, BadInput> {
             "there is no scenario {name:?}, expected a file or a name from `serf-sim list`"
         )));
     }
-    read(name)
+    read(name, 16)
 }
 
-/// Reads a text file, ignoring a byte order mark.
-pub(crate) fn read(path: &str) -> Result<String, BadInput> {
-    let bytes = std::fs::read(path).map_err(|error| BadInput(format!("{path}: {error}")))?;
+/// Reads a file of results, or a baseline.
+pub(crate) fn read_results(path: &str) -> Result<String, BadInput> {
+    read(path, 512)
+}
+
+/// Reads a text file of limited size, ignoring a byte order mark.
+fn read(path: &str, max_mebibytes: u64) -> Result<String, BadInput> {
+    let wrong = |error| BadInput(format!("{path}: {error}"));
+    let (file, most) = (File::open(path).map_err(wrong)?, max_mebibytes << 20);
+    let size = file.metadata().map_or(0, |it| it.len());
+    // A pipe has no size.
+    let mut bytes = Vec::new();
+    if size > most || file.take(most + 1).read_to_end(&mut bytes).map_err(wrong)? as u64 > most {
+        return Err(BadInput(format!(
+            "{path} has more than {max_mebibytes} MiB, which is the limit for such a file"
+        )));
+    }
     decoded(&bytes).map_err(|wrong| BadInput(format!("{path} {wrong}")))
 }
 

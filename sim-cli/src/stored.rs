@@ -6,10 +6,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serf_sim::scenario::{Report, Required, Trial};
 
-use crate::BadInput;
 use crate::resources::Resources;
 use crate::results::Results;
-use crate::source::read;
+use crate::source::read_results;
+use crate::{BadInput, Verdict};
 
 /// The format version. Version 1 had no such field, and counted a false positive only if neither
 /// node had had a fault in the previous minute.
@@ -19,8 +19,12 @@ pub(crate) const FORMAT: u64 = 2;
 #[derive(Serialize)]
 pub(crate) struct Run<'a> {
     format: u64,
+    verdict: &'static str,
     /// Each requirement with its result. Empty if the run failed.
     required: BTreeMap<String, String>,
+    /// Why the run was longer than `lasts`, if a fault made it so.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    overrun: Option<String>,
     #[serde(flatten)]
     report: &'a Report,
     #[serde(flatten)]
@@ -36,7 +40,9 @@ impl<'a> Run<'a> {
         let pair = |it: Required| (it.what, it.found);
         Self {
             format: FORMAT,
+            verdict: Verdict::of(report.failure.is_none()).label(),
             required: required.into_iter().map(pair).collect(),
+            overrun: trial.overrun(),
             report,
             resources,
         }
@@ -85,7 +91,7 @@ fn open<T: DeserializeOwned>(path: &str, by: &str) -> Result<(u64, T), BadInput>
         #[serde(default)]
         format: u64,
     }
-    let text = read(path)?;
+    let text = read_results(path)?;
     if text.trim().is_empty() {
         let what = format!("{path} is empty, expected the output of `{by}`");
         return Err(BadInput(what));

@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use serde::Serialize;
-use serf_sim::scenario::{TAIL, Trial};
+use serf_sim::scenario::TAIL;
 
-use crate::arguments::{count, seeds, values};
+use crate::arguments::{jobs, seeds, values};
 use crate::distribution::{Distribution, Numbers, share};
+use crate::failure::{Failed, repeat};
+use crate::output::print_json;
 use crate::page::{Variation, variations};
 use crate::pool::{Limits, run_all};
-use crate::run::{announce_failure, json, repeat};
-use crate::source::{Source, check_writable, write};
-use crate::table::{heading, optional, table};
+use crate::source::{Scenarios, Source, check_writable, write};
+use crate::table::{TOO_FEW, heading, is_named, optional, rank, table};
 use crate::{BadInput, Verdict};
 
 /// Runs a scenario with several values of a key, over many seeds
@@ -31,7 +32,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "WORDS")]
     show: Vec<String>,
     /// Simulations to run in parallel (default: one per core)
-    #[arg(long, value_parser = count)]
+    #[arg(long, value_parser = jobs)]
     jobs: Option<usize>,
     /// Print all percentiles as JSON
     #[arg(long)]
@@ -43,9 +44,6 @@ pub(crate) struct Args {
 
 /// The maximum number of combinations. More are probably a mistake.
 const MAX_COMBINATIONS: usize = 1_000;
-
-/// The scenario and seed of each run.
-type Work = Vec<(Trial, u64)>;
 
 /// The results for one combination of values.
 struct Point {
@@ -60,21 +58,34 @@ struct Point {
 
 pub(crate) fn sweep(args: &Args) -> Result<Verdict, BadInput> {
     args.plot.as_deref().map_or(Ok(()), check_writable)?;
-    let (mut points, work) = prepare(args)?;
-    let each = args.seeds.clone().count();
-    let all = run_all(&work, Limits::new(args.jobs, None), |nth, report| {
-        let point = &mut points[nth / each];
-        announce_failure(&report, &point.arguments);
-        point.failed += u64::from(report.failure.is_some());
-        point.numbers.add(&report);
-    });
+    let (mut points, scenarios) = prepare(args)?;
+    let each = args.seeds.end - args.seeds.start;
+    let job = |nth: u64| {
+        let seed = args.seeds.start + nth % each;
+        Ok((scenarios[(nth / each) as usize].of(seed)?, seed))
+    };
+    let count = each.saturating_mul(points.len() as u64);
+    let all = run_all(
+        count,
+        Limits::new(args.jobs, None),
+        job,
+        |nth, trial, report| {
+            let point = &mut points[(nth / each) as usize];
+            if let Some(failed) = Failed::of(trial, &report, &point.arguments) {
+                failed.announce();
+                point.failed += 1;
+            }
+            point.numbers.add(&report);
+        },
+    )?;
     if !all {
         errln!("stopped early: the results cover fewer seeds");
     }
     name(&mut points);
-    let names = names(args, &points)?;
+    let mut names = names(args, &points)?;
+    names.sort_by_key(|it| rank(it));
     match args.json {
-        true => outln!("{}", json(&stored(args, &points, &names))),
+        true => print_json(&stored(args, &points, &names)),
         false => print(args, &points, &names),
     }
     if let Some(path) = &args.plot {
@@ -83,8 +94,8 @@ pub(crate) fn sweep(args: &Args) -> Result<Verdict, BadInput> {
     Ok(Verdict::of(points.iter().all(|point| point.failed == 0)))
 }
 
-/// Returns one point per combination, and all runs grouped by point.
-fn prepare(args: &Args) -> Result<(Vec<Point>, Work), BadInput> {
+/// Returns one point per combination, and the scenarios of each.
+fn prepare(args: &Args) -> Result<(Vec<Point>, Vec<Scenarios>), BadInput> {
     let counts = args.vary.iter().map(|(_, values)| values.len());
     let combinations = counts.fold(1, usize::saturating_mul);
     if combinations > MAX_COMBINATIONS {
@@ -101,15 +112,14 @@ fn prepare(args: &Args) -> Result<(Vec<Point>, Work), BadInput> {
             .map(|(before, value)| [before, value].concat())
             .collect();
     }
-    let (mut points, mut work) = (Vec::new(), Vec::new());
+    let (mut points, mut all) = (Vec::new(), Vec::new());
     for values in chosen {
         let mut source = args.source.clone();
         let keys = args.vary.iter().map(|(key, _)| key.clone());
         source.set.extend(keys.zip(values.iter().cloned()));
         let scenarios = source.load()?;
-        for seed in args.seeds.clone() {
-            work.push((scenarios.of(seed)?, seed));
-        }
+        scenarios.of(args.seeds.start)?;
+        all.push(scenarios);
         points.push(Point {
             values,
             numbers: Numbers::default(),
@@ -118,7 +128,7 @@ fn prepare(args: &Args) -> Result<(Vec<Point>, Work), BadInput> {
             arguments: source.arguments(),
         });
     }
-    Ok((points, work))
+    Ok((points, all))
 }
 
 /// Fills in `Point::named`. A fault that occurred at any point gets an entry at every point.
@@ -140,8 +150,7 @@ fn names(args: &Args, points: &[Point]) -> Result<Vec<String>, BadInput> {
         let faults: BTreeSet<&String> = faults.collect();
         return Ok(all.difference(&faults).map(|it| (*it).clone()).collect());
     }
-    let matches = |name: &str, words: &str| name.contains(words) || heading(name).contains(words);
-    let has = |words: &String| all.iter().any(|name| matches(name, words));
+    let has = |words: &String| all.iter().any(|name| is_named(name, words));
     if let Some(words) = args.show.iter().find(|words| !has(words)) {
         let all: Vec<_> = all.iter().map(|it| heading(it)).collect();
         return Err(BadInput(format!(
@@ -149,7 +158,7 @@ fn names(args: &Args, points: &[Point]) -> Result<Vec<String>, BadInput> {
             all.join(", ")
         )));
     }
-    let wanted = |name: &String| args.show.iter().any(|words| matches(name, words));
+    let wanted = |name: &String| args.show.iter().any(|words| is_named(name, words));
     Ok(all.into_iter().filter(|it| wanted(it)).cloned().collect())
 }
 
@@ -160,6 +169,12 @@ impl Point {
         of.tail()
     }
 
+    /// Returns those of its percentiles that the samples resolve.
+    fn resolved_tail(&self, name: &str) -> Vec<Option<f64>> {
+        let of = self.named.get(name).cloned().unwrap_or_default();
+        of.resolved_tail()
+    }
+
     /// Returns the number of seeds in which a statistic occurred.
     fn seeds(&self, name: &str) -> u64 {
         self.named.get(name).map_or(0, |of| of.seeds)
@@ -168,8 +183,9 @@ impl Point {
 
 /// Splits the statistics into those that vary between points and those that do not.
 fn differing<'a>(points: &[Point], names: &'a [String]) -> (Vec<&'a String>, Vec<&'a String>) {
-    let first = |name: &str| points.first().map(|it| it.tail(name));
-    let differs = |name: &&String| points.iter().any(|it| Some(it.tail(name)) != first(name));
+    let shown = |point: &Point, name: &str| (point.seeds(name), point.tail(name));
+    let first = |name: &str| points.first().map(|it| shown(it, name));
+    let differs = |name: &&String| points.iter().any(|it| Some(shown(it, name)) != first(name));
     names.iter().partition(differs)
 }
 
@@ -184,18 +200,22 @@ fn print(args: &Args, points: &[Point], names: &[String]) {
     out!("{}", table(keys().chain(["passed"]), rows));
     let (differ, alike) = differing(points, names);
     for name in differ {
-        let heads = keys().chain(["seeds"]).chain(TAIL.map(|(label, _)| label));
+        let heads = keys()
+            .chain(["in seeds"])
+            .chain(TAIL.map(|(label, _)| label));
         let rows = points.iter().map(|point| {
             let seeds = share(point.seeds(name), point.numbers.seeds);
             let values = point.values.iter().cloned().chain([seeds]);
-            Vec::from_iter(values.chain(point.tail(name).into_iter().map(optional)))
+            Vec::from_iter(values.chain(point.resolved_tail(name).into_iter().map(optional)))
         });
         out!("\n{}\n{}", heading(name), table(heads, rows));
     }
+    outln!("{TOO_FEW}");
     if let (false, Some(point)) = (alike.is_empty(), points.first()) {
         let most = |name: &str| optional(point.tail(name).pop().flatten());
-        let row = |name: &String| vec![heading(name), most(name)];
-        let heads = ["the same with all values", "most"];
+        let seeds = |name: &str| share(point.seeds(name), point.numbers.seeds);
+        let row = |name: &String| vec![heading(name), seeds(name), most(name)];
+        let heads = ["the same with all values", "in seeds", "most"];
         out!("\n{}", table(heads, alike.into_iter().map(row)));
     }
 }
@@ -244,8 +264,10 @@ fn plot(args: &Args, points: &[Point], names: &[String]) -> String {
         for points in points.chunks(values.len()) {
             let pairs = others.iter().zip(&points[0].values);
             let pairs = pairs.map(|((key, _), value)| format!("{key}={value}"));
-            let tails: Vec<Vec<Option<f64>>> =
-                points.iter().map(|point| point.tail(name)).collect();
+            let tails: Vec<Vec<Option<f64>>> = points
+                .iter()
+                .map(|point| point.resolved_tail(name))
+                .collect();
             let lines = TAIL.iter().enumerate().map(|(nth, (label, _))| {
                 let line = tails.iter().map(|tail| tail[nth]).collect();
                 (*label, line)

@@ -44,6 +44,11 @@ pub(crate) fn seconds(value: Option<f64>) -> String {
 /// which never changes.
 pub(crate) fn heading(key: &str) -> String {
     key.replace("taken for failed", "marked as failed")
+        .replace(
+            "false failures",
+            "healthy, reachable nodes marked as failed",
+        )
+        .replace("nodes forgotten", "nodes forgotten by a peer")
         .replace("everybody", "all nodes")
         .replace("that they said they missed", "reported as missed")
         .replace("told to those who returned", "caught up on")
@@ -51,6 +56,32 @@ pub(crate) fn heading(key: &str) -> String {
         .replace("a newer word of their own", "a higher incarnation")
         .replace("news at nodes that know of refutations", "comparisons")
 }
+
+/// Returns `true` if the key or the heading of a statistic contains these words.
+pub(crate) fn is_named(key: &str, words: &str) -> bool {
+    key.contains(words) || heading(key).contains(words)
+}
+
+/// The statistics that count what users suffer, the gravest first.
+pub(crate) const HARMS: [&str; 8] = [
+    "running nodes taken for failed",
+    "false failures",
+    "running nodes forgotten",
+    "wrong views at the end",
+    "operator interventions",
+    "events that did not reach everybody",
+    "events that they said they missed",
+    "seconds in which views were wrong again",
+];
+
+/// Returns the position of a statistic in a table: harms come first.
+pub(crate) fn rank(key: &str) -> usize {
+    let harm = HARMS.iter().position(|it| *it == key);
+    harm.unwrap_or(HARMS.len())
+}
+
+/// Explains the dash in a table of percentiles.
+pub(crate) const TOO_FEW: &str = "A dash marks a percentile for which there are too few samples.";
 
 /// Formats a number with a precision that suits its magnitude.
 pub(crate) fn number(value: f64) -> String {

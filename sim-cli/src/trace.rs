@@ -2,16 +2,113 @@
 
 use std::fs::File;
 use std::io::{BufWriter, Error, Write};
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
-use serf_sim::check::Check;
+use serf_core::{Event, Instant};
+use serf_sim::check::{Check, Observation, Tally, Wants, What};
 use serf_sim::chronicle::Tracer;
 
 use crate::BadInput;
+use crate::arguments::time;
+
+/// The trace's file and filters.
+#[derive(clap::Args)]
+#[group(id = "tracing")]
+pub(crate) struct Options {
+    /// Write one line for each change of state to this file
+    #[arg(long, value_name = "FILE")]
+    trace: Option<String>,
+    /// Trace only what happens at or is about these nodes, such as `17` or `node-3,node-17`
+    #[arg(long, value_name = "NODES", value_delimiter = ',', value_parser = node, requires = "trace")]
+    trace_node: Vec<usize>,
+    /// Trace only from this time on, counted from the start of the run
+    #[arg(long, value_name = "TIME", value_parser = time, requires = "trace")]
+    trace_from: Option<Duration>,
+    /// Trace only until this time
+    #[arg(long, value_name = "TIME", value_parser = time, requires = "trace")]
+    trace_until: Option<Duration>,
+}
+
+fn node(text: &str) -> Result<usize, String> {
+    let index = text.trim().trim_start_matches("node-").parse();
+    index.map_err(|_| "expected a node, such as 17 or node-17".to_owned())
+}
+
+impl Options {
+    /// Creates the file for a cluster of this size, if a trace is wanted.
+    pub(crate) fn create(&self, nodes: usize) -> Result<Option<TraceFile>, BadInput> {
+        if let Some(node) = self.trace_node.iter().find(|it| **it >= nodes) {
+            return Err(BadInput(format!(
+                "--trace-node is {node}, expected less than {nodes}"
+            )));
+        }
+        let from = self.trace_from.unwrap_or_default();
+        let filter = Filter {
+            nodes: self.trace_node.clone(),
+            times: from..=self.trace_until.unwrap_or(Duration::MAX),
+        };
+        if filter.times.is_empty() {
+            return Err(BadInput("--trace-until is before --trace-from".to_owned()));
+        }
+        let path = self.trace.as_deref();
+        path.map(|path| TraceFile::create(path, filter)).transpose()
+    }
+}
+
+#[derive(Clone)]
+struct Filter {
+    /// Empty for all nodes.
+    nodes: Vec<usize>,
+    times: RangeInclusive<Duration>,
+}
+
+impl Filter {
+    fn passes(&self, seen: &Observation<'_>) -> bool {
+        let subject = match seen.what {
+            What::Event(Event::Member(change)) => seen.world.index_of(change.member.name()),
+            What::Event(Event::Suspected { member, .. } | Event::DatagramsLost { member }) => {
+                seen.world.index_of(member.name())
+            }
+            _ => None,
+        };
+        let concerns = |&node: &usize| node == seen.node || Some(node) == subject;
+        // A change of the network concerns all nodes.
+        let is_general = self.nodes.is_empty() || matches!(seen.what, What::Network(_));
+        self.times.contains(&seen.at.since(Instant::ZERO))
+            && (is_general || self.nodes.iter().any(concerns))
+    }
+}
+
+/// A tracer that sees only what passes a filter.
+struct Filtered<T>(Filter, T);
+
+impl<T: Check> Check for Filtered<T> {
+    fn name(&self) -> &'static str {
+        self.1.name()
+    }
+
+    fn wants(&self) -> Wants {
+        self.1.wants()
+    }
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
+        match self.0.passes(seen) {
+            true => self.1.observe(seen),
+            false => Ok(()),
+        }
+    }
+
+    fn tally(&self) -> Tally {
+        self.1.tally()
+    }
+}
 
 /// A trace file. The first write error is reported by `finish`.
 pub(crate) struct TraceFile {
     path: String,
+    filter: Filter,
     open: Arc<Mutex<Open>>,
 }
 
@@ -21,7 +118,7 @@ struct Open {
 }
 
 impl TraceFile {
-    pub(crate) fn create(path: &str) -> Result<Self, BadInput> {
+    fn create(path: &str, filter: Filter) -> Result<Self, BadInput> {
         let file = File::create(path).map_err(|error| BadInput(format!("{path}: {error}")))?;
         let open = Open {
             file: BufWriter::new(file),
@@ -29,6 +126,7 @@ impl TraceFile {
         };
         let this = Self {
             path: path.to_owned(),
+            filter,
             open: Arc::new(Mutex::new(open)),
         };
         write(&this.open, Tracer::<fn(&str)>::HEAD);
@@ -38,7 +136,8 @@ impl TraceFile {
     /// Returns the check that writes to this file.
     pub(crate) fn tracer(&self) -> impl Check + use<> {
         let open = Arc::clone(&self.open);
-        Tracer::new(move |line: &str| write(&open, line))
+        let tracer = Tracer::new(move |line: &str| write(&open, line));
+        Filtered(self.filter.clone(), tracer)
     }
 
     pub(crate) fn finish(self) -> Result<(), BadInput> {

@@ -6,15 +6,20 @@ use serde::Serialize;
 use serf_sim::scenario::{Load, LoadResult, Span, Trial, quantile};
 
 use super::plot::{Plot, Point};
-use super::{Args, check_nodes};
+use super::{Args, Findings, check_nodes};
 use crate::arguments::{count, time};
+use crate::distribution::resolves;
+use crate::gate::Gate;
 use crate::pool::{Limits, Stop, spread};
 use crate::source::{parse, write};
 use crate::table::{number, table};
 use crate::{BadInput, Verdict};
 
+/// The most events of one run, which keeps a record of each.
+const MAX_EVENTS: f64 = 1e7;
+
 /// Options of `bench load`.
-#[derive(Debug, Clone, clap::Args)]
+#[derive(Debug, Clone, Serialize, clap::Args)]
 #[command(next_help_heading = "For load (from --warm-up on, also for repair)")]
 pub(super) struct Options {
     /// Events per second in the whole cluster
@@ -129,10 +134,18 @@ pub(super) fn trial(
     )
 }
 
-pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
+pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
     let options = &args.load;
     if options.duration.is_zero() {
         return Err(BadInput("--duration must be greater than zero".to_owned()));
+    }
+    let fastest = options.rates.iter().max().copied().unwrap_or_default();
+    let events = f64::from(fastest) * options.duration.as_secs_f64();
+    if events > MAX_EVENTS {
+        return Err(BadInput(format!(
+            "a run would send {events:.0} events, expected {MAX_EVENTS} at most: lower --rates or \
+             --duration"
+        )));
     }
     let mut variants = vec![("tree".to_owned(), Vec::new())];
     if !options.no_gossip {
@@ -161,7 +174,8 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
             }
         }
     }
-    let results = measure(args, &cases, 1, |case, seed, stop| {
+    let mut findings = Findings::default();
+    let results = measure(args, &cases, 1, &mut findings, |case, seed, stop| {
         case.trial.measure_load(&case.load, seed, stop).transpose()
     })?;
     let finished = cases
@@ -169,10 +183,16 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         .zip(&results)
         .filter(|(_, runs)| !runs.is_empty());
     let rows: Vec<Row> = finished.map(|(case, runs)| Row::new(case, runs)).collect();
-    args.print(&rows, summary);
+    for (case, runs) in cases.iter().zip(&results) {
+        for run in runs.chunks(1) {
+            Row::new(case, run).record(&mut findings);
+        }
+    }
+    let verdict = findings.conclude(args, gate, &rows, summary)?;
     if let Some(path) = &args.plot {
         let caption = format!(
-            "Simulated: {}-byte events for {}, links of {}, {} % packet loss.",
+            "Simulated: {}-byte events for {}, links of {}, {} % packet loss. Below 100 events, p99 \
+             is the maximum.",
             options.payload,
             Span(options.duration),
             Span(options.latency),
@@ -180,7 +200,7 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         );
         write(path, &plot(&rows, &caption))?;
     }
-    Ok(Verdict::Passed)
+    Ok(verdict)
 }
 
 /// Runs every case with every seed in parallel, and returns the results by case.
@@ -188,22 +208,19 @@ pub(super) fn measure<C: Sync, R: Send>(
     args: &Args,
     cases: &[C],
     default_seeds: usize,
+    findings: &mut Findings,
     run: impl Fn(&C, u64, &Stop<'_>) -> Option<Result<R, serf_sim::Failure>> + Sync,
 ) -> Result<Vec<Vec<R>>, BadInput> {
-    let seeds = args.seeds.unwrap_or(default_seeds);
-    let work: Vec<_> = cases
-        .iter()
-        .flat_map(|case| (0..seeds as u64).map(move |seed| (case, seed)))
-        .collect();
+    let seeds = args.seeds.unwrap_or(default_seeds) as u64;
+    let case = |nth: u64| (nth / seeds) as usize;
     let mut results: Vec<_> = cases.iter().map(|_| Vec::new()).collect();
-    let limits = Limits::new(args.jobs, None);
     if !spread(
-        &work,
-        limits,
-        |(case, seed), stop| run(case, *seed, stop),
-        |_, nth, result| results[nth / seeds].push(result),
+        cases.len() as u64 * seeds,
+        Limits::new(args.jobs, None),
+        |nth, stop| run(&cases[case(nth)], nth % seeds, stop),
+        |_, nth, result| results[case(nth)].push(result),
     ) {
-        errln!("stopped early");
+        findings.stop_early();
     }
     let results: Result<_, serf_sim::Failure> =
         results.into_iter().map(Result::from_iter).collect();
@@ -246,6 +263,27 @@ impl Row {
             crossing_bytes_per_event: per_event(sum(|run| run.crossing_bytes) as f64),
         }
     }
+
+    /// Returns the 99th percentile, if enough events arrived to show it.
+    fn resolved_p99(&self) -> Option<f64> {
+        self.p99_ms
+            .filter(|_| resolves(self.accepted - self.lost, 0.99))
+    }
+
+    /// Records the row of one seed for the gate.
+    fn record(&self, findings: &mut Findings) {
+        let case = format!("{}, {} nodes, {}/s", self.variant, self.nodes, self.rate);
+        let seconds = |millis: Option<f64>| millis.map(|it| it / 1e3);
+        findings.measure(format!("median latency: {case} [s]"), seconds(self.p50_ms));
+        if let Some(p99) = seconds(self.resolved_p99()) {
+            findings.measure(format!("p99 latency: {case} [s]"), Some(p99));
+        }
+        let bytes = self.bytes_per_event_and_node;
+        findings.measure(format!("bytes per event and node: {case}"), Some(bytes));
+        for (what, count) in [("lost", self.lost), ("refused", self.refused)] {
+            findings.measure(format!("events {what}: {case}"), Some(count as f64));
+        }
+    }
 }
 
 fn summary(rows: &[Row]) -> String {
@@ -260,7 +298,7 @@ fn summary(rows: &[Row]) -> String {
         let wrong = [row.lost, row.out_of_order, row.duplicates];
         line.extend(sent.iter().chain(&wrong).map(u64::to_string));
         let millis = |ms: Option<f64>| ms.map_or("-".to_owned(), |ms| format!("{ms:.1}"));
-        line.extend([row.p50_ms, row.p99_ms, row.max_ms].map(millis));
+        line.extend([row.p50_ms, row.resolved_p99(), row.max_ms].map(millis));
         line.push(number(row.bytes_per_event_and_node.round()));
         line.extend([row.busiest_over_mean, row.crossings_per_event].map(|it| format!("{it:.1}")));
         line.push(number(row.crossing_bytes_per_event.round()));

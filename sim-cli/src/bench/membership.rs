@@ -1,12 +1,15 @@
 //! `serf-sim bench membership`: the cost of membership changes against the cluster size.
 
-use std::process::{Command, Stdio};
+use std::io::{self, Read};
+use std::process::{Command, ExitStatus, Stdio};
+use std::time::Duration;
 
 use serde::Serialize;
 use serf_sim::scenario::{Report, quantile};
 
 use super::plot::{Plot, Point};
-use super::{Args, check_nodes};
+use super::{Args, Findings, check_nodes};
+use crate::gate::Gate;
 use crate::resources::Resources;
 use crate::source::{Source, write};
 use crate::table::{optional, table};
@@ -55,7 +58,7 @@ struct Row {
     failed: usize,
 }
 
-pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
+pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
     if args.jobs.is_some() || !args.beside.is_empty() {
         return Err(BadInput(
             "bench membership supports neither --jobs nor --beside".to_owned(),
@@ -80,6 +83,7 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
     }
     interrupt::watch();
     let mut rows: Vec<Row> = Vec::new();
+    let mut findings = Findings::default();
     let ended = work.iter().try_for_each(|(case, nodes, source)| {
         errln!(
             "{} of {}: {}, {nodes} nodes",
@@ -88,18 +92,24 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
             case.0
         );
         let runs = (0..args.seeds.unwrap_or(1)).map(|seed| run(args, source, seed));
+        let runs = runs.collect::<Result<Vec<_>, _>>()?;
+        let name = format!("{}, {nodes} nodes", case.0);
+        for (report, _) in &runs {
+            findings.check(&name, report);
+            findings.measure(format!("agreed after: {name} [s]"), report.converged_after);
+            let bytes = Some(report.bytes_per_node_per_second);
+            findings.measure(format!("bytes per node and second: {name}"), bytes);
+        }
         let idle = rows
             .iter()
             .rfind(|it| it.case == "idle" && case.0 != "idle");
-        rows.push(Row::new(
-            case,
-            *nodes,
-            &runs.collect::<Result<Vec<_>, _>>()?,
-            idle,
-        ));
+        rows.push(Row::new(case, *nodes, &runs, idle));
         Ok(())
     });
-    args.print(&rows, |rows| {
+    if ended.is_err() {
+        findings.stop_early();
+    }
+    let verdict = findings.conclude(args, gate, &rows, |rows| {
         let heads = [
             "",
             "nodes",
@@ -111,13 +121,13 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
             "MiB",
         ];
         table(heads, rows.iter().map(Row::cells))
-    });
+    })?;
     if let Some(path) = &args.plot {
         write(path, &plot(&rows))?;
     }
     match ended {
         Err(error) if !interrupt::requested() => Err(error),
-        _ => Ok(Verdict::of(rows.iter().all(|row| row.failed == 0))),
+        _ => Ok(verdict),
     }
 }
 
@@ -144,14 +154,29 @@ fn run(args: &Args, source: &Source, seed: usize) -> Result<(Report, Resources),
             .iter()
             .map(|(key, value)| format!("--set={key}={value}")),
     );
-    let output = command
-        .stderr(Stdio::inherit())
-        .output()
-        .map_err(|it| failed(it.to_string()))?;
-    let report = serde_json::from_slice(&output.stdout).ok();
+    let (status, output) = output_of(&mut command).map_err(|it| failed(it.to_string()))?;
+    let report = serde_json::from_slice(&output).ok();
     let report = report.filter(|it: &Report| !it.stopped && !interrupt::requested());
-    let result = report.zip(serde_json::from_slice(&output.stdout).ok());
-    result.ok_or_else(|| failed(output.status.to_string()))
+    let result = report.zip(serde_json::from_slice(&output).ok());
+    result.ok_or_else(|| failed(status.to_string()))
+}
+
+/// Runs a command, and ends it if this process is interrupted. SIGTERM may not reach both.
+fn output_of(command: &mut Command) -> io::Result<(ExitStatus, Vec<u8>)> {
+    let mut child = command.stdout(Stdio::piped()).spawn()?;
+    let mut stdout = child.stdout.take().expect("it is piped");
+    let reader = std::thread::spawn(move || {
+        let mut output = Vec::new();
+        stdout.read_to_end(&mut output).map(|_| output)
+    });
+    while !reader.is_finished() {
+        if interrupt::requested() {
+            child.kill()?;
+        }
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    let output = reader.join().expect("reading does not panic")?;
+    Ok((child.wait()?, output))
 }
 
 impl Row {

@@ -3,8 +3,9 @@
 use serde::Serialize;
 use serf_sim::scenario::{Missed, quantile};
 
-use super::Args;
 use super::load::{measure, trial};
+use super::{Args, Findings};
+use crate::gate::Gate;
 use crate::table::{optional, table};
 use crate::{BadInput, Verdict};
 
@@ -17,7 +18,7 @@ struct Row<'a> {
     bytes: Vec<f64>,
 }
 
-pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
+pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
     if args.plot.is_some() || !args.beside.is_empty() {
         return Err(BadInput(
             "bench repair supports neither --plot nor --beside".to_owned(),
@@ -42,9 +43,25 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
             cases.push((what, missed, trial(args, nodes, keys)?));
         }
     }
-    let results = measure(args, &cases, 5, |(_, missed, trial), seed, _| {
-        Some(trial.measure_repair(*missed, args.load.warm_up, seed))
-    })?;
+    let mut findings = Findings::default();
+    let results = measure(
+        args,
+        &cases,
+        5,
+        &mut findings,
+        |(_, missed, trial), seed, _| Some(trial.measure_repair(*missed, args.load.warm_up, seed)),
+    )?;
+    for ((what, _, trial), runs) in cases.iter().zip(&results) {
+        let case = format!("{what}, {} nodes", trial.cluster.nodes);
+        for run in runs {
+            let seconds = run.map(|it| it.0.as_secs_f64());
+            findings.measure(format!("time to repair: {case} [s]"), seconds);
+            findings.measure(
+                format!("bytes to repair: {case}"),
+                run.map(|it| it.1 as f64),
+            );
+        }
+    }
     let rows = cases.iter().zip(results).map(|((what, _, trial), runs)| {
         let repaired = runs.iter().flatten();
         Row {
@@ -56,10 +73,9 @@ pub(super) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         }
     });
     let heads = "missed,nodes,unrepaired,median s,max s,median bytes,max bytes".split(',');
-    args.print(&Vec::from_iter(rows), |rows| {
+    findings.conclude(args, gate, &Vec::from_iter(rows), |rows| {
         table(heads.clone(), rows.iter().map(cells))
-    });
-    Ok(Verdict::Passed)
+    })
 }
 
 fn cells(row: &Row<'_>) -> Vec<String> {

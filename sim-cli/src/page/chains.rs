@@ -28,17 +28,17 @@ pub(super) fn all(page: &Page<'_>) -> String {
     let healthy = page.report.tally("false failures").unwrap_or_default();
     let _ = writeln!(
         out,
-        "<p class=\"note\">{} times: {}. False positives (healthy, reachable nodes): {}.</p>",
+        "<p class=\"note\">{} times: {}. Of these, {} were healthy and reachable.</p>",
         grouped(total),
         kinds.join(", "),
         grouped(healthy)
     );
     let mut groups: Vec<Vec<&Incident>> = Vec::new();
     for incident in incidents {
-        match groups
-            .iter_mut()
-            .find(|it| signature(it[0]) == signature(incident))
-        {
+        let is_reaped = |it| page.chronicle.forgotten(it).is_some();
+        let is_alike =
+            |it| signature(it) == signature(incident) && is_reaped(it) == is_reaped(incident);
+        match groups.iter_mut().find(|it| is_alike(it[0])) {
             Some(alike) => alike.push(incident),
             None => groups.push(vec![incident]),
         }
@@ -129,7 +129,18 @@ fn chain(out: &mut String, page: &Page<'_>, alike: &[&Incident]) {
     if let Some(at) = it.refuted_at {
         step(at, format!("{member} refutes the suspicion"));
     }
-    if let Some(at) = it.over_at {
+    if let Some(forgotten) = page.chronicle.forgotten(it) {
+        let by = name(forgotten.by);
+        let text = format!("{by} is the first to reap it: it forgets the member, which still runs");
+        step(forgotten.at, text);
+        match forgotten.until {
+            Some(at) => step(at, "all running nodes know it again".to_owned()),
+            None => step(
+                page.report.simulated,
+                "some nodes have not relearned it".to_owned(),
+            ),
+        }
+    } else if let Some(at) = it.over_at {
         step(at, "no node lists it as failed any more".to_owned());
     }
     steps.sort_by(|one, other| one.0.total_cmp(&other.0));

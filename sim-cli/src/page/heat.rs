@@ -26,8 +26,8 @@ pub(super) fn maps(page: &Page<'_>) -> String {
         page,
         "Nodes marked as failed",
         "Each row is a node or a group of neighbours. A stronger colour means that more \
-         running nodes list it as failed.",
-        "of running nodes list it as failed",
+         running nodes list it as failed, or have forgotten it while it ran.",
+        "of running nodes list it as failed or forgot it",
         true,
         &|sample, row| {
             sample
@@ -40,8 +40,8 @@ pub(super) fn maps(page: &Page<'_>) -> String {
         page,
         "Failures seen by each node",
         "The rows are the same. A darker colour means that the node lists more members as \
-         failed.",
-        "of all members listed as failed",
+         failed, or has forgotten them while they ran.",
+        "of all members listed as failed or forgotten",
         false,
         &|sample, row| (sample.observers.get(row).copied().unwrap_or(0.0), 0.0),
     );

@@ -10,9 +10,11 @@ mod svg;
 mod timeline;
 
 use serf_sim::chronicle::Chronicle;
-use serf_sim::scenario::{Report, TAIL, Trial, quantile};
+use serf_sim::scenario::{Report, TAIL, Trial};
 
-use crate::table::{heading, number};
+use crate::distribution::percentile;
+use crate::harm;
+use crate::table::{TOO_FEW, heading, number, rank, seconds};
 
 pub(crate) use panels::Variation;
 pub(crate) use postmortem::postmortem;
@@ -35,6 +37,7 @@ impl Page<'_> {
     pub(crate) fn html(&self) -> String {
         let body = [
             self.head(),
+            self.harms(),
             self.required(),
             self.numbers(),
             self.times(),
@@ -95,6 +98,25 @@ impl Page<'_> {
         )
     }
 
+    /// Renders what users would have suffered, and what the run did otherwise than its scenario says.
+    fn harms(&self) -> String {
+        let mut missed = self.scenario.missed(self.report);
+        missed.retain(|_| self.report.held());
+        let missed = missed.iter().map(|it| format!("{it} did not happen"));
+        let remarks = Vec::from_iter(self.scenario.overrun().into_iter().chain(missed));
+        let list = |title: &str, lines: &[String]| {
+            let items =
+                String::from_iter(lines.iter().map(|it| format!("<li>{}</li>", escaped(it))));
+            match lines.is_empty() {
+                true => items,
+                false => {
+                    format!("<figure class=\"wide\"><h2>{title}</h2><ul>{items}</ul></figure>\n")
+                }
+            }
+        };
+        list("Users would have noticed", &harm::of_run(self.report)) + &list("Remarks", &remarks)
+    }
+
     /// Renders the requirements of a successful run.
     fn required(&self) -> String {
         if !self.report.held() {
@@ -111,8 +133,10 @@ impl Page<'_> {
 
     /// Renders the same statistics as the terminal.
     fn numbers(&self) -> String {
-        let totals = self.report.totals().into_iter();
+        let mut totals = self.report.totals();
+        totals.sort_by_key(|it| rank(it.0));
         let tiles: String = totals
+            .into_iter()
             .map(|(name, value)| {
                 let name = &*heading(name);
                 let (name, unit) = match name.strip_suffix(" [s]") {
@@ -135,10 +159,8 @@ impl Page<'_> {
         let rows: String = times
             .filter(|(_, times)| !times.is_empty())
             .map(|(name, times)| {
-                let tail = TAIL.iter().filter_map(|(_, share)| quantile(times, *share));
-                let cells: String = tail
-                    .map(|it| format!("<td>{} s</td>", number(it)))
-                    .collect();
+                let tail = TAIL.iter().map(|(_, share)| percentile(times, *share));
+                let cells: String = tail.map(|it| format!("<td>{}</td>", seconds(it))).collect();
                 let count = grouped(times.len() as u64);
                 format!("<tr><td>{name}</td><td>{count}</td>{cells}</tr>\n")
             })
@@ -151,8 +173,10 @@ impl Page<'_> {
             .map(|(name, _)| format!("<th>{name}</th>"))
             .collect();
         format!(
-            "<figure class=\"wide\"><h2>Latencies</h2>\n<table \
-             class=\"times\">\n<tr><th></th><th>times</th>{heads}</tr>\n{rows}</table></figure>\n"
+            "<figure class=\"wide\"><h2>Latencies</h2>\n<p class=\"note\">Only of the crashes that \
+             were noticed, the events that reached all nodes, and the queries that were answered. \
+             {TOO_FEW}</p>\n<table \
+             class=\"times\">\n<tr><th></th><th>samples</th>{heads}</tr>\n{rows}</table></figure>\n"
         )
     }
 

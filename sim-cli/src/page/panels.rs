@@ -6,6 +6,7 @@ use serf_sim::scenario::quantile;
 use super::Page;
 use super::chart::{Axis, Chart, Line, shown};
 use super::scale::TIMES;
+use crate::distribution::{percentile, resolves};
 use crate::table::number;
 
 /// Returns a percentage axis.
@@ -111,13 +112,19 @@ fn agreement<'a>(page: &Page<'_>, samples: &[Sample]) -> Option<Chart<'a>> {
     if samples.iter().all(all_agree) {
         return None;
     }
-    let note = match page.report.converged_after {
-        Some(after) => format!(
-            "Nodes that know the right number of live members. All views were equal {} s after \
-             the last fault.",
-            number(after)
-        ),
-        None => "Nodes that know the right number of live members.".to_owned(),
+    let outcome = match page.report.converged_after {
+        Some(after) => format!("All nodes agreed {} s after the last fault.", number(after)),
+        None => "They did not all agree between the last fault and the end.".to_owned(),
+    };
+    let note = format!(
+        "A node agrees if it counts as many live members as it can reach, so both sides of a \
+         partition can agree. Listed as alive: the running members that the average node has \
+         neither marked as failed nor forgotten. {outcome}"
+    );
+    let listed = |it: &Sample| {
+        let lacking: f32 = it.members.iter().map(|cell| cell.wrongly).sum();
+        let lacking = f64::from(lacking) / it.members.len().max(1) as f64;
+        (of_all(it.running, nodes) - lacking * 100.0).max(0.0)
     };
     Some(Chart {
         title: "Agreement",
@@ -129,6 +136,7 @@ fn agreement<'a>(page: &Page<'_>, samples: &[Sample]) -> Option<Chart<'a>> {
                 of_all(it.running, nodes)
             }),
             sampled(page, "agreeing", "a", |it| of_all(it.agreeing, nodes)),
+            sampled(page, "listed as alive", "b", listed),
         ],
         shades: shades(page),
         wide: true,
@@ -172,21 +180,11 @@ fn infection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
         }))
     };
     let (most, median) = (by_then(0.9), by_then(0.5));
-    lines.extend([
-        steps("90 %", "a dashed", most),
-        steps("median", "a", median),
-    ]);
-    let events = counted(spreads.len(), "event");
-    let note = match quantile(&page.report.delivered_after, 0.5) {
-        Some(median) => format!(
-            "{events}, one thin line each. Time to the last node: median {} s, p99 {} s, \
-             maximum {} s.",
-            number(median),
-            number(quantile(&page.report.delivered_after, 0.99).unwrap_or(median)),
-            number(quantile(&page.report.delivered_after, 1.0).unwrap_or(median)),
-        ),
-        None => format!("{events}, each a thin line."),
-    };
+    if resolves(spreads.len() as u64, 0.9) {
+        lines.push(steps("90 %", "a dashed", most));
+    }
+    lines.push(steps("median", "a", median));
+    let note = infection_note(page, spreads.len(), slowest > longest);
     Some(Chart {
         title: "How events spread",
         note,
@@ -196,6 +194,31 @@ fn infection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
         shades: Vec::new(),
         wide: false,
     })
+}
+
+fn infection_note(page: &Page<'_>, drawn: usize, is_cut_off: bool) -> String {
+    let count = |what| page.report.tally(what).unwrap_or_default();
+    let mut note = match count("events") {
+        sent if sent > drawn as u64 => format!("The first {drawn} of {sent} events"),
+        _ => counted(drawn, "event"),
+    };
+    note += ", one thin line each.";
+    if is_cut_off {
+        note += " The slowest go on beyond the chart.";
+    }
+    let short = count("events that did not reach everybody");
+    if short > 0 {
+        note += &format!(" {short} never reached all nodes, and have no time below.");
+    }
+    let times = [("median", 0.5), ("p99", 0.99), ("maximum", 1.0)].into_iter();
+    let times = Vec::from_iter(times.filter_map(|(label, share)| {
+        let time = percentile(&page.report.delivered_after, share)?;
+        Some(format!("{label} {} s", number(time)))
+    }));
+    if !times.is_empty() {
+        note += &format!(" Time to the last node: {}.", times.join(", "));
+    }
+    note
 }
 
 /// Returns the cumulative distribution of `values`.
@@ -243,7 +266,8 @@ fn detection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
         distribution("last node", "a", last),
     ];
     let note = format!(
-        "{}. Median detection time: {} s at the first node, {} s at the last.",
+        "{} that a node noticed. Median detection time: {} s at the first node, {} s at the last \
+         that did.",
         counted(first.len(), "crash"),
         number(quantile(first, 0.5)?),
         number(quantile(last, 0.5)?),
@@ -252,7 +276,7 @@ fn detection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
         title: "Crash detection",
         note,
         x: seconds("seconds since the crash", shown(last)),
-        y: share("share of crashes, in per cent"),
+        y: share("share of noticed crashes, in per cent"),
         lines,
         shades: Vec::new(),
         wide: false,
@@ -309,7 +333,7 @@ pub(super) fn variation(of: &Variation) -> String {
     let next = of.lines.iter().skip(1).map(|it| Some(&it.1));
     let lines = of.lines.iter().zip(classes).zip(next.chain([None]));
     let lines = lines
-        .filter(|((line, _), next)| Some(&line.1) != *next)
+        .filter(|((line, _), next)| Some(&line.1) != *next && line.1.iter().any(Option::is_some))
         .map(|(line, _)| line)
         .map(|((label, numbers), class)| {
             let points = numbers.iter().enumerate();

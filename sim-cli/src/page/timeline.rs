@@ -36,11 +36,15 @@ pub(super) fn faults(page: &Page<'_>) -> String {
     if rows.is_empty() {
         return String::new();
     }
+    let note = match rows.len() {
+        ..=ROWS => String::new(),
+        all => format!("<p class=\"note\">The first {ROWS} of {all} entries.</p>\n"),
+    };
     rows.truncate(ROWS);
     let height = rows.len() as f64 * ROW + 26.0;
     let x = Scale::new((low, high), (LEFT, WIDE - RIGHT));
     let mut out = format!(
-        "<figure class=\"wide\"><h2>Faults and workload</h2>\n<svg viewBox=\"0 0 {WIDE} \
+        "<figure class=\"wide\"><h2>Faults and workload</h2>\n{note}<svg viewBox=\"0 0 {WIDE} \
          {height}\" role=\"img\" aria-label=\"Faults and workload\">\n"
     );
     for (nth, (from, to, what, class)) in rows.iter().enumerate() {

@@ -44,10 +44,11 @@ fn benchmarks_print_percentiles() {
         let output = serf_sim(dir.path(), &args);
         let printed = text(&output.stdout);
         assert_eq!(output.status.code(), Some(0), "{printed}");
-        assert!(
-            printed.contains("99 %") && !printed.contains(" - "),
-            "{printed}"
-        );
+        // Two seeds give a median and a maximum, but no 99.9th percentile.
+        let row = printed.lines().nth(1).expect("there is a row");
+        let last = Vec::from_iter(row.split_whitespace().rev().take(3));
+        assert!(printed.contains("99.9 %"), "{printed}");
+        assert_eq!((last[0], last[2]), ("s", "-"), "{printed}");
         let page = std::fs::read_to_string(dir.path().join("p.html")).expect("it was written");
         assert!(page.contains("8 nodes") && page.contains("class=\"line a\""));
     }

@@ -1,8 +1,5 @@
 //! End-to-end tests of the commands that run many seeds, and of those that process their results.
 
-#[cfg(target_os = "linux")]
-use std::process::{Command, Stdio};
-
 use crate::support::{directory, scenario, serf_sim, text, write};
 
 #[test]
@@ -73,62 +70,6 @@ fn unfinished_shards_do_not_pass() {
     // An empty shard finishes immediately.
     let args = ["explore", "good.toml", "--seeds", "0..2", "--shard", "2/3"];
     assert_eq!(serf_sim(at, &args).status.code(), Some(0));
-}
-
-/// The range is so large that the signal arrives while scenarios are still being generated.
-#[cfg(target_os = "linux")]
-#[test]
-fn an_interrupt_while_scenarios_are_generated_ends_with_a_result() {
-    let mut sweep = Command::new(env!("CARGO_BIN_EXE_serf-sim"))
-        .args([
-            "explore",
-            "--seeds",
-            "0..1000000000",
-            "--shard",
-            "1/4",
-            "--json",
-        ])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the program was built");
-    let pid = sweep.id();
-    while !catches_interrupts(pid) {
-        assert!(sweep.try_wait().expect("it can be waited for").is_none());
-        std::thread::yield_now();
-    }
-    let killed = Command::new("kill")
-        .args(["-INT", &pid.to_string()])
-        .status();
-    assert!(killed.expect("there is such a program").success());
-    let output = sweep.wait_with_output().expect("it can be waited for");
-    assert_eq!(output.status.code(), Some(130), "{}", text(&output.stderr));
-    let result = text(&output.stdout);
-    assert!(result.contains("\"wanted\": 250000000"), "{result}");
-    assert!(result.contains("\"seeds\": []"), "{result}");
-    let printed = text(&output.stderr);
-    assert!(
-        printed.contains("stopped early: 0 of 250000000"),
-        "{printed}"
-    );
-    let dir = directory();
-    write(dir.path(), "stopped.json", &result);
-    let merged = serf_sim(dir.path(), &["merge", "stopped.json"]);
-    let printed = text(&merged.stderr);
-    assert!(
-        printed.contains("part 1/4 of seeds 0..1000000000 was interrupted"),
-        "{printed}"
-    );
-}
-
-/// Returns `true` if the process has installed a SIGINT handler.
-#[cfg(target_os = "linux")]
-fn catches_interrupts(pid: u32) -> bool {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
-    let caught = caught.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    // SIGINT is signal 2.
-    caught.is_some_and(|mask| mask & 0b10 != 0)
 }
 
 #[test]

@@ -4,7 +4,10 @@
 
 mod bench;
 mod command_line;
+mod explanations;
 mod explore;
+mod gate;
+mod limits;
 mod live;
 mod postmortem;
 mod released;

@@ -160,14 +160,15 @@ fn results_of_the_released_version_open_and_compare() {
     let same = said(at, &["compare", &run, &run]);
     assert_eq!(line(&same, "cut_datagrams"), ["639", "639", "="], "{same}");
     // That release defined false positives differently.
-    assert!(!same.contains("false failures"), "{same}");
+    assert!(!same.contains("healthy, reachable"), "{same}");
     write(
         at,
         "new.json",
         said(at, &["run", "s41-few-nodes", "--json"]),
     );
     let both = said(at, &["compare", &run, "new.json"]);
-    assert_eq!(line(&both, "false failures "), ["-", "0"], "{both}");
+    let false_failures = "healthy, reachable nodes marked as failed ";
+    assert_eq!(line(&both, false_failures), ["-", "0"], "{both}");
     let sweeps = said(at, &["compare", &zero, &one]);
     assert!(sweeps.contains("lost_datagrams, mean per seed"), "{sweeps}");
     assert!(sweeps.contains("0 of 2"), "{sweeps}");

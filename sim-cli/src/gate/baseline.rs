@@ -1,0 +1,137 @@
+//! The statistics of a sweep, and the file that keeps them as a baseline.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::Subject;
+use crate::BadInput;
+use crate::distribution::{Distribution, Numbers};
+use crate::source::read_results;
+
+/// The quantiles that a baseline keeps of each statistic.
+pub(super) const QUANTILES: [f64; 2] = [0.5, 0.9];
+
+/// The version of the file. The first had no such field, and only the quantiles of each statistic.
+const FORMAT: u64 = 2;
+
+/// Statistics with at most one value per seed, by name. Lower is better.
+#[derive(Debug, Default)]
+pub(crate) struct Measurements(pub(super) BTreeMap<String, Series>);
+
+#[derive(Debug, Default)]
+pub(super) struct Series {
+    pub(super) values: Distribution,
+    /// The seeds without a value, such as those that never converged.
+    pub(super) missing: u64,
+}
+
+impl Measurements {
+    pub(crate) fn of(numbers: &Numbers) -> Self {
+        let series = numbers.per_seed().map(|(name, values)| {
+            let missing = numbers.seeds.saturating_sub(values.len());
+            (name.to_owned(), Series { values, missing })
+        });
+        Self(series.collect())
+    }
+
+    /// Adds one seed's value. The name of a time ends with `[s]`.
+    pub(crate) fn add(&mut self, name: String, value: Option<f64>) {
+        let series = self.0.entry(name).or_default();
+        series.values.add(true, value.as_slice());
+        series.missing += u64::from(value.is_none());
+    }
+
+    /// Returns the largest number of seeds of a statistic.
+    pub(super) fn seeds(&self) -> u64 {
+        let seeds = self.0.values().map(|it| it.values.len() + it.missing);
+        seeds.max().unwrap_or(0)
+    }
+}
+
+/// The summary of a sweep, with which later ones are compared.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Baseline {
+    format: u64,
+    pub(super) scenario: Option<Subject>,
+    pub(super) statistics: BTreeMap<String, Entry>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(super) struct Entry {
+    /// The seeds with a value.
+    pub(super) seeds: u64,
+    #[serde(default)]
+    pub(super) missing: u64,
+    pub(super) quantiles: [f64; 2],
+    /// Absent in the first format, like `deviation`.
+    pub(super) mean: Option<f64>,
+    /// The standard deviation between seeds.
+    pub(super) deviation: Option<f64>,
+}
+
+impl Baseline {
+    pub(super) fn of(scenario: Option<&Subject>, measurements: &Measurements) -> Self {
+        let entry = |Series { values, missing }: &Series| {
+            let sample = values.sample()?;
+            Some(Entry {
+                seeds: sample.count,
+                missing: *missing,
+                quantiles: QUANTILES.map(|it| values.quantile(it).unwrap_or_default()),
+                mean: Some(sample.mean),
+                deviation: Some(sample.deviation),
+            })
+        };
+        let all = measurements.0.iter();
+        let entries = all.filter_map(|(name, series)| Some((name.clone(), entry(series)?)));
+        Self {
+            format: FORMAT,
+            scenario: scenario.cloned(),
+            statistics: entries.collect(),
+        }
+    }
+
+    pub(super) fn load(path: &str) -> Result<Self, BadInput> {
+        #[derive(Deserialize)]
+        struct Version {
+            format: Option<u64>,
+        }
+        let text = read_results(path)?;
+        let wrong = |what: String| {
+            BadInput(format!(
+                "{path} {what}, expected a file that `--save-baseline` wrote"
+            ))
+        };
+        let unreadable = |error: serde_json::Error| {
+            wrong(format!("is not a baseline (see line {})", error.line()))
+        };
+        let Version { format } = serde_json::from_str(&text).map_err(unreadable)?;
+        let baseline = match format {
+            None => Self::of_first_format(serde_json::from_str(&text).map_err(unreadable)?),
+            Some(..=FORMAT) => serde_json::from_str(&text).map_err(unreadable)?,
+            Some(format) => {
+                return Err(BadInput(format!(
+                    "{path} has format {format}, expected {FORMAT} at most: a newer serf-sim wrote it"
+                )));
+            }
+        };
+        let mut entries = baseline.statistics.values();
+        match entries.len() > 0 && entries.all(|it| it.seeds > 0) {
+            true => Ok(baseline),
+            false => Err(wrong("has no measurements".to_owned())),
+        }
+    }
+
+    fn of_first_format(mut statistics: BTreeMap<String, Entry>) -> Self {
+        // Every seed has a value for its traffic.
+        let seeds = statistics.values().map(|it| it.seeds).max().unwrap_or(0);
+        for entry in statistics.values_mut() {
+            entry.missing = seeds - entry.seeds;
+        }
+        Self {
+            format: 1,
+            scenario: None,
+            statistics,
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! What the users of a cluster would have suffered. Summaries lead with it, also if a run passed.
+
+use serf_sim::scenario::Report;
+
+use crate::distribution::Numbers;
+use crate::table::{HARMS, heading, number};
+
+const NO_AGREEMENT: &str = "views did not agree between the last fault and the end";
+
+/// Returns one line for each harm in a run.
+pub(crate) fn of_run(report: &Report) -> Vec<String> {
+    let counted = HARMS.iter().filter_map(|name| {
+        let count = report.tally(name).filter(|count| *count > 0)?;
+        Some(format!("{}: {count}", heading(name)))
+    });
+    let disagreed = report.held() && report.converged_after.is_none();
+    let disagreed = disagreed.then(|| NO_AGREEMENT.to_owned());
+    counted.chain(disagreed).collect()
+}
+
+/// Returns one line for each harm in any seed.
+pub(crate) fn of_sweep(numbers: &Numbers) -> Vec<String> {
+    let all = numbers.seeds;
+    let counted = HARMS.iter().filter_map(|name| {
+        let of = numbers.get(name).filter(|it| it.seeds > 0)?;
+        let (name, most) = (heading(name), number(of.quantile(1.0)?));
+        Some(format!(
+            "{name}: up to {most}, in {} of {all} seeds",
+            of.seeds
+        ))
+    });
+    let agreed = numbers.get("converged after [s]").map_or(0, |it| it.seeds);
+    let disagreed =
+        (agreed < all).then(|| format!("{NO_AGREEMENT}, in {} of {all} seeds", all - agreed));
+    counted.chain(disagreed).collect()
+}
+
+/// Formats the lines as a paragraph that ends with an empty line, or as nothing.
+pub(crate) fn paragraph(lines: &[String]) -> String {
+    match lines.is_empty() {
+        true => String::new(),
+        false => format!("users would have noticed:\n  {}\n\n", lines.join("\n  ")),
+    }
+}

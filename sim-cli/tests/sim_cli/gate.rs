@@ -1,0 +1,229 @@
+//! Each way to gate on a baseline can fail, and says so in the exit code, JUnit and JSON alike.
+
+use std::process::Output;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::support::{directory, serf_sim, text, write};
+
+const CRASH: &str = "lasts = '30s'\ncluster = { nodes = 8, joined = true }\n\
+                     fault = [{ at = '1s', power_off.nodes = 'any 1' }]";
+const SLOWER: &str = "config.probe_interval=1400ms";
+
+/// A directory with the scenario `s.toml`.
+struct Project(TempDir);
+
+impl Project {
+    fn new() -> Self {
+        let dir = directory();
+        write(dir.path(), "s.toml", CRASH);
+        Self(dir)
+    }
+
+    /// Also has the baseline `base.json`.
+    fn with_baseline() -> Self {
+        let project = Self::new();
+        project.expect(0, "explore s.toml --seeds 0..200 --save-baseline base.json");
+        project
+    }
+
+    fn run(&self, line: &str) -> Output {
+        serf_sim(self.0.path(), &Vec::from_iter(line.split_whitespace()))
+    }
+
+    /// Checks a command's exit code, and returns its standard error.
+    #[track_caller]
+    fn expect(&self, code: i32, line: &str) -> String {
+        let output = self.run(line);
+        let errors = text(&output.stderr);
+        assert_eq!(output.status.code(), Some(code), "{line}: {errors}");
+        errors
+    }
+
+    fn store(&self, file: &str, line: &str) {
+        write(self.0.path(), file, &text(&self.run(line).stdout));
+    }
+
+    fn read(&self, file: &str) -> String {
+        std::fs::read_to_string(self.0.path().join(file)).unwrap()
+    }
+
+    /// Checks that the exit code, JUnit and JSON all have this verdict on the baseline.
+    #[track_caller]
+    fn judge(&self, verdict: &str, line: &str) -> Value {
+        let output = self.run(&format!("{line} --json --junit out.xml"));
+        let errors = text(&output.stderr);
+        let json: Value = serde_json::from_slice(&output.stdout).expect(&errors);
+        assert_eq!(json["baseline"]["verdict"], verdict, "{line}: {errors}");
+        let passed = verdict == "within" || verdict == "unclear";
+        assert_eq!(output.status.code(), Some(i32::from(!passed)), "{errors}");
+        assert_eq!(json["verdict"], if passed { "passed" } else { "failed" });
+        let xml = self.read("out.xml");
+        assert_eq!(xml.contains("failures=\"0\""), passed, "{xml}");
+        assert_eq!(xml.contains("<failure"), !passed, "{xml}");
+        json["baseline"].clone()
+    }
+}
+
+#[test]
+fn explore_fails_a_slowdown_and_too_few_seeds_but_not_other_seeds() {
+    let project = Project::with_baseline();
+    let explore = |more: &str| format!("explore s.toml --baseline base.json {more}");
+    project.judge("within", &explore("--seeds 200..400 --tolerance 10%"));
+    let slower = explore(&format!("--seeds 200..300 --set {SLOWER}"));
+    project.judge("worse", &slower);
+    project.judge("worse", &format!("{slower} --tolerance 10%"));
+    let named = "worse than the baseline: converged after [s]: the mean rose from";
+    assert!(project.read("out.xml").contains(named));
+    project.judge("within", &format!("{slower} --tolerance converged=80%"));
+
+    project.judge("unclear", &explore("--seeds 0..5"));
+    let few = project.judge("undecided", &explore("--seeds 0..5 --tolerance 10%"));
+    assert!(few["seeds_needed"].as_u64() > Some(20), "{few}");
+}
+
+#[test]
+fn shards_are_judged_together_and_lose_no_verdict() {
+    let project = Project::with_baseline();
+    let shards = |more: &str| {
+        for nth in 0..2 {
+            let line = format!("explore s.toml --seeds 200..400 --shard {nth}/2 --json {more}");
+            project.store(&format!("{nth}.json"), &line);
+        }
+    };
+    let merge = "merge 0.json 1.json --baseline base.json --tolerance 10%";
+    shards("");
+    project.judge("within", merge);
+    project.expect(1, "merge 0.json --baseline base.json --junit out.xml");
+    assert!(project.read("out.xml").contains("is in none of the files"));
+    shards(&format!("--set {SLOWER} --baseline base.json"));
+    project.judge("worse", merge);
+    let errors = project.expect(1, "merge 0.json 1.json");
+    assert!(errors.contains("did not pass its baseline"), "{errors}");
+}
+
+#[test]
+fn results_of_another_scenario_are_refused() {
+    let project = Project::new();
+    project.expect(0, "explore s.toml --seeds 0..2 --save-baseline base.json");
+    project.store("0.json", "explore s.toml --seeds 0..2 --shard 0/2 --json");
+    let gate = "--seeds 0..2 --baseline base.json";
+    write(
+        project.0.path(),
+        "renamed.toml",
+        &format!("about = 'x'\n{CRASH}"),
+    );
+    project.expect(0, &format!("explore renamed.toml {gate}"));
+    for other in ["calm", "", "s.toml --nodes 9", "s.toml --set fault.0.at=2s"] {
+        let errors = project.expect(2, &format!("explore {other} {gate}"));
+        assert!(errors.contains("is a baseline of \"s.toml\""), "{errors}");
+    }
+    project.expect(2, "bench detection --nodes 8 --baseline base.json");
+
+    write(
+        project.0.path(),
+        "s.toml",
+        &CRASH.replace("power_off", "crash"),
+    );
+    let errors = project.expect(2, &format!("explore s.toml {gate}"));
+    assert!(errors.contains("they differ in fault"), "{errors}");
+    project.store("1.json", "explore s.toml --seeds 0..2 --shard 1/2 --json");
+    project.expect(2, "merge 0.json 1.json");
+}
+
+#[test]
+fn a_gate_that_could_judge_nothing_is_refused() {
+    let project = Project::new();
+    let explore = "explore s.toml --seeds 0..2";
+    project.expect(0, &format!("{explore} --save-baseline base.json"));
+    project.store("results.json", &format!("{explore} --json"));
+    write(project.0.path(), "empty.json", "{}");
+    for (options, wanted) in [
+        ("--tolerance 10%", "needs a --baseline"),
+        ("--baseline base.json --tolerance 0.1", "such as 10%"),
+        (
+            "--baseline base.json --tolerance speed=5%",
+            "converged after",
+        ),
+        ("--baseline empty.json", "has no measurements"),
+        ("--baseline results.json", "is not a baseline"),
+    ] {
+        let errors = project.expect(2, &format!("{explore} {options}"));
+        assert!(errors.contains(wanted), "{errors}");
+    }
+}
+
+#[test]
+fn a_regression_does_not_replace_its_baseline() {
+    let project = Project::with_baseline();
+    let before = project.read("base.json");
+    let files = "--baseline base.json --save-baseline base.json";
+    project.expect(
+        1,
+        &format!("explore s.toml --seeds 0..50 {files} --set {SLOWER}"),
+    );
+    assert_eq!(project.read("base.json"), before);
+}
+
+#[test]
+fn a_released_baseline_still_judges() {
+    let project = Project::new();
+    let released = include_str!("../released/baseline-f966fa3.json");
+    write(project.0.path(), "base.json", released);
+    let explore = "explore s.toml --nodes 30 --set lasts=40s --seeds 0..30 --baseline base.json";
+    project.judge("unclear", explore);
+    project.judge(
+        "worse",
+        &format!("{explore} --set config.probe_interval=2s"),
+    );
+    project.judge("undecided", &format!("{explore} --tolerance 10%"));
+}
+
+#[test]
+fn compare_is_a_gate_with_a_tolerance() {
+    let project = Project::new();
+    project.store("a.json", "explore s.toml --seeds 200..400 --json");
+    let compare = "compare a.json s.toml --tolerance 10%";
+    project.judge("within", &format!("{compare} --seeds 0..200"));
+    project.judge(
+        "worse",
+        &format!("{compare} --seeds 0..50 --set-b {SLOWER}"),
+    );
+    project.judge("undecided", compare);
+}
+
+#[test]
+fn each_benchmark_is_a_gate_with_a_baseline() {
+    let project = Project::new();
+    for bench in [
+        "convergence",
+        "detection",
+        "partition",
+        "load --rates 5 --duration 1s --no-gossip",
+        "repair",
+        "membership --cases one-power-off",
+        "lifeguard --concurrent 1 --stops 9s --runs 9s",
+    ] {
+        let bench = format!("bench {bench} --nodes 4 --seeds 20");
+        project.expect(0, &format!("{bench} --save-baseline base.json"));
+        // As if the program had once been ten times as good.
+        let mut baseline: Value = serde_json::from_str(&project.read("base.json")).unwrap();
+        for entry in baseline["statistics"].as_object_mut().unwrap().values_mut() {
+            for key in ["/mean", "/deviation", "/quantiles/0", "/quantiles/1"] {
+                let value = entry.pointer_mut(key).unwrap();
+                *value = (value.as_f64().unwrap() / 10.0).into();
+            }
+        }
+        write(project.0.path(), "better.json", &baseline.to_string());
+        project.judge(
+            "worse",
+            &format!("{bench} --baseline better.json --tolerance 10%"),
+        );
+    }
+    let bench = "bench detection --nodes 8 --seeds 200";
+    project.expect(0, &format!("{bench} --save-baseline base.json"));
+    let gated = format!("{bench} --baseline base.json --tolerance 20%");
+    project.judge("within", &gated);
+    project.judge("worse", &format!("{gated} --set config.probe_interval=2s"));
+}
