@@ -169,7 +169,7 @@ fn a_regression_does_not_replace_its_baseline() {
 #[test]
 fn a_released_baseline_still_judges() {
     let project = Project::new();
-    let released = include_str!("../released/baseline-f966fa3.json");
+    let released = include_str!("../released/f966fa3/baseline.json");
     write(project.0.path(), "base.json", released);
     let explore = "explore s.toml --nodes 30 --set lasts=40s --seeds 0..30 --baseline base.json";
     project.judge("unclear", explore);
