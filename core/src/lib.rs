@@ -2,23 +2,28 @@
 //!
 //! A [`Node`] is the state machine of one cluster member. It performs no I/O, reads no clock or
 //! entropy source, and has no callbacks. It consumes datagrams, stream data and the current time,
-//! and produces [`Action`]s. Its driver, such as a runtime adapter or a simulator, follows six
+//! and produces [`Action`]s. Its driver, such as a runtime adapter or a simulator, follows seven
 //! rules:
 //!
-//! 1. **Feed.** Pass in any number of inputs, in any order:
+//! 1. **Start** with [`Node::start`]. It takes a 32-byte seed, from which all randomness comes, and
+//!    the wall time. Use system entropy in production and a fixed seed in tests. The same seed and
+//!    inputs produce the same actions on every platform.
+//! 2. **Feed.** Pass in any number of inputs, in any order:
 //!    [`handle_datagram`](Node::handle_datagram), [`accept_stream`](Node::accept_stream),
 //!    [`handle_stream`](Node::handle_stream), commands such as [`join`](Node::join), and
 //!    [`handle_tick`](Node::handle_tick) once the deadline has passed.
-//! 2. **Drain.** Call [`poll_action`](Node::poll_action) and perform each action, until it returns
-//!    [`Action::Wait`] with the next deadline.
-//! 3. **Sleep** until that deadline or the next input. `Wait(None)` means that the node has
+//! 3. **Drain.** Call [`poll_action`](Node::poll_action) and perform each action, until it returns
+//!    [`Action::Wait`] with the next deadline. Answer each [`Event::Request`] with
+//!    [`reply`](Node::reply), if only to refuse it.
+//! 4. **Sleep** until that deadline or the next input. `Wait(None)` means that the node has
 //!    stopped.
-//! 4. **Read before you tick.** After a late wake-up, read the sockets first. They often contain
+//! 5. **Read the clocks** once per wake-up. An [`Instant`] is a monotonic clock's nanoseconds since an
+//!    epoch of your choice; the node counts and ignores a backward step. Pass the wall time to
+//!    [`set_wall_time`](Node::set_wall_time), because it can jump.
+//! 6. **Read before you tick.** After a late wake-up, read the sockets first. They often contain
 //!    the ack that is about to time out.
-//! 5. **Time** is an [`Instant`]: nanoseconds since an epoch of your choice. Read a monotonic clock
-//!    once per wake-up. The node counts and ignores a backward step.
-//! 6. **Randomness** comes from a 32-byte seed. Use system entropy in production and a fixed seed
-//!    in tests. The same seed and inputs produce the same actions on every platform.
+//! 7. **Report why a stream failed.** The node takes a refusal, unlike a timeout, as evidence that
+//!    its peer has exited. With the feature `std`, a [`StreamFailure`] converts from `&io::Error`.
 //!
 //! Network input never causes an error or a panic. Invalid input is dropped and recorded in
 //! [`Counters`]. All tables and queues are bounded; see [`Config`]. A command that returns a
@@ -33,15 +38,16 @@
 //! ```
 //! use std::collections::VecDeque;
 //! use std::net::SocketAddr;
-//! use serf_core::{Action, Config, Identity, Instant, Name, Node, Params, StreamId, StreamInput};
+//! use serf_core::{Action, Config, Event, Identity, Instant, Name, Node, Params, StreamId, StreamInput};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let addrs: [SocketAddr; 2] = ["10.0.0.1:7946".parse()?, "10.0.0.2:7946".parse()?];
 //! let params = Params::new(Config::lan())?;
 //! let mut now = Instant::ZERO;
+//! let started = std::time::SystemTime::UNIX_EPOCH.elapsed()?;
 //! let mut nodes = [
-//!     Node::new(Identity::new(Name::new("one")?, addrs[0]), params.clone(), [1; 32], now)?,
-//!     Node::new(Identity::new(Name::new("two")?, addrs[1]), params, [2; 32], now)?,
+//!     Node::start(Identity::new(Name::new("one")?, addrs[0]), params.clone(), [1; 32], started, now)?,
+//!     Node::start(Identity::new(Name::new("two")?, addrs[1]), params, [2; 32], started, now)?,
 //! ];
 //! nodes[1].join(&[addrs[0]], now)?;
 //!
@@ -52,6 +58,9 @@
 //! let mut buf = Vec::new();
 //!
 //! while nodes.iter().any(|node| node.alive_count() < 2) {
+//!     for node in &mut nodes {
+//!         node.set_wall_time(started + now.since(Instant::ZERO), now);
+//!     }
 //!     // Feed: what the network holds.
 //!     while let Some((to, parcel)) = network.pop_front() {
 //!         let from = 1 - to;
@@ -79,6 +88,7 @@
 //!                     network.push_back((1 - n, Parcel::Data(other_end[&(n, id)], buf.clone())));
 //!                 }
 //!                 Action::CloseStream { .. } => {}
+//!                 Action::Event(Event::Request(request)) => drop(node.reply(&request, None, now)),
 //!                 Action::Event(event) => println!("{n}: {event:?}"),
 //!                 Action::Answer { answer, .. } => println!("{n}: {answer:?}"),
 //!                 Action::QueryEnded { summary, .. } => println!("{n}: {summary:?}"),
@@ -107,6 +117,8 @@
 #![forbid(unsafe_code)]
 
 extern crate alloc;
+#[cfg(feature = "std")]
+extern crate std;
 
 mod action;
 mod batch;
@@ -119,6 +131,7 @@ mod coordinates;
 mod detection_time;
 mod direct;
 mod dissemination;
+mod driving;
 mod error;
 mod event;
 mod events;
@@ -134,6 +147,7 @@ mod membership;
 pub mod message;
 mod name;
 mod node;
+mod ownership;
 mod packet;
 mod probe;
 mod push_pull;
@@ -165,6 +179,7 @@ pub use limits::SizeError;
 pub use member::{InvalidName, Member, Name, Profile, Status, VersionRange, Versions};
 pub use membership::table::pool::ProfilePool;
 pub use node::Node;
+pub use ownership::owners;
 pub use probe::lossy::{LossTracker, LossyMember};
 pub use push_pull::redial::Seeds;
 pub use queries::pattern;

@@ -123,7 +123,9 @@ pub struct Node {
 }
 
 impl Node {
-    /// Creates a node that is the only member of its cluster.
+    /// Creates a node without a wall time or a run id, for tests and simulations. **In a real cluster, use
+    /// [`start`](Self::start)**: this node's writes to cluster keys can lose against older ones, and peers
+    /// miss its quick restarts.
     ///
     /// `seed` determines every random choice. Use a different seed for each node, and reuse one
     /// only to reproduce a run.
@@ -138,7 +140,7 @@ impl Node {
     /// use serf_core::{Config, Identity, Instant, Name, Node, Params};
     ///
     /// let identity = Identity::new(Name::new("web-1")?, "10.0.0.1:7946".parse()?);
-    /// let seed = [7; 32]; // Use system entropy in production.
+    /// let seed = [7; 32];
     /// let node = Node::new(identity, Params::new(Config::lan())?, seed, Instant::ZERO)?;
     /// assert_eq!(node.alive_count(), 1);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -315,11 +317,22 @@ impl Node {
     /// # Errors
     /// Fails for the same reasons as [`new`](Self::new).
     pub fn insert_member(&mut self, member: &Identity, wires: Wires) -> Result<(), CommandError> {
+        self.insert_run(member, wires, None)
+    }
+
+    /// Like [`insert_member`](Self::insert_member), for a member that may have a run id.
+    #[doc(hidden)]
+    pub fn insert_run(
+        &mut self,
+        member: &Identity,
+        wires: Wires,
+        run_id: Option<u32>,
+    ) -> Result<(), CommandError> {
         let Identity { name, addr, .. } = member;
         if addr.ip().is_unspecified() || addr.port() == 0 {
             return Err(CommandError::UnspecifiedAddress { addr: *addr });
         }
-        let meta = tags::announce(&member.tags, member.versions, wires)?;
+        let meta = tags::announce_run(&member.tags, member.versions, wires, run_id)?;
         let room = self.members.table().len() < self.cx.params.max_members as usize;
         if room && self.members.table().find(name.into()).is_none() {
             let profile = Profile::new(name.clone(), *addr, member.versions, &meta);
@@ -353,6 +366,7 @@ impl Node {
         };
         let mut fork = Self::unannounced(identity, self.cx.params.clone(), seed, now).ok()?;
         fork.cx.me = me;
+        fork.cx.run_id = crate::wire::run_id(profile.meta());
         fork.members = self.members.fork();
         fork.member_clock = self.member_clock.clone();
         fork.events = self.events.fork();

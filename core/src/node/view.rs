@@ -90,6 +90,17 @@ impl Node {
         self.members.table().live_digest()
     }
 
+    /// Returns a hash of everything that [`members`](Self::members) yields, so that the nodes of a
+    /// simulation can share what they derive from equal tables.
+    ///
+    /// It covers the addresses of the profiles. So it can be compared only while those are alive, and
+    /// must not affect an output.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn table_identity(&self) -> u64 {
+        self.members.table().identity() ^ self.cx.params.wires as u64
+    }
+
     /// Returns Lifeguard's local health score, from 0 (healthy) to `awareness_max - 1`.
     #[must_use]
     pub fn health_score(&self) -> u8 {

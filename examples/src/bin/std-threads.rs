@@ -13,7 +13,6 @@ use std::sync::mpsc::{Sender, channel};
 use std::thread::spawn;
 use std::time::{Instant as SystemInstant, SystemTime};
 
-use serf_core::StreamFailure::{Refused, Reset};
 use serf_core::StreamInput::{Data, Failed, Finished, Opened};
 use serf_core::{Action, Config, Event, Identity, Instant, Name, Node, Params, StreamId};
 use serf_examples::{Args, Result, say};
@@ -73,11 +72,12 @@ fn main() -> Result {
 
     let start = SystemInstant::now();
     let clock = || Instant::ZERO + start.elapsed();
-    // Use the system's entropy for anything but an example.
+    let wall_time = || SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let mut seed = [0; 32];
-    seed[..16].copy_from_slice(&SystemTime::UNIX_EPOCH.elapsed()?.as_nanos().to_le_bytes());
+    getrandom::fill(&mut seed).map_err(|error| error.to_string())?;
     let identity = Identity::new(Name::new(&args.name)?, addr);
-    let mut node = Node::new(identity, Params::new(Config::local())?, seed, clock())?;
+    let params = Params::new(Config::local())?;
+    let mut node = Node::start(identity, params, seed, wall_time(), clock())?;
     if !seeds.is_empty() {
         node.join(&seeds, clock())?;
     }
@@ -112,6 +112,8 @@ fn main() -> Result {
                         String::from_utf8_lossy(&event.payload)
                     ));
                 }
+                // This program handles no requests, and the requester need not wait to learn that.
+                Action::Event(Event::Request(request)) => drop(node.reply(&request, None, clock())),
                 Action::Event(_) | Action::Answer { .. } | Action::QueryEnded { .. } => {}
                 Action::Done { outcome, .. } => say(format_args!("{outcome:?}")),
                 Action::Wait(Some(deadline)) => break deadline,
@@ -121,6 +123,7 @@ fn main() -> Result {
         // Wait, take what has come, and only then let timers fire.
         let first = inputs.recv_timeout(deadline.since(clock())).ok();
         let now = clock();
+        node.set_wall_time(wall_time(), now);
         for input in first.into_iter().chain(inputs.try_iter()) {
             match input {
                 Input::Datagram(from, bytes) => node.handle_datagram(from, &bytes, now),
@@ -133,10 +136,11 @@ fn main() -> Result {
                     streams.insert(id, read(id, stream, &sender)?);
                     node.handle_stream(id, Opened, now);
                 }
-                Input::Dialled(id, Err(_)) => node.handle_stream(id, Failed(Refused), now),
                 Input::Read(id, Ok(b)) if b.is_empty() => node.handle_stream(id, Finished, now),
                 Input::Read(id, Ok(bytes)) => node.handle_stream(id, Data(&bytes), now),
-                Input::Read(id, Err(_)) => node.handle_stream(id, Failed(Reset), now),
+                Input::Dialled(id, Err(error)) | Input::Read(id, Err(error)) => {
+                    node.handle_stream(id, Failed((&error).into()), now);
+                }
                 Input::Leave => drop(node.leave(now)),
             }
         }

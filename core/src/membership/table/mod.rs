@@ -307,6 +307,13 @@ impl Table {
         }
     }
 
+    /// Returns a hash of all records and their slots; see [`Page::hash`].
+    pub(crate) fn identity(&self) -> u64 {
+        let mut hasher = FixedState::default().build_hasher();
+        self.pages.iter().for_each(|it| hasher.write_u64(it.hash));
+        hasher.finish()
+    }
+
     /// All members, in slot order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Slot, &Record)> {
         let pages = (0..).step_by(STEP).zip(&self.pages);
