@@ -5,11 +5,11 @@ macro_rules! faults {
         /// Counters of the faults injected since the world started.
         #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
         #[non_exhaustive]
-        pub struct Faults {
+        pub struct FaultCounts {
             $($(#[$doc])* pub $name: u64,)*
         }
 
-        impl Faults {
+        impl FaultCounts {
             /// Returns each counter with its name, in declaration order.
             pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> {
                 [$((stringify!($name), self.$name)),*].into_iter()

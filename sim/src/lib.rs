@@ -103,7 +103,9 @@ pub use builder::{Builder, MAX_COORDINATES};
 pub use engine::event::Op;
 pub use engine::queue::{Queue, Ticket};
 pub use engine::trace::TraceHash;
-pub use faults::Faults;
+pub use faults::FaultCounts;
+#[doc(hidden)]
+pub use faults::FaultCounts as Faults;
 pub use hosts::{State, Usage};
 pub use network::{
     Burst, Cut, CutId, Forgery, Latency, Link, Ratio, Regions, Route, RouteId, Traffic, Uplink,
@@ -111,6 +113,8 @@ pub use network::{
 pub use serf_core::keyring::{Key, Keyring};
 pub use serf_core::wire::label::Label;
 pub use serf_core::{self, *};
+#[doc(hidden)]
+pub use world::hosting;
 pub use world::{Failure, Logged, World};
 
 /// The program that README.md shows.

@@ -25,7 +25,8 @@ pub(crate) struct Engine {
     now: Instant,
     pub(crate) queue: Queue<Occurrence>,
     pub(crate) trace: Trace,
-    /// Set once a check has failed. No entry is processed afterwards.
+    /// Set once a check has failed, and until the application has seen its notices. No entry is
+    /// processed meanwhile.
     pub(crate) halted: bool,
     /// The number of entries processed.
     pub(crate) steps: u64,

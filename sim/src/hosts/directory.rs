@@ -89,7 +89,8 @@ impl Directory {
         self.assign(hosts, node, addr);
     }
 
-    fn assign(&mut self, hosts: &mut [Host], node: usize, addr: SocketAddr) {
+    /// Gives a node an address that no other node has.
+    pub(crate) fn assign(&mut self, hosts: &mut [Host], node: usize, addr: SocketAddr) {
         self.reassigned.insert(addr, node);
         hosts[node].identity.addr = addr;
         hosts[node].moved = true;

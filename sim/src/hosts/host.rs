@@ -47,6 +47,8 @@ pub(crate) struct Host {
     pub(crate) off: bool,
     /// Whether its messages are delayed in both directions.
     pub(crate) blocked: bool,
+    /// Whether its application waits for the end of each drain.
+    pub(crate) watched: bool,
     inputs_since_tick: usize,
     /// The nanoseconds that each input takes, if the processor is slow.
     pub(crate) cpu: Option<u64>,
@@ -92,6 +94,10 @@ pub(crate) struct Host {
     pub(crate) ended_queries: Vec<(QueryKey, QuerySummary)>,
     pub(crate) rejoin: Rejoin,
     pub(crate) seeds: Option<Box<SeedList>>,
+    /// Whether its application has ever joined or configured seeds.
+    pub(crate) joins_itself: bool,
+    /// Datagrams of the current process to an address of another IP version.
+    pub(crate) send_errors: u64,
     /// The snapshot, if the node keeps one.
     pub(crate) disk: Option<Box<Disk>>,
     /// Whether it has changed its address or shared its name. It can then reclaim the name with any
@@ -147,6 +153,9 @@ impl Host {
             ended_queries: Vec::new(),
             rejoin: Rejoin::default(),
             seeds: None,
+            joins_itself: false,
+            send_errors: 0,
+            watched: false,
             leaving: false,
             usage: Usage::default(),
             clock: Clock::default(),

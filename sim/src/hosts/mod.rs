@@ -48,6 +48,8 @@ pub(crate) struct Hosts {
     pub(crate) clusters: Clusters,
     /// Whether every node responds to each query with its name.
     pub(crate) answering: bool,
+    /// Whether an application runs on every node.
+    pub(crate) has_application: bool,
     /// The requests that await a reply, each with its receiver.
     pub(crate) requests: Vec<(usize, Request)>,
     /// Whether the run has a heal step, in which locked-out nodes get their keys.
@@ -80,6 +82,7 @@ impl Hosts {
             last_view: Default::default(),
             clusters: Clusters::default(),
             answering: false,
+            has_application: false,
             requests: Vec::new(),
             attended: false,
             saturated: Instant::ZERO,
@@ -144,9 +147,15 @@ impl Hosts {
         let mut template = Node::new(host.identity.clone(), host.params.clone(), seed, now)
             .expect(valid)
             .with_pool(self.profiles.clone());
+        // An application notices a restart only if the first run has an id too.
+        let run_id = self.has_application.then_some(1);
+        if let Some(id) = run_id {
+            template = template.with_run_id(id);
+        }
         for other in self[..count].iter().filter(|it| it.apart == host.apart) {
             let wires = other.params.wires;
-            template.insert_member(&other.identity, wires).expect(valid);
+            let inserted = template.insert_run(&other.identity, wires, run_id);
+            inserted.expect(valid);
         }
         template
     }

@@ -70,7 +70,7 @@ impl Hosts {
                 .expect("a world's identities are valid")
                 .with_pool(self.profiles.clone());
             // Like an agent, a deployed node advertises a run id.
-            match self.attended || host.seeds.is_some() {
+            match self.attended || self.has_application || host.seeds.is_some() {
                 true => node.with_run_id(host.starts as u32),
                 false => node,
             }
@@ -98,6 +98,13 @@ impl Hosts {
         }
         host.node = Some(Box::new(node));
         recovered
+    }
+
+    /// Runs a node that was created elsewhere on a stopped host. The caller drains it.
+    pub(crate) fn adopt(&mut self, index: usize, node: Node, now: Instant) {
+        self.clusters.start(index);
+        self[index].reset(now);
+        self[index].node = Some(Box::new(node));
     }
 
     /// Saves what outlives the crash of a node: its incarnation and a few peers.
@@ -134,6 +141,8 @@ impl Host {
         self.off = false;
         self.leaving = false;
         self.wall_jumped = false;
+        self.watched = false;
+        self.send_errors = 0;
         self.rejoin.reset();
         if let Some(journal) = &mut self.journal {
             journal.clear();

@@ -40,7 +40,7 @@ impl Hosts {
     /// Answers a node's request to resolve its seed names.
     pub(crate) fn resolve_seeds(&mut self, node: usize, now: Instant) {
         let (addrs, now) = (self.seed_addresses(node), self[node].clock.local(now));
-        if let Some(node) = &mut self[node].node {
+        if let Some(node) = self[node].node.as_mut().filter(|_| !addrs.is_empty()) {
             node.dial_seeds(&addrs, now);
         }
     }
@@ -50,7 +50,9 @@ impl Hosts {
     pub(crate) fn note_reunions(&mut self, now: Instant) {
         let mut firsts = BTreeMap::new();
         for index in 0..self.len() {
-            let node = self[index].seeds.as_ref().and(self[index].node.as_deref());
+            let host = &self[index];
+            let has_seeds = host.seeds.is_some() || host.joins_itself;
+            let node = host.node.as_deref().filter(|_| has_seeds);
             if let Some(view) = node
                 .filter(|it| it.alive_count() > 1)
                 .map(Node::view_digest)

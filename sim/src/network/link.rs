@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serf_core::Params;
 
-use crate::faults::Faults;
+use crate::faults::FaultCounts;
 use crate::rng::{Draws, scale};
 
 /// A fixed-point probability in units of 2^-32, which behaves the same on every platform.
@@ -257,7 +257,7 @@ impl Link {
         &self,
         len: usize,
         draws: &mut Draws,
-        faults: &mut Faults,
+        faults: &mut FaultCounts,
     ) -> [Option<u64>; 2] {
         if len > self.mtu {
             faults.oversized_datagrams += 1;
@@ -281,7 +281,12 @@ impl Link {
     }
 
     /// Flips bits in a datagram or truncates it, with the link's probabilities.
-    pub(crate) fn damage(&self, payload: &mut Vec<u8>, draws: &mut Draws, faults: &mut Faults) {
+    pub(crate) fn damage(
+        &self,
+        payload: &mut Vec<u8>,
+        draws: &mut Draws,
+        faults: &mut FaultCounts,
+    ) {
         if self.flip.hits(draws) && !payload.is_empty() {
             for _ in 0..=scale(draws.next(), 8) {
                 let bit = scale(draws.next(), payload.len() as u64 * 8);
@@ -297,7 +302,7 @@ impl Link {
 
     /// Returns the delay of a stream segment in nanoseconds. As in TCP, a lost segment is
     /// retransmitted with exponential backoff.
-    pub(crate) fn segment(&self, draws: &mut Draws, faults: &mut Faults) -> u64 {
+    pub(crate) fn segment(&self, draws: &mut Draws, faults: &mut FaultCounts) -> u64 {
         let mut pause = FIRST_RETRANSMIT;
         let mut delay = self.latency.sample(draws);
         while pause < LAST_RETRANSMIT && self.loss.hits(draws) {
@@ -385,7 +390,7 @@ mod tests {
         let mut draws = draws();
         let (mut lost, mut doubled) = (0, 0);
         for _ in 0..100_000 {
-            match link.datagram(100, &mut draws, &mut Faults::default()) {
+            match link.datagram(100, &mut draws, &mut FaultCounts::default()) {
                 [None, _] => lost += 1,
                 [Some(_), second] => doubled += i32::from(second.is_some()),
             }
@@ -400,7 +405,7 @@ mod tests {
             mtu: 100,
             ..Link::lan()
         };
-        let mut faults = Faults::default();
+        let mut faults = FaultCounts::default();
         assert!(link.datagram(100, &mut draws(), &mut faults)[0].is_some());
         assert!(link.datagram(101, &mut draws(), &mut faults)[0].is_none());
         assert_eq!(faults.oversized_datagrams, 1);
@@ -412,7 +417,7 @@ mod tests {
             loss: Ratio::ALWAYS,
             ..Link::lan()
         };
-        let mut faults = Faults::default();
+        let mut faults = FaultCounts::default();
         let delay = link.segment(&mut draws(), &mut faults);
         assert!(delay > 12_000_000_000, "{delay}");
         assert_eq!(faults.retransmitted_segments, 6);
@@ -425,7 +430,7 @@ mod tests {
             flip: Ratio::ALWAYS,
             ..Link::lan()
         };
-        let (mut faults, mut payload) = (Faults::default(), vec![0; 100]);
+        let (mut faults, mut payload) = (FaultCounts::default(), vec![0; 100]);
         link.damage(&mut payload, &mut draws(), &mut faults);
         let ones: u32 = payload.iter().map(|byte| byte.count_ones()).sum();
         assert!((1..=8).contains(&ones), "{ones} bits");

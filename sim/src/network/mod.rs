@@ -34,7 +34,7 @@ use medium::{Bursts, Replays, Uplinks};
 pub use medium::{Regions, Uplink};
 use stream::Streams;
 
-use crate::faults::Faults;
+use crate::faults::FaultCounts;
 
 /// The default of [`Builder::stream_chunk`](crate::Builder::stream_chunk).
 pub(crate) const DEFAULT_STREAM_CHUNK: usize = 16_384;
@@ -61,7 +61,7 @@ pub(crate) struct Network {
     replayed: Option<Instant>,
     /// The time of the last fault or change that was applied to the network.
     pub(crate) disturbed: Instant,
-    pub(crate) faults: Faults,
+    pub(crate) faults: FaultCounts,
     pub(crate) streams: Streams,
     /// The maximum size of one stream read.
     pub(crate) stream_chunk: usize,
@@ -94,7 +94,7 @@ impl Network {
             replays: Replays::default(),
             replayed: None,
             disturbed: Instant::ZERO,
-            faults: Faults::default(),
+            faults: FaultCounts::default(),
             streams: Streams::default(),
             stream_chunk: DEFAULT_STREAM_CHUNK,
             buffers: Buffers::default(),

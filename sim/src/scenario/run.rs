@@ -17,6 +17,7 @@ use crate::Op;
 use crate::check::{Check, Queries, settling_time};
 use crate::engine::rng::{Domain, generator};
 use crate::hosts::Usage;
+use crate::world::hosting::Application;
 use crate::world::{Truth, World};
 
 /// The progress of a run, in simulated time.
@@ -76,13 +77,34 @@ impl Trial {
         checks: Vec<Box<dyn Check>>,
         watch: &mut dyn FnMut(Progress) -> bool,
     ) -> (Report, World) {
+        self.run_world(seed, self.world(seed, checks), watch)
+    }
+
+    /// Like [`Trial::run_observed`], with an application on every node.
+    #[doc(hidden)]
+    pub fn run_hosting(
+        &self,
+        seed: u64,
+        checks: Vec<Box<dyn Check>>,
+        application: Application,
+    ) -> (Report, World) {
+        let world = self.world_with(seed, checks, Some(application));
+        self.run_world(seed, world, &mut |_| true)
+    }
+
+    fn run_world(
+        &self,
+        seed: u64,
+        world: Result<World, Failure>,
+        watch: &mut dyn FnMut(Progress) -> bool,
+    ) -> (Report, World) {
         let mut report = Report {
             about: self.about.clone(),
             seed,
             nodes: self.cluster.nodes,
             ..Report::default()
         };
-        let mut world = match self.world(seed, checks) {
+        let mut world = match world {
             Ok(world) => world,
             Err(failure) => {
                 report.failure = Some(failure.into());
@@ -101,6 +123,15 @@ impl Trial {
 
     /// Creates the scenario's world, at time zero.
     pub(super) fn world(&self, seed: u64, checks: Vec<Box<dyn Check>>) -> Result<World, Failure> {
+        self.world_with(seed, checks, None)
+    }
+
+    fn world_with(
+        &self,
+        seed: u64,
+        checks: Vec<Box<dyn Check>>,
+        application: Option<Application>,
+    ) -> Result<World, Failure> {
         let wrong = |world: &World, found: String| world.failure("the scenario is valid", found);
         let empty = World::builder(seed).build();
         let params = self
@@ -154,6 +185,9 @@ impl Trial {
                 let tag = ("region".to_owned(), regions.of(node).to_string());
                 world.configure_tags(node, [tag].into());
             }
+        }
+        if let Some(application) = application {
+            world.host(application);
         }
         self.start(&mut world);
         world.set_regions(regions);

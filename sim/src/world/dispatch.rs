@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::What;
 use super::World;
+use super::hosting::Notice;
 use crate::State;
 use crate::engine::event::{Occurrence, Planned};
 use crate::engine::trace::Entry;
@@ -153,6 +154,9 @@ impl World {
             }
         }
         self.hosts[node].persist(self.engine.now());
+        if self.hosts[node].watched {
+            self.notify(node, Notice::Ready);
+        }
     }
 
     #[inline(always)]
@@ -165,7 +169,7 @@ impl World {
         self.sockets().send_datagram(from, to, bytes);
     }
 
-    /// Sets a node's alarm. Returns whether the node has anything to persist.
+    /// Sets a node's alarm. Returns whether its files or its application await the end of the drain.
     #[inline(always)]
     fn wait(&mut self, node: usize, until: Option<Instant>, ticked: bool) -> bool {
         let number = until.map_or(u64::MAX, Instant::as_nanos);
@@ -173,16 +177,21 @@ impl World {
         let host = &mut self.hosts[node];
         let until = until.map(|until| host.clock.world(until));
         host.alarm.set(until, &mut self.engine.queue, node as u32);
-        let persists = host.disk.is_some() || host.journal.is_some();
+        let persists = host.disk.is_some() || host.journal.is_some() || host.watched;
         self.observe(node, What::Waits { until, ticked });
         if until.is_none() {
             self.stop(node, State::Left);
+            self.notify(node, Notice::Stopped);
         }
         persists
     }
 
     #[inline(never)]
     fn perform_rare(&mut self, node: usize, action: Action) {
+        if self.hosts.has_application && self.is_external(node, &action) {
+            let bytes = mem::take(&mut self.network.buffers.next);
+            return self.notify(node, Notice::Action(action, bytes));
+        }
         match action {
             Action::SendDatagram { .. } | Action::Wait(_) => {}
             Action::OpenStream { id, to } => {
@@ -202,7 +211,7 @@ impl World {
                 self.engine.record(Entry::CloseStream, node, id.as_u64());
                 self.sockets().close_stream(node, id, abort);
             }
-            Action::Event(event) => self.emit(node, &event),
+            Action::Event(event) => self.emit(node, event),
             Action::Answer { query, answer } => {
                 self.engine.record(Entry::Answer, node, query.id.into());
                 let answered = What::Answered {
@@ -210,28 +219,54 @@ impl World {
                     answer: &answer,
                 };
                 self.observe(node, answered);
+                if self.hosts.has_application {
+                    return self.forward(node, Action::Answer { query, answer });
+                }
                 self.hosts[node].answers.push((query, answer));
             }
             Action::QueryEnded { query, summary } => {
                 self.engine.record(Entry::QueryEnded, node, query.id.into());
                 self.hosts[node].ended_queries.push((query, summary));
+                self.forward(node, Action::QueryEnded { query, summary });
             }
             Action::Done { id, outcome } => self.complete(node, id, outcome),
         }
     }
 
-    fn emit(&mut self, node: usize, event: &Event) {
-        if matches!(event, Event::ResolveSeeds) {
-            return self.hosts.resolve_seeds(node, self.engine.now());
+    /// Returns `true` if an action concerns a stream whose peer is not a host.
+    fn is_external(&self, node: usize, action: &Action) -> bool {
+        match action {
+            Action::OpenStream { to, .. } => self.node_at(*to).is_none(),
+            Action::WriteStream { id } | Action::CloseStream { id, .. } => {
+                !self.hosts[node].streams.contains_key(id)
+            }
+            _ => false,
         }
+    }
+
+    fn emit(&mut self, node: usize, event: Event) {
+        let is_answered = matches!(event, Event::Newcomer(_)) && self.hosts[node].has_rule;
+        match &event {
+            Event::ResolveSeeds => self.hosts.resolve_seeds(node, self.engine.now()),
+            event => self.note_event(node, event),
+        }
+        if self.hosts.has_application && !is_answered {
+            self.forward(node, Action::Event(event));
+        }
+    }
+
+    fn note_event(&mut self, node: usize, event: &Event) {
         self.engine.record(Entry::Event, node, 0);
         self.engine.trace.event(event);
-        if let Event::Newcomer(member) = event {
-            let refused = self.refuses(node, member.name());
-            self.hosts[node].judge_newcomer(member.name(), refused, self.engine.now());
-        }
-        if let Event::Request(request) = event {
-            self.hosts.requests.push((node, request.clone()));
+        match event {
+            Event::Newcomer(member) if self.hosts[node].has_rule => {
+                let refused = self.refuses(node, member.name());
+                self.hosts[node].judge_newcomer(member.name(), refused, self.engine.now());
+            }
+            Event::Request(request) if !self.hosts.has_application => {
+                self.hosts.requests.push((node, request.clone()));
+            }
+            _ => {}
         }
         let (now, answering) = (self.now(), self.hosts.answering);
         let host = &mut self.hosts[node];
@@ -267,6 +302,13 @@ impl World {
                 self.observe(node, What::MessageEnded { id, result });
             }
             _ => {}
+        }
+        if self.hosts.has_application {
+            // An application sends too many messages to keep their outcomes.
+            if !matches!(outcome, Outcome::Sent(_) | Outcome::Replied(_)) {
+                self.hosts[node].outcomes.push((id, outcome.clone()));
+            }
+            return self.forward(node, Action::Done { id, outcome });
         }
         self.hosts[node].outcomes.push((id, outcome));
     }

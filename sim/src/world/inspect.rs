@@ -8,7 +8,7 @@ use super::Views;
 use super::{Logged, World};
 use crate::hosts::Directory;
 use crate::network::Traffic;
-use crate::{Faults, State, TraceHash, Usage};
+use crate::{FaultCounts, State, TraceHash, Usage};
 
 impl World {
     /// Returns the seed.
@@ -119,7 +119,7 @@ impl World {
 
     /// Returns how often each fault has occurred.
     #[must_use]
-    pub fn faults(&self) -> &Faults {
+    pub fn faults(&self) -> &FaultCounts {
         &self.network.faults
     }
 

@@ -6,6 +6,7 @@ use serf_core::snapshot::State as Snapshot;
 use serf_core::{Instant, StateScope};
 
 use super::World;
+use super::hosting::Notice;
 use super::{Operation, What};
 use crate::engine::event::Occurrence;
 use crate::hosts::{Memory, SeedList};
@@ -38,6 +39,8 @@ impl World {
             let scope = StateScope::Local;
             self.observe(node, What::Wrote { scope, batch });
         }
+        let joined = matches!(memory, Memory::Of(_));
+        self.notify(node, Notice::Started { joined });
         self.drain(node, false);
         !recovered.has_no_peers
     }
@@ -67,6 +70,7 @@ impl World {
         if self.hosts[node].is_up() {
             self.network.faults.crashes += 1;
             self.kill(node);
+            self.notify_end(node, Notice::Crashed);
         }
     }
 
@@ -77,6 +81,7 @@ impl World {
             self.network.faults.shutdowns += 1;
             self.hosts[node].close_files(self.engine.now());
             self.kill(node);
+            self.notify_end(node, Notice::Stopped);
         }
     }
 
@@ -144,10 +149,10 @@ impl World {
         self.join_seeds(node, false);
     }
 
-    /// Joins through a node's configured seeds. Returns `false` if it has none.
+    /// Joins through a node's configured seeds. Returns `false` if it has none and needs help.
     fn join_seeds(&mut self, node: usize, replay: bool) -> bool {
         let Some(seeds) = self.hosts[node].seeds.as_ref().map(|it| it.config(replay)) else {
-            return false;
+            return self.hosts[node].joins_itself;
         };
         let addrs = self.hosts.seed_addresses(node);
         let operation = if replay {
@@ -259,6 +264,7 @@ impl World {
         self.record_operation(node, Operation::Resume);
         self.hosts[node].state = State::Running;
         self.hosts[node].sync_wall_clock(self.engine.now());
+        self.notify(node, Notice::Ready);
         if self.hosts[node].blocked {
             self.tick_if_due(node);
         } else {
@@ -333,7 +339,8 @@ impl World {
         self.network.faults.clock_drifts += u64::from(ppm != 0);
         let now = self.engine.now();
         self.hosts[node].clock.set_rate(now, ppm);
-        // The deadline falls on another simulated time now.
+        // The deadlines fall on other simulated times now.
+        self.notify(node, Notice::Ready);
         self.drain(node, false);
     }
 }

@@ -7,12 +7,14 @@
 //! - `inspect`, `facts`, `truth`: read-only access, for users and for the checks
 //! - `check`, `observation`, `views`: the trait of a check, what it observes, and the judged views
 //! - `observers`, `failure`: the checks and event log of one world, and the error type
+//! - `hosting`: the interface for applications on the nodes
 
 mod check;
 mod commands;
 mod dispatch;
 mod facts;
 mod failure;
+pub mod hosting;
 mod inspect;
 mod lifecycle;
 mod observation;
@@ -29,6 +31,7 @@ use serf_core::{Instant, Params};
 pub(crate) use check::Checks;
 pub use check::{Check, Tally};
 pub use failure::Failure;
+use hosting::Hosting;
 pub use observation::{NetworkChange, Observation, Operation, Wants, What};
 pub use observers::Logged;
 use observers::Observers;
@@ -63,6 +66,7 @@ pub struct World {
     pub(crate) hosts: Hosts,
     pub(crate) directory: Directory,
     observers: Observers,
+    hosting: Hosting,
 }
 
 impl World {
@@ -76,6 +80,7 @@ impl World {
             hosts: Hosts::new(),
             directory: Directory::default(),
             observers: Observers::new(checks),
+            hosting: Hosting::new(),
         }
     }
 
@@ -160,11 +165,8 @@ impl World {
         };
         let verdict = run(&mut checks, self);
         self.observers.checks = Some(checks);
-        if let Err((expected, found)) = verdict
-            && self.observers.failure.is_none()
-        {
-            self.observers.failure = Some(self.failure(expected, found));
-            self.engine.halted = true;
+        if let Err((expected, found)) = verdict {
+            self.fail(expected, found);
         }
     }
 
@@ -326,16 +328,18 @@ impl World {
 
     fn run_to(&mut self, end: Instant) -> Result<(), Failure> {
         while self.observers.failure.is_none() {
+            self.run_application();
             let stop = end.min(self.observers.next_sample());
+            let stop = stop.min(self.hosting.deadline);
             self.run_due(stop.as_nanos());
-            if self.observers.failure.is_some() {
-                break;
+            if self.engine.halted {
+                continue;
             }
             self.engine.advance_to(stop);
             if stop == self.observers.next_sample() {
                 self.sample();
             }
-            if stop == end {
+            if stop == end && end < self.hosting.deadline {
                 break;
             }
         }

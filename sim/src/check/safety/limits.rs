@@ -125,7 +125,7 @@ mod tests {
 
     use super::*;
     use crate::check::tests::{misconfigured, show};
-    use crate::{Cut, Failure, Faults};
+    use crate::{Cut, Failure, FaultCounts};
 
     #[test]
     fn a_score_beyond_the_configured_limit_fails() {
@@ -192,7 +192,7 @@ mod tests {
         world.resume(1);
         world.run_for(Duration::from_secs(1))?;
         assert_eq!((check.verify(&world), check.stalls), (Ok(()), 1));
-        world.network.faults = Faults::default();
+        world.network.faults = FaultCounts::default();
         let wrong = check.verify(&world).expect_err("no node was paused");
         assert!(wrong.starts_with("node 1 "), "{wrong}");
         Ok(())

@@ -148,6 +148,7 @@ impl Sockets<'_> {
         let sent = match self.directory.node_at(self.hosts, to) {
             Some(to) => self.queue_arrival((from, to), payload, nth),
             None => {
+                self.hosts[from].send_errors += u64::from(to.ip().to_canonical().is_ipv6());
                 self.network.buffers.give(payload);
                 false
             }

@@ -12,7 +12,7 @@ use crate::scenario::{Invalid, Node, Nodes, Span};
 pub(in crate::scenario) trait Kind<Of = Self> {
     /// How the fault evolves over time.
     const COURSE: Course;
-    /// The [counters](crate::Faults) that show that it occurred, if any.
+    /// The [counters](crate::FaultCounts) that show that it occurred, if any.
     const COUNTED: &'static [&'static str];
     /// Whether it can separate running nodes from each other.
     const DIVIDES: bool = false;

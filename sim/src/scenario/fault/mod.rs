@@ -222,7 +222,7 @@ impl Fault {
         self.lasts.is_none() && self.course().is_some_and(Course::is_momentary)
     }
 
-    /// Returns the names of the [counters](crate::Faults) that show whether the fault occurred.
+    /// Returns the names of the [counters](crate::FaultCounts) that show whether the fault occurred.
     #[must_use]
     pub fn counted(&self) -> &'static [&'static str] {
         self.about().map_or(&[], |it| it.counted)
