@@ -2,7 +2,7 @@
 //!
 //! - [`chat`]: a chat built on user events.
 //! - [`cache`]: a sharded cache that follows the membership, built on key ownership and requests.
-//! - [`service`]: a replicated service on tokio, which is tested in a simulation.
+//! - [`service`]: a replicated service, which is tested in a simulation.
 //!
 //! The first two are there as `chat-tokio`, `chat-smol`, `chat-glommio` and so on, and they mix in one
 //! cluster. `std-threads` is a member that uses no runtime, only `serf-core` and the standard

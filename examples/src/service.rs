@@ -75,7 +75,7 @@ pub async fn serve(
                     }
                     ("changed", key) => drop(node.user_event("changed", key.as_bytes(), false).await?),
                     ("drain", _) => drop(node.set_tag("draining", "1").await?),
-                    ("remembered", _) => drop(tokio::spawn(ask(node.clone(), say.clone()))),
+                    ("remembered", _) => drop(node.spawn(ask(node.clone(), say.clone()))),
                     _ => say("expected: get KEY, changed KEY, drain, or remembered".into()),
                 }
             }

@@ -36,7 +36,8 @@ pub use transport::{Transport, bind_over};
 /// The node forms a cluster of one until it joins another or is joined.
 ///
 /// # Errors
-/// Fails if an option is invalid or a socket or file cannot be opened. Nothing is left running.
+/// Fails if an option is invalid or a socket or file cannot be opened, and on a simulated host.
+/// Nothing is left running.
 ///
 /// # Panics
 /// Panics if called outside a tokio runtime.
@@ -64,8 +65,10 @@ pub async fn bind_with_events(options: Options) -> Result<(Handle, Events), Bind
 
 /// Resolves names with tokio's resolver in a task of the current runtime.
 fn resolver() -> Resolver {
-    let runtime = tokio::runtime::Handle::current();
+    // Outside of a runtime, `start` may have a better message.
+    let runtime = tokio::runtime::Handle::try_current().ok();
     Resolver::new(move |name, port| {
+        let runtime = runtime.as_ref().expect("a node starts on a tokio runtime");
         let lookup = runtime.spawn(async move {
             let found = tokio::net::lookup_host((name, port)).await?;
             Ok(found.collect())

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{Shutdown, SocketAddr};
+use std::panic::catch_unwind;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
@@ -21,9 +22,17 @@ impl adapter::Runtime for Tokio {
     type Timer = Timer;
 
     fn datagrams(&self, socket: std::net::UdpSocket) -> io::Result<Datagrams> {
+        let direct = socket.try_clone()?;
+        // tokio panics if its runtime has no I/O, as that of a simulated host.
+        let registered = catch_unwind(|| UdpSocket::from_std(socket)).unwrap_or_else(|_| {
+            panic!(
+                "`serf_tokio::bind` needs a tokio runtime with I/O enabled; on a turmoil host, call \
+                 `serf_turmoil::bind`"
+            )
+        });
         Ok(Datagrams {
-            direct: socket.try_clone()?,
-            socket: UdpSocket::from_std(socket)?,
+            direct,
+            socket: registered?,
         })
     }
 

@@ -8,7 +8,7 @@ use turmoil::Sim;
 
 use crate::run_for;
 
-/// The time between two draws, which is also how often [`Faults::run_with`] calls back.
+/// The time between two draws, which is also how often [`RandomFaults::run_with`] calls back.
 const STEP: Duration = Duration::from_secs(1);
 
 /// Random partitions, packet loss, crashes and restarts, followed by a phase without faults.
@@ -18,7 +18,7 @@ const STEP: Duration = Duration::from_secs(1);
 /// down at once.
 ///
 /// ```
-/// use serf_turmoil::{Faults, Options};
+/// use serf_turmoil::{RandomFaults, Options};
 ///
 /// let (mut sim, hosts) = (serf_turmoil::builder(7).build(), ["a", "b", "c"]);
 /// for name in hosts {
@@ -28,11 +28,11 @@ const STEP: Duration = Duration::from_secs(1);
 ///         Ok(node.ended().await?)
 ///     });
 /// }
-/// Faults::new(7, hosts).max_loss(0.0).run(&mut sim).unwrap();
+/// RandomFaults::new(7, hosts).max_loss(0.0).run(&mut sim).unwrap();
 /// ```
 #[derive(Debug, Clone)]
 #[must_use]
-pub struct Faults {
+pub struct RandomFaults {
     rng: ChaCha8Rng,
     hosts: Vec<String>,
     duration: Duration,
@@ -42,7 +42,7 @@ pub struct Faults {
     max_loss: f64,
 }
 
-impl Faults {
+impl RandomFaults {
     /// Prepares 60 s of all kinds of faults among `hosts`, and 60 s to settle. Other hosts are unaffected.
     pub fn new(seed: u64, hosts: impl IntoIterator<Item: Into<String>>) -> Self {
         Self {

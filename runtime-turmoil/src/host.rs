@@ -58,6 +58,11 @@ pub(crate) fn wall_time() -> Duration {
     turmoil::since_epoch().expect("nodes run only on hosts")
 }
 
+/// Returns the wall time at which the simulation began, which tells it from others.
+pub(crate) fn epoch() -> Duration {
+    wall_time() - turmoil::sim_elapsed().expect("nodes run only on hosts")
+}
+
 /// Returns the seed of a node that starts now.
 ///
 /// The wall time differs between simulation seeds, and between restarts because binding takes a tick.

@@ -21,7 +21,7 @@
 //! sim.run().unwrap();
 //! ```
 //!
-//! [`builder`] configures a simulation, and [`bind`] starts a node on one of its hosts. [`Faults`]
+//! [`builder`] configures a simulation, and [`bind`] starts a node on one of its hosts. [`RandomFaults`]
 //! injects random faults, and [`sweep()`] runs a test with many seeds. The rest of the API is re-exported from `serf-runtime` and is the same on every runtime. A node opens no
 //! socket and starts no thread.
 //!
@@ -41,12 +41,13 @@
 
 mod faults;
 mod host;
-mod panics;
 mod simulation;
 mod sockets;
 mod sweep;
 
-pub use faults::Faults;
+pub use faults::RandomFaults;
+#[doc(hidden)]
+pub use faults::RandomFaults as Faults;
 use serf_runtime::adapter::start_simulated;
 pub use serf_runtime::*;
 pub use simulation::{builder, run_for};

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, SystemTime};
 
+use serf_runtime::testing::panics::Watch;
+use serf_runtime::testing::refuse_real_nodes;
 use turmoil::{Builder, Sim};
-
-use crate::panics::Watch;
 
 /// The earliest wall time at which a simulation starts: 1 January 2025.
 const EARLIEST_EPOCH: Duration = Duration::from_secs(1_735_689_600);
@@ -33,6 +33,7 @@ const SOCKET_CAPACITY: usize = 1024;
 /// `epoch` a run still repeats, but the seed then varies only the network and the order of hosts.
 #[must_use]
 pub fn builder(seed: u64) -> Builder {
+    refuse_real_nodes(|| turmoil::in_simulation().then_some("call `serf_turmoil::bind`"));
     // Fibonacci hashing spreads consecutive seeds over 2^55 ns, or 417 days.
     let offset = Duration::from_nanos(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 9);
     let mut builder = Builder::new();

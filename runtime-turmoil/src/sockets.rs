@@ -1,6 +1,7 @@
 //! turmoil's sockets and its hosts' timers, as a node's event loop uses them.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
@@ -17,6 +18,11 @@ use crate::host;
 
 /// The pause before the first retransmission of a SYN, as on Linux. Each further one doubles it.
 const SYN_TIMEOUT: Duration = Duration::from_secs(1);
+
+thread_local! {
+    /// The addresses on which nodes listen, each with the start of its simulation.
+    static LISTENING: RefCell<BTreeSet<(Duration, SocketAddr)>> = RefCell::default();
+}
 
 /// The current turmoil host.
 #[derive(Debug, Clone, Copy)]
@@ -43,9 +49,10 @@ impl adapter::Simulated for Turmoil {
         let udp = udp.map_err(udp_failed)?;
         addr.set_port(udp.local_addr().map_err(udp_failed)?.port());
         let tcp = TcpListener::bind((ip, addr.port())).await;
+        let reachable = SocketAddr::new(if ip.is_loopback() { ip } else { host }, addr.port());
         Ok(adapter::Bound {
             datagrams: Datagrams(udp),
-            listener: Listener(tcp.map_err(failed("TCP", addr))?),
+            listener: Listener::new(tcp.map_err(failed("TCP", addr))?, reachable),
             addr,
             host,
             seed: host::node_seed(host, addr.port()),
@@ -67,15 +74,19 @@ impl adapter::Runtime for Turmoil {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// turmoil reports a SYN that it drops as an immediate refusal. A node would take that for
-    /// evidence that its peer has exited, so this retransmits, until the node gives up.
+    /// turmoil reports a SYN that it drops as a refusal. A node would take that for evidence that its
+    /// peer has exited, so this retransmits, until the node gives up.
     async fn connect(&self, to: SocketAddr) -> io::Result<Stream> {
         let mut pause = SYN_TIMEOUT;
         loop {
             let mut attempt = pin!(TcpStream::connect(to));
             // An answer, including a real refusal, takes at least until the next poll.
             if poll_once(&mut attempt).await.is_none() {
-                return Ok(Stream(attempt.await?.into()));
+                match attempt.await {
+                    // A link that breaks also drops the SYNs that are in flight.
+                    Err(_) if is_listening(to) => {}
+                    answer => return Ok(Stream(answer?.into())),
+                }
             }
             tokio::time::sleep(pause).await;
             pause = pause.saturating_mul(2);
@@ -114,13 +125,37 @@ impl adapter::Datagrams for Datagrams {
     }
 }
 
-pub(crate) struct Listener(TcpListener);
+pub(crate) struct Listener {
+    socket: TcpListener,
+    /// Its entry in [`LISTENING`].
+    entry: (Duration, SocketAddr),
+}
+
+impl Listener {
+    fn new(socket: TcpListener, addr: SocketAddr) -> Self {
+        let entry = (host::epoch(), addr);
+        LISTENING.with_borrow_mut(|all| all.insert(entry));
+        Self { socket, entry }
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        // The set is gone while a thread ends.
+        let _ending = LISTENING.try_with(|all| all.borrow_mut().remove(&self.entry));
+    }
+}
+
+/// Returns `true` if a node of this simulation listens on an address. Each host has its own loopback.
+fn is_listening(addr: SocketAddr) -> bool {
+    !addr.ip().is_loopback() && LISTENING.with_borrow(|all| all.contains(&(host::epoch(), addr)))
+}
 
 impl adapter::Listener for Listener {
     type Stream = Stream;
 
     async fn accept(&mut self) -> io::Result<(Stream, SocketAddr)> {
-        let (socket, from) = self.0.accept().await?;
+        let (socket, from) = self.socket.accept().await?;
         Ok((Stream(socket.into()), from))
     }
 }

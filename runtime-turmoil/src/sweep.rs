@@ -1,13 +1,9 @@
 //! Runs a test with many seeds.
 
+use std::fmt;
 use std::ops::Range;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::{env, fmt, thread};
 
-use crate::panics::{self, Watch};
-
-/// The environment variable that replaces the seeds of a sweep.
-const SEEDS: &str = "SERF_SEEDS";
+use serf_runtime::testing;
 
 /// Runs `test` with each of `seeds`, until it returns an error or anything in it panics.
 ///
@@ -21,62 +17,12 @@ const SEEDS: &str = "SERF_SEEDS";
 ///
 /// # Panics
 /// Panics if `SERF_SEEDS` is malformed, or the range is empty.
-pub fn sweep(
-    seeds: Range<u64>,
-    mut test: impl FnMut(u64) -> turmoil::Result,
-) -> Result<(), SeedError> {
-    let seeds = env::var(SEEDS).map_or(seeds, |text| {
-        parse(&text).unwrap_or_else(|| {
-            panic!("{SEEDS} is '{text}', expected a seed or a range such as 0..100")
-        })
-    });
-    assert!(!seeds.is_empty(), "there is no seed in {seeds:?}");
-    for seed in seeds {
-        println!("seed {seed}");
-        let Some(reason) = failure(|| test(seed)) else {
-            continue;
-        };
-        let command = command(seed);
-        return Err(SeedError {
-            seed,
-            reason,
-            command,
-        });
-    }
-    Ok(())
-}
-
-/// Runs one seed, and returns why it failed. An earlier panic is the likely cause of whatever follows.
-fn failure(test: impl FnOnce() -> turmoil::Result) -> Option<String> {
-    let watch = Watch::start();
-    let reason = match catch_unwind(AssertUnwindSafe(test)) {
-        Ok(Ok(())) => None,
-        Ok(Err(error)) => Some(error.to_string()),
-        Err(payload) => Some(panics::text(&*payload).to_owned()),
-    };
-    match watch.first() {
-        Some(panic) if reason.as_ref() != Some(&panic.text) => Some(panic.to_string()),
-        _ => reason,
-    }
-}
-
-fn parse(text: &str) -> Option<Range<u64>> {
-    match text.split_once("..") {
-        Some((first, end)) => Some(first.parse().ok()?..end.parse().ok()?),
-        None => text
-            .parse()
-            .ok()
-            .and_then(|seed: u64| Some(seed..seed.checked_add(1)?)),
-    }
-}
-
-/// Cargo names the package in the environment, and the test harness names the thread after the test.
-fn command(seed: u64) -> String {
-    let package = env::var("CARGO_PKG_NAME").map_or(String::new(), |it| format!(" -p {it}"));
-    let thread = thread::current();
-    let test = thread.name().filter(|name| *name != "main");
-    let test = test.map_or(String::new(), |name| format!(" --exact {name}"));
-    format!("{SEEDS}={seed} cargo test{package} -- --include-ignored --nocapture{test}")
+pub fn sweep(seeds: Range<u64>, test: impl FnMut(u64) -> turmoil::Result) -> Result<(), SeedError> {
+    testing::sweep(seeds, test).map_err(|failure| SeedError {
+        seed: failure.seed,
+        reason: failure.reason,
+        command: failure.command,
+    })
 }
 
 /// The first failure of a [`sweep()`]. `Debug` prints the same as `Display`, so a test can return it.
@@ -93,11 +39,7 @@ pub struct SeedError {
 
 impl fmt::Display for SeedError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "seed {} failed: {}\nrepeat it with: {}",
-            self.seed, self.reason, self.command
-        )
+        testing::describe(f, self.seed, &self.reason, &self.command)
     }
 }
 

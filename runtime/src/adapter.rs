@@ -63,7 +63,7 @@ pub trait Runtime: Clone + 'static {
     }
 
     /// Spawns [`Task::run`] as a detached task. Tasks end on their own, and the event loop waits
-    /// for them.
+    /// for those of the node.
     fn spawn(&self, task: Task<Self>);
 
     /// Yields, so that the runtime can run other tasks and poll for I/O.

@@ -1,29 +1,45 @@
 //! Timers for callers, on the node's clock. A handle works on any runtime, so it has none of its own.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serf_core::Instant;
 
 use crate::command::Reply;
 
-/// The sleeping callers, with their deadlines.
+/// Up to this many cancelled sleepers stay until their deadline.
+const MIN_SWEEP: usize = 16;
+
+/// The sleeping callers.
 #[derive(Debug, Default)]
-pub(crate) struct Alarms(Vec<(Instant, Reply<()>)>);
+pub(crate) struct Alarms {
+    /// By deadline, and then in order of arrival.
+    sleepers: BTreeMap<(Instant, u64), Reply<()>>,
+    arrivals: u64,
+    /// The number of sleepers at which the cancelled ones are removed.
+    sweep_at: usize,
+}
 
 impl Alarms {
     pub(crate) fn set(&mut self, now: Instant, pause: Duration, caller: Reply<()>) {
-        self.0.retain(|(_, caller)| !caller.is_abandoned());
-        self.0.push((now + pause, caller));
+        if self.sleepers.len() >= self.sweep_at {
+            self.sleepers.retain(|_, caller| !caller.is_abandoned());
+            self.sweep_at = MIN_SWEEP.max(2 * self.sleepers.len());
+        }
+        self.arrivals += 1;
+        self.sleepers.insert((now + pause, self.arrivals), caller);
     }
 
     /// Wakes the callers whose deadline has passed.
     pub(crate) fn fire(&mut self, now: Instant) {
-        for (_, caller) in self.0.extract_if(.., |(at, _)| *at <= now) {
-            caller.send(());
+        while let Some(first) = self.sleepers.first_entry()
+            && first.key().0 <= now
+        {
+            first.remove().send(());
         }
     }
 
     pub(crate) fn next(&self) -> Option<Instant> {
-        self.0.iter().map(|(at, _)| *at).min()
+        self.sleepers.keys().next().map(|(at, _)| *at)
     }
 }

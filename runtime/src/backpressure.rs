@@ -1,10 +1,11 @@
-//! Backpressure: makes senders and writers wait while the node [is congested](Node::is_congested).
+//! Backpressure: makes senders and writers wait while the node [is congested](serf_core::Node::is_congested).
 
 use std::collections::VecDeque;
 
-use serf_core::{Instant, LamportTime, Node};
+use serf_core::{CommandError, Instant, LamportTime};
 
 use crate::command::{Reply, UserEvent};
+use crate::driver::owner::{Accepted, Owner};
 use crate::error::CallError;
 
 type Caller = Reply<Result<LamportTime, CallError>>;
@@ -31,9 +32,9 @@ impl Backpressure {
     }
 
     /// Releases callers until the node is congested. Returns true if any was released.
-    pub(crate) fn release(&mut self, node: &mut Node, now: Instant) -> bool {
+    pub(crate) fn release(&mut self, owner: &mut dyn Owner, now: Instant) -> bool {
         let mut any = false;
-        while !self.0.is_empty() && !node.is_congested() {
+        while !self.0.is_empty() && !owner.node().is_congested() {
             let Some((held, caller)) = self.0.pop_front() else {
                 break;
             };
@@ -41,9 +42,7 @@ impl Backpressure {
                 continue;
             }
             let sent = match held {
-                Held::Event(event) => {
-                    node.user_event(&event.name, &event.payload, event.coalesce, now)
-                }
+                Held::Event(event) => send(&event, owner, now),
                 Held::Written(version) => Ok(version),
             };
             caller.send(sent.map_err(CallError::Refused));
@@ -51,4 +50,27 @@ impl Backpressure {
         }
         any
     }
+
+    pub(crate) fn is_waiting(&self) -> bool {
+        !self.0.is_empty()
+    }
+}
+
+fn send(
+    event: &UserEvent,
+    owner: &mut dyn Owner,
+    now: Instant,
+) -> Result<LamportTime, CommandError> {
+    let UserEvent {
+        name,
+        payload,
+        coalesce,
+    } = event;
+    let ltime = owner.node().user_event(name, payload, *coalesce, now)?;
+    owner.accepted(Accepted::UserEvent {
+        ltime,
+        name,
+        payload,
+    });
+    Ok(ltime)
 }

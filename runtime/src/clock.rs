@@ -4,6 +4,8 @@ use std::time::{Duration, Instant as SystemInstant, SystemTime};
 
 use serf_core::{Instant, Node};
 
+use crate::portable::Clocks;
+
 /// How often the wall clock is read, and the smallest jump that is reported to the node.
 const WALL_INTERVAL: Duration = Duration::from_millis(100);
 const WALL_TOLERANCE: Duration = Duration::from_millis(2);
@@ -56,6 +58,16 @@ impl Clock {
 impl Default for Clock {
     fn default() -> Self {
         Self::new()
+    }
+}
+
+impl Clocks for Clock {
+    fn uptime(&self) -> Duration {
+        self.now().since(Instant::ZERO)
+    }
+
+    fn since_epoch(&self) -> Duration {
+        (self.wall)()
     }
 }
 

@@ -5,6 +5,7 @@ use std::fmt;
 use std::panic::AssertUnwindSafe;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use async_channel::{Receiver, Sender, WeakSender, bounded};
@@ -15,6 +16,7 @@ use serf_core::{
 };
 use std::net::SocketAddr;
 
+use crate::driver::owner::Owner;
 use crate::error::{CallError, Stopped};
 use crate::query::Answers;
 use crate::reload::StoredKeys;
@@ -71,11 +73,18 @@ pub(crate) enum Kind {
 impl Kind {
     /// Returns a command that runs `call` on the event loop, with the current time.
     pub(crate) fn with_node(call: impl FnOnce(&mut Node, Instant) + Send + Sync + 'static) -> Self {
+        Self::with_owner(|owner, now| call(owner.node(), now))
+    }
+
+    /// Like [`with_node`](Self::with_node), for a call that the node's owner must learn of.
+    pub(crate) fn with_owner(
+        call: impl FnOnce(&mut dyn Owner, Instant) + Send + Sync + 'static,
+    ) -> Self {
         Self::WithNode(NodeCall(AssertUnwindSafe(Box::new(call))))
     }
 }
 
-type BoxedCall = Box<dyn FnOnce(&mut Node, Instant) + Send + Sync>;
+type BoxedCall = Box<dyn FnOnce(&mut dyn Owner, Instant) + Send + Sync>;
 
 /// The wrapper keeps [`Command`] unwind safe: a call runs once, so it has no state to observe after a panic.
 pub(crate) struct NodeCall(pub(crate) AssertUnwindSafe<BoxedCall>);
@@ -195,6 +204,10 @@ impl Commands {
     /// This method is cancel safe and does not allocate when called again after cancellation.
     pub async fn next(&mut self) -> Option<Command> {
         self.0.next().await
+    }
+
+    pub(crate) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Command>> {
+        self.0.poll_next(cx)
     }
 
     /// Returns the next command if one is queued.

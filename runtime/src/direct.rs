@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::{Outcome, Request};
+use serf_core::{Node, Outcome, Request};
 
 use crate::command::Call;
+use crate::driver::owner::Accepted;
 use crate::error::{CallError, RequestError, SendError};
 use crate::handle::Handle;
 use crate::sends::Message;
@@ -18,8 +19,10 @@ impl Handle {
     /// arrive in any order.
     ///
     /// `Ok` means that the message is queued for the member's application and will not be evicted;
-    /// see [`Events`](crate::Events). If you drop the future, the message is cancelled as soon as
-    /// another needs its slot.
+    /// see [`Events`](crate::Events).
+    ///
+    /// 256 messages and requests can be in flight to a member, and further ones wait for a slot, in order. If
+    /// you drop the future, the message is cancelled as soon as another needs its slot.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
@@ -31,8 +34,8 @@ impl Handle {
     /// Fails if:
     ///
     /// - the member is unknown, has failed or has left;
-    /// - the member does not support direct messages (HashiCorp's agents and release d0ac3ab);
-    /// - the payload is too large, or 256 messages and requests are in flight to this member;
+    /// - the member does not support direct messages (HashiCorp's agents and version 0.1.0);
+    /// - the payload is too large;
     /// - the member has too many unread messages;
     /// - no acknowledgement arrives, or the member is marked as failed or leaves first;
     /// - the node is leaving or has stopped.
@@ -46,7 +49,8 @@ impl Handle {
     /// Sends a request to one member and waits up to `timeout` for its reply.
     ///
     /// The member's subscriptions to [`EventFilter::Requests`](crate::EventFilter::Requests) receive it
-    /// once. Requests and replies have the transport and the limits of [`send`](Self::send).
+    /// once. Requests and replies have the transport and the limits of [`send`](Self::send). The timeout
+    /// includes any wait for a slot.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
@@ -56,7 +60,7 @@ impl Handle {
     ///
     /// # Errors
     /// Fails for the same reasons as `send`, at the timeout, and if the member has no such subscription or
-    /// runs release da044f1 or older.
+    /// runs version 0.1.2 or older.
     pub async fn request(
         &self,
         member: &str,
@@ -88,8 +92,10 @@ impl Handle {
     /// Fails if the payload is too large, the requester has failed or left, 512 replies to it are in flight,
     /// or the node has stopped.
     pub async fn reply(&self, request: &Request, payload: &[u8]) -> Result<(), CallError> {
+        let bytes = payload.len();
         let (request, payload) = (request.clone(), payload.to_owned());
-        let sent = self.with_node(move |node, now| node.reply(&request, Some(&payload), now));
+        let reply = move |node: &mut Node, now| node.reply(&request, Some(&payload), now);
+        let sent = self.submit(Accepted::Exchange { bytes }, reply);
         Ok(sent.await?.map(drop)?)
     }
 

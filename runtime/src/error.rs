@@ -90,6 +90,12 @@ pub enum BindError {
     /// The operating system's random number generator failed.
     #[error("cannot generate a random seed: {0}")]
     Entropy(getrandom::Error),
+    /// The `bind` of a real runtime was called on a simulated host.
+    #[error("this is a simulated host, which has no real sockets: {instead}")]
+    SimulatedHost {
+        /// How to start a node there.
+        instead: &'static str,
+    },
 }
 
 /// The node has stopped: it left, was shut down, or its runtime ended.

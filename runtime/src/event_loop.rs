@@ -5,8 +5,10 @@
 //! (`docs/reference/figures.md`, "Nodes in a program").
 
 use std::fmt;
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::task::Poll;
 
 use futures_lite::future::or;
 use tracing::{Instrument as _, debug};
@@ -14,9 +16,10 @@ use tracing::{Instrument as _, debug};
 use crate::adapter::{Datagrams, Runtime, Timer};
 use crate::command::{Command, Commands};
 use crate::driver::{Driver, Io};
+use crate::portable::NewTasks;
 use crate::seeds::SeedWatcher;
 use crate::sockets::sendable;
-use crate::streams::{Input, Streams};
+use crate::streams::{Input, Streams, Task};
 use crate::tasks::Counted;
 
 /// Datagrams read per wake-up, so that a flood does not starve callers and timers.
@@ -42,6 +45,7 @@ pub struct EventLoop<R: Runtime> {
     streams: Streams<R>,
     timer: R::Timer,
     commands: Commands,
+    tasks: NewTasks,
     seeds: SeedWatcher,
     received: Box<[u8]>,
     output: Vec<u8>,
@@ -58,6 +62,13 @@ pub(crate) struct Endpoint<R: Runtime> {
     pub(crate) bound: SocketAddr,
 }
 
+/// What reaches the loop from its handles.
+pub(crate) struct Inputs {
+    pub(crate) commands: Commands,
+    pub(crate) tasks: NewTasks,
+    pub(crate) seeds: SeedWatcher,
+}
+
 /// The cause of a wake-up.
 enum Woken<S> {
     Socket(io::Result<()>),
@@ -67,21 +78,16 @@ enum Woken<S> {
 }
 
 impl<R: Runtime> EventLoop<R> {
-    pub(crate) fn new(
-        runtime: R,
-        driver: Driver,
-        commands: Commands,
-        seeds: SeedWatcher,
-        endpoint: Endpoint<R>,
-    ) -> Self {
+    pub(crate) fn new(runtime: R, driver: Driver, inputs: Inputs, endpoint: Endpoint<R>) -> Self {
         Self {
             datagrams: endpoint.datagrams,
             bound: endpoint.bound,
             streams: Streams::new(runtime.clone(), endpoint.listener, driver.params()),
             timer: runtime.timer(),
             runtime,
-            commands,
-            seeds,
+            commands: inputs.commands,
+            tasks: inputs.tasks,
+            seeds: inputs.seeds,
             received: vec![0; MAX_DATAGRAM].into(),
             output: Vec::new(),
             _counted: Counted::new(),
@@ -144,6 +150,9 @@ impl<R: Runtime> EventLoop<R> {
                 taken += 1;
             }
         }
+        while let Some(task) = self.tasks.try_next() {
+            self.runtime.spawn(Task::application(task));
+        }
         self.streams.shutdown().await;
         self.datagrams.close().await;
         self.driver.finish_files().await;
@@ -158,7 +167,14 @@ impl<R: Runtime> EventLoop<R> {
             self.timer.fired().await;
             Woken::Timer
         };
-        or(or(socket, stream), or(command, timer)).await
+        // Spawning does not concern the node, so it does not end the wait.
+        let spawn = poll_fn(|cx| {
+            while let Some(task) = self.tasks.next(cx) {
+                self.runtime.spawn(Task::application(task));
+            }
+            Poll::Pending
+        });
+        or(spawn, or(or(socket, stream), or(command, timer))).await
     }
 
     /// Performs the node's actions. Returns its next deadline, or `None` if it has stopped.

@@ -5,18 +5,21 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_channel::Sender;
 use serf_core::{
     Coordinate, Instant, KeyOperation, KeyReport, LamportTime, Member, Name, NoAnswer, Node,
     Outcome, QueryKey, QueryParams, Tags,
 };
 
 use crate::adapter::Resolver;
+use crate::assembly::Machine;
 use crate::command::{Call, CommandSender, Kind, Query, Reply, UserEvent};
+use crate::driver::owner::Accepted;
 use crate::end::{End, EndError};
 use crate::error::{AnswerError, CallError, Stopped};
 use crate::events::{EventFilter, Events, Subscriptions};
+use crate::portable::{ApplicationTask, Clocks, Random};
 use crate::query::Answers;
-use crate::start::Machine;
 use crate::stats::Stats;
 use crate::view::View;
 
@@ -41,9 +44,12 @@ pub(crate) struct Shared {
     /// True if the advertised address was selected automatically.
     pub(crate) advertise_chosen: bool,
     pub(crate) sender: CommandSender,
+    pub(crate) tasks: Sender<ApplicationTask>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) end: End,
     pub(crate) resolver: Resolver,
+    pub(crate) clocks: Arc<dyn Clocks>,
+    pub(crate) random: Random,
     pub(crate) has_admission_rule: bool,
 }
 
@@ -109,8 +115,10 @@ impl Handle {
     /// # Errors
     /// The node has stopped.
     pub async fn set_bans(&self, names: Vec<Name>) -> Result<(), Stopped> {
-        self.with_node(move |node, now| node.set_bans(&names, now))
-            .await
+        self.submit(Accepted::SetBans, move |node, now| {
+            node.set_bans(&names, now)
+        })
+        .await
     }
 
     /// Replaces the bans like [`set_bans`](Self::set_bans), each with its time since 1970, and voids the
@@ -119,8 +127,10 @@ impl Handle {
     /// # Errors
     /// Fails if the node has stopped.
     pub async fn set_bans_since(&self, bans: BTreeMap<Name, Duration>) -> Result<(), Stopped> {
-        self.with_node(move |node, now| node.set_bans_since(&bans, now))
-            .await
+        self.submit(Accepted::SetBans, move |node, now| {
+            node.set_bans_since(&bans, now)
+        })
+        .await
     }
 
     /// Broadcasts a user event and returns its Lamport time, without waiting for delivery.
@@ -235,10 +245,10 @@ impl Handle {
     /// [`query_response_size_limit`](serf_core::Config::query_response_size_limit), or the node has
     /// stopped.
     pub async fn respond(&self, query: QueryKey, payload: &[u8]) -> Result<(), AnswerError> {
+        let bytes = payload.len();
         let payload = payload.to_owned();
-        Ok(self
-            .with_node(move |node, now| node.respond(query, &payload, now))
-            .await??)
+        let respond = move |node: &mut Node, now| node.respond(query, &payload, now);
+        Ok(self.submit(Accepted::Respond { bytes }, respond).await??)
     }
 
     /// Declines a query, so that the requester does not wait for this node.
@@ -246,8 +256,9 @@ impl Handle {
     /// # Errors
     /// Fails if the query was already answered or has expired, or the node has stopped.
     pub async fn decline(&self, query: QueryKey, why: NoAnswer) -> Result<(), AnswerError> {
+        let decline = move |node: &mut Node, now| node.decline(query, why, now);
         Ok(self
-            .with_node(move |node, now| node.decline(query, why, now))
+            .submit(Accepted::Respond { bytes: 0 }, decline)
             .await??)
     }
 
@@ -444,6 +455,22 @@ impl Handle {
     ) -> Result<T, Stopped> {
         let command = |reply: Reply<T>| Kind::with_node(|node, now| reply.send(call(node, now)));
         self.invoke(command).await
+    }
+
+    /// Like [`with_node`](Self::with_node), and reports the call to the node's owner as `command`.
+    pub(crate) async fn submit<T: Send + 'static>(
+        &self,
+        command: Accepted<'static>,
+        call: impl FnOnce(&mut Node, Instant) -> T + Send + Sync + 'static,
+    ) -> Result<T, Stopped> {
+        let kind = |reply: Reply<T>| {
+            Kind::with_owner(move |owner, now| {
+                let result = call(owner.node(), now);
+                owner.accepted(command);
+                reply.send(result);
+            })
+        };
+        self.invoke(kind).await
     }
 
     pub(crate) async fn call(&self, call: Call) -> Result<Outcome, CallError> {

@@ -7,12 +7,14 @@
 //! # Source layout
 //!
 //! - [`adapter`]: the traits that a runtime implements
-//! - `start`: assembles a node from its options, sockets and files
+//! - `start`, `assembly`: start a node from its options, sockets and files
 //! - `event_loop`, `streams`, `tasks`: the loop, one task per stream, and task tracking for
 //!   shutdown
 //! - `driver`: one loop iteration, with pending calls, subscribers, the clock and logging
 //! - `handle`, `direct`, `join`, `command`, `query`, `events`, `view`, `state`, `end`, `options`, `error`,
 //!   `stats`: the application API
+//! - `portable`: timers, tasks, clocks and random numbers for the application
+//! - `hosted`, `testing`: the interface of the simulators for services
 //! - `backpressure`, `sends`, `alarms`: callers that wait for capacity, an acknowledgement or a timer
 //! - `watch`, `threads`: the channel behind live views; background threads and locks
 //! - `metrics`: reports to the `metrics` facade, with the feature of that name
@@ -27,6 +29,7 @@ mod address;
 mod admission;
 mod advertise;
 mod alarms;
+mod assembly;
 mod backpressure;
 mod clock;
 mod command;
@@ -38,11 +41,14 @@ mod event_loop;
 mod events;
 pub mod files;
 mod handle;
+#[doc(hidden)]
+pub mod hosted;
 mod join;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod options;
 mod persistence;
+mod portable;
 mod query;
 mod recorder;
 mod reload;
@@ -54,6 +60,8 @@ mod state;
 mod stats;
 mod streams;
 mod tasks;
+#[doc(hidden)]
+pub mod testing;
 mod threads;
 mod view;
 mod watch;
@@ -71,6 +79,7 @@ pub use getrandom::Error as EntropyError;
 pub use handle::{Handle, Left, Spread};
 pub use join::Joined;
 pub use options::{DEFAULT_PORT, Options};
+pub use portable::{Spawned, TimeoutError};
 pub use query::Answers;
 pub use reload::ReloadError;
 pub use serf_core;

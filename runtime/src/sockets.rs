@@ -169,20 +169,7 @@ pub fn canonical(addr: SocketAddr) -> SocketAddr {
 /// Converts an I/O error to the core's stream failure.
 #[must_use]
 pub fn stream_failure(error: &io::Error) -> StreamFailure {
-    use io::ErrorKind as Kind;
-    match error.kind() {
-        Kind::ConnectionRefused => StreamFailure::Refused,
-        Kind::HostUnreachable | Kind::NetworkUnreachable | Kind::AddrNotAvailable => {
-            StreamFailure::Unreachable
-        }
-        Kind::TimedOut => StreamFailure::TimedOut,
-        Kind::ConnectionReset
-        | Kind::ConnectionAborted
-        | Kind::BrokenPipe
-        | Kind::NotConnected
-        | Kind::UnexpectedEof => StreamFailure::Reset,
-        _ => StreamFailure::Other,
-    }
+    error.into()
 }
 
 #[cfg(test)]

@@ -2,26 +2,19 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-
-use serf_core::Node;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use std::sync::Arc;
 
 use crate::adapter::{Resolver, Runtime};
 use crate::address::Host;
-use crate::advertise;
-use crate::clock::WallClock;
-use crate::command;
+use crate::assembly::{Addresses, Assembly, Machine, Surroundings};
 use crate::driver::Driver;
 use crate::error::BindError;
-use crate::event_loop::{Endpoint, EventLoop};
-use crate::events::{self, Events};
-use crate::files::{Writing, load_keyring};
-use crate::handle::{Handle, Shared};
+use crate::event_loop::{Endpoint, EventLoop, Inputs};
+use crate::events::Events;
+use crate::handle::Handle;
 use crate::options::{Checked, DEFAULT_PORT, Options};
-use crate::persistence::{KeyringFile, Persistence};
-use crate::recorder::Recorder;
-use crate::reload::StoredKeys;
 use crate::sockets::Sockets;
+use crate::testing::simulated_host;
 
 /// A node whose event loop has not been spawned yet.
 #[derive(Debug)]
@@ -61,54 +54,6 @@ pub struct Bound<R: Runtime> {
     pub seed: [u8; 32],
 }
 
-/// The kind of host that a node runs on.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Machine {
-    System,
-    Simulated(IpAddr),
-}
-
-impl Machine {
-    pub(crate) fn interfaces(self) -> io::Result<Vec<IpAddr>> {
-        match self {
-            Self::System => advertise::interfaces(),
-            Self::Simulated(ip) => Ok(vec![ip]),
-        }
-    }
-
-    pub(crate) fn writing(self) -> Writing {
-        match self {
-            Self::System => Writing::Background,
-            Self::Simulated(_) => Writing::Inline,
-        }
-    }
-}
-
-/// A node's machine and addresses.
-struct Addresses {
-    machine: Machine,
-    bind_addr: SocketAddr,
-    advertise_addr: SocketAddr,
-}
-
-impl Addresses {
-    fn choose(
-        options: &Checked,
-        machine: Machine,
-        bind_addr: SocketAddr,
-        dual_stack: bool,
-    ) -> Result<Self, BindError> {
-        let explicit = options.advertise.as_ref();
-        let explicit = explicit.and_then(|address| address.literal(bind_addr.port()));
-        let interfaces = || machine.interfaces();
-        Ok(Self {
-            machine,
-            bind_addr,
-            advertise_addr: advertise::choose(explicit, bind_addr, dual_stack, interfaces)?,
-        })
-    }
-}
-
 /// Validates the options, binds the sockets, selects the advertised address and seeds a node. The
 /// caller runs its event loop.
 ///
@@ -119,6 +64,9 @@ pub async fn start<R: Runtime>(
     options: Options,
     resolver: Resolver,
 ) -> Result<Started<R>, BindError> {
+    if let Some(instead) = simulated_host() {
+        return Err(BindError::SimulatedHost { instead });
+    }
     let options = options.check()?;
     let sockets = Sockets::bind(resolve_bind(&options, &resolver).await?)?;
     let dual_stack = sockets.udp.local_addr().is_ok_and(|addr| addr.is_ipv6());
@@ -131,7 +79,7 @@ pub async fn start<R: Runtime>(
             seed
         }
     };
-    assemble(runtime, options, resolver, &addrs, seed, |runtime| {
+    assemble(runtime, options, resolver, addrs, seed, |runtime| {
         register(runtime, sockets)
     })
 }
@@ -158,7 +106,7 @@ pub async fn start_simulated<R: Simulated>(
         listener: bound.listener,
         bound: bound.addr,
     };
-    assemble(runtime, options, resolver, &addrs, seed, |_| Ok(endpoint))
+    assemble(runtime, options, resolver, addrs, seed, |_| Ok(endpoint))
 }
 
 fn register<R: Runtime>(runtime: &R, sockets: Sockets) -> Result<Endpoint<R>, BindError> {
@@ -184,70 +132,34 @@ fn assemble<R: Runtime>(
     runtime: R,
     options: Checked,
     resolver: Resolver,
-    addrs: &Addresses,
+    addrs: Addresses,
     seed: [u8; 32],
     endpoint: impl FnOnce(&R) -> Result<Endpoint<R>, BindError>,
 ) -> Result<Started<R>, BindError> {
-    let _span = crate::driver::log::span(&options.name).entered();
-    let (clock, writing) = (runtime.clock(), addrs.machine.writing());
-    let identity = options.identity(addrs.advertise_addr);
-    let (name, params, options) = (options.name, options.params, options.given);
-    let keys = match (options.keyring, &options.keyring_file) {
-        (None, Some(path)) => Some(load_keyring(path)?),
-        (keys, _) => keys,
-    };
-    let (sender, commands) = command::channel();
-    let stored_keys = (options.keyring_file).map(|path| StoredKeys::new(path, keys.as_ref()));
-    let recorder = Recorder::open(options.record, writing)?;
-    let make = match recorder.records() {
-        true => Node::recorded,
-        false => Node::new,
-    };
-    let mut node = make(identity, params, seed, clock.now()).map_err(BindError::Refused)?;
-    // The wall time distinguishes runs with a fixed seed.
-    node = node.with_run_id(xxh3_64_with_seed(&seed, (clock.wall)().as_nanos() as u64) as u32);
-    node = node.with_release();
-    if options.admission.is_some() {
-        node.enable_admission();
-    }
-    if let Some(keys) = keys {
-        node = node.with_keyring(keys);
-    }
-    if stored_keys.is_some() {
-        node = node.with_saved_keyring();
-    }
-    WallClock::new().sync(&mut node, &clock, clock.now());
-    let mut persistence = match &options.snapshot {
-        Some(path) => {
-            let rejoin = options.rejoin_after_leave;
-            Persistence::restore(path, rejoin, writing, &mut node, clock.now())?
-        }
-        None => Persistence::default(),
-    };
-    persistence.keyring =
-        stored_keys.map(|keys| KeyringFile::new(keys, sender.downgrade(), writing));
-    let (publisher, subscriptions) = events::channel(options.event_capacity);
-    let (mut driver, end) = Driver::new(node, clock, publisher, persistence, recorder);
-    driver.admission = options.admission;
-    if options.snapshot.is_some() {
-        driver.rejoin();
-    }
-    let has_admission_rule = driver.admission.is_some();
-    let seeds = driver.seeds.watcher(sender.downgrade(), resolver.clone());
-    let endpoint = endpoint(&runtime)?;
-    let event_loop = EventLoop::new(runtime, driver, commands, seeds, endpoint);
-    let handle = Handle::new(Shared {
-        name,
-        machine: addrs.machine,
-        bind_addr: addrs.bind_addr,
-        advertise_addr: addrs.advertise_addr,
-        advertise_chosen: options.advertise.is_none(),
-        sender,
-        subscriptions,
-        end,
+    let clock = runtime.clock();
+    let surroundings = Surroundings {
+        addrs,
         resolver,
-        has_admission_rule,
-    });
+        clocks: Arc::new(clock),
+        seed,
+        now: clock.now(),
+    };
+    let (node, assembly) = Assembly::restore(options, surroundings)?;
+    let Assembly {
+        handle,
+        commands,
+        tasks,
+        seeds,
+        dispatcher,
+    } = assembly;
+    let inputs = Inputs {
+        commands,
+        tasks,
+        seeds,
+    };
+    let driver = Driver::new(node, clock, dispatcher);
+    let endpoint = endpoint(&runtime)?;
+    let event_loop = EventLoop::new(runtime, driver, inputs, endpoint);
     Ok(Started {
         events: handle.events(),
         handle,
@@ -255,7 +167,10 @@ fn assemble<R: Runtime>(
     })
 }
 
-async fn resolve_bind(options: &Checked, resolver: &Resolver) -> Result<SocketAddr, BindError> {
+pub(crate) async fn resolve_bind(
+    options: &Checked,
+    resolver: &Resolver,
+) -> Result<SocketAddr, BindError> {
     let port = options.bind.port.unwrap_or(DEFAULT_PORT);
     let name = match &options.bind.host {
         Host::Ip(ip) => return Ok(SocketAddr::new(*ip, port)),

@@ -79,7 +79,7 @@ impl States {
     /// Returns a stream of the current snapshot and of one after each change.
     #[must_use]
     pub fn snapshots(&self) -> Snapshots<StateSnapshot> {
-        self.0.snapshots()
+        self.0.snapshots(|snapshot| snapshot)
     }
 }
 

@@ -6,6 +6,7 @@ use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use async_channel::{Receiver, Sender, bounded, unbounded};
@@ -16,6 +17,7 @@ use tracing::debug;
 
 use crate::adapter::{Listener as _, Runtime, Stream, Timer as _};
 use crate::driver::Driver;
+use crate::portable::ApplicationTask;
 use crate::sockets::{canonical, stream_failure};
 use crate::tasks::Counted;
 
@@ -219,7 +221,7 @@ impl<R: Runtime> Tasks<R> {
     }
 
     fn spawn(&self, job: Job<R>) {
-        self.runtime.spawn(Task {
+        self.runtime.spawn(Task(Work::Node(NodeTask {
             job,
             context: Context {
                 runtime: self.runtime.clone(),
@@ -228,7 +230,7 @@ impl<R: Runtime> Tasks<R> {
             ended: self.ended.clone(),
             counted: Counted::new(),
             alive: self.alive.clone(),
-        });
+        })));
     }
 
     async fn end(self) {
@@ -241,8 +243,34 @@ impl<R: Runtime> Tasks<R> {
     }
 }
 
-/// A task of a node, for [`Runtime::spawn`].
-pub struct Task<R: Runtime> {
+/// A task for [`Runtime::spawn`]: one that accepts connections, serves a stream, or belongs to the
+/// application.
+pub struct Task<R: Runtime>(Work<R>);
+
+enum Work<R: Runtime> {
+    Node(NodeTask<R>),
+    /// The mutex only keeps [`Task`] `Sync`.
+    Application(Mutex<ApplicationTask>),
+}
+
+impl<R: Runtime> Task<R> {
+    pub(crate) fn application(task: ApplicationTask) -> Self {
+        Self(Work::Application(Mutex::new(task)))
+    }
+
+    /// Runs the task until it completes. A task of the node also ends when the node stops.
+    pub async fn run(self) {
+        match self.0 {
+            Work::Node(task) => task.run().await,
+            Work::Application(task) => {
+                let task = task.into_inner().unwrap_or_else(PoisonError::into_inner);
+                task.future.await;
+            }
+        }
+    }
+}
+
+struct NodeTask<R: Runtime> {
     job: Job<R>,
     context: Context<R>,
     ended: Receiver<()>,
@@ -256,9 +284,8 @@ enum Job<R: Runtime> {
     Exchange(Exchange<R::Stream>),
 }
 
-impl<R: Runtime> Task<R> {
-    /// Runs the task until it completes or the node stops.
-    pub async fn run(self) {
+impl<R: Runtime> NodeTask<R> {
+    async fn run(self) {
         let Self {
             job,
             context,
@@ -281,9 +308,10 @@ impl<R: Runtime> Task<R> {
 
 impl<R: Runtime> fmt::Debug for Task<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self.job {
-            Job::Accept(_) => "Task(accept)",
-            Job::Exchange(_) => "Task(exchange)",
+        f.write_str(match &self.0 {
+            Work::Node(task) if matches!(task.job, Job::Accept(_)) => "Task(accept)",
+            Work::Node(_) => "Task(exchange)",
+            Work::Application(_) => "Task(application)",
         })
     }
 }

@@ -1,6 +1,8 @@
 //! A watch channel: a shared value that is read without a round trip to the node.
 
+use std::fmt;
 use std::future::poll_fn;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
@@ -27,11 +29,11 @@ pub(crate) struct Receiver<T> {
 }
 
 impl<T: Clone> Sender<T> {
-    pub(crate) fn new(value: T) -> Self {
+    pub(crate) fn new(value: impl Into<Arc<T>>) -> Self {
         let (mut changes, subscription) = async_broadcast::broadcast(1);
         changes.set_overflow(true);
         Self {
-            value: Arc::new(Mutex::new(Arc::new(value))),
+            value: Arc::new(Mutex::new(value.into())),
             changes,
             subscriptions: subscription.deactivate(),
         }
@@ -54,6 +56,11 @@ impl<T: Clone> Sender<T> {
         // Fails only if there is no receiver.
         let _ = self.changes.try_broadcast(());
     }
+
+    /// Lets `replace` substitute an equal value, without waking the receivers.
+    pub(crate) fn substitute(&self, replace: impl FnOnce(&mut Arc<T>)) {
+        replace(&mut lock(&self.value));
+    }
 }
 
 impl<T> Receiver<T> {
@@ -71,31 +78,45 @@ impl<T> Receiver<T> {
         self.changes.poll_next(cx).map(|it| it.ok_or(Stopped))
     }
 
-    pub(crate) fn snapshots(&self) -> Snapshots<T> {
-        let receiver = Self {
-            value: Arc::clone(&self.value),
-            changes: self.changes.new_receiver(),
+    /// Returns a stream of what `select` takes from each snapshot.
+    pub(crate) fn snapshots<U: 'static>(&self, select: fn(Arc<T>) -> Arc<U>) -> Snapshots<U>
+    where
+        T: Send + Sync + 'static,
+    {
+        let value = Arc::clone(&self.value);
+        let read = move || {
+            let snapshot = Arc::clone(&lock(&value));
+            select(snapshot)
         };
-        let started = false;
-        Snapshots { receiver, started }
+        Snapshots {
+            read: Box::new(read),
+            changes: self.changes.new_receiver(),
+            started: false,
+        }
     }
 }
 
 /// A [`Stream`] of the snapshots of a live view: the current one, then one after each change.
 ///
 /// A slow reader skips intermediate snapshots. The stream ends when the node stops.
-#[derive(Debug)]
 pub struct Snapshots<T> {
-    receiver: Receiver<T>,
+    read: Box<dyn Fn() -> Arc<T> + Send + Sync + UnwindSafe + RefUnwindSafe>,
+    changes: async_broadcast::Receiver<()>,
     started: bool,
+}
+
+impl<T> fmt::Debug for Snapshots<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Snapshots").finish_non_exhaustive()
+    }
 }
 
 impl<T> Stream for Snapshots<T> {
     type Item = Arc<T>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Arc<T>>> {
-        let ended = self.started && ready!(self.receiver.poll_changed(cx)).is_err();
+        let ended = self.started && ready!(self.changes.poll_next(cx)).is_none();
         self.started = true;
-        Poll::Ready((!ended).then(|| self.receiver.get()))
+        Poll::Ready((!ended).then(&self.read))
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_channel::{Receiver, Sender, unbounded};
 use serf_turmoil::turmoil::{Result, Sim};
-use serf_turmoil::{Faults, run_for, sweep};
+use serf_turmoil::{RandomFaults, run_for, sweep};
 
 use super::serve;
 use crate::Args;
@@ -92,7 +92,7 @@ fn instances_agree_after_random_faults() -> Result {
     Ok(sweep(0..5, |seed| {
         let sim = &mut serf_turmoil::builder(seed).build();
         let all = NAMES.map(|name| add_instance(sim, name));
-        Faults::new(seed, NAMES).run(sim)?;
+        RandomFaults::new(seed, NAMES).run(sim)?;
         assert_eq!(ask(sim, &all, "get key", "belongs")?.len(), 1);
         ask(sim, &all[..1], "changed key", "")?;
         let forgotten = NAMES.map(|it| format!("{it} remembers 0"));

@@ -1,4 +1,4 @@
-//! The test that docs/guides/embedding/runtimes.md shows: a cluster under tokio's paused clock.
+//! A cluster under tokio's paused clock.
 
 use std::time::Duration;
 

@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
-use serf_core::{Event, Name, Outcome, Status};
+use serf_core::{Event, Name, Node, Outcome, Status};
 use tracing::{Span, debug, error, error_span, info, warn};
 
-use super::Driver;
+use super::dispatcher::Dispatcher;
 
 /// The documented target, independent of this module's path.
 const TARGET: &str = "serf_runtime::driver";
@@ -15,42 +15,38 @@ pub(crate) fn span(node: &Name) -> Span {
     error_span!(target: TARGET, "serf", node = node.as_str())
 }
 
-impl Driver {
-    pub(crate) fn span(&self) -> Span {
-        span(self.node.local().name())
-    }
+/// Returns the name of the member with this address and status.
+fn name_at(node: &Node, addr: SocketAddr, status: Status) -> Option<Name> {
+    let mut members = node.members();
+    let known = members.find(|it| it.addr() == addr && it.status() == status)?;
+    Some(known.name().clone())
+}
 
-    /// Returns the name of the member with this address and status.
-    fn name_at(&self, addr: SocketAddr, status: Status) -> Option<Name> {
-        let mut members = self.node.members();
-        let known = members.find(|it| it.addr() == addr && it.status() == status)?;
-        Some(known.name().clone())
-    }
-
+impl Dispatcher {
     /// Logs a dial to a failed member in HashiCorp's words; after the rejoin, once per
     /// `reconnect_interval`.
-    pub(super) fn log_retry(&mut self, addr: SocketAddr) {
+    pub(super) fn log_retry(&mut self, addr: SocketAddr, node: &Node) {
         let is_due = self.rejoining || self.next_redial_log <= self.now;
-        let Some(Some(name)) = is_due.then(|| self.name_at(addr, Status::Failed)) else {
+        let Some(Some(name)) = is_due.then(|| name_at(node, addr, Status::Failed)) else {
             return;
         };
         if self.rejoining {
             info!(target: "serf", "Attempting re-join to previously known node: {name}: {addr}");
         } else {
-            self.next_redial_log = self.now + self.node.params().reconnect_interval;
+            self.next_redial_log = self.now + node.params().reconnect_interval;
             info!(target: "serf", "attempting reconnect to {name} {addr}");
         }
     }
 
     /// Logs the outcome of the rejoin, which no caller waits for.
-    pub(super) fn end_rejoin(&mut self, outcome: &Outcome) {
+    pub(super) fn end_rejoin(&mut self, outcome: &Outcome, node: &Node) {
         self.rejoining = false;
         let Outcome::Join { contacted, failed } = outcome else {
             return;
         };
         match contacted.first() {
             Some(addr) => {
-                let name = self.name_at(*addr, Status::Alive);
+                let name = name_at(node, *addr, Status::Alive);
                 let name = name.map_or_else(String::new, |name| format!("{name}: "));
                 info!(target: "serf", "Re-joined to previously known node: {name}{addr}");
             }
@@ -63,8 +59,8 @@ impl Driver {
     }
 
     /// Logs what the node has dropped or refused since the previous call.
-    pub(super) fn log_drops(&mut self) {
-        let current = *self.node.counters();
+    pub(super) fn log_drops(&mut self, node: &Node) {
+        let current = *node.counters();
         if current == self.logged {
             return;
         }

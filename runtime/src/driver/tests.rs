@@ -1,11 +1,14 @@
 //! A driver without sockets.
 
+use std::time::Duration;
+
 use futures_lite::future::{block_on, poll_once};
-use serf_core::{Config, Identity, Name};
+use serf_core::{Config, Event, Identity, Name, Outcome};
 
 use super::*;
-use crate::command::{self, CommandSender, Commands};
-use crate::error::Stopped;
+use crate::command::{self, Call, CommandSender, Commands, Reply};
+use crate::end::End;
+use crate::error::{CallError, Stopped};
 use crate::events::{self, Events};
 
 struct Bench {
@@ -26,13 +29,8 @@ fn bench() -> Bench {
     let node = Node::new(identity, params.unwrap(), [1; 32], clock.now()).unwrap();
     let (publisher, subscriptions) = events::channel(8);
     let events = subscriptions.subscribe();
-    let (driver, end) = Driver::new(
-        node,
-        clock,
-        publisher,
-        Persistence::default(),
-        Recorder::default(),
-    );
+    let (dispatcher, end) = Dispatcher::new(publisher, clock.now());
+    let driver = Driver::new(node, clock, dispatcher);
     let (sender, commands) = command::channel();
     Bench {
         driver,

@@ -1,4 +1,4 @@
-//! Faults that are applied by hand.
+//! RandomFaults that are applied by hand.
 
 use std::time::Duration;
 

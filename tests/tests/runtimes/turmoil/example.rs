@@ -1,11 +1,11 @@
-//! The first test that docs/guides/embedding/testing.md shows.
+//! The test that docs/guides/embedding/turmoil.md shows.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use serf_turmoil::{Faults, Options, SeedError, sweep};
+use serf_turmoil::{Options, RandomFaults, SeedError, sweep};
 
 const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 
@@ -28,7 +28,7 @@ fn all_instances_agree_on_the_owners_after_any_faults() -> Result<(), SeedError>
                 }
             });
         }
-        Faults::new(seed, HOSTS).run(&mut sim)?;
+        RandomFaults::new(seed, HOSTS).run(&mut sim)?;
 
         let owners = |host| {
             let owners = views.borrow()[host].owners("user:42", 4);

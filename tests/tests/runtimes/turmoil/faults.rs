@@ -5,11 +5,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use serf_turmoil::turmoil::net::UdpSocket;
-use serf_turmoil::{Faults, builder, sweep, turmoil};
+use serf_turmoil::{RandomFaults, builder, sweep, turmoil};
 use tokio::time::{sleep, timeout};
 
 /// The starts of hosts "a" and "b", and the seconds in which "b" received nothing from "a".
-fn trace(seed: u64, configure: fn(Faults) -> Faults) -> (Vec<Duration>, Vec<Duration>) {
+fn trace(seed: u64, configure: fn(RandomFaults) -> RandomFaults) -> (Vec<Duration>, Vec<Duration>) {
     let (starts, silences) = (Rc::new(RefCell::new(vec![])), Rc::new(RefCell::new(vec![])));
     let now = || turmoil::sim_elapsed().unwrap();
     let mut sim = builder(seed).build();
@@ -34,7 +34,7 @@ fn trace(seed: u64, configure: fn(Faults) -> Faults) -> (Vec<Duration>, Vec<Dura
             }
         });
     }
-    let faults = Faults::new(seed, ["a", "b"]).duration(Duration::from_secs(200));
+    let faults = RandomFaults::new(seed, ["a", "b"]).duration(Duration::from_secs(200));
     let mut steps = 0;
     let count = |_: &mut turmoil::Sim<'_>| {
         steps += 1;

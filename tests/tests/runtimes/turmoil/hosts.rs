@@ -90,6 +90,52 @@ fn a_partition_times_out_and_only_a_closed_port_refuses() -> Result {
 }
 
 #[test]
+fn a_connection_attempt_that_is_lost_in_flight_is_repeated() -> Result {
+    let latency = Duration::from_millis(200);
+    let mut sim = builder(1)
+        .max_message_latency(latency)
+        .min_message_latency(latency)
+        .build();
+    add_idle_host(&mut sim, Options::new("a"));
+    sim.client("b", async move {
+        let node = bind(Options::new("b")).await?;
+        let lose = async {
+            sleep(latency / 2).await;
+            turmoil::partition("a", "b");
+            turmoil::repair("a", "b");
+        };
+        let started = node.uptime();
+        zip(node.join(&["a"]), lose).await.0?;
+        assert!(node.uptime() - started > Duration::from_secs(1));
+        Ok(())
+    });
+    sim.run()
+}
+
+#[test]
+fn the_bind_of_a_real_runtime_names_the_right_one() -> Result {
+    let mut sim = builder(1).build();
+    sim.client("a", async {
+        let error = serf_tokio::bind(Options::new("a")).await.unwrap_err();
+        assert!(
+            error.to_string().ends_with("call `serf_turmoil::bind`"),
+            "{error}"
+        );
+        Ok(())
+    });
+    sim.run()
+}
+
+#[test]
+#[should_panic(expected = "on a turmoil host, call `serf_turmoil::bind`")]
+fn so_does_its_panic_on_a_runtime_without_io() {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .build()
+        .unwrap();
+    let _ = runtime.block_on(serf_tokio::bind(serf_tests::options("a")));
+}
+
+#[test]
 fn a_hundred_connections_in_one_tick_do_not_overflow_a_listener() -> Result {
     let mut sim = builder(1).max_message_latency(Duration::ZERO).build();
     add_idle_host(&mut sim, Options::new("a"));

@@ -1,4 +1,4 @@
-//! The second test that docs/guides/embedding/testing.md shows.
+//! A bug that depends on the order of events, which a sweep finds and its seed replays.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -1,18 +1,20 @@
 //! A live view of the members, and the ownership of keys.
+//!
+//! - `members`: how a view stores them
+//! - `pool`: how the nodes of a simulation share them
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
-use std::iter;
+mod members;
+mod pool;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serf_core::{Member, MemberEvent, MemberEventKind, Name, Node, Status};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use self::members::Members;
+pub use self::pool::ViewPool;
 use crate::error::Stopped;
 use crate::watch::{self, Snapshots};
-
-/// Members by name.
-type Members = BTreeMap<Name, Member>;
 
 /// A live view of the members, returned by [`Handle::view`](crate::Handle::view). Each clone tracks
 /// changes independently.
@@ -24,18 +26,18 @@ type Members = BTreeMap<Name, Member>;
 pub struct View(watch::Receiver<Members>);
 
 impl View {
-    /// Returns a cheap, immutable snapshot of all members by name. After the node stops, returns
-    /// the final snapshot.
+    /// Returns an immutable snapshot of all members by name. After the node stops, returns the final
+    /// snapshot. The first call after a change takes linear time, and the others are cheap.
     #[must_use]
     pub fn members(&self) -> Arc<BTreeMap<Name, Member>> {
-        self.0.get()
+        self.0.get().by_name()
     }
 
     /// Returns the live members, including this node, sorted by name.
     #[must_use]
     pub fn alive(&self) -> Vec<Member> {
-        let members = self.members();
-        let alive = members.values().filter(|it| it.status() == Status::Alive);
+        let members = self.0.get();
+        let alive = members.iter().filter(|it| it.status() == Status::Alive);
         alive.cloned().collect()
     }
 
@@ -52,7 +54,7 @@ impl View {
     /// Returns a stream of the current members and of those after each change.
     #[must_use]
     pub fn snapshots(&self) -> Snapshots<BTreeMap<Name, Member>> {
-        self.0.snapshots()
+        self.0.snapshots(|members| members.by_name())
     }
 
     /// Returns the first `n` live members for a key, or all if there are fewer.
@@ -60,9 +62,8 @@ impl View {
     /// **This is a hint, not a lock.** While views differ, as in a partition, nodes compute different
     /// owners.
     ///
-    /// Members are ranked by rendezvous hashing: by `XXH3_64(name, seed = XXH3_64(key))`, highest first,
-    /// and then by name. This function will not change. A member that joins or departs moves only the keys
-    /// that it gains or held. A call takes time linear in the number of members.
+    /// [`serf_core::owners`] defines the ranking, which will not change. A member that joins or departs moves
+    /// only the keys that it gains or held. A call takes time linear in the number of members.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
@@ -96,37 +97,47 @@ impl View {
         n: usize,
         mut eligible: impl FnMut(&Member) -> bool,
     ) -> Vec<Member> {
-        let (members, seed) = (self.members(), xxh3_64(key.as_ref()));
-        let mut ranks: BinaryHeap<_> = members
-            .iter()
-            .filter(|(_, member)| member.status() == Status::Alive)
-            .map(|(name, _)| (xxh3_64_with_seed(name.as_bytes(), seed), Reverse(name)))
-            .collect();
-        let ranked = iter::from_fn(|| ranks.pop()).map(|(_, Reverse(name))| &members[name]);
+        let members = self.0.get();
+        let ranked = serf_core::owners(members.iter(), key.as_ref());
         ranked.filter(|it| eligible(it)).take(n).cloned().collect()
     }
 }
 
-/// The driver's half. It holds no copy of the members while there is no view.
+/// The dispatcher's half. It holds no copy of the members while there is no view.
 #[derive(Debug, Default)]
-pub(crate) struct Views(Option<watch::Sender<Members>>);
+pub(crate) struct Views {
+    sender: Option<watch::Sender<Members>>,
+    pub(crate) pool: Option<ViewPool>,
+    /// Whether the members have changed since the pool has seen them.
+    has_changed: bool,
+}
 
 impl Views {
     pub(crate) fn open(&mut self, node: &Node) -> View {
-        let sender = self.0.get_or_insert_with(|| {
-            let members = node.members().map(|it| (it.name().clone(), it));
-            watch::Sender::new(members.collect())
+        let sender = self.sender.get_or_insert_with(|| match &self.pool {
+            Some(pool) => watch::Sender::new(pool.open(node)),
+            None => watch::Sender::new(Members::from_iter(node.members())),
         });
         View(sender.subscribe())
     }
 
     pub(crate) fn note(&mut self, MemberEvent { kind, member, .. }: &MemberEvent) {
-        let _ = self.0.take_if(|sender| !sender.has_receivers());
-        if let Some(sender) = &self.0 {
+        let _ = self.sender.take_if(|sender| !sender.has_receivers());
+        if let Some(sender) = &self.sender {
+            self.has_changed = true;
             sender.modify(|members| match kind {
-                MemberEventKind::Reap => drop(members.remove(member.name())),
-                _ => drop(members.insert(member.name().clone(), member.clone())),
+                MemberEventKind::Reap => members.remove(member.name()),
+                _ => members.insert(member.clone()),
             });
+        }
+    }
+
+    /// Shares the members with other nodes, in a simulation.
+    pub(crate) fn share(&mut self) {
+        if std::mem::take(&mut self.has_changed)
+            && let (Some(sender), Some(pool)) = (&self.sender, &self.pool)
+        {
+            sender.substitute(|members| pool.share(members));
         }
     }
 }
@@ -145,8 +156,7 @@ mod tests {
     }
 
     fn view(members: impl IntoIterator<Item = Member>) -> View {
-        let members = members.into_iter().map(|it| (it.name().clone(), it));
-        View(watch::Sender::new(members.collect()).subscribe())
+        View(watch::Sender::new(Members::from_iter(members)).subscribe())
     }
 
     #[test]

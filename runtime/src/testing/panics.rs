@@ -17,9 +17,11 @@ thread_local! {
 
 /// A panic, and where it happened.
 #[derive(Debug, Clone)]
-pub(crate) struct Panic {
-    pub(crate) text: String,
-    location: String,
+pub struct Panic {
+    /// Its message.
+    pub text: String,
+    /// The file, line and column.
+    pub location: String,
 }
 
 impl fmt::Display for Panic {
@@ -29,25 +31,32 @@ impl fmt::Display for Panic {
 }
 
 /// Watches the current thread for panics, from its creation on.
-pub(crate) struct Watch {
+#[derive(Debug)]
+pub struct Watch {
     earlier: usize,
 }
 
 impl Watch {
-    pub(crate) fn start() -> Self {
+    /// Starts to watch.
+    pub fn start() -> Self {
         Hook::install();
         let earlier = PANICS.with_borrow(Vec::len);
         Self { earlier }
     }
 
     /// Returns the first panic, even if it was caught.
-    pub(crate) fn first(&self) -> Option<Panic> {
+    pub fn first(&self) -> Option<Panic> {
         PANICS.with_borrow(|panics| panics.get(self.earlier).cloned())
+    }
+
+    /// Returns the latest panic.
+    pub fn last(&self) -> Option<Panic> {
+        PANICS.with_borrow(|panics| panics[self.earlier..].last().cloned())
     }
 }
 
 /// Returns the message of a panic.
-pub(crate) fn text(payload: &(dyn Any + Send)) -> &str {
+pub fn text(payload: &(dyn Any + Send)) -> &str {
     let formatted = payload.downcast_ref::<String>().map(String::as_str);
     let literal = payload.downcast_ref().copied();
     formatted.or(literal).unwrap_or("panic")

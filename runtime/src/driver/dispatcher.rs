@@ -1,0 +1,253 @@
+//! Passes a node's output to the application: its callers, subscribers, views and files.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::mpsc;
+use std::time::Duration;
+
+use futures_lite::future::or;
+use serf_core::{Action, CommandId, Counters, Event, Instant, Node, Outcome};
+use tracing::{Level, enabled};
+
+use super::log;
+use super::owner::Owner;
+use crate::admission::{Admission, Rejections};
+use crate::alarms::Alarms;
+use crate::backpressure::Backpressure;
+use crate::command::Reply;
+use crate::end::{self, End, EndError, Ending};
+use crate::error::CallError;
+use crate::events::{Publisher, message_len};
+use crate::persistence::Persistence;
+use crate::query::Queries;
+use crate::recorder::Recorder;
+use crate::seeds::SeedConfig;
+use crate::sends::Sends;
+use crate::state::StateViews;
+use crate::view::Views;
+
+/// How long a stopping node waits for pending writes.
+const FILES: Duration = Duration::from_secs(2);
+
+/// The bound on remembered refusals, which equals that on a join's seeds.
+const REFUSALS: usize = 1024;
+
+/// Everything between a node and its handles. It does not own the node, so that a simulated world can.
+#[derive(Debug)]
+pub(crate) struct Dispatcher {
+    /// The time of the current wake-up.
+    pub(super) now: Instant,
+    /// The callers of commands in flight. The node bounds their number.
+    pub(super) calls: BTreeMap<CommandId, Reply<Result<Outcome, CallError>>>,
+    /// Each peer's reason for refusing a stream, for the errors of joins.
+    pub(super) refusals: BTreeMap<SocketAddr, String>,
+    pub(super) sends: Sends,
+    /// True while the node refuses direct messages.
+    messages_paused: bool,
+    pub(super) queries: Queries,
+    pub(super) backpressure: Backpressure,
+    pub(crate) admission: Option<Admission>,
+    pub(super) rejections: Rejections,
+    pub(super) alarms: Alarms,
+    pub(super) publisher: Publisher,
+    pub(crate) views: Views,
+    pub(super) states: StateViews,
+    pub(crate) persistence: Persistence,
+    pub(crate) recorder: Recorder,
+    pub(crate) stopping: bool,
+    pub(crate) seeds: SeedConfig,
+    /// True while the node dials the members of its snapshot.
+    pub(super) rejoining: bool,
+    pub(super) joins: u64,
+    pub(super) next_redial_log: Instant,
+    pub(super) logged: Counters,
+    /// Dropped last, because that signals the end.
+    ending: Ending,
+}
+
+impl Dispatcher {
+    /// Also returns the [`End`] that resolves when the dispatcher is dropped.
+    pub(crate) fn new(publisher: Publisher, now: Instant) -> (Self, End) {
+        let (ending, end) = end::channel();
+        let dispatcher = Self {
+            now,
+            calls: BTreeMap::new(),
+            refusals: BTreeMap::new(),
+            sends: Sends::default(),
+            messages_paused: false,
+            queries: Queries::default(),
+            backpressure: Backpressure::default(),
+            admission: None,
+            rejections: Rejections::default(),
+            alarms: Alarms::default(),
+            publisher,
+            views: Views::default(),
+            states: StateViews::default(),
+            persistence: Persistence::default(),
+            recorder: Recorder::default(),
+            stopping: false,
+            seeds: SeedConfig::default(),
+            rejoining: false,
+            joins: 0,
+            next_redial_log: Instant::ZERO,
+            logged: Counters::default(),
+            ending,
+        };
+        (dispatcher, end)
+    }
+
+    /// Dials the members of the snapshot, if there are any.
+    pub(crate) fn rejoin(&mut self, node: &mut Node) {
+        self.rejoining = node.rejoin(self.now).is_ok();
+    }
+
+    /// Begins a wake-up. Everything until the next call happens at `now`.
+    pub(crate) fn wake(&mut self, node: &mut Node, now: Instant) {
+        self.now = now;
+        if self.messages_paused {
+            self.limit_messages(node);
+        }
+    }
+
+    /// Wakes the sleepers whose time has come.
+    pub(crate) fn tick(&mut self, node: &Node) {
+        self.alarms.fire(self.now);
+        if enabled!(Level::DEBUG) {
+            self.log_drops(node);
+        }
+    }
+
+    fn limit_messages(&mut self, node: &mut Node) {
+        let is_full = self.publisher.is_full();
+        // A simulated fault can pause messages too.
+        if is_full != self.messages_paused {
+            self.messages_paused = is_full;
+            node.pause_messages(is_full);
+        }
+    }
+
+    /// Delivers an event, an answer or an outcome. I/O is the caller's.
+    pub(crate) fn deliver(&mut self, action: Action, node: &mut Node) {
+        match action {
+            Action::Event(event) => self.event(event, node),
+            Action::Answer { query, answer } => {
+                if !self.queries.answer(query, answer) {
+                    node.end_query(query, self.now);
+                }
+            }
+            Action::QueryEnded { query, summary } => self.queries.end(query, summary),
+            Action::Done { id, outcome } => self.complete(id, outcome, node),
+            Action::SendDatagram { .. }
+            | Action::OpenStream { .. }
+            | Action::WriteStream { .. }
+            | Action::CloseStream { .. }
+            | Action::Wait(_) => {}
+        }
+    }
+
+    fn event(&mut self, event: Event, node: &mut Node) {
+        match event {
+            Event::Newcomer(member) => {
+                let rule = self.admission.as_ref();
+                let verdict = rule.map_or(Ok(()), |rule| rule.check(&member));
+                let verdict = verdict.as_ref().copied().map_err(String::as_str);
+                self.rejections.record(member.addr(), verdict);
+                node.admit(member.name(), verdict, self.now);
+            }
+            Event::ResolveSeeds => self.seeds.resolve(),
+            Event::Request(request) if !self.publisher.takes_requests() => {
+                // If this fails, the request times out.
+                let _ = node.reply(&request, None, self.now);
+            }
+            event => {
+                log::event(&event);
+                self.note(&event, node);
+                let is_message = message_len(&event).is_some();
+                self.publisher.publish(event);
+                if is_message {
+                    self.limit_messages(node);
+                }
+            }
+        }
+    }
+
+    /// Applies an event to the views, the files and the dispatcher's own state.
+    fn note(&mut self, event: &Event, node: &mut Node) {
+        match event {
+            Event::Member(change) => self.views.note(change),
+            Event::NameVote {
+                rival, lost: true, ..
+            } => self.ending.set(Err(EndError::NameTaken {
+                name: node.local().name().clone(),
+                rival: *rival,
+            })),
+            Event::Declined { peer, reason } => {
+                if self.refusals.len() >= REFUSALS {
+                    self.refusals.clear();
+                }
+                self.refusals.insert(*peer, reason.clone());
+            }
+            _ => {}
+        }
+        self.states.note(event, node);
+        if let Some((changes, failure)) = self.persistence.event(event, node) {
+            node.keyring_saved(changes, failure.as_deref(), self.now);
+        }
+    }
+
+    fn complete(&mut self, id: CommandId, outcome: Outcome, node: &Node) {
+        if let Outcome::Join { contacted, .. } = &outcome {
+            let own = node.local().addr();
+            self.joins += u64::from(contacted.iter().any(|addr| *addr != own));
+        }
+        match self.calls.remove(&id).or_else(|| self.sends.finish(id)) {
+            Some(reply) => reply.send(Ok(outcome)),
+            None if self.rejoining && matches!(outcome, Outcome::Join { .. }) => {
+                self.end_rejoin(&outcome, node);
+            }
+            // No caller waits for the delivery of a reply, or for a simulator's own command.
+            None => {}
+        }
+    }
+
+    /// Lets waiting callers proceed, for a drained node. If this returns `true`, drain it again.
+    pub(crate) fn release(&mut self, owner: &mut dyn Owner) -> bool {
+        self.backpressure.release(owner, self.now) || self.sends.release(owner, self.now)
+    }
+
+    /// Ends a wake-up, for a drained node. Returns when to wake up again at the latest.
+    pub(crate) fn settle(&mut self, node: &mut Node) -> Option<Instant> {
+        self.publisher.end_batch();
+        self.views.share();
+        let save = self.persistence.settled(node, self.now);
+        self.recorder.settled(node, self.now);
+        let deadlines = [self.alarms.next(), self.sends.next_timeout(), save];
+        deadlines.into_iter().flatten().min()
+    }
+
+    /// Returns `true` if any input to the node may let a caller or a sender proceed.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.messages_paused || self.backpressure.is_waiting() || self.sends.is_waiting()
+    }
+
+    /// Records that the node has stopped in order, unless another reason came first.
+    pub(crate) fn stopped(&self) {
+        self.ending.set(Ok(()));
+    }
+
+    /// Waits up to two seconds for pending file writes.
+    pub(crate) async fn finish_files(&mut self, node: &mut Node) {
+        let (working, done) = mpsc::channel::<()>();
+        let files = async {
+            self.persistence.close(node).await;
+            self.recorder.close(node, self.now).await;
+        };
+        // Uses the system's clock, because a runtime's may be virtual.
+        let timeout = async {
+            let _ = blocking::unblock(move || done.recv_timeout(FILES)).await;
+        };
+        // Inline writes are done at the first poll, so they start no thread here.
+        or(files, timeout).await;
+        drop(working);
+    }
+}

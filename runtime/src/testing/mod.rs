@@ -1,0 +1,25 @@
+//! What the simulators for services share: `serf-turmoil` and `serf-sim-runtime`.
+
+pub mod panics;
+mod sweep;
+
+use std::cell::Cell;
+
+pub use sweep::{SeedError, command, describe, sweep};
+
+/// Returns how to start a node instead, if the calling code runs on a simulated host.
+pub type HostCheck = fn() -> Option<&'static str>;
+
+thread_local! {
+    static HOST_CHECK: Cell<HostCheck> = const { Cell::new(|| None) };
+}
+
+/// Makes the adapters of real runtimes refuse to start a node on this thread's simulated hosts.
+pub fn refuse_real_nodes(check: HostCheck) {
+    HOST_CHECK.set(check);
+}
+
+/// Returns how to start a node instead, if the caller runs on a simulated host.
+pub(crate) fn simulated_host() -> Option<&'static str> {
+    HOST_CHECK.get()()
+}
