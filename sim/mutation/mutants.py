@@ -147,13 +147,13 @@ def write_tree(mutants: list[Mutant]) -> dict[Mutant, range]:
             copy.unlink()
     for file in subprocess.check_output(["git", "ls-files", "-co", "--exclude-standard"], cwd=ROOT, text=True).split():
         content = (ROOT / file).read_bytes()
-        if file.startswith(("core/src/", "sim-cli/src/main.rs")):
+        if file.startswith(("core/src/", "sim-cli/src/bin/serf-sim.rs")):
             text, found = weave(content.decode(), [mutant for mutant in mutants if mutant.file == file])
             lines |= found
             text = text.replace("#![forbid(unsafe_code)]", "#![allow(warnings, unsafe_code)]")
             if file == "core/src/lib.rs":
                 text += SWITCH
-            elif file == "sim-cli/src/main.rs":
+            elif file == "sim-cli/src/bin/serf-sim.rs":
                 text = re.sub(r"fn main\(.*", lambda main: main[0] + SELECT, text)
             content = text.encode()
         copy = TREE / file

@@ -103,6 +103,12 @@ macro_rules! conformance {
             a_node_with_a_fixed_seed_can_restart
             a_request_gets_its_reply_or_an_error_with_the_cause
             a_quick_restart_is_an_update_with_a_new_run_id
+            requests_wait_for_a_slot_and_time_out_meanwhile
+        );
+        $crate::conformance!(@each $runtime, $needs, portable:
+            sleeps_and_timeouts_follow_the_nodes_clock
+            a_spawned_task_runs_and_outlives_its_node
+            random_numbers_follow_from_the_seed
         );
         $crate::conformance!(@each $runtime, $needs, addresses:
             a_port_in_use_is_named

@@ -5,7 +5,7 @@
 //! `serf_tests::conformance!(MyRuntime);`.
 //!
 //! The suite is in `membership`, `handles`, `embedding`, `state`, `messages`, `addresses`, `layer`,
-//! `trouble`, `recording` and `operating_system`; `harness`, `net`, `proxy` and `populous` are what its
+//! `portable`, `trouble`, `recording` and `operating_system`; `harness`, `net`, `proxy` and `populous` are what its
 //! tests need. Beside this crate's library,
 //! `tests/runtimes/api.rs` checks that the adapters have one API, `benches/runtimes` measures what nodes
 //! cost on each, and `no_std/` is a program without the standard library.
@@ -24,6 +24,7 @@ pub mod messages;
 mod net;
 pub mod operating_system;
 mod populous;
+pub mod portable;
 mod proxy;
 pub mod recording;
 pub mod runtimes;

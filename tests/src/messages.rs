@@ -38,20 +38,25 @@ async fn next_message<R: Runtime>(events: &mut Events) -> Vec<u8> {
     }
 }
 
-/// Sends `count` messages at once, all of which must succeed.
-async fn burst(sender: &Handle, to: &str, payload: &[u8], count: usize) {
-    let mut sends: Vec<_> = (0..count)
-        .map(|_| Box::pin(sender.send(to, payload)))
-        .collect();
+/// Awaits futures concurrently, and returns their outputs in the order of completion.
+async fn all<T>(futures: impl Iterator<Item: Future<Output = T>>) -> Vec<T> {
+    let mut pending = Vec::from_iter(futures.map(Box::pin));
+    let mut outputs = Vec::new();
     poll_fn(|cx| {
-        sends.retain_mut(|it| it.as_mut().poll(cx).map(Result::unwrap).is_pending());
-        if sends.is_empty() {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
+        pending.retain_mut(|it| it.as_mut().poll(cx).map(|it| outputs.push(it)).is_pending());
+        match pending.is_empty() {
+            true => Poll::Ready(()),
+            false => Poll::Pending,
         }
     })
     .await;
+    outputs
+}
+
+/// Sends `count` messages at once, all of which must succeed.
+async fn burst(sender: &Handle, to: &str, payload: &[u8], count: usize) {
+    let results = all((0..count).map(|_| sender.send(to, payload))).await;
+    results.into_iter().for_each(Result::unwrap);
 }
 
 pub async fn every_acknowledged_message_reaches_a_slow_application<R: Runtime>() {
@@ -189,4 +194,42 @@ pub async fn a_quick_restart_is_an_update_with_a_new_run_id<R: Runtime>() {
         (Cause::Restarted, id)
     );
     assert!(id.is_some() && id != first_id && id == view.members()["node"].run_id());
+}
+
+pub async fn requests_wait_for_a_slot_and_time_out_meanwhile<R: Runtime>() {
+    const CALLS: u32 = 600;
+    let server = R::bind(patient("server")).await.unwrap();
+    let mut requests = server.subscribe([EventFilter::Requests]);
+    let client = joined::<R>(patient("client"), &server).await;
+    let ask = async |n: u32, timeout| {
+        let reply = client.request("server", &n.to_be_bytes(), timeout).await;
+        reply.map(|it| assert_eq!(*it, n.to_be_bytes()))
+    };
+    let mut replies = within::<R, _>("the requests", async {
+        let echo = async {
+            while let Some(Ok(Event::Request(request))) = requests.next().await {
+                server.reply(&request, &request.payload).await.unwrap();
+            }
+            panic!("only requests are selected");
+        };
+        or(echo, all((0..CALLS).map(|n| ask(n, Duration::MAX)))).await
+    })
+    .await;
+    replies.dedup();
+    assert_eq!(replies, [Ok(())]);
+
+    // Nothing replies any more, so these keep all 256 slots.
+    let blocking = async {
+        let replies = all((0..256).map(|n| ask(n, Duration::MAX))).await;
+        panic!("{replies:?}");
+    };
+    let sent = async || client.stats().await.unwrap().counters.messages_sent;
+    let waiting = async {
+        let full = u64::from(CALLS) + 256;
+        eventually::<R>("the slots should fill", async || sent().await == full).await;
+        let late = within::<R, _>("the timeout", ask(0, Duration::from_millis(50))).await;
+        assert_eq!(late, Err(RequestError::Unanswered(StreamFailure::TimedOut)));
+        assert_eq!(sent().await, full);
+    };
+    or(blocking, waiting).await;
 }

@@ -28,7 +28,7 @@ pub(crate) async fn aside<R: Runtime, T: Send + 'static>(
     what: &str,
     work: impl AsyncFnOnce() -> T + Send + 'static,
 ) -> T {
-    if in_simulation() {
+    if in_simulation() || serf_sim_runtime::conformance::is_running() {
         return within::<R, _>(what, work()).await;
     }
     let (done, result) = bounded(1);

@@ -6,6 +6,7 @@
 #[cfg(target_os = "linux")]
 mod glommio;
 mod mixed;
+mod simulator;
 mod smol;
 mod tokio;
 pub(crate) mod turmoil;
@@ -13,6 +14,7 @@ pub(crate) mod turmoil;
 use std::time::{Duration, Instant};
 
 pub use mixed::Mixed;
+pub use simulator::Simulator;
 pub use smol::Smol;
 pub use tokio::{ManyThreads, OneThread};
 pub use turmoil::Turmoil;

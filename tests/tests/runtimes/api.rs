@@ -43,10 +43,14 @@ fn an_adapter_adds_to_what_all_share_only_what_its_runtime_asks_for() {
         "pub use sweep::{SeedError, sweep};",
         "pub use turmoil;",
     ];
-    let faults = "pub use faults::Faults;";
+    let faults = [
+        "pub use faults::RandomFaults;",
+        "pub use faults::RandomFaults as Faults;",
+        SHARED,
+    ];
     assert_eq!(
         turmoil,
-        [&[faults, SHARED], &own[..], &[BIND, WITH_EVENTS]].concat()
+        [&faults[..], &own[..], &[BIND, WITH_EVENTS]].concat()
     );
 }
 
@@ -71,7 +75,7 @@ macro_rules! same_types {
     };
 }
 
-same_types!(serf_tokio serf_smol serf_turmoil);
+same_types!(serf_tokio serf_smol serf_turmoil serf_sim_runtime);
 #[cfg(target_os = "linux")]
 same_types!(serf_glommio);
 

@@ -5,9 +5,11 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 mod api;
+mod driving;
 mod glommio;
 mod interop;
 mod mixed;
+mod simulator;
 mod smol;
 mod tokio;
 mod turmoil;

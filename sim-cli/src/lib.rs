@@ -48,6 +48,9 @@ mod trace;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use serf_sim::World;
+use serf_sim::chronicle::Chronicle;
+use serf_sim::scenario::{Report, Trial};
 
 /// Simulates Serf clusters in virtual time. Every run is reproducible from its seed.
 ///
@@ -104,12 +107,32 @@ impl Verdict {
 #[derive(Debug)]
 struct BadInput(String);
 
-/// Large worlds are bound by memory latency. mimalloc uses huge pages, and frees across threads
-/// cheaply.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+/// Renders the page of `serf-sim run --report`, for `serf-sim-runtime`. `repeat` is the command that
+/// repeats the run. The charts come from the world's [`Chronicle`].
+#[doc(hidden)]
+#[must_use]
+pub fn report_page(
+    name: &str,
+    scenario: &Trial,
+    report: &Report,
+    world: &World,
+    repeat: &str,
+) -> String {
+    let empty = Chronicle::default();
+    let page = page::Page {
+        name,
+        scenario,
+        report,
+        chronicle: world.find_check().unwrap_or(&empty),
+        repeat,
+    };
+    page.html()
+}
 
-fn main() -> ExitCode {
+/// Runs the command.
+#[doc(hidden)]
+#[must_use]
+pub fn main() -> ExitCode {
     let cli = Cli::parse();
     resources::watch(cli.max_memory);
     let verdict = match cli.command {

@@ -1,0 +1,256 @@
+//! Connects the nodes of a world to their handles and tasks.
+//!
+//! No time passes while the bridge runs. It takes the world's notices, and then runs what they woke, one
+//! [step](Bridge::step) at a time.
+
+mod failures;
+mod turn;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::future::ready;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::Wake as _;
+
+use serf_runtime::Handle;
+use serf_runtime::adapter::Resolver;
+use serf_runtime::hosted::{Environment, Hosted, ViewPool};
+use serf_sim::hosting::Notice;
+use serf_sim::{Action, Instant, State, World};
+
+use self::failures::Progress;
+use crate::executor::{Executor, LocalFuture, Ready, Role, TaskId};
+use crate::process::{History, HostClocks, Instance, Service, StateCell};
+
+/// Returns the future of a node's service, which puts its state into the cell.
+pub(crate) type Launch = Box<dyn Fn(Handle, StateCell) -> LocalFuture>;
+
+/// An action of a node on a stream whose peer is not a host.
+pub(crate) struct ExternalIo {
+    pub(crate) node: usize,
+    pub(crate) action: Action,
+    #[cfg_attr(not(feature = "conformance"), expect(dead_code))]
+    pub(crate) bytes: Vec<u8>,
+}
+
+pub(crate) struct Bridge {
+    /// Declared first, so that tasks are dropped before their nodes.
+    pub(crate) executor: Executor,
+    launch: Launch,
+    /// By node index.
+    instances: BTreeMap<usize, Instance>,
+    /// The number of instances so far.
+    runs: u64,
+    /// The instances' deadlines, and earlier ones that no longer apply.
+    timers: BinaryHeap<Reverse<(Instant, usize)>>,
+    /// The simulated time in nanoseconds, for the handles.
+    now: Arc<AtomicU64>,
+    names: Arc<Mutex<BTreeMap<String, IpAddr>>>,
+    views: ViewPool,
+    progress: Progress,
+    /// The caller performs these.
+    pub(crate) external: VecDeque<ExternalIo>,
+}
+
+impl Bridge {
+    pub(crate) fn new(seed: u64, launch: Launch) -> Self {
+        Self {
+            executor: Executor::new(seed),
+            launch,
+            instances: BTreeMap::new(),
+            runs: 0,
+            timers: BinaryHeap::new(),
+            now: Arc::default(),
+            names: Arc::default(),
+            views: ViewPool::default(),
+            progress: Progress::default(),
+            external: VecDeque::new(),
+        }
+    }
+
+    /// Takes the world's time, and wakes the nodes whose deadline has come.
+    pub(crate) fn advance(&mut self, world: &World) {
+        let now = world.now();
+        if self.now.swap(now.as_nanos(), Relaxed) != now.as_nanos() {
+            self.progress.reset();
+        }
+        while let Some(&Reverse((at, node))) = self.timers.peek().filter(|it| it.0.0 <= now) {
+            self.timers.pop();
+            if let Some(instance) = self.instances.get_mut(&node)
+                && instance.deadline.take_if(|it| *it == at).is_some()
+            {
+                instance.wakeup.wake_by_ref();
+            }
+        }
+    }
+
+    /// Returns when to [advance](Self::advance) next.
+    pub(crate) fn deadline(&self) -> Instant {
+        self.timers.peek().map_or(Instant::FAR_FUTURE, |it| it.0.0)
+    }
+
+    /// Takes the world's notices, and runs one task or one turn of a node. Returns `false` if there was
+    /// none, or the run has failed.
+    pub(crate) fn step(&mut self, world: &mut World) -> bool {
+        self.take_notices(world);
+        if world.has_failed() {
+            return false;
+        }
+        match self.executor.next() {
+            Some(Ready::Task(id)) => self.poll(id, world),
+            Some(Ready::Node(node)) => self.turn(node, world),
+            None => return false,
+        }
+        self.check_progress(world);
+        true
+    }
+
+    fn poll(&mut self, id: TaskId, world: &mut World) {
+        if let Some(node) = id.node
+            && let Some(instance) = self.instances.get_mut(&node)
+        {
+            if instance.hosted.is_some() && world.state(node) == State::Paused {
+                return instance.parked.push(id);
+            }
+            instance.clocks.sync(&world.process(node));
+        }
+        if let Err((role, trouble)) = self.executor.poll(id) {
+            self.report(id.node, role, trouble, world);
+        }
+    }
+
+    fn take_notices(&mut self, world: &mut World) {
+        while let Some((node, notice)) = world.next_notice() {
+            match notice {
+                Notice::Started { joined } => self.start(node, joined, world),
+                Notice::Action(action, bytes) => self.deliver(node, action, bytes, world),
+                Notice::Ready => self.resume(node),
+                Notice::Stopped => self.stop(node, world),
+                Notice::Crashed => self.kill(node, world),
+            }
+        }
+    }
+
+    /// Makes a node's name resolve to its address.
+    pub(crate) fn register(&self, node: usize, world: &mut World) {
+        let ip = world.process(node).addr().ip();
+        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        names.insert(world.name(node).to_string(), ip);
+    }
+
+    /// Returns the environment of a new process on a host.
+    pub(crate) fn environment(
+        &mut self,
+        node: usize,
+        world: &mut World,
+    ) -> (Environment, Arc<HostClocks>) {
+        self.runs += 1;
+        // The seed is a ChaCha key, so it needs no hashing.
+        let mut seed = [0; 32];
+        seed[..8].copy_from_slice(&world.seed().to_le_bytes());
+        seed[8..16].copy_from_slice(&self.runs.to_le_bytes());
+        let names = Arc::clone(&self.names);
+        let resolver = Resolver::new(move |name, port| {
+            let names = names.lock().unwrap_or_else(PoisonError::into_inner);
+            let found = names.get(&name).map(|ip| vec![SocketAddr::new(*ip, port)]);
+            let unknown = || io::Error::other("no simulated host has this name");
+            Box::pin(ready(found.ok_or_else(unknown)))
+        });
+        let process = world.process(node);
+        let clocks = Arc::new(HostClocks::new(Arc::clone(&self.now), &process));
+        let environment = Environment {
+            clocks: clocks.clone(),
+            now: process.now(),
+            seed,
+            resolver,
+            views: self.views.clone(),
+        };
+        (environment, clocks)
+    }
+
+    /// Replaces the process of a host.
+    pub(crate) fn install(
+        &mut self,
+        node: usize,
+        hosted: Hosted,
+        clocks: Arc<HostClocks>,
+    ) -> &mut Instance {
+        let wakeup = self.executor.wakeup(Ready::Node(node));
+        wakeup.wake_by_ref();
+        let instance = Instance {
+            hosted: Some(hosted),
+            service: None,
+            clocks,
+            wakeup,
+            deadline: None,
+            needs_drain: false,
+            parked: Vec::new(),
+            history: History::default(),
+        };
+        self.instances.remove(&node);
+        self.instances.entry(node).or_insert(instance)
+    }
+
+    fn start(&mut self, node: usize, joined: bool, world: &mut World) {
+        self.kill(node, world);
+        self.register(node, world);
+        let (environment, clocks) = self.environment(node, world);
+        // It may have crashed again in the same instant.
+        let Some(started) = world.node(node) else {
+            return;
+        };
+        let (hosted, handle) = Hosted::attach(started, environment);
+        let state = StateCell::default();
+        let future = (self.launch)(handle.clone(), state.clone());
+        self.executor.spawn(Some(node), Role::Service, future);
+        let instance = self.install(node, hosted, clocks);
+        instance.service = Some(Service { handle, state });
+        instance.history.skips_join = joined;
+    }
+
+    fn resume(&mut self, node: usize) {
+        if let Some(instance) = self.instances.get_mut(&node) {
+            instance.wakeup.wake_by_ref();
+            for id in instance.parked.drain(..) {
+                self.executor.requeue(id);
+            }
+        }
+    }
+
+    /// Ends a node's calls and subscriptions. Its tasks go on, so that they can finish.
+    fn stop(&mut self, node: usize, world: &mut World) {
+        self.resume(node);
+        let Some(instance) = self.instances.get_mut(&node) else {
+            return;
+        };
+        if let Some(hosted) = instance.hosted.take() {
+            hosted.stop(world.process(node).node());
+        }
+        let service = instance.service.take();
+        if let Err(panic) = self.executor.guard(|| drop(service)) {
+            self.report(Some(node), Role::Service, panic, world);
+        }
+    }
+
+    /// Drops a node's tasks and state.
+    fn kill(&mut self, node: usize, world: &mut World) {
+        let killed = self.executor.kill(node);
+        let instance = self.instances.remove(&node);
+        if let Err(panic) = killed.and(self.executor.guard(|| drop(instance))) {
+            self.report(Some(node), Role::Service, panic, world);
+        }
+    }
+
+    /// Returns the services of the nodes that are running or paused, by node index.
+    pub(crate) fn services(&self, world: &mut World) -> Vec<Service> {
+        let mut services = Vec::new();
+        for (&node, instance) in &self.instances {
+            instance.clocks.sync(&world.process(node));
+            services.extend(instance.service.clone());
+        }
+        services
+    }
+}

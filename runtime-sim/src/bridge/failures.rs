@@ -1,0 +1,112 @@
+//! The ways in which a service fails a run: an error, a panic, or a future that can never finish.
+
+use serf_sim::World;
+
+use super::Bridge;
+use crate::executor::{Role, Trouble};
+
+const NO_ERROR: &str = "no service returns an error";
+const NO_PANIC: &str = "no task panics";
+const FINISHES: &str = "every task can finish";
+const ONE_THREAD: &str = "the service runs on the simulator's thread";
+
+/// The steps that one instant may take: this many, and more for each node.
+const STEPS: u64 = 1_000_000;
+const STEPS_PER_NODE: u64 = 2_000;
+
+/// The last steps before that limit show which task is to blame.
+const WATCHED_STEPS: u64 = 100_000;
+
+/// Counts the steps since time last passed.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    steps: u64,
+}
+
+impl Progress {
+    pub(super) fn reset(&mut self) {
+        self.steps = 0;
+    }
+}
+
+/// Names a task and its node.
+fn describe(node: Option<usize>, role: Role, world: &World) -> String {
+    match node {
+        Some(node) => format!("{role} of {}", world.name(node)),
+        None => role.to_string(),
+    }
+}
+
+impl Bridge {
+    pub(crate) fn report(
+        &self,
+        node: Option<usize>,
+        role: Role,
+        trouble: Trouble,
+        world: &mut World,
+    ) {
+        let task = describe(node, role, world);
+        let instance = node.and_then(|it| self.instances.get(&it));
+        let has_stopped = instance.is_some_and(|it| it.hosted.is_none());
+        match trouble {
+            Trouble::Error(error) if node.is_none() => world.fail("the test's checks hold", error),
+            Trouble::Error(error) => {
+                // A service cannot help that its calls fail when the scenario stops its node.
+                let is_leaving = node.is_some_and(|it| world.process(it).is_leaving());
+                let has_asked = instance.is_some_and(|it| it.history.has_asked_to_stop);
+                if has_asked || !(has_stopped || is_leaving) {
+                    world.fail(NO_ERROR, format!("{task} failed: {error}"));
+                }
+            }
+            Trouble::Panic(panic) if has_stopped => {
+                world.fail(
+                    NO_PANIC,
+                    format!("after its node had stopped, {task} {panic}"),
+                );
+            }
+            Trouble::Panic(panic) => world.fail(NO_PANIC, format!("{task} {panic}")),
+            Trouble::Abandoned => {
+                world.fail(FINISHES, format!("{task} waits, and nothing can wake it"));
+            }
+        }
+    }
+
+    /// Fails the run if its tasks keep each other busy, so that time cannot pass.
+    pub(super) fn check_progress(&mut self, world: &mut World) {
+        if self.executor.is_disturbed() {
+            let found = "another thread woke a task; use the handle's `sleep` and `spawn`";
+            return world.fail(ONE_THREAD, found.to_owned());
+        }
+        self.progress.steps += 1;
+        let limit = STEPS + STEPS_PER_NODE * world.len() as u64;
+        if self.progress.steps == limit - WATCHED_STEPS {
+            self.executor.reset_polls();
+        }
+        if self.progress.steps >= limit
+            && let Some((id, role)) = self.executor.busiest()
+        {
+            let task = describe(id.node, role, world);
+            let found = format!("{task} keeps running without letting time pass");
+            world.fail(FINISHES, found);
+        }
+    }
+
+    /// Stops every node's handle, and fails the run unless all tasks then end. The world cannot continue.
+    ///
+    /// A task that waits for another looks like one that waits for work, until there can be no more work.
+    pub(crate) fn finish(&mut self, world: &mut World) {
+        self.progress.reset();
+        for node in Vec::from_iter(self.instances.keys().copied()) {
+            self.stop(node, world);
+        }
+        while self.step(world) {}
+        if let Some((id, role)) = self.executor.newest() {
+            let task = describe(id.node, role, world);
+            let found = format!(
+                "{task} still waits after its node has stopped: it is deadlocked, or it must also \
+                 wait for `Handle::stopped`"
+            );
+            world.fail(FINISHES, found);
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! A node's turn: its output goes to the application, and the application's commands go to it.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::task::{Context, Wake as _, Waker};
+
+use serf_runtime::hosted::Owner as _;
+use serf_sim::{Action, State, World};
+
+use super::{Bridge, ExternalIo};
+use crate::executor::Role;
+use crate::process::Reporter;
+
+impl Bridge {
+    /// Passes an action of a node to its application.
+    pub(super) fn deliver(
+        &mut self,
+        node: usize,
+        action: Action,
+        bytes: Vec<u8>,
+        world: &mut World,
+    ) {
+        let Some(instance) = self.instances.get_mut(&node) else {
+            return;
+        };
+        match &action {
+            Action::OpenStream { .. } | Action::WriteStream { .. } | Action::CloseStream { .. } => {
+                let io = ExternalIo {
+                    node,
+                    action,
+                    bytes,
+                };
+                return self.external.push_back(io);
+            }
+            Action::Answer { query, .. } if !instance.history.queries.contains(query) => return,
+            Action::QueryEnded { query, .. } => drop(instance.history.queries.remove(query)),
+            _ => {}
+        }
+        let mut process = world.process(node);
+        let now = process.now();
+        if let (Some(hosted), Some(running)) = (&mut instance.hosted, process.node()) {
+            if !std::mem::replace(&mut instance.needs_drain, true) {
+                hosted.wake(running, now);
+                instance.wakeup.wake_by_ref();
+            }
+            hosted.deliver(action, running);
+        }
+    }
+
+    pub(super) fn turn(&mut self, node: usize, world: &mut World) {
+        while self.exchange(node, world) {
+            world.process(node).drain();
+            self.take_notices(world);
+        }
+        let Some(instance) = self.instances.get_mut(&node) else {
+            return;
+        };
+        // The last exchange has seen whatever woke the node during its turn.
+        instance.wakeup.rearm();
+        let is_running = world.state(node) == State::Running;
+        let Some(hosted) = instance.hosted.as_mut().filter(|_| is_running) else {
+            return;
+        };
+        if hosted.is_stopping() {
+            instance.history.has_asked_to_stop = true;
+            self.stop(node, world);
+            world.shut_down(node);
+            return self.take_notices(world);
+        }
+        let mut process = world.process(node);
+        let deadline = process.node().and_then(|running| hosted.settle(running));
+        let deadline = deadline.map(|local| process.world_time(local));
+        process.watch(hosted.needs_every_turn());
+        if std::mem::replace(&mut instance.deadline, deadline) != deadline {
+            self.timers.extend(deadline.map(|at| Reverse((at, node))));
+        }
+    }
+
+    /// Passes the application's commands to a running node. Returns `true` if it must be drained.
+    fn exchange(&mut self, node: usize, world: &mut World) -> bool {
+        let Some(instance) = self.instances.get_mut(&node) else {
+            return false;
+        };
+        let is_running = world.state(node) == State::Running;
+        let Some(hosted) = instance.hosted.as_mut().filter(|_| is_running) else {
+            return false;
+        };
+        if std::mem::take(&mut instance.needs_drain) {
+            return true;
+        }
+        let mut reporter = Reporter {
+            process: world.process(node),
+            history: &mut instance.history,
+        };
+        let now = reporter.process.now();
+        hosted.wake(reporter.node(), now);
+        hosted.counters.send_errors = reporter.process.send_errors();
+        hosted.counters.refused_connections = reporter.node().counters().refused_streams;
+
+        let waker = Waker::from(Arc::clone(&instance.wakeup));
+        let cx = &mut Context::from_waker(&waker);
+        while let Some(task) = hosted.next_task(cx) {
+            let future = Box::pin(async {
+                task.future.await;
+                Ok(())
+            });
+            let role = Role::Spawned(task.spawned_at);
+            self.executor.spawn(Some(node), role, future);
+        }
+        hosted.poll(&mut reporter, cx)
+    }
+}

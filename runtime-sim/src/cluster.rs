@@ -1,0 +1,64 @@
+//! What a test sees of the running services.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::time::Duration;
+
+use serf_runtime::Handle;
+use serf_sim::{Instant, World};
+
+use crate::process::Service;
+
+/// The nodes whose service has started, each with its handle and its state of type `S`.
+///
+/// It includes paused nodes, and omits those that are down or have left.
+pub struct Cluster<S> {
+    services: Vec<Service>,
+    elapsed: Duration,
+    healed_for: Option<Duration>,
+    state: PhantomData<S>,
+}
+
+impl<S: 'static> Cluster<S> {
+    pub(crate) fn new(services: Vec<Service>, world: &World) -> Self {
+        Self {
+            services,
+            elapsed: world.now().since(Instant::ZERO),
+            healed_for: world.healed_since().map(|it| world.now().since(it)),
+            state: PhantomData,
+        }
+    }
+
+    /// Returns each node's handle and state, in the order of the scenario's node numbers.
+    pub fn iter(&self) -> impl Iterator<Item = (&Handle, &S)> {
+        let services = self.services.iter();
+        services.filter_map(|it| Some((&it.handle, it.state.get()?.downcast_ref()?)))
+    }
+
+    /// Returns the handle and state of the node with this name, such as `node-7`. Takes linear time.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<(&Handle, &S)> {
+        self.iter().find(|(handle, _)| handle.name() == name)
+    }
+
+    /// Returns the simulated time at which this check began.
+    #[must_use]
+    pub fn elapsed(&self) -> Duration {
+        self.elapsed
+    }
+
+    /// Returns for how long there had then been no fault, or `None` during one. A node that stays down is
+    /// no fault.
+    #[must_use]
+    pub fn healed_for(&self) -> Option<Duration> {
+        self.healed_for
+    }
+}
+
+impl<S> fmt::Debug for Cluster<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Cluster")
+            .field("elapsed", &self.elapsed)
+            .finish_non_exhaustive()
+    }
+}

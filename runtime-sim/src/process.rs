@@ -1,0 +1,181 @@
+//! One run of a node's service, and what its commands mean to the world's checks.
+
+use std::any::Any;
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use serf_runtime::Handle;
+use serf_runtime::hosted::{Accepted, Clocks, Hosted, Owner};
+use serf_sim::check::{Operation, What};
+use serf_sim::hosting::Process;
+use serf_sim::{Instant, KeyOperation, Node, QueryKey};
+
+use crate::executor::{TaskId, Wakeup};
+
+/// The state of a service, once it has started.
+pub(crate) type StateCell = Rc<OnceCell<Box<dyn Any>>>;
+
+/// A node's handle, and the state of its service.
+#[derive(Clone)]
+pub(crate) struct Service {
+    pub(crate) handle: Handle,
+    pub(crate) state: StateCell,
+}
+
+/// The application's side of a node's process.
+pub(crate) struct Instance {
+    /// `None` once the node has stopped. Its tasks may still run.
+    pub(crate) hosted: Option<Hosted>,
+    pub(crate) service: Option<Service>,
+    pub(crate) clocks: Arc<HostClocks>,
+    pub(crate) wakeup: Arc<Wakeup>,
+    /// The simulated time of the node's next turn.
+    pub(crate) deadline: Option<Instant>,
+    /// Whether the node may have had input since it was last drained.
+    pub(crate) needs_drain: bool,
+    /// The tasks that were woken while the process was paused.
+    pub(crate) parked: Vec<TaskId>,
+    pub(crate) history: History,
+}
+
+/// What the application has asked of its node.
+#[derive(Debug, Default)]
+pub(crate) struct History {
+    /// True while a node that began in a joined cluster has not made its first join.
+    pub(crate) skips_join: bool,
+    pub(crate) has_asked_to_stop: bool,
+    /// Its queries in flight. The scenario may send others.
+    pub(crate) queries: BTreeSet<QueryKey>,
+}
+
+/// Lends a node to its handles, and reports their commands to the world.
+pub(crate) struct Reporter<'a> {
+    pub(crate) process: Process<'a>,
+    pub(crate) history: &'a mut History,
+}
+
+impl Reporter<'_> {
+    fn submitted(&mut self, bytes: usize, stored: bool, operation: Operation) {
+        self.process.observe(What::Submitted { bytes, stored });
+        self.process.record(operation);
+    }
+}
+
+impl Owner for Reporter<'_> {
+    fn node(&mut self) -> &mut Node {
+        self.process.node().expect("only a running node has turns")
+    }
+
+    fn has_joined(&mut self, seeds: &[SocketAddr]) -> bool {
+        self.process.record_own_join();
+        std::mem::take(&mut self.history.skips_join)
+            && !seeds.is_empty()
+            && seeds.iter().all(|seed| self.process.has_joined(*seed))
+    }
+
+    fn accepted(&mut self, command: Accepted<'_>) {
+        let process = &mut self.process;
+        match command {
+            Accepted::Join { replay: false } => process.record(Operation::Join),
+            Accepted::Join { replay: true } => process.record(Operation::JoinReplaying),
+            Accepted::SetSeeds => process.record_own_join(),
+            Accepted::Leave => {
+                self.history.has_asked_to_stop = true;
+                process.record(Operation::Leave);
+            }
+            Accepted::ForceLeave { member } => process.record_force_leave(member),
+            Accepted::SetBans => process.record(Operation::SetBans),
+            Accepted::Keys(operation) => process.record(match operation {
+                KeyOperation::Install(_) => Operation::InstallKey,
+                KeyOperation::Use(_) => Operation::UseKey,
+                KeyOperation::Remove(_) => Operation::RemoveKey,
+                KeyOperation::List => Operation::ListKeys,
+            }),
+            Accepted::UserEvent {
+                ltime,
+                name,
+                payload,
+            } => process.observe(What::Sent {
+                ltime,
+                name,
+                payload,
+            }),
+            Accepted::Query {
+                query,
+                name,
+                payload,
+                params,
+            } => {
+                self.history.queries.insert(query);
+                self.submitted(name.len() + payload.len(), false, Operation::Query);
+                self.process.observe(What::Asked { query, name });
+                self.process.observe(What::Addressed { query, params });
+            }
+            Accepted::Send { id, to, payload } => {
+                process.observe(What::MessageSent { id, to, payload });
+                self.submitted(payload.len(), false, Operation::Send);
+            }
+            Accepted::WriteState { scope, batch } => {
+                process.observe(What::Wrote { scope, batch });
+                process.record(Operation::SetState);
+            }
+            Accepted::Exchange { bytes } => self.submitted(bytes, false, Operation::Send),
+            Accepted::Respond { bytes } => self.submitted(bytes, false, Operation::Respond),
+            Accepted::SetTags { bytes } => self.submitted(bytes, true, Operation::SetTags),
+            Accepted::StateDefaults { bytes } => self.submitted(bytes, true, Operation::SetState),
+            _ => {}
+        }
+    }
+}
+
+/// A host's clocks, as offsets from the simulated time. A handle reads them without access to the world.
+#[derive(Debug)]
+pub(crate) struct HostClocks {
+    world: Arc<AtomicU64>,
+    /// The host's monotonic clock when the node started.
+    started: Instant,
+    /// In nanoseconds, modulo 2^64.
+    uptime_offset: AtomicU64,
+    wall_offset: AtomicU64,
+}
+
+impl HostClocks {
+    pub(crate) fn new(world: Arc<AtomicU64>, process: &Process<'_>) -> Self {
+        let clocks = Self {
+            world,
+            started: process.now(),
+            uptime_offset: AtomicU64::new(0),
+            wall_offset: AtomicU64::new(0),
+        };
+        clocks.sync(process);
+        clocks
+    }
+
+    /// Follows the drift and the jumps of the host's clocks.
+    pub(crate) fn sync(&self, process: &Process<'_>) {
+        let offset =
+            |time: Duration| (time.as_nanos() as u64).wrapping_sub(self.world.load(Relaxed));
+        let uptime = process.now().since(self.started);
+        self.uptime_offset.store(offset(uptime), Relaxed);
+        self.wall_offset.store(offset(process.wall_time()), Relaxed);
+    }
+
+    fn read(&self, offset: &AtomicU64) -> Duration {
+        Duration::from_nanos(self.world.load(Relaxed).wrapping_add(offset.load(Relaxed)))
+    }
+}
+
+impl Clocks for HostClocks {
+    fn uptime(&self) -> Duration {
+        self.read(&self.uptime_offset)
+    }
+
+    fn since_epoch(&self) -> Duration {
+        self.read(&self.wall_offset)
+    }
+}

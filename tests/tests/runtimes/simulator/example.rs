@@ -1,0 +1,62 @@
+//! The test that docs/guides/embedding/testing.md shows.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use serf_sim_runtime::{Event, EventFilter, Handle, Result, View};
+use serf_sim_runtime::{SeedError, Simulation, random_faults, sweep};
+
+/// The service: each instance calls the owner of a random key once a second.
+struct Service {
+    node: Handle,
+    view: View,
+    replies: Cell<u32>,
+}
+
+impl Service {
+    async fn start(node: Handle) -> Result<Self> {
+        let (server, mut requests) = (node.clone(), node.subscribe([EventFilter::Requests]));
+        node.spawn(async move {
+            while let Some(Ok(Event::Request(request))) = requests.next().await {
+                let _ = server.reply(&request, b"pong").await;
+            }
+        });
+        let seeds = ["node-0", "node-1", "node-2"];
+        node.join_retrying(&seeds, Duration::from_secs(1)).await?;
+        let (view, replies) = (node.view().await?, Cell::new(0));
+        Ok(Self {
+            node,
+            view,
+            replies,
+        })
+    }
+
+    async fn run(&self) -> Result {
+        let second = Duration::from_secs(1);
+        while self.node.sleep(second).await.is_ok() {
+            for owner in self.view.owners(self.node.random().to_le_bytes(), 1) {
+                let reply = self.node.request(owner.name(), b"ping", second).await;
+                self.replies
+                    .update(|count| count + u32::from(reply.is_ok()));
+            }
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn all_instances_serve_again_after_any_faults() -> Result<(), SeedError> {
+    sweep(0..3, |seed| {
+        let scenario = random_faults(seed, 40, Duration::from_secs(60));
+        Simulation::new(Service::start, Service::run)
+            .after_healing(async |cluster| {
+                for (node, service) in cluster.iter() {
+                    assert_eq!(service.view.alive().len(), 40, "at {}", node.name());
+                    assert!(service.replies.get() > 0, "at {}", node.name());
+                }
+                Ok(())
+            })
+            .run(&scenario, seed)?;
+        Ok(())
+    })
+}

@@ -1,0 +1,165 @@
+//! Whatever goes wrong in a service fails its run, with the name of the node.
+
+use std::future::{pending, poll_fn};
+use std::task::Poll;
+use std::thread;
+
+use async_channel::bounded;
+use futures_lite::future::yield_now;
+use serf_sim_runtime::{Handle, Options, Result, Simulation, sweep};
+
+use super::{SECOND, scenario, stateless};
+
+/// Runs `bug` on one of three nodes, and returns the failure's text.
+fn failure_of(bug: impl AsyncFn(&Handle) -> Result + 'static) -> String {
+    let service = stateless(async move |node| {
+        node.sleep(SECOND).await?;
+        if node.name() == "node-2" {
+            bug(node).await?;
+        }
+        Ok(node.ended().await?)
+    });
+    service.run(&scenario(3, ""), 1).unwrap_err().to_string()
+}
+
+#[track_caller]
+fn assert_mentions(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{text:?} should mention {part:?}");
+    }
+}
+
+#[test]
+fn a_panic_in_a_detached_task_fails_its_seed_with_the_node_and_the_command() {
+    let failure = sweep(3..5, |seed| {
+        let service = stateless(async |node| {
+            if node.name() == "node-1" {
+                node.spawn(async { panic!("out of shards") });
+            }
+            Ok(())
+        });
+        service.run(&scenario(3, ""), seed)?;
+        Ok(())
+    });
+    let parts = [
+        "of node-1 panicked at ",
+        file!(),
+        "out of shards",
+        "SERF_SEEDS=3 cargo test",
+    ];
+    assert_mentions(&failure.unwrap_err().to_string(), &parts);
+}
+
+#[test]
+fn an_error_fails_the_run_even_after_the_service_has_left() {
+    let failure = failure_of(async |_| Err("bad input".into()));
+    assert_mentions(
+        &failure,
+        &["at 1.0", "the service of node-2 failed: bad input"],
+    );
+    let failure = failure_of(async |node| {
+        node.leave().await?;
+        Err("bad input".into())
+    });
+    assert_mentions(&failure, &["the service of node-2 failed: bad input"]);
+}
+
+#[test]
+fn a_future_that_nothing_can_wake_fails_the_run_at_once() {
+    let failure = failure_of(async |_| pending().await);
+    assert_mentions(
+        &failure,
+        &["at 1.0", "node-2 waits, and nothing can wake it"],
+    );
+}
+
+#[test]
+fn tasks_that_wait_for_each_other_fail_the_run() {
+    let failure = failure_of(async |node| {
+        let (to_first, at_first) = bounded::<u8>(1);
+        let (to_second, at_second) = bounded(1);
+        node.spawn(async move { to_second.send(at_first.recv().await.unwrap()).await });
+        node.spawn(async move { to_first.send(at_second.recv().await.unwrap()).await });
+        Ok(())
+    });
+    assert_mentions(&failure, &[file!(), "of node-2 still waits", "deadlocked"]);
+}
+
+#[test]
+fn a_task_that_never_lets_time_pass_fails_the_run() {
+    let failure = failure_of(async |_| {
+        loop {
+            yield_now().await;
+        }
+    });
+    assert_mentions(
+        &failure,
+        &["node-2 keeps running without letting time pass"],
+    );
+}
+
+#[test]
+fn a_wake_up_from_another_thread_fails_the_run() {
+    let failure = failure_of(async |_| {
+        let wake = |cx: &mut std::task::Context<'_>| {
+            let waker = cx.waker().clone();
+            thread::spawn(|| waker.wake()).join().unwrap();
+            Poll::Ready(Ok(()))
+        };
+        poll_fn(wake).await
+    });
+    assert_mentions(&failure, &["another thread woke a task"]);
+}
+
+#[test]
+fn the_bind_of_a_real_runtime_says_what_to_use() {
+    let failure = failure_of(async |_| {
+        serf_tokio::bind(Options::new("x")).await?;
+        Ok(())
+    });
+    assert_mentions(
+        &failure,
+        &["node-2", "use the `Handle` that the `Simulation` passes"],
+    );
+}
+
+#[test]
+fn an_invariant_fails_the_run_at_its_time() {
+    let service = stateless(async |_| Ok(())).every(7 * SECOND, |cluster| {
+        match cluster.elapsed() < 20 * SECOND {
+            true => Ok(()),
+            false => Err("too late".into()),
+        }
+    });
+    let failure = service.run(&scenario(1, ""), 1).unwrap_err();
+    assert_mentions(&failure.to_string(), &["at 21.000", "too late"]);
+}
+
+#[test]
+fn the_check_after_healing_is_never_skipped() {
+    let run = |service: Simulation<Handle>, keys| {
+        let checked = service.after_healing(async |_| Err("it has run".into()));
+        checked.run(&scenario(3, keys), 1).unwrap_err().to_string()
+    };
+    let idle = || stateless(async |_| Ok(()));
+    assert_mentions(&run(idle(), ""), &["it has run"]);
+    let forever = "fault = [{ at = '1s', partition.side = [0] }]";
+    assert_mentions(&run(idle(), forever), &["a fault still lasts"]);
+
+    let start = async |node: Handle| node.ended().await.map(|()| node);
+    let slow = Simulation::new(start, async |_: &Handle| -> Result { Ok(()) });
+    assert_mentions(&run(slow, ""), &["the service of node-0 has not started"]);
+}
+
+#[test]
+fn the_scenarios_expectations_judge_the_services_traffic() {
+    let chatty = stateless(async |node| {
+        loop {
+            node.user_event("news", &[0; 400], false).await?;
+            node.sleep(SECOND).await?;
+        }
+    });
+    let limited = scenario(3, "expect.bytes_per_node_per_second = 500");
+    let failure = chatty.run(&limited, 1).unwrap_err().to_string();
+    assert_mentions(&failure, &["500 bytes per second at most"]);
+}
