@@ -58,6 +58,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: cargo test --locked -p serf-test-sim --test sim -- --ignored at_full_size
       - run: .ci/run scale
+      - run: .ci/run outside
 
   faults:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
