@@ -67,6 +67,10 @@ impl ReplayGuard {
             }
         };
         guard.floor = stored.max(in_file).unwrap_or(now);
+        // The commits that a store lacks may have had later signatures.
+        if store.status().incomplete {
+            guard.floor = guard.floor.max(now);
+        }
         match guard.save(guard.floor).await {
             Ok(()) if guard.floor <= now => drop(std::fs::remove_file(&file)),
             Ok(()) => {}

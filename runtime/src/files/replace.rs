@@ -45,7 +45,7 @@ pub(super) fn save(subject: Subject<'_>, text: &[u8]) -> Result<(), FileError> {
     if fs::metadata(path).is_ok_and(|metadata| !metadata.is_file()) {
         return Err(error(io::Error::other("not a regular file")));
     }
-    match replace(path, ".tmp", 0o600, |file| file.write_all(text)) {
+    match replace(path, ".tmp", &private(), |file| file.write_all(text)) {
         Ok(_) => Ok(()),
         // The file may be writable where the directory is not, or be mounted on its own into a
         // container. HashiCorp Serf always writes in place.
@@ -57,7 +57,8 @@ pub(super) fn save(subject: Subject<'_>, text: &[u8]) -> Result<(), FileError> {
     }
 }
 
-fn forbids_rename(error: &io::Error) -> bool {
+/// Returns `true` for the errors of a read-only directory, and of a file that is a mount point.
+pub(super) fn forbids_rename(error: &io::Error) -> bool {
     use io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
     matches!(
         error.kind(),
@@ -105,22 +106,46 @@ pub(super) fn target(path: &Path) -> PathBuf {
     path
 }
 
+/// Returns one path for all that lead to the same file, which need not exist.
+pub(super) fn resolve(path: &Path) -> PathBuf {
+    let path = target(path);
+    match (fs::canonicalize(directory_of(&path)), path.file_name()) {
+        (Ok(directory), Some(name)) => directory.join(name),
+        _ => path,
+    }
+}
+
+fn directory_of(path: &Path) -> &Path {
+    match path.parent() {
+        Some(parent) if parent != Path::new("") => parent,
+        _ => Path::new("."),
+    }
+}
+
+/// Returns the options to read and write a file that, if it is created, only its owner can open.
+pub(super) fn private() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.read(true).write(true);
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options
+}
+
 /// Writes and syncs `path` + `suffix`, then renames it over `path`, following symbolic links. Returns
-/// the new file, open for appending.
+/// the new file, opened with `options`.
 ///
-/// An existing file keeps its permissions and, where allowed, its owner and group. A new one gets
-/// `mode`, minus the umask.
+/// An existing file keeps its permissions and, where allowed, its owner and group.
 pub(super) fn replace(
     path: &Path,
     suffix: &str,
-    mode: u32,
+    options: &OpenOptions,
     write: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> io::Result<File> {
     let path = &target(path);
     let new = with_suffix(path, suffix);
     // A file from an earlier attempt may have other permissions.
     remove_if_exists(&new)?;
-    let mut file = create(&new, mode)?;
+    let mut file = options.clone().create_new(true).open(&new)?;
     let written = write(&mut file)
         .and_then(|()| keep_permissions(path, &file))
         .and_then(|()| file.sync_all())
@@ -135,16 +160,6 @@ pub(super) fn replace(
     Ok(file)
 }
 
-fn create(path: &Path, mode: u32) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    options.append(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
-    #[cfg(not(unix))]
-    let _ = mode;
-    options.open(path)
-}
-
 fn remove_if_exists(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -156,7 +171,11 @@ fn keep_permissions(old: &Path, new: &File) -> io::Result<()> {
     match fs::metadata(old) {
         Ok(old) if old.is_file() => {
             keep_owner(&old, new);
-            new.set_permissions(old.permissions())
+            // Mounts with fixed permissions, such as SMB and FAT, refuse even this.
+            match new.metadata()?.permissions() == old.permissions() {
+                true => Ok(()),
+                false => new.set_permissions(old.permissions()),
+            }
         }
         Ok(_) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -174,14 +193,17 @@ fn keep_owner(old: &fs::Metadata, new: &File) {
 #[cfg(not(unix))]
 fn keep_owner(_: &fs::Metadata, _: &File) {}
 
-/// Makes a rename survive a power failure, where the system can open directories.
+/// Makes a rename survive a power failure, where the system can sync directories.
 pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
+    use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
     if !cfg!(unix) {
         return Ok(());
     }
-    let directory = match path.parent() {
-        Some(parent) if parent != Path::new("") => parent,
-        _ => Path::new("."),
-    };
-    File::open(directory)?.sync_all()
+    match File::open(directory_of(path)).and_then(|directory| directory.sync_all()) {
+        // Some network and shared file systems cannot, and a directory may not be readable.
+        Err(error) if matches!(error.kind(), InvalidInput | PermissionDenied | Unsupported) => {
+            Ok(())
+        }
+        synced => synced,
+    }
 }

@@ -188,11 +188,7 @@ fn open_file(path: &Path) -> io::Result<File> {
             _ => {}
         }
     }
-    let mut options = OpenOptions::new();
-    options.read(true).append(true).create(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, log::MODE);
-    options.open(path)
+    log::options().create(true).open(path)
 }
 
 /// Windows cannot truncate a file that is open for appending.

@@ -162,7 +162,7 @@ impl Persistence {
                 tables.save_keys(node);
                 let cursors = snapshot.recorder.cursors(node);
                 tables.cursors.close(cursors, snapshot.event_clock).await;
-                if let Err(error) = tables.store.flush().await {
+                if let Err(error) = tables.store.verify_and_flush().await {
                     error!("{error}; the latest changes are not saved");
                 }
                 snapshot.write_event_clock(&tables.store.status());

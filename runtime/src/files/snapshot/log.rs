@@ -1,6 +1,6 @@
 //! Buffers, appends and compacts the records of a snapshot.
 
-use std::fs::File;
+use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::sync::mpsc::RecvTimeoutError;
@@ -11,9 +11,6 @@ use serf_core::snapshot::{Record, Recovered, State};
 use super::super::replace::replace;
 use super::queue::Receiver;
 use super::{COMPACT, SharedStatus, lock};
-
-/// Permissions of a new snapshot, minus the umask.
-pub(super) const MODE: u32 = 0o644;
 
 /// The buffer size that forces a write.
 const MAX_BUFFER: usize = 64 * 1024;
@@ -41,6 +38,15 @@ impl Default for Pace {
             retry: Duration::from_secs(30),
         }
     }
+}
+
+/// Returns the options to open a snapshot. All users can read a new one, unless the umask forbids it.
+pub(super) fn options() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.read(true).append(true);
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o644);
+    options
 }
 
 /// The file and the state that it should contain.
@@ -206,7 +212,7 @@ impl Log {
             let written = record.write_line(&mut text);
             written.expect("writing to a string cannot fail");
         }
-        match replace(&self.path, COMPACT, MODE, |file| {
+        match replace(&self.path, COMPACT, &options(), |file| {
             file.write_all(text.as_bytes())
         }) {
             Ok(file) => {

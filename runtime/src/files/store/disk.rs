@@ -1,14 +1,15 @@
 //! The file operations of a store, behind a trait so that tests can make each one fail.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fmt, thread};
 
-use tracing::warn;
-
-use crate::files::replace::{replace, sync_directory, target, with_suffix};
+use super::lock::{LockFile, is_at, try_lock};
+use crate::files::replace::{
+    forbids_rename, private, replace, sync_directory, target, with_suffix,
+};
 
 /// How often, and at what interval, to try to lock a store. Its previous owner may be exiting.
 const LOCK_ATTEMPTS: u32 = 300;
@@ -16,6 +17,8 @@ const LOCK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// One file. No change is durable before the next successful [`sync`](Self::sync).
 pub(super) trait Disk: fmt::Debug + Send {
+    fn path(&self) -> &Path;
+
     /// Returns the contents, or `None` if the file has not been created.
     fn read(&mut self) -> io::Result<Option<Vec<u8>>>;
 
@@ -28,42 +31,69 @@ pub(super) trait Disk: fmt::Debug + Send {
     /// Creates or replaces the file atomically. An error leaves it unchanged.
     fn replace(&mut self, bytes: &[u8]) -> io::Result<()>;
 
-    /// Moves a damaged file out of the way.
-    fn set_aside(&mut self) -> io::Result<()>;
+    /// Moves or copies a damaged file, which holds `bytes`, to another name and returns that.
+    fn set_aside(&mut self, bytes: &[u8]) -> io::Result<PathBuf>;
 
-    /// Returns `false` if the file has not been created, or was deleted while open.
-    fn exists(&self) -> bool;
+    /// Returns `false` if the file has not been created, or if it was deleted, replaced or cut below
+    /// `length` while open.
+    fn holds(&self, length: u64) -> bool;
 }
 
 /// A file that no other process uses as a store.
+///
+/// All I/O goes through the handle that holds the lock, because locks are mandatory on Windows and on
+/// SMB mounts.
 #[derive(Debug)]
 pub(super) struct LockedFile {
     path: PathBuf,
+    /// It is locked too, because release 0.1.3 knows no lock file.
     file: Option<File>,
+    locks: Vec<LockFile>,
     /// Whether the directory entry is known to be durable.
     name_synced: bool,
 }
 
 impl LockedFile {
-    pub(super) fn open(path: &Path) -> io::Result<Self> {
-        for _ in 0..LOCK_ATTEMPTS {
-            let file = match open_locked(path) {
-                Ok(file) => Some(file),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+    /// Locks the store at `path`, which belongs to the snapshot `beside`.
+    pub(super) fn open(path: &Path, beside: &Path) -> io::Result<Self> {
+        let mut this = Self {
+            path: target(path),
+            file: None,
+            locks: LockFile::all(beside),
+            name_synced: false,
+        };
+        for _ in 1..LOCK_ATTEMPTS {
+            match this.lock() {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     thread::sleep(LOCK_INTERVAL);
-                    continue;
                 }
-                Err(error) => return Err(error),
-            };
-            return Ok(Self {
-                path: target(path),
-                file,
-                name_synced: false,
-            });
+                locked => return locked.map(|()| this),
+            }
         }
-        let text = "another process is using it; give each node its own snapshot";
-        Err(io::Error::other(text))
+        this.lock().map(|()| this)
+    }
+
+    /// Takes the locks, and opens the file that has the store's name now, if any.
+    fn lock(&mut self) -> io::Result<()> {
+        // Opening a device or a pipe could block, and replacing one would do harm.
+        if fs::metadata(&self.path).is_ok_and(|it| !it.is_file()) {
+            return Err(io::Error::other("it is not a regular file"));
+        }
+        self.locks.iter_mut().try_for_each(LockFile::acquire)?;
+        if (self.file.as_ref()).is_some_and(|file| is_at(file, &self.path)) {
+            return Ok(());
+        }
+        self.file = None;
+        match private().open(&self.path) {
+            Ok(file) => {
+                // The lock file has warned if there are no locks.
+                try_lock(&file)?;
+                self.file = Some(file);
+                Ok(())
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     fn at(&mut self, offset: u64) -> io::Result<&mut File> {
@@ -71,18 +101,23 @@ impl LockedFile {
         file.seek(SeekFrom::Start(offset))?;
         Ok(file)
     }
-}
 
-fn open_locked(path: &Path) -> io::Result<File> {
-    let file = File::options().read(true).write(true).open(path)?;
-    match file.try_lock() {
-        Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
-        // Some file systems have no locks.
-        Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
+    fn rename_into_place(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let file = replace(&self.path, ".tmp", &private(), |file| {
+            try_lock(file)?;
+            file.write_all(bytes)
+        })?;
+        self.file = Some(file);
+        self.name_synced = false;
+        Ok(())
     }
 }
 
 impl Disk for LockedFile {
+    fn path(&self) -> &Path {
+        &self.path
+    }
+
     fn read(&mut self) -> io::Result<Option<Vec<u8>>> {
         if self.file.is_none() {
             return Ok(None);
@@ -110,41 +145,47 @@ impl Disk for LockedFile {
     }
 
     fn replace(&mut self, bytes: &[u8]) -> io::Result<()> {
-        let mut locked = None;
-        replace(&self.path, ".tmp", 0o600, |file| {
-            locked = Some(open_locked(&with_suffix(&self.path, ".tmp"))?);
-            file.write_all(bytes)
-        })?;
-        (self.file, self.name_synced) = (locked, false);
-        Ok(())
-    }
-
-    fn set_aside(&mut self) -> io::Result<()> {
-        if self.exists() {
-            set_aside(&self.path)?;
+        // If the files were deleted, another process may have started on new ones.
+        self.lock()?;
+        match self.rename_into_place(bytes) {
+            Err(error) if forbids_rename(&error) && self.file.is_some() => {}
+            renamed => return renamed,
         }
+        // SMB and some file systems of Windows cannot replace a file that is open.
         self.file = None;
-        Ok(())
+        let Err(error) = self.rename_into_place(bytes) else {
+            return Ok(());
+        };
+        self.lock()?;
+        let advice =
+            "its directory must be writable; in a container, mount that instead of the file";
+        Err(io::Error::new(error.kind(), format!("{error}: {advice}")))
     }
 
-    fn exists(&self) -> bool {
-        self.file.is_some() && self.path.exists()
+    fn set_aside(&mut self, bytes: &[u8]) -> io::Result<PathBuf> {
+        let aside = damaged_name(&self.path);
+        if self.holds(0) && fs::rename(&self.path, &aside).is_ok() {
+            self.file = None;
+        } else {
+            // The file may be a mount point.
+            replace(&aside, ".tmp", &private(), |file| file.write_all(bytes))?;
+        }
+        Ok(aside)
+    }
+
+    fn holds(&self, length: u64) -> bool {
+        self.file.as_ref().is_some_and(|file| {
+            is_at(file, &self.path) && !file.metadata().is_ok_and(|it| it.len() < length)
+        })
     }
 }
 
-/// Renames a damaged file to the first free name of `PATH.damaged`, `PATH.damaged.1` and so on.
-pub(super) fn set_aside(path: &Path) -> io::Result<()> {
+/// Returns the first free name of `PATH.damaged`, `PATH.damaged.1` and so on.
+pub(super) fn damaged_name(path: &Path) -> PathBuf {
     let (mut aside, mut number) = (with_suffix(path, ".damaged"), 0);
-    while aside.exists() {
+    while aside.symlink_metadata().is_ok() {
         number += 1;
         aside = with_suffix(path, &format!(".damaged.{number}"));
     }
-    fs::rename(path, &aside)?;
-    warn!(
-        "'{}' is damaged or from a later release: it was moved to '{}', and the node continues \
-         with what its peers know",
-        path.display(),
-        aside.display()
-    );
-    Ok(())
+    aside
 }

@@ -9,7 +9,8 @@
 //! ```
 //!
 //! An invalid commit after the synced prefix is an interrupted write, and is ignored. One within the
-//! prefix means that the file is damaged.
+//! prefix means that the file is damaged, unless the file just ends early. A copy does if its size was
+//! taken before a commit, and its header read after it.
 
 use std::collections::BTreeMap;
 
@@ -21,10 +22,19 @@ const DELETED: u32 = u32::MAX;
 pub(super) const SYNCED_AT: u64 = MAGIC.len() as u64;
 
 /// Values by table and key.
-pub(super) type Values<'a> = BTreeMap<(&'a [u8], &'a [u8]), &'a [u8]>;
+type Values<'a> = BTreeMap<(&'a [u8], &'a [u8]), &'a [u8]>;
 
 /// A table, a key, and a value or `None` for a deletion.
 pub(super) type Change<'a> = (&'a [u8], &'a [u8], Option<&'a [u8]>);
+
+/// The valid part of a file.
+pub(super) struct Contents<'a> {
+    pub(super) values: Values<'a>,
+    /// Its length.
+    pub(super) end: u64,
+    /// Whether the file ends before its synced prefix does.
+    pub(super) is_cut_short: bool,
+}
 
 fn prefix(length: u64, body: &[u8]) -> Vec<u8> {
     let mut checksum = crc32fast::Hasher::new();
@@ -55,17 +65,20 @@ pub(super) fn commit<'a>(changes: impl Iterator<Item = Change<'a>>) -> Vec<u8> {
     bytes
 }
 
+/// Returns the size of a value within a commit.
+pub(super) fn size(table: &[u8], key: &[u8], value: &[u8]) -> u64 {
+    (table.len() + key.len() + value.len() + 3 * size_of::<u32>()) as u64
+}
+
 /// Encodes a whole file with these values.
-pub(super) fn file(values: &Values<'_>) -> Vec<u8> {
-    let changes = values.iter();
-    let commit = commit(changes.map(|(&(table, key), &value)| (table, key, Some(value))));
+pub(super) fn file<'a>(values: impl Iterator<Item = Change<'a>>) -> Vec<u8> {
+    let commit = commit(values);
     let length = MAGIC.len() + PREFIX_LEN + commit.len();
     [MAGIC, &synced(length as u64), &commit].concat()
 }
 
-/// Returns the values of one table or of all, and the length of the valid part of the file. Returns
-/// `None` if the file is damaged.
-pub(super) fn parse<'a>(file: &'a [u8], only: Option<&str>) -> Option<(Values<'a>, u64)> {
+/// Returns `None` if the file is damaged.
+pub(super) fn parse(file: &[u8]) -> Option<Contents<'_>> {
     let (head, mut rest) = file.strip_prefix(MAGIC)?.split_at_checked(PREFIX_LEN)?;
     // This field is overwritten in place, so a power loss can tear it.
     let durable = Some(u64::from_le_bytes(*head.first_chunk()?)).filter(|it| synced(*it) == head);
@@ -74,16 +87,31 @@ pub(super) fn parse<'a>(file: &'a [u8], only: Option<&str>) -> Option<(Values<'a
         while !body.is_empty() {
             let key = (next_field(&mut body)??, next_field(&mut body)??);
             match next_field(&mut body)? {
-                _ if only.is_some_and(|table| table.as_bytes() != key.0) => None,
                 Some(value) => values.insert(key, value),
                 None => values.remove(&key),
             };
         }
     }
-    // Without a synced length, only a file that is valid to its end can be trusted. It has a commit.
-    let valid = file.len() - rest.len();
-    let required = durable.unwrap_or(file.len().max(MAGIC.len() + 2 * PREFIX_LEN) as u64);
-    (valid as u64 >= required).then_some((values, valid as u64))
+    let (length, end) = (file.len() as u64, (file.len() - rest.len()) as u64);
+    // Without a synced length, only a file that is valid to its end can be trusted.
+    let required = durable.unwrap_or(length);
+    let is_cut_short = length < required && is_incomplete(rest);
+    // A file is created with a commit, which holds all that earlier files did.
+    let has_commit = end > SYNCED_AT + PREFIX_LEN as u64;
+    (has_commit && (end >= required || is_cut_short)).then_some(Contents {
+        values,
+        end,
+        is_cut_short,
+    })
+}
+
+/// Returns `true` if the bytes end before the commit that they begin.
+fn is_incomplete(bytes: &[u8]) -> bool {
+    let Some((head, body)) = bytes.split_at_checked(PREFIX_LEN) else {
+        return true;
+    };
+    let length = head.first_chunk().map(|it| u64::from_le_bytes(*it));
+    length > Some(body.len() as u64)
 }
 
 fn next_commit<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {

@@ -1,135 +1,261 @@
-//! Appends commits to a store's file and compacts it. No value is kept in memory.
+//! Appends commits to a store's file and compacts it.
+//!
+//! The committed values stay in memory, so the file can be written again whatever happens to it.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::path::Path;
+
+use tracing::warn;
 
 use super::batch::{Batch, Entries};
 use super::disk::Disk;
-use super::format::{self, Values};
+use super::format::{self, Change};
+use crate::files::replace::forbids_rename;
 
 /// The file is compacted when it exceeds twice its live data by this many bytes.
 const SLACK: u64 = 256 * 1024;
 
+/// What must be done to the file before the next commit.
+#[derive(Debug, PartialEq, Eq)]
+enum Repair {
+    None,
+    /// The remains of a failed write may follow the last commit.
+    Truncate,
+    /// The header also names more bytes than there are.
+    Header,
+    /// The file does not hold the values.
+    Rewrite,
+    /// The file was damaged when it was opened. These are its contents.
+    SetAside(Vec<u8>),
+}
+
 #[derive(Debug)]
 pub(super) struct Log {
     disk: Box<dyn Disk>,
+    tables: BTreeMap<Vec<u8>, Entries>,
+    /// The size of `tables` in a file.
+    live: u64,
     /// The end of the last commit.
     end: u64,
-    /// Whether the remains of a failed write may follow `end`.
-    torn: bool,
-    /// Whether the file has yet to be set aside.
-    damaged: bool,
-    compact_at: u64,
+    repair: Repair,
+    /// After a failed compaction, the size at which to try again.
+    retry_at: u64,
 }
 
 impl Log {
-    /// Verifies the file. If it is damaged the log is empty, and the first commit sets it aside.
-    pub(super) fn open(mut disk: Box<dyn Disk>) -> Self {
-        let read = disk.read();
-        let bytes = read.as_ref().ok().and_then(Option::as_deref);
-        let parsed = bytes.and_then(|bytes| format::parse(bytes, None));
-        let damaged = parsed.is_none() && !matches!(read, Ok(None));
-        let (values, end) = parsed.unwrap_or_default();
-        let sizes = values.iter().map(|((table, key), value)| {
-            (table.len() + key.len() + value.len() + 3 * size_of::<u32>()) as u64
-        });
-        Self {
+    /// Reads the file. If it is damaged the log is empty, and the first commit sets it aside.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read, which is no evidence of damage.
+    pub(super) fn open(mut disk: Box<dyn Disk>) -> io::Result<Self> {
+        let bytes = disk.read()?;
+        let mut log = Self {
             disk,
-            end,
-            torn: bytes.is_some_and(|bytes| bytes.len() as u64 > end),
-            damaged,
-            compact_at: 2 * sizes.sum::<u64>() + SLACK,
+            tables: BTreeMap::new(),
+            live: 0,
+            end: 0,
+            repair: Repair::Rewrite,
+            retry_at: 0,
+        };
+        let Some(bytes) = bytes else {
+            return Ok(log);
+        };
+        // A part of a damaged file would bring back deleted entries.
+        let Some(contents) = format::parse(&bytes) else {
+            log.repair = Repair::SetAside(bytes);
+            return Ok(log);
+        };
+        for ((table, key), value) in contents.values {
+            log.apply((table, key, Some(value)));
         }
+        log.end = contents.end;
+        log.repair = match contents.is_cut_short {
+            true => Repair::Header,
+            false if bytes.len() as u64 > log.end => Repair::Truncate,
+            false => Repair::None,
+        };
+        Ok(log)
     }
 
-    pub(super) fn load(&mut self, table: &str) -> io::Result<Entries> {
-        let bytes = self.read()?;
-        let values = self.parse(&bytes, Some(table)).into_iter();
-        let owned = values.map(|((_, key), value)| (key.to_vec(), value.to_vec()));
-        Ok(owned.collect())
+    /// Returns `true` if the file lacks its latest commits, and has not been written since.
+    pub(super) fn is_cut_short(&self) -> bool {
+        self.repair == Repair::Header
+    }
+
+    pub(super) fn load(&self, table: &str) -> Entries {
+        let entries = self.tables.get(table.as_bytes());
+        entries.cloned().unwrap_or_default()
     }
 
     /// Makes a batch durable. After an error, a restart finds either all of it or none.
     pub(super) fn commit(&mut self, batch: &Batch) -> io::Result<()> {
-        if self.damaged || !self.disk.exists() {
-            self.compact()?;
+        if let Repair::SetAside(bytes) = &self.repair {
+            let aside = self.disk.set_aside(bytes)?;
+            warn_damaged(self.disk.path(), &aside);
+            self.repair = Repair::Rewrite;
+        }
+        if self.repair == Repair::Rewrite || !self.disk.holds(self.end) {
+            self.rewrite()?;
         }
         if batch.is_empty() {
             return Ok(());
         }
-        if self.torn {
-            self.disk.truncate(self.end)?;
+        if let Err(error) = self.append(&format::commit(changes(batch))) {
+            // On a network file system a handle can fail for good, while a new file works.
+            if !is_out_of_space(&error) {
+                let _ = self.replace();
+            }
+            return Err(error);
         }
-        let changes = batch.changes.iter();
-        let bytes = format::commit(
-            changes.map(|((table, key), value)| (table.as_bytes(), &key[..], value.as_deref())),
-        );
-        // A failed sync may discard the data, so a retry writes all of it again.
-        self.torn = true;
-        self.disk.write(self.end, &bytes)?;
-        self.disk.sync()?;
-        self.torn = false;
-        self.end += bytes.len() as u64;
-        // The commit is durable without this, which serves only to detect later damage.
-        let _ = self
-            .disk
-            .write(format::SYNCED_AT, &format::synced(self.end));
+        changes(batch).for_each(|change| self.apply(change));
         Ok(())
     }
 
-    /// Compacts the file if it has grown enough. After an error, waits for more growth.
+    /// Compacts the file if most of it is obsolete. After an error, waits for more growth.
     pub(super) fn compact_if_due(&mut self) -> io::Result<()> {
-        if self.end <= self.compact_at {
+        if self.end <= self.retry_at.max(2 * self.live + SLACK) {
             return Ok(());
         }
-        self.compact_at = self.end + self.end / 8;
-        self.compact()
+        self.retry_at = self.end + self.end / 8;
+        self.verify();
+        match self.repair {
+            Repair::Rewrite => self.rewrite(),
+            _ => self.replace(),
+        }
+    }
+
+    /// Reads the file. If it is damaged, the next commit writes it again.
+    pub(super) fn verify(&mut self) {
+        if matches!(self.repair, Repair::Rewrite | Repair::SetAside(_)) {
+            return;
+        }
+        let Ok(Some(bytes)) = self.disk.read() else {
+            return;
+        };
+        if format::parse(&bytes).is_some_and(|it| it.end >= self.end) {
+            return;
+        }
+        self.repair = Repair::Rewrite;
+        // The old file serves only to find the cause.
+        let aside = self.disk.set_aside(&bytes);
+        let aside = aside.map(|it| format!("; the damaged file is '{}'", it.display()));
+        warn!(
+            "'{}' was damaged while in use, and is written again from memory{}",
+            self.disk.path().display(),
+            aside.unwrap_or_default()
+        );
     }
 
     /// Removes deletions of keys that are not stored, which would pile up while commits fail.
     pub(super) fn prune(&mut self, batch: &mut Batch) {
         // A failed commit may have stored any of the keys.
-        if self.torn
+        if self.repair == Repair::Truncate
             && (self.disk.truncate(self.end))
                 .and_then(|()| self.disk.sync())
                 .is_err()
         {
             return;
         }
-        if let Ok(bytes) = self.read() {
-            let stored = self.parse(&bytes, None);
-            batch.changes.retain(|(table, key), value| {
-                value.is_some() || stored.contains_key(&(table.as_bytes(), &key[..]))
-            });
-        }
+        batch.changes.retain(|(table, key), value| {
+            let entries = self.tables.get(table.as_bytes());
+            value.is_some() || entries.is_some_and(|it| it.contains_key(key))
+        });
     }
 
-    fn compact(&mut self) -> io::Result<()> {
-        let old = self.read()?;
-        let new = format::file(&self.parse(&old, None));
-        if self.damaged {
-            self.disk.set_aside()?;
-            (self.damaged, self.end) = (false, 0);
+    fn append(&mut self, commit: &[u8]) -> io::Result<()> {
+        if self.repair != Repair::None {
+            self.disk.truncate(self.end)?;
         }
-        self.disk.replace(&new)?;
-        (self.end, self.torn) = (new.len() as u64, false);
-        self.compact_at = 2 * self.end + SLACK;
+        if self.repair == Repair::Header {
+            // Under the old header, a torn commit would look like damage.
+            self.write_header()?;
+            self.disk.sync()?;
+        }
+        // A failed sync may discard the data, so a retry writes all of it again.
+        self.repair = Repair::Truncate;
+        self.disk.write(self.end, commit)?;
+        self.disk.sync()?;
+        self.repair = Repair::None;
+        self.end += commit.len() as u64;
+        // The commit is durable without this, which serves only to detect later damage.
+        let _ = self.write_header();
         Ok(())
     }
 
-    /// Returns the committed part of the file.
-    fn read(&mut self) -> io::Result<Vec<u8>> {
-        if self.damaged {
-            return Ok(Vec::new());
-        }
-        let mut bytes = self.disk.read()?.unwrap_or_default();
-        bytes.truncate(self.end as usize);
-        Ok(bytes)
+    fn write_header(&mut self) -> io::Result<()> {
+        let header = format::synced(self.end);
+        self.disk.write(format::SYNCED_AT, &header)
     }
 
-    /// Returns nothing from a damaged file, because a part of it would bring back deleted entries.
-    fn parse<'a>(&mut self, bytes: &'a [u8], only: Option<&str>) -> Values<'a> {
-        let parsed = format::parse(bytes, only).filter(|(_, end)| *end == self.end);
-        self.damaged |= parsed.is_none() && self.end > 0;
-        parsed.unwrap_or_default().0
+    /// Replaces a file that is missing or useless.
+    fn rewrite(&mut self) -> io::Result<()> {
+        self.repair = Repair::Rewrite;
+        match self.replace() {
+            // A file that is mounted on its own cannot be replaced. There is nothing to lose in it.
+            Err(refused) if forbids_rename(&refused) && self.disk.holds(0) => {
+                let bytes = self.file();
+                self.disk.truncate(0)?;
+                self.disk.write(0, &bytes)?;
+                self.disk.sync()?;
+                self.written(&bytes);
+                Ok(())
+            }
+            replaced => replaced,
+        }
     }
+
+    fn replace(&mut self) -> io::Result<()> {
+        // A failed attempt opens whichever file has the name now, and commits must not go there.
+        if !self.disk.holds(self.end) {
+            self.repair = Repair::Rewrite;
+        }
+        let bytes = self.file();
+        self.disk.replace(&bytes)?;
+        self.written(&bytes);
+        Ok(())
+    }
+
+    fn file(&self) -> Vec<u8> {
+        format::file(self.tables.iter().flat_map(|(table, entries)| {
+            let entries = entries.iter();
+            entries.map(|(key, value)| (&table[..], &key[..], Some(&value[..])))
+        }))
+    }
+
+    fn written(&mut self, file: &[u8]) {
+        self.end = file.len() as u64;
+        self.repair = Repair::None;
+        self.retry_at = 0;
+    }
+
+    fn apply(&mut self, (table, key, value): Change<'_>) {
+        let entries = self.tables.entry(table.to_vec()).or_default();
+        let old = match value {
+            Some(value) => entries.insert(key.to_vec(), value.to_vec()),
+            None => entries.remove(key),
+        };
+        let size = |value: &[u8]| format::size(table, key, value);
+        self.live += value.map_or(0, size);
+        self.live -= old.as_deref().map_or(0, size);
+    }
+}
+
+fn changes(batch: &Batch) -> impl Iterator<Item = Change<'_>> {
+    let changes = batch.changes.iter();
+    changes.map(|((table, key), value)| (table.as_bytes(), &key[..], value.as_deref()))
+}
+
+fn is_out_of_space(error: &io::Error) -> bool {
+    use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+    matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
+}
+
+pub(super) fn warn_damaged(path: &Path, aside: &Path) {
+    warn!(
+        "'{}' is damaged or from a later release: it was moved to '{}', and the node continues \
+         with what its peers know",
+        path.display(),
+        aside.display()
+    );
 }

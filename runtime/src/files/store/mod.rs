@@ -3,12 +3,14 @@
 //! - `batch`: changes that commit together
 //! - `writer`: the queue of changes, its thread, and retries
 //! - `log`, `format`, `disk`: commits and compaction; their bytes; the file operations
+//! - `lock`: keeping other processes out
 //! - `checkpoint`: event cursors that an application commits with its own work
 
 mod batch;
 mod checkpoint;
 mod disk;
 mod format;
+mod lock;
 mod log;
 #[cfg(test)]
 mod tests;
@@ -23,10 +25,10 @@ use tracing::warn;
 
 pub use self::batch::{Batch, Entries};
 pub use self::checkpoint::{Checkpoint, Checkpoints};
-use self::disk::{LockedFile, set_aside};
-use self::log::Log;
+use self::disk::{LockedFile, damaged_name};
+use self::log::{Log, warn_damaged};
 use self::writer::Writer;
-use super::replace::with_suffix;
+use super::replace::{resolve, with_suffix};
 use super::{FileError, Subject, Writing};
 use crate::threads::{lock, spawn};
 
@@ -45,7 +47,8 @@ static OPEN: Mutex<Vec<Weak<Shared>>> = Mutex::new(Vec::new());
 ///
 /// An application can add its own tables, under names that contain a slash. Writes are atomic and
 /// ordered. A thread commits them within about 100 ms and retries every second until that succeeds.
-/// Clones refer to the same store; dropping the last one starts a final commit in the background.
+/// All values are also kept in memory. Clones refer to the same store; dropping the last one starts a
+/// final commit in the background.
 ///
 /// ```
 /// use serf_runtime::files::{Batch, Store};
@@ -66,6 +69,8 @@ pub struct Store(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     beside: PathBuf,
+    /// The same for every path to the file.
+    identity: PathBuf,
     writing: Writing,
     writer: Arc<Writer>,
     checkpoints: Mutex<Option<Sender<Checkpoint>>>,
@@ -88,18 +93,21 @@ pub struct StoreStatus {
     /// Whether the node found, when it started, that it has handled events without this store, for
     /// example after a rollback. Work that an application saved for earlier events may be obsolete.
     pub outdated: bool,
+    /// Whether the file lacked its latest commits when it was opened, as a copy of a running store may.
+    pub incomplete: bool,
     /// The event clock of the latest cursors that this process has committed.
     pub(crate) event_clock: u64,
 }
 
 impl Store {
-    /// Opens or creates `BESIDE.store`, which only its owner can read. If this process has it open
-    /// already, returns the same store. Returns `None` if `beside` is a device such as `/dev/null`.
+    /// Opens or creates `BESIDE.store`, and locks `BESIDE.store.lock`. If this process has the store
+    /// open already, returns the same one. Returns `None` if `beside` is a device such as `/dev/null`.
+    /// On Unix only its owner can read a new file; on Windows it has the permissions of its directory.
     ///
-    /// A damaged file is renamed to `BESIDE.store.damaged` with a warning, and the store starts empty.
+    /// A damaged file is moved to `BESIDE.store.damaged` with a warning, and the store starts empty.
     ///
     /// # Errors
-    /// Fails if the file exists but cannot be opened, or if another process is using it.
+    /// Fails if the file exists but cannot be opened or read, or if another process is using it.
     pub fn open(beside: &Path) -> Result<Option<Self>, FileError> {
         Self::open_with(Writing::Background, beside)
     }
@@ -108,16 +116,25 @@ impl Store {
         if fs::metadata(beside).is_ok_and(|metadata| !metadata.is_file()) {
             return Ok(None);
         }
+        let path = &with_suffix(beside, ".store");
+        let identity = resolve(path);
         let mut open = lock(&OPEN);
         open.retain(|shared| shared.strong_count() > 0);
         let mut others = open.iter().filter_map(Weak::upgrade);
-        if let Some(shared) = others.find(|shared| shared.beside == beside) {
+        if let Some(shared) = others.find(|shared| shared.identity == identity) {
             return Ok(Some(Self(shared)));
         }
-        let path = &with_suffix(beside, ".store");
         let subject = Subject { what: WHAT, path };
-        let file = LockedFile::open(path).map_err(|error| subject.error("open", error))?;
-        let writer = Arc::new(Writer::new(path.clone(), Log::open(Box::new(file))));
+        let file = LockedFile::open(path, beside).map_err(|error| subject.error("open", error))?;
+        let log = Log::open(Box::new(file)).map_err(|error| subject.error("read", error))?;
+        if log.is_cut_short() {
+            warn!(
+                "'{}' ends early, as a copy of a running store may: continuing from its last \
+                 complete commit",
+                path.display()
+            );
+        }
+        let writer = Arc::new(Writer::new(path.clone(), log));
         writer.commit();
         if writing == Writing::Background {
             let writer = Arc::clone(&writer);
@@ -126,6 +143,7 @@ impl Store {
         }
         let shared = Arc::new(Shared {
             beside: beside.to_owned(),
+            identity,
             writing,
             writer,
             checkpoints: Mutex::default(),
@@ -140,8 +158,8 @@ impl Store {
         &self.0.writer.path
     }
 
-    /// Returns a table, including uncommitted changes. This reads the whole file and blocks, so call
-    /// it at startup. A read error is logged.
+    /// Returns a table, including uncommitted changes. This copies it, and waits for a commit that
+    /// is in flight, so call it at startup.
     #[must_use]
     pub fn load(&self, table: &str) -> Entries {
         self.0.writer.load(table)
@@ -182,7 +200,8 @@ impl Store {
             let checksum = crc32fast::hash(&bytes).to_le_bytes().to_vec();
             if self.load(IMPORTED).get(suffix.as_bytes()) != Some(&checksum) {
                 let Some(mut batch) = convert(&bytes) else {
-                    return set_aside(&path);
+                    let aside = damaged_name(&path);
+                    return fs::rename(&path, &aside).map(|()| warn_damaged(&path, &aside));
                 };
                 batch.put(IMPORTED, suffix, checksum);
                 self.0.writer.push(batch);
@@ -208,6 +227,12 @@ impl Store {
         let (sender, queue) = async_channel::bounded(CHECKPOINTS);
         *lock(&self.0.checkpoints) = Some(sender);
         Checkpoints { queue, next: None }
+    }
+
+    /// Like [`flush`](Self::flush), but also repairs a file that was damaged since it was opened.
+    pub(crate) async fn verify_and_flush(&self) -> Result<(), FileError> {
+        self.0.writer.request_verification();
+        self.flush().await
     }
 
     pub(crate) fn mark_outdated(&self) {

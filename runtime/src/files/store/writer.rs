@@ -44,6 +44,8 @@ struct State {
     busy_since: Option<Instant>,
     /// The number of pending changes after the last pruning.
     pruned: usize,
+    /// Whether the next commit first checks the file for damage.
+    verify: bool,
     closed: bool,
 }
 
@@ -55,23 +57,20 @@ impl State {
 
 impl Writer {
     pub(super) fn new(path: PathBuf, log: Log) -> Self {
+        let mut state = State::default();
+        state.status.incomplete = log.is_cut_short();
         Self {
             path,
             log: Mutex::new(log),
-            state: Mutex::default(),
+            state: Mutex::new(state),
             changed: Condvar::new(),
         }
     }
 
     pub(super) fn load(&self, table: &str) -> Entries {
-        let mut log = lock(&self.log);
-        let mut entries = log.load(table).unwrap_or_else(|cause| {
-            error!(
-                "{}; continuing without '{table}'",
-                self.error("read", &cause)
-            );
-            Entries::new()
-        });
+        // The log stays locked, so that no change is in flight between the two.
+        let log = lock(&self.log);
+        let mut entries = log.load(table);
         for ((of, key), value) in &lock(&self.state).pending.changes {
             match value {
                 _ if *of != table => None,
@@ -114,6 +113,10 @@ impl Writer {
         lock(&self.state).status.outdated = true;
     }
 
+    pub(super) fn request_verification(&self) {
+        lock(&self.state).verify = true;
+    }
+
     /// Ends [`run`](Self::run) after a last commit.
     pub(super) fn close(&self) {
         lock(&self.state).closed = true;
@@ -154,8 +157,12 @@ impl Writer {
         let mut state = lock(&self.state);
         let (mut batch, waiters) = (mem::take(&mut state.pending), mem::take(&mut state.waiters));
         let mut pruned = mem::take(&mut state.pruned);
+        let verify = mem::take(&mut state.verify);
         drop(state);
 
+        if verify {
+            log.verify();
+        }
         let outcome = log.commit(&batch);
         if outcome.is_err() && batch.changes.len() >= PRUNE_FROM.max(2 * pruned) {
             log.prune(&mut batch);

@@ -1,14 +1,15 @@
-//! The log under failures and power losses at every operation, and the store on real files.
+//! The log under failures and power losses at every operation.
 
-use std::sync::MutexGuard;
-use std::thread;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard};
 
-use futures_lite::future::block_on;
-
-use super::disk::Disk;
-use super::*;
-
-const TABLE: &str = "t";
+use super::super::disk::Disk;
+use super::super::log::Log;
+use super::super::writer::Writer;
+use super::super::{Batch, Entries, format};
+use super::{TABLE, entries, put};
+use crate::threads::lock;
 
 /// A file whose unsynced changes can be lost, and whose operations can fail.
 #[derive(Debug, Default)]
@@ -21,6 +22,10 @@ struct Model {
     failing: std::ops::Range<usize>,
     /// What a power loss after each operation could leave, since the test last looked.
     images: Vec<Option<Vec<u8>>>,
+    /// Whether the handle fails until the file is replaced, as after the restart of an NFS server.
+    stale: bool,
+    /// Whether the file is mounted on its own, and so cannot be replaced.
+    mounted: bool,
     set_aside: usize,
     written: usize,
 }
@@ -57,7 +62,15 @@ impl Operation {
 }
 
 impl Model {
+    fn check_handle(&self) -> io::Result<()> {
+        match self.stale {
+            true => Err(io::ErrorKind::StaleNetworkFileHandle.into()),
+            false => Ok(()),
+        }
+    }
+
     fn step(&mut self) -> io::Result<()> {
+        self.check_handle()?;
         self.operations += 1;
         match self.failing.contains(&self.operations) {
             true => Err(io::ErrorKind::StorageFull.into()),
@@ -110,12 +123,17 @@ impl FakeDisk {
     }
 
     fn log(&self) -> Log {
-        Log::open(Box::new(self.clone()))
+        Log::open(Box::new(self.clone())).unwrap()
     }
 }
 
 impl Disk for FakeDisk {
+    fn path(&self) -> &Path {
+        Path::new("store")
+    }
+
     fn read(&mut self) -> io::Result<Option<Vec<u8>>> {
+        self.model().check_handle()?;
         Ok(self.model().current.clone())
     }
 
@@ -141,34 +159,27 @@ impl Disk for FakeDisk {
     }
 
     fn replace(&mut self, bytes: &[u8]) -> io::Result<()> {
+        if self.model().mounted {
+            return Err(io::ErrorKind::ResourceBusy.into());
+        }
+        self.model().stale = false;
         self.model().written += bytes.len();
         self.model().change(Operation::Replace(bytes.to_vec()))
     }
 
-    fn set_aside(&mut self) -> io::Result<()> {
+    fn set_aside(&mut self, _: &[u8]) -> io::Result<PathBuf> {
         let mut model = self.model();
         model.step()?;
-        (model.current, model.synced) = (None, None);
+        if !model.mounted {
+            (model.current, model.synced) = (None, None);
+        }
         model.set_aside += 1;
-        Ok(())
+        Ok("aside".into())
     }
 
-    fn exists(&self) -> bool {
-        self.model().current.is_some()
+    fn holds(&self, length: u64) -> bool {
+        (self.model().current.as_ref()).is_some_and(|file| file.len() as u64 >= length)
     }
-}
-
-fn put(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Batch {
-    let mut batch = Batch::new();
-    batch.put(TABLE, key, value);
-    batch
-}
-
-fn entries(pairs: &[(&str, &str)]) -> Entries {
-    let pairs = pairs.iter();
-    pairs
-        .map(|&(key, value)| (key.into(), value.into()))
-        .collect()
 }
 
 /// Commits related changes, enough for a compaction, while the operations in `failing` fail. Checks
@@ -200,16 +211,16 @@ fn run_with_failures(failing: std::ops::Range<usize>) -> usize {
         for image in images {
             let restarted = FakeDisk::holding(image);
             let mut log = restarted.log();
-            let mut found = log.load(TABLE).unwrap();
+            let mut found = log.load(TABLE);
             assert!(allowed.contains(&found), "{failing:?}, round {round}");
             log.commit(&put("next", "run")).unwrap();
             found.extend(entries(&[("next", "run")]));
-            assert!(restarted.log().load(TABLE).unwrap() == found);
+            assert!(restarted.log().load(TABLE) == found);
             assert_eq!(restarted.model().set_aside, 0, "{failing:?}, round {round}");
         }
         if committed {
             let synced = FakeDisk::holding(disk.model().synced.clone());
-            assert!(synced.log().load(TABLE).unwrap() == saved, "{failing:?}");
+            assert!(synced.log().load(TABLE) == saved, "{failing:?}");
             allowed = vec![saved.clone()];
         }
         round += 1;
@@ -240,7 +251,7 @@ fn damage_anywhere_is_detected_and_never_yields_an_older_state() {
         let (mut flipped, mut zeroed) = (file.clone(), file.clone());
         flipped[at] ^= 1;
         zeroed[at..].fill(0);
-        for image in [flipped, zeroed, file[..at].to_vec()] {
+        for image in [flipped, zeroed] {
             let disk = FakeDisk::holding(Some(image));
             let mut log = disk.log();
             log.commit(&Batch::new()).unwrap();
@@ -248,7 +259,7 @@ fn damage_anywhere_is_detected_and_never_yields_an_older_state() {
                 0 => entries(&[("key", "new")]),
                 _ => Entries::new(),
             };
-            assert_eq!(log.load(TABLE).unwrap(), expected, "byte {at}");
+            assert_eq!(log.load(TABLE), expected, "byte {at}");
         }
     }
 }
@@ -280,72 +291,86 @@ fn short_lived_keys_do_not_pile_up_while_the_disk_is_full() {
     log.prune(&mut batch);
     assert_eq!(batch.changes.len(), 2);
     log.commit(&batch).unwrap();
-    assert_eq!(log.load(TABLE).unwrap(), entries(&[("new", "")]));
+    assert_eq!(log.load(TABLE), entries(&[("new", "")]));
 }
 
-fn open(directory: &Path) -> Store {
-    Store::open(&directory.join("s")).unwrap().unwrap()
-}
-
-#[test]
-fn a_store_is_shared_within_a_process_and_saved_when_dropped() {
-    let directory = tempfile::tempdir().unwrap();
-    let (one, two) = (open(directory.path()), open(directory.path()));
-    one.write(put("a", "1"));
-    assert_eq!(two.load(TABLE), entries(&[("a", "1")]));
-    drop((one, two));
-    assert_eq!(open(directory.path()).load(TABLE), entries(&[("a", "1")]));
-    assert!(Store::open(Path::new("/dev/null")).unwrap().is_none());
-}
-
-#[test]
-fn a_failed_write_is_reported_and_retried_without_another_change() {
-    let directory = tempfile::tempdir().unwrap();
-    let inner = directory.path().join("inner");
-    fs::create_dir(&inner).unwrap();
-    let store = open(&inner);
-    store.write(put("a", "1"));
-    block_on(store.flush()).unwrap();
-    fs::remove_dir_all(&inner).unwrap();
-    store.write(put("b", "2"));
-    let error = block_on(store.flush()).unwrap_err().to_string();
-    assert!(error.starts_with("cannot write store '/"), "{error}");
-    assert!(store.status().failures > 0 && store.status().trouble == Some(error));
-    fs::create_dir(&inner).unwrap();
-    while store.status().trouble.is_some() {
-        thread::sleep(std::time::Duration::from_millis(10));
+/// Returns a log that has committed `a` and then `b`.
+fn two_commits() -> (FakeDisk, Log) {
+    let disk = FakeDisk::default();
+    let mut log = disk.log();
+    for key in ["a", "b"] {
+        log.commit(&put(key, "")).unwrap();
     }
-    drop(store);
-    assert_eq!(open(&inner).load(TABLE), entries(&[("a", "1"), ("b", "2")]));
+    (disk, log)
 }
 
 #[test]
-fn damaged_files_are_kept_under_other_names() {
-    let directory = tempfile::tempdir().unwrap();
-    let path = |name: &str| directory.path().join(name);
-    for (content, aside) in [("one", "s.store.damaged"), ("", "s.store.damaged.1")] {
-        fs::write(path("s.store"), content).unwrap();
-        assert_eq!(open(directory.path()).status().trouble, None);
-        assert_eq!(fs::read_to_string(path(aside)).unwrap(), content);
+fn a_copy_that_ends_early_restores_its_last_complete_commit() {
+    let disk = FakeDisk::default();
+    let mut log = disk.log();
+    let mut states = Vec::new();
+    for batch in [Batch::new(), put("a", "1"), put("b", "2"), put("a", "3")] {
+        log.commit(&batch).unwrap();
+        let length = disk.model().current.as_ref().unwrap().len();
+        states.push((length, log.load(TABLE)));
     }
-    fs::write(path("s.old"), "").unwrap();
-    open(directory.path()).import(".old", |_| None);
-    assert!(path("s.old.damaged").exists() && !path("s.old").exists());
+    let file = disk.model().current.clone().unwrap();
+    for length in 0..file.len() {
+        let copy = FakeDisk::holding(Some(file[..length].to_vec()));
+        let mut log = copy.log();
+        let complete = states.iter().rfind(|it| it.0 <= length);
+        assert_eq!(log.is_cut_short(), complete.is_some(), "{length}");
+        let Some((_, before)) = complete else {
+            continue;
+        };
+        assert_eq!(log.load(TABLE), *before, "{length}");
+        // No power loss during the next commit makes it look damaged.
+        log.commit(&put("next", [1; 200])).unwrap();
+        let images = copy.model().images.clone();
+        for image in images {
+            let restarted = FakeDisk::holding(image);
+            let mut found = restarted.log();
+            found.commit(&Batch::new()).unwrap();
+            assert!([before, &log.load(TABLE)].contains(&&found.load(TABLE)));
+            assert_eq!(restarted.model().set_aside, 0, "{length}");
+        }
+        assert!(!copy.log().is_cut_short());
+    }
 }
 
 #[test]
-fn a_file_is_imported_once_even_if_its_removal_was_interrupted() {
-    let directory = tempfile::tempdir().unwrap();
-    let old = directory.path().join("s.old");
-    let import = |content: &str| {
-        fs::write(&old, content).unwrap();
-        let store = open(directory.path());
-        store.import(".old", |bytes| Some(put("a", bytes)));
-        assert!(!old.exists());
-        store
-    };
-    import("imported").write(put("a", "changed"));
-    assert_eq!(import("imported").load(TABLE), entries(&[("a", "changed")]));
-    let expected = entries(&[("a", "after a rollback")]);
-    assert_eq!(import("after a rollback").load(TABLE), expected);
+fn a_failed_read_is_not_damage() {
+    let (disk, mut log) = two_commits();
+    disk.model().stale = true;
+    assert!(Log::open(Box::new(disk.clone())).is_err());
+    log.verify();
+    assert_eq!(log.load(TABLE), entries(&[("a", ""), ("b", "")]));
+    assert_eq!(disk.model().set_aside, 0);
+}
+
+#[test]
+fn a_stale_handle_costs_one_commit_and_no_value() {
+    let (disk, mut log) = two_commits();
+    disk.model().stale = true;
+    log.commit(&put("c", "")).unwrap_err();
+    log.commit(&put("c", "")).unwrap();
+    let expected = entries(&[("a", ""), ("b", ""), ("c", "")]);
+    assert_eq!(disk.log().load(TABLE), expected);
+}
+
+#[test]
+fn damage_that_compaction_finds_loses_nothing_even_in_a_mounted_file() {
+    for mounted in [false, true] {
+        let (disk, mut log) = two_commits();
+        disk.model().mounted = mounted;
+        disk.model().current.as_mut().unwrap()[50] ^= 1;
+        log.commit(&put("bulk", vec![0; 300_000])).unwrap();
+        log.commit(&put("bulk", "")).unwrap();
+        log.compact_if_due().unwrap();
+        let expected = entries(&[("a", ""), ("b", ""), ("bulk", "")]);
+        assert_eq!(disk.log().load(TABLE), expected);
+        assert_eq!(disk.model().set_aside, 1);
+        // Deleting the data was enough to shrink the file.
+        assert!(disk.model().current.as_ref().unwrap().len() < 100);
+    }
 }
