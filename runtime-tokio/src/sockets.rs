@@ -23,6 +23,9 @@ impl adapter::Runtime for Tokio {
 
     fn datagrams(&self, socket: std::net::UdpSocket) -> io::Result<Datagrams> {
         let direct = socket.try_clone()?;
+        // Child processes would inherit the clone, and keep the port after this one ends.
+        #[cfg(windows)]
+        SockRef::from(&direct).set_no_inherit(true)?;
         // tokio panics if its runtime has no I/O, as that of a simulated host.
         let registered = catch_unwind(|| UdpSocket::from_std(socket)).unwrap_or_else(|_| {
             panic!(

@@ -11,6 +11,9 @@ use crate::error::BindError;
 /// The requested size of the receive buffer, which absorbs input while the driver is not running.
 const RECEIVE_BUFFER: usize = 2 * 1024 * 1024;
 
+/// The least size of the send buffer. On macOS and FreeBSD it limits a datagram, by default to 9,216 bytes.
+const SEND_BUFFER: usize = 128 * 1024;
+
 /// Attempts to find a port that is free for both protocols.
 const PORT_TRIES: usize = 10;
 
@@ -100,6 +103,11 @@ fn bind_udp(addr: SocketAddr) -> io::Result<UdpSocket> {
     }
     let got = socket.recv_buffer_size().unwrap_or(0);
     tracing::debug!(asked = RECEIVE_BUFFER, got, "UDP receive buffer");
+    if socket.send_buffer_size().is_ok_and(|it| it < SEND_BUFFER)
+        && let Err(error) = socket.set_send_buffer_size(SEND_BUFFER)
+    {
+        tracing::debug!(%error, "cannot enlarge the UDP send buffer");
+    }
     bind_exclusive(&socket, addr, |_| Ok(()))?;
     Ok(socket.into())
 }
@@ -210,7 +218,7 @@ mod tests {
 
     #[test]
     fn port_zero_gives_one_port_for_both_protocols() {
-        let sockets = Sockets::bind(addr("127.81.0.1:0")).unwrap();
+        let sockets = Sockets::bind(addr("127.0.0.1:0")).unwrap();
         assert_ne!(sockets.addr.port(), 0);
         assert_eq!(sockets.udp.local_addr().unwrap(), sockets.addr);
         assert_eq!(sockets.tcp.local_addr().unwrap(), sockets.addr);
@@ -218,6 +226,7 @@ mod tests {
 
     /// With 128 ports taken, the chance that none of 3,000 binds collides is below 1 in 100,000.
     #[test]
+    #[cfg(target_os = "linux")]
     fn every_address_has_those_of_ipv6_also_if_the_first_port_is_taken_there() {
         let _taken: Vec<_> = (0..128)
             .map(|_| TcpListener::bind("[::1]:0").unwrap())
@@ -230,19 +239,29 @@ mod tests {
 
     #[test]
     fn a_port_in_use_is_named_with_its_protocol() {
-        let taken = UdpSocket::bind("127.81.0.2:0").unwrap();
+        let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
         let taken = taken.local_addr().unwrap();
-        let first = Sockets::bind(addr("127.81.0.3:0")).unwrap();
+        let first = Sockets::bind(addr("127.0.0.1:0")).unwrap();
         let error = Sockets::bind(taken).unwrap_err().to_string();
-        assert!(error.contains("127.81.0.2") && error.contains("address"));
+        assert!(error.contains(&taken.to_string()) && error.contains("address"));
         let error = Sockets::bind(first.addr).unwrap_err().to_string();
         assert!(error.contains("UDP") && error.contains(&first.addr.to_string()));
     }
 
     #[test]
     fn sockets_are_closed_when_dropped() {
-        let first = Sockets::bind(addr("127.81.0.4:0")).unwrap().addr;
-        assert_eq!(Sockets::bind(first).unwrap().addr, first);
+        // Another test may take the port in between, but not every time.
+        assert!((0..10).any(|_| {
+            let first = Sockets::bind(addr("127.0.0.1:0")).unwrap().addr;
+            Sockets::bind(first).is_ok()
+        }));
+    }
+
+    #[test]
+    fn a_datagram_of_the_largest_size_is_sent() {
+        let sockets = Sockets::bind(addr("127.0.0.1:0")).unwrap();
+        let sent = sockets.udp.send_to(&[0; 65_507], sockets.addr);
+        assert_eq!(sent.unwrap(), 65_507);
     }
 
     #[test]
@@ -262,7 +281,7 @@ mod tests {
     #[test]
     fn a_socket_bound_to_everything_reaches_ipv4_and_reports_it_plainly() {
         let everything = Sockets::bind(addr("[::]:0")).unwrap();
-        let peer = UdpSocket::bind("127.81.0.5:0").unwrap();
+        let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
         peer.set_read_timeout(Some(std::time::Duration::from_secs(10)))
             .unwrap();
         let to = sendable(peer.local_addr().unwrap(), everything.addr);

@@ -172,13 +172,19 @@ impl adapter::Timer for Timer {
     }
 }
 
+/// `start` binds real sockets, which stay unused. Only 127.0.0.1 exists on every system.
+fn options(n: u8, own: SocketAddr) -> Options {
+    let options = Options::new(format!("web-{n}")).bind("127.0.0.1:0");
+    options.advertise(own.to_string())
+}
+
 #[tokio::test(start_paused = true)]
 async fn nodes_join_and_detect_failures_without_a_socket() {
     let (datagrams, streams) = (Ports::default(), Ports::default());
     let mut nodes: Vec<Handle> = Vec::new();
     for n in 1..=5 {
         let own: SocketAddr = format!("127.88.0.{n}:7946").parse().unwrap();
-        let options = Options::new(format!("web-{n}")).bind(own.to_string());
+        let options = options(n, own);
         let network = Memory {
             own,
             datagrams: Arc::clone(&datagrams),
@@ -189,7 +195,7 @@ async fn nodes_join_and_detect_failures_without_a_socket() {
         if let Some(first) = nodes.first() {
             started
                 .handle
-                .join_addrs(&[first.bind_addr()])
+                .join_addrs(&[first.advertise_addr()])
                 .await
                 .unwrap();
         }
@@ -199,8 +205,8 @@ async fn nodes_join_and_detect_failures_without_a_socket() {
     assert_eq!(nodes[4].stats().await.unwrap().alive, 5);
 
     // Disconnect the node.
-    datagrams.lock().unwrap().remove(&nodes[0].bind_addr());
-    streams.lock().unwrap().remove(&nodes[0].bind_addr());
+    datagrams.lock().unwrap().remove(&nodes[0].advertise_addr());
+    streams.lock().unwrap().remove(&nodes[0].advertise_addr());
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(nodes[4].stats().await.unwrap().alive, 4);
 }
@@ -224,7 +230,7 @@ async fn islands_merge(subnet: u8, early: fn(u8) -> [u8; 2]) {
             datagrams: Arc::clone(&datagrams),
             streams: Arc::clone(&streams),
         };
-        let options = Options::new(format!("web-{n}")).bind(address(n).to_string());
+        let options = options(n, address(n));
         let started = start(network, options, resolver).await.unwrap();
         let running = tokio::spawn(started.event_loop.run());
         let node = started.handle;

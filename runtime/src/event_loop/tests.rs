@@ -130,7 +130,7 @@ impl Timer for Scripted {
 }
 
 fn started(runtime: &Scripted) -> (Handle, impl Future<Output = ()>) {
-    let options = Options::new("a").bind("127.81.9.1:0").config(Config {
+    let options = Options::new("a").bind("127.0.0.1:0").config(Config {
         leave_propagate_delay: Duration::ZERO,
         ..Config::local()
     });
@@ -180,7 +180,7 @@ fn s_38_datagrams_that_the_system_refuses_are_lost_and_the_rest_is_sent() {
     .into();
     let started = start(
         runtime.clone(),
-        Options::new("a").bind("127.81.9.2:0"),
+        Options::new("a").bind("127.0.0.1:0"),
         Resolver::system(),
     );
     let Started { mut event_loop, .. } = block_on(started).unwrap();
