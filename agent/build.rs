@@ -1,10 +1,17 @@
-//! Records the git commit for `serf version`.
+//! Refuses systems that the agent does not support, and records the git commit for `serf version`.
 
 use std::path::Path;
 use std::process::Command;
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
+    // Unlike `compile_error!`, this keeps the compiler from listing every missing import as well.
+    if std::env::var_os("CARGO_CFG_UNIX").is_none() {
+        println!(
+            "cargo::error=the agent needs a Unix system. On Windows, run it under WSL, or embed a \
+             node with serf-tokio or serf-smol"
+        );
+    }
     let commit = commit().unwrap_or_else(|| "unknown".to_owned());
     println!("cargo::rustc-env=SERF_COMMIT={commit}");
 }
