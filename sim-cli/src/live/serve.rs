@@ -16,15 +16,15 @@ use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 use tokio::task::{LocalSet, spawn_local};
 
-use super::{Command, Session};
+use super::session::{Command, Session};
 use crate::BadInput;
 
 /// The maximum request body, enough to list every node.
 const MAX_BODY: usize = 65_536;
 
-const PAGE: &str = include_str!("page.html");
-const STYLE: &str = include_str!("page.css");
-const SCRIPT: &str = include_str!("page.js");
+const HTML: &str = "text/html; charset=utf-8";
+const CSS: &str = "text/css; charset=utf-8";
+const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Serves the page until the process exits.
 pub(super) fn serve(port: u16, session: Session) -> Result<(), BadInput> {
@@ -79,8 +79,12 @@ async fn answer(
     let kind = request.headers().get(CONTENT_TYPE);
     // A cross-origin request with this content type needs a preflight, which prevents CSRF.
     let asked = kind.is_some_and(|kind| kind == "application/json");
+    if request.method() == Method::GET
+        && let Some((kind, text)) = file(request.uri().path())
+    {
+        return respond(StatusCode::OK, kind, text.to_owned());
+    }
     match (request.method(), request.uri().path()) {
-        (&Method::GET, "/") => respond(StatusCode::OK, "text/html; charset=utf-8", page()),
         (&Method::POST, "/wish") if asked => {
             let body = Limited::new(request.into_body(), MAX_BODY).collect().await;
             let body = body.map(|body| body.to_bytes()).unwrap_or_default();
@@ -103,9 +107,20 @@ async fn answer(
     }
 }
 
-fn page() -> String {
-    PAGE.replace("/* style */", &format!("{}{STYLE}", crate::page::STYLE))
-        .replace("/* script */", SCRIPT)
+/// Returns the media type and the text of a file of the page.
+fn file(path: &str) -> Option<(&'static str, &'static str)> {
+    Some(match path {
+        "/" => (HTML, include_str!("page/index.html")),
+        "/style.css" => (CSS, crate::page::STYLE),
+        "/page.css" => (CSS, include_str!("page/page.css")),
+        "/backend.js" => (SCRIPT, include_str!("page/backend.js")),
+        "/charts.js" => (SCRIPT, include_str!("page/charts.js")),
+        "/field.js" => (SCRIPT, include_str!("page/field.js")),
+        "/main.js" => (SCRIPT, include_str!("page/main.js")),
+        "/panel.js" => (SCRIPT, include_str!("page/panel.js")),
+        "/timeline.js" => (SCRIPT, include_str!("page/timeline.js")),
+        _ => return None,
+    })
 }
 
 fn respond(status: StatusCode, kind: &'static str, body: String) -> Response<Full<Bytes>> {
