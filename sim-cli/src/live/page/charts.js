@@ -5,7 +5,7 @@ const $ = id => document.getElementById(id);
 // The size of a chart's plot.
 const WIDTH = 300, BOTTOM = 50, HEIGHT = 44;
 
-const duration = seconds => seconds < 1 ? `${(seconds * 1000).toFixed(seconds < 0.01 ? 1 : 0)} ms` : `${seconds.toFixed(2)} s`;
+const duration = seconds => seconds < 1 ? `${(seconds * 1000).toFixed(seconds < 0.01 ? 1 : 0)}\u00a0ms` : `${seconds.toFixed(2)}\u00a0s`;
 const whole = number => Math.round(number).toLocaleString('en');
 
 // Replaces the items of a list. Each has a time or a duration, and a text.

@@ -31,6 +31,10 @@ function arrange(count) {
     return { x: box.width / 2 + far * Math.cos(turn), y: box.height / 2 + far * Math.sin(turn) };
   });
   places.sort((one, other) => one.x - other.x);
+  // Updates often pass between consecutive nodes, which look best along a ray.
+  const angle = ({ x, y }) => Math.atan2(y - box.height / 2, Math.abs(x - box.width / 2));
+  const halves = [places.splice(0, Math.floor(count / 2)), places];
+  places = halves.flatMap(half => half.sort((one, other) => angle(one) - angle(other)));
   const style = getComputedStyle(document.documentElement);
   for (const name of ['paper', 'ink', 'soft', 'a', 'c', 'd', 'faint', 'wrong', 'rule']) {
     colours[name] = parse(style.getPropertyValue(`--${name}`).trim());

@@ -10,6 +10,9 @@ const $ = id => document.getElementById(id);
 // How far the simulation runs ahead of playback, in real seconds.
 const AHEAD = 0.12;
 
+// After a burst of work has held playback up, it runs at double speed for up to this many real seconds.
+const CATCH_UP = 3;
+
 // Longer addresses are cut, so that the simulator gets to refuse them.
 const MAX_ADDRESS = 30001;
 
@@ -25,6 +28,8 @@ let ownsAddress = true;
 let fetching = false;
 // Milliseconds of playback to fetch per request.
 let stride = 60;
+// The real seconds that playback has lost.
+let behind = 0;
 
 async function request(command) {
   const asked = epoch, reply = await send(command);
@@ -95,7 +100,7 @@ async function fetchAhead() {
   if (!timeline.latest || timeline.latest.at - view.shown > AHEAD * view.speed) return;
   fetching = true;
   const asked = performance.now();
-  await fetchFrame(Math.max(stride * view.speed, 1));
+  await fetchFrame(Math.max((stride + Math.min(behind, 0.25) * 1000) * view.speed, 1));
   // If responses are slower than playback, fetch more per request.
   stride = Math.min(250, Math.max(60, 1.5 * (performance.now() - asked)));
   fetching = false;
@@ -110,6 +115,7 @@ function play(on) {
 function pace(power) {
   $('speed').value = power;
   view.speed = 2 ** power;
+  behind = 0;
 }
 
 // Actions apply at the simulation's current time, even after a rewind.
@@ -212,11 +218,18 @@ function drawControls() {
   $('start').disabled = !nodesIn('dl').length;
 }
 
+function advance(passed) {
+  const due = Math.min(behind + passed, CATCH_UP);
+  const shown = Math.min(view.shown + Math.min(due, 2 * passed) * view.speed, timeline.latest.at);
+  behind = Math.max(0, due - (shown - view.shown) / view.speed);
+  view.shown = shown;
+}
+
 let before = performance.now(), drawn = 0;
 function tick(now) {
   const passed = Math.max(0, Math.min(0.25, (now - before) / 1000));
   before = now;
-  if (playing && timeline.latest) view.shown = Math.min(view.shown + passed * view.speed, timeline.latest.at);
+  if (playing && timeline.latest) advance(passed);
   fetchAhead();
   field.draw(timeline, view, passed);
   $('clock').textContent = view.shown.toFixed(view.speed < 0.2 ? 3 : 2);
