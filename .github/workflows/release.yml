@@ -21,7 +21,7 @@ jobs:
       # The job's container is on an overlay already.
       STORAGE_DRIVER: vfs
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v6
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: Check that the tag is the version
         if: github.ref_type == 'tag'
@@ -33,7 +33,7 @@ jobs:
         run: |
           .ci/installed target/dist/*.deb
           target/python/bin/python3 tests/deployment/image.py target/static/serf
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v7
         with:
           name: dist
           path: target/dist
@@ -45,7 +45,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with:
           name: dist
       - run: sha256sum --check SHA256SUMS
