@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
-use serf_core::{LamportTime, MemberEventKind, Query, UserEvent};
+use serf_core::{LamportTime, MemberEventKind, Name, Query, UserEvent};
 use serf_tokio::Member;
 
 use crate::signing::Signed;
@@ -39,6 +39,23 @@ impl AgentEvent {
         match self {
             Self::Member { .. } | Self::Loss(_) => None,
             Self::User(_, signed) | Self::Query(_, signed) => signed.as_ref(),
+        }
+    }
+
+    /// Returns the name of a user event or query.
+    pub(crate) fn name(&self) -> Option<&str> {
+        match self {
+            Self::User(event, _) => Some(&event.name),
+            Self::Query(query, _) => Some(&query.name),
+            Self::Member { .. } | Self::Loss(_) => None,
+        }
+    }
+
+    /// Returns the member that sent a user event, if that is known.
+    pub(crate) fn sender(&self) -> Option<&Name> {
+        match self {
+            Self::User(event, _) => event.from.as_ref(),
+            _ => None,
         }
     }
 

@@ -69,6 +69,15 @@ fn acts(c: char) -> bool {
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
+/// Removes the brackets around a host that is not an IPv6 address. Manifests write `[$POD_IP]:7946` so
+/// that both families fit.
+pub(crate) fn without_brackets(addr: &str) -> Cow<'_, str> {
+    match addr.strip_prefix('[').and_then(|it| it.split_once(']')) {
+        Some((host, port)) if !host.contains(':') => format!("{host}{port}").into(),
+        _ => addr.into(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,6 +1,6 @@
 //! Parses configured addresses: `host`, `host:port`, `ip`, `[v6]`, `[v6]:port` and bare IPv6.
 
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
 /// A host with an optional port (wire-protocol reference, section 6.14).
@@ -41,15 +41,24 @@ impl Address {
     }
 }
 
+/// Checks the syntax of a seed as [`Handle::join`](crate::Handle::join) takes it, without resolving it.
+///
+/// # Errors
+/// Returns what is wrong with it.
+pub fn check_seed(text: &str) -> Result<(), AddressError> {
+    Address::parse_seed(text).map(drop)
+}
+
 impl FromStr for Address {
     type Err = AddressError;
 
     fn from_str(text: &str) -> Result<Self, AddressError> {
         if let Some(rest) = text.strip_prefix('[') {
             let (host, port) = rest.rsplit_once(']').ok_or(AddressError::OpenBracket)?;
-            let ip = host.parse::<Ipv6Addr>();
-            let host = match ip {
-                Ok(ip) => Host::Ip(ip.into()),
+            let host = match host.parse() {
+                Ok(ip) => Host::Ip(ip),
+                // Manifests write `[$HOST]:7946` so that any kind of host fits.
+                Err(_) if !host.is_empty() && !host.contains(':') => Host::Name(host.to_owned()),
                 // With a zone (`fe80::1%eth0`), only the system's resolver understands it.
                 Err(_) if host.contains(':') && host.contains('%') => Host::Name(host.to_owned()),
                 Err(_) => return Err(AddressError::NotV6),
@@ -171,7 +180,7 @@ mod tests {
             ("/10.0.0.1", AddressError::EmptyNodeName),
             ("[::1", AddressError::OpenBracket),
             ("[::1]7946", AddressError::AfterBracket),
-            ("[10.0.0.1]:80", AddressError::NotV6),
+            ("[10.0.0.1:80]", AddressError::NotV6),
             ("[]:80", AddressError::NotV6),
             ("host:", port("")),
             ("host:http", port("http")),

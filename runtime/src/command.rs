@@ -55,6 +55,7 @@ pub(crate) enum Kind {
     RemoveState(String, Reply<Result<bool, CallError>>),
 
     States(Reply<States>),
+    SaveState(Reply<Option<crate::files::Store>>),
     /// Takes this peer's latest reason for refusing a stream.
     Refusal(SocketAddr, Reply<Option<String>>),
     /// Why this node's admission rule refused the seed at this address, if it did.

@@ -291,6 +291,34 @@ impl Handle {
             .await
     }
 
+    /// Returns whether a member that this node does not know has left, or was forced to leave, within the
+    /// last five minutes.
+    ///
+    /// # Errors
+    /// Fails if the node has stopped.
+    pub async fn has_pending_leave(&self, member: &str) -> Result<bool, Stopped> {
+        let member = member.to_owned();
+        self.with_node(move |node, _| node.has_pending_leave(&member))
+            .await
+    }
+
+    /// Returns the node's current keys, or `None` if it does not encrypt.
+    ///
+    /// # Errors
+    /// Fails if the node has stopped.
+    pub async fn keyring(&self) -> Result<Option<crate::Keyring>, Stopped> {
+        self.with_node(|node, _| node.keyring().cloned()).await
+    }
+
+    /// Writes the key-value state to the node's store now, instead of within a second. Returns that store,
+    /// whose [`flush`](crate::files::Store::flush) waits for the disk, or `None` without a snapshot.
+    ///
+    /// # Errors
+    /// Fails if the node has stopped.
+    pub async fn save_state(&self) -> Result<Option<crate::files::Store>, Stopped> {
+        self.invoke(Kind::SaveState).await
+    }
+
     /// Replaces all of the node's tags and broadcasts the change.
     ///
     /// Returns once this node has [finished its part](serf_core::Outcome::Spread) of the broadcast.

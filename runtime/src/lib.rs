@@ -66,7 +66,7 @@ mod threads;
 mod view;
 mod watch;
 
-pub use address::AddressError;
+pub use address::{AddressError, check_seed};
 pub use admission::Admission;
 pub use end::EndError;
 pub use error::{

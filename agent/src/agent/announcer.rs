@@ -104,6 +104,16 @@ impl Announcer {
         self.services.probe_metrics()
     }
 
+    /// Returns the operator's current tags.
+    pub(crate) async fn own_tags(&self) -> Tags {
+        self.tags.lock().await.current.clone()
+    }
+
+    /// Returns the drains and registrations that no file holds.
+    pub(crate) fn unsaved_services(&self) -> Tags {
+        self.services.unsaved()
+    }
+
     /// Returns the tags that the node would have with these tags of the operator.
     pub(crate) fn with_services(&self, tags: &Tags) -> Tags {
         self.announcement(tags).tags

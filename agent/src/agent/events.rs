@@ -82,6 +82,10 @@ impl Follower<'_> {
         let Some((event, signed)) = self.agent.verify(event).await else {
             return Vec::new();
         };
+        // Without its address, a node receives no datagrams. No firewall is to blame.
+        if matches!(event, Event::DatagramsLost { .. }) && self.agent.address.lost().is_some() {
+            return Vec::new();
+        }
         log(&event);
         self.agent.note(&event);
         count(self.agent, &event);

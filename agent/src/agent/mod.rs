@@ -1,6 +1,7 @@
 //! The state that the parts of a running agent share.
 
 pub(crate) mod accepted;
+pub(crate) mod address;
 pub(crate) mod announcer;
 pub(crate) mod applied;
 pub(crate) mod dissemination;
@@ -9,6 +10,7 @@ pub(crate) mod health;
 pub(crate) mod join;
 pub(crate) mod key_age;
 mod lossy;
+mod newest;
 pub(crate) mod pings;
 mod pipeline;
 mod readiness;
@@ -58,7 +60,7 @@ pub(crate) struct Agent {
     pub(crate) events: broadcast::Sender<Arc<AgentEvent>>,
     pub(crate) handlers: Arc<Handlers>,
     pub(crate) bans: Arc<Bans>,
-    pub(crate) verifier: Verifier,
+    pub(crate) verifier: Arc<Verifier>,
     /// User events that passed the verifier, before coalescing.
     accepted: broadcast::Sender<UserEvent>,
     /// Token that RPC clients must show; empty for none.
@@ -70,6 +72,7 @@ pub(crate) struct Agent {
     /// Beside the snapshot, or else beside the services file.
     pub(crate) store: Option<Store>,
     signs: Signs,
+    address: address::OwnAddress,
     key_age: KeyAge,
     pub(crate) rotation: rotation::Rotation,
     started: SystemTime,
@@ -94,12 +97,13 @@ impl Agent {
         let node_store = store.clone().filter(|_| has_snapshot);
         Self {
             losses: lossy::LossMonitor::new(handle.name().clone(), &settings.protocol),
+            address: address::OwnAddress::new(&handle),
             bans: Bans::new(handle.clone(), node_store.clone()),
             handle,
             log,
             events: broadcast::Sender::new(EVENTS_KEPT),
             handlers: Arc::new(handlers.with_store(node_store.clone())),
-            verifier: Verifier::new(node_store),
+            verifier: Arc::new(Verifier::new(node_store)),
             accepted: broadcast::Sender::new(EVENTS_KEPT),
             rpc_auth: settings.rpc_auth.clone(),
             stories: Arc::default(),
@@ -184,7 +188,11 @@ impl Agent {
     pub(crate) fn health(&self, stats: &Stats) -> Health {
         let leaving = self.leaving.load(Ordering::Relaxed);
         let doubt = self.catalogue.current().and_then(|it| it.trust.reason());
-        let mut health = self.signs.judge(stats, leaving).with(doubt);
+        let mut health = self
+            .signs
+            .judge(stats, leaving)
+            .with(doubt)
+            .with(self.address.lost());
         for (command, handler) in self.handlers.stats() {
             health = health.with_handler(&command, &handler);
         }

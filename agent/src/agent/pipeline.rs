@@ -1,24 +1,21 @@
 //! Coalesces events, and saves those that wait so that a crash loses none.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use serf_core::coalesce::{MemberBurst, MemberCoalescer, Periods, UserCoalescer};
-use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, UserEvent};
+use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Name, UserEvent};
 use serf_tokio::files::Batch;
 
+use super::newest::NewestEvents;
 use crate::event::{AgentEvent, Loss};
 use crate::handler::Handlers;
 use crate::signing::Signed;
 
 /// The events in the coalescers, in order of arrival.
 const TABLE: &str = "coalescing";
-
-/// The last coalesced event of each name that went to a handler, without its payload. The key is a
-/// 16-bit hash of the name, which bounds the table.
-const NEWEST: &str = "newest-events";
 
 const PERIODS: Periods = Periods {
     coalesce: Duration::from_secs(3),
@@ -27,7 +24,10 @@ const PERIODS: Periods = Periods {
 
 pub(super) struct Pipeline {
     members: MemberCoalescer,
+    /// The address of each failure or leave in `members`.
+    departures: BTreeMap<Name, SocketAddr>,
     users: UserCoalescer,
+    newest: NewestEvents,
     /// The signers of the events in `users`.
     signers: BTreeMap<UserEvent, Signed>,
     handlers: Arc<Handlers>,
@@ -44,6 +44,8 @@ impl Pipeline {
         Self {
             members: MemberCoalescer::new(PERIODS),
             users: UserCoalescer::new(PERIODS),
+            departures: BTreeMap::new(),
+            newest: NewestEvents::default(),
             signers: BTreeMap::new(),
             handlers,
             batch: Batch::new(),
@@ -59,12 +61,8 @@ impl Pipeline {
         let Some(store) = self.handlers.store().cloned() else {
             return Vec::new();
         };
-        for (key, bytes) in store.load(NEWEST) {
-            match serde_json::from_slice(&bytes) {
-                Ok(event) if !store.status().outdated => self.users.remember(&event),
-                _ => self.batch.delete(NEWEST, key),
-            }
-        }
+        self.newest
+            .restore(&store, &mut self.users, &mut self.batch);
         let saved = store.load(TABLE);
         saved
             .keys()
@@ -151,11 +149,17 @@ impl Pipeline {
     fn push_member(&mut self, event: MemberEvent, now: Instant) -> Vec<AgentEvent> {
         // The reap that follows a ban must not supersede its leave, which handlers rely on.
         let follows_ban = event.cause == Cause::Banned && event.kind == MemberEventKind::Reap;
-        let mut ready = if follows_ban {
+        // Nor may a return at another address, or handlers would never remove the old one.
+        let (name, addr) = (event.member.name(), event.member.addr());
+        let has_moved = self.departures.remove(name).is_some_and(|old| old != addr);
+        let mut ready = if follows_ban || has_moved {
             self.drain_members()
         } else {
             Vec::new()
         };
+        if matches!(event.kind, MemberEventKind::Failed | MemberEventKind::Leave) {
+            self.departures.insert(name.clone(), addr);
+        }
         let alone = AgentEvent::Member {
             kind: event.kind,
             members: vec![event.member.clone()],
@@ -194,16 +198,13 @@ impl Pipeline {
             && self.handlers.store().is_some()
             && self.handlers.wants(released)
         {
-            let mut event = event.clone();
-            event.payload = Arc::default();
-            let key = BuildHasherDefault::<DefaultHasher>::default().hash_one(&event.name) as u16;
-            let json = serde_json::to_vec(&event).expect("an event has a JSON form");
-            self.batch.put(NEWEST, key.to_be_bytes(), json);
+            self.newest.save(event, &mut self.batch);
         }
     }
 
     fn release_members(&mut self, bursts: Vec<MemberBurst>) -> Vec<AgentEvent> {
         if self.members.deadline().is_none() {
+            self.departures.clear();
             delete(&mut self.member_keys, &mut self.batch);
         }
         let merge = |burst: MemberBurst| AgentEvent::Member {

@@ -16,7 +16,7 @@ use serf_tokio::{CallError, Handle, States, Stopped};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use crate::store::flush_unless_failing;
+use crate::store;
 use list::BanList;
 
 pub(crate) const STATE_KEY: &str = "_serf/bans";
@@ -77,7 +77,19 @@ impl Bans {
         if self.store.is_some() && self.started.elapsed() < CATCH_UP {
             sleep_until(self.started + CATCH_UP).await;
         }
-        self.list.lock().await.is_banned(sender)
+        self.is_banned(sender).await
+    }
+
+    /// Returns whether another member of this name is banned.
+    pub(crate) async fn is_banned(&self, name: &Name) -> bool {
+        name != self.node.name() && self.list.lock().await.is_banned(name)
+    }
+
+    /// Merges the published lists now, without waiting for the next scan.
+    pub(crate) async fn refresh(&self) {
+        if let Ok(states) = self.node.states().await {
+            self.merge_published(&states).await;
+        }
     }
 
     /// Returns the banned names, each with the time of its ban in milliseconds since 1970.
@@ -88,7 +100,7 @@ impl Bans {
             .collect()
     }
 
-    /// Bans all of `names`, or lifts their bans. On an error nothing changes.
+    /// Bans all of `names`, or lifts their bans. On an error nothing changes, unless it is the store's.
     pub(crate) async fn change(&self, names: &[String], lift: bool) -> Result<(), String> {
         let mut list = self.list.lock().await;
         let mut changed = list.clone();
@@ -104,7 +116,11 @@ impl Bans {
         let published = self.node.set_state(STATE_KEY, changed.to_json()).await;
         published.map_err(|error| format!("cannot publish the ban list: {error}"))?;
         self.adopt(&mut list, changed).await;
-        Ok(())
+        drop(list);
+        match &self.store {
+            Some(store) => store::confirm(store).await,
+            None => Ok(()),
+        }
     }
 
     /// Logs, stores and enforces a new list.
@@ -128,7 +144,6 @@ impl Bans {
             let mut batch = Batch::new();
             batch.update(TABLE, &mut before.to_entries(), list.to_entries());
             store.write(batch);
-            flush_unless_failing(store).await;
         }
     }
 

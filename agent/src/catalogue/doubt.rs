@@ -51,6 +51,8 @@ pub(crate) struct Policy {
     pub(crate) limit: Duration,
     /// Whether this node has members to join.
     pub(crate) expects_peers: bool,
+    /// Whether it has restored members from its snapshot.
+    pub(crate) restored_peers: bool,
 }
 
 /// The result of a TCP connection attempt.
@@ -73,7 +75,7 @@ pub(super) struct Missing {
     kept: Option<BTreeSet<String>>,
     /// It was alive when this node stopped.
     #[serde(default)]
-    remembered: bool,
+    pub(super) remembered: bool,
 }
 
 impl Missing {

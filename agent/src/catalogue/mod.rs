@@ -2,11 +2,12 @@
 //!
 //! - `instance`, `snapshot`, `events`: the data
 //! - `doubt`, `damping`: pure rules that decide what is listed
-//! - `update`: the task that applies them; `inbox`: its input; `saved`: what outlasts a restart
+//! - `update`: the task that applies them; `inbox`: its input; `saved`, `failures`: what outlasts a restart
 
 mod damping;
 mod doubt;
 mod events;
+mod failures;
 mod inbox;
 mod instance;
 mod saved;

@@ -107,6 +107,16 @@ impl Host {
         }
     }
 
+    /// Returns the member as the node would list it after its failure.
+    pub(super) fn failed(&self) -> Self {
+        Self {
+            status: Status::Failed,
+            present: false,
+            suspected: false,
+            ..self.clone()
+        }
+    }
+
     /// Returns a copy that is not listed, and whose instances have failed.
     pub(super) fn absent(&self) -> Self {
         let failed = |it: &Arc<Instance>| Arc::new(it.with_state(State::Failed, ""));

@@ -17,6 +17,7 @@ const POLICY: Policy = Policy {
     timeout: Duration::from_secs(200),
     limit: Duration::from_secs(500),
     expects_peers: true,
+    restored_peers: true,
 };
 
 /// Node 0 is a load balancer. Node `n` offers `web` on port `n`.

@@ -19,7 +19,8 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::damping::damp;
-use super::doubt::{Dialled, Doubt, Policy};
+use super::doubt::{Dialled, Doubt, Missing, Policy};
+use super::failures::{Circumstances, Failures};
 use super::inbox::Inbox;
 use super::saved::SavedMembers;
 use super::snapshot::{Directory, Host, Snapshot, Trust};
@@ -33,6 +34,9 @@ const MAX_REST: Duration = Duration::from_secs(1);
 
 /// How often to rebuild while something may end without an event: a suspicion, doubt or flapping.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often to ask whether a failed member that the node does not know was forced to leave.
+const UNLISTED_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 const DIAL_INTERVAL: Duration = Duration::from_secs(2);
 /// Long enough for one lost SYN.
@@ -52,10 +56,9 @@ pub(super) async fn run(
     sender: watch::Sender<Arc<Snapshot>>,
 ) -> Option<()> {
     let states = handle.states().await.ok()?;
-    let saved = spawn_blocking(move || store.map(SavedMembers::load))
-        .await
-        .ok()?;
-    let mut builder = Builder::new(handle.name(), policy, saved, &inbox);
+    let (local, for_builder) = (handle.name().clone(), Arc::clone(&inbox));
+    let load = move || Builder::new(&local, policy, store, &for_builder);
+    let mut builder = spawn_blocking(load).await.ok()?;
     let mut dials = JoinSet::new();
     let (mut next_dial, mut next_poll) = (Instant::now(), None);
     let mut due = true;
@@ -66,14 +69,21 @@ pub(super) async fn run(
         if take(&mut due) {
             // Read first, so that the members and states are at least as recent.
             builder.doubt.caught_up = catch_up.phase() == Phase::CaughtUp;
+            let mut removed = BTreeSet::new();
+            let unlisted: Vec<_> = builder.failures.unlisted().cloned().collect();
+            for name in unlisted {
+                if handle.has_pending_leave(&name).await.ok()? {
+                    removed.insert(name);
+                }
+            }
             let members = handle.members().await.ok()?;
             builder.snapshot.states = states.snapshot();
             let inbox = Arc::clone(&inbox);
             // The work is linear in the cluster, and this thread answers probes.
-            builder = spawn_blocking(move || builder.rebuild(members, &inbox))
+            builder = spawn_blocking(move || builder.rebuild(members, removed, &inbox))
                 .await
                 .ok()?;
-            next_poll = builder.needs_polling().then(|| began + POLL_INTERVAL);
+            next_poll = builder.poll_interval().map(|interval| began + interval);
         }
         builder.snapshot.events = Arc::clone(&inbox.lock().events.by_name);
         publish(&sender, &builder.snapshot);
@@ -132,17 +142,28 @@ struct Builder {
     parsed: HashMap<Name, Parsed>,
     doubt: Doubt,
     saved: Option<SavedMembers>,
+    failures: Failures,
+    policy: Policy,
 }
 
 impl Builder {
-    fn new(local: &Name, policy: Policy, saved: Option<SavedMembers>, inbox: &Inbox) -> Self {
+    /// Reads the store, which blocks.
+    fn new(local: &Name, policy: Policy, store: Option<Store>, inbox: &Inbox) -> Self {
+        let saved = store.clone().map(SavedMembers::load);
         let resumed = saved
             .iter()
             .filter(|_| inbox.started.elapsed() < RESUME_WITHIN);
-        let members = resumed
+        let members: Vec<Missing> = resumed
             .flat_map(|it| it.members.values().cloned())
             .collect();
+        let last_alive = members
+            .iter()
+            .filter(|it| it.remembered)
+            .map(|it| Arc::clone(&it.host));
+        let failures = store.map(|store| Failures::load(store, !policy.restored_peers, last_alive));
         Self {
+            failures: failures.unwrap_or_default(),
+            policy,
             snapshot: Snapshot {
                 local: local.to_string(),
                 ..Snapshot::default()
@@ -153,17 +174,31 @@ impl Builder {
         }
     }
 
-    fn needs_polling(&self) -> bool {
+    /// Returns when to rebuild without an event.
+    fn poll_interval(&self) -> Option<Duration> {
         let mut hosts = self.snapshot.directory.hosts.iter();
-        self.doubt.is_active()
-            || self.doubt.is_waiting()
-            || hosts.any(|host| host.suspected || host.flapping)
+        let is_unsettled = hosts.any(|host| host.suspected || host.flapping);
+        if self.doubt.is_active() || self.doubt.is_waiting() || is_unsettled {
+            return Some(POLL_INTERVAL);
+        }
+        self.failures
+            .unlisted()
+            .next()
+            .map(|_| UNLISTED_POLL_INTERVAL)
     }
 
-    fn rebuild(mut self, members: Vec<Member>, inbox: &Inbox) -> Self {
+    /// `removed` are the unlisted failures that were forced to leave.
+    fn rebuild(mut self, members: Vec<Member>, removed: BTreeSet<String>, inbox: &Inbox) -> Self {
         let (now, score) = (inbox.now(), inbox.lock().health_score);
         let flapping = inbox.lock().flaps.flapping(now);
-        let announced = self.parse(members);
+        let mut announced = self.parse(members);
+        let circumstances = Circumstances {
+            now,
+            limit: self.policy.limit,
+            caught_up: self.doubt.caught_up,
+            removed,
+        };
+        self.failures.complete(&mut announced, &circumstances);
         let (mut hosts, trust) = self.doubt.observe(&announced, score, now);
         damp(&mut hosts, &flapping);
         hosts.sort_by(|a, b| a.name.cmp(&b.name));

@@ -198,7 +198,7 @@ impl Run for Agent {
             flags,
         };
         if self.check_config {
-            let checked = source.check().map_err(Failure::Message)?;
+            let checked = source.check().await.map_err(Failure::Message)?;
             for warning in checked.warnings {
                 complain(warning);
             }

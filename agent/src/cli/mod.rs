@@ -17,6 +17,7 @@ mod members;
 mod monitor;
 mod output;
 mod query;
+mod queue;
 mod reachability;
 mod reload;
 mod remote;
@@ -68,6 +69,7 @@ const COMMANDS: &[Entry] = &[
     Entry::of::<members::Members>("members", "Lists the members of the cluster"),
     Entry::of::<monitor::Monitor>("monitor", "Streams the log and events of a running agent"),
     Entry::of::<query::Query>("query", "Sends a query and prints the responses"),
+    Entry::of::<queue::Queue>("queue", "Lists or purges the events that wait for handlers"),
     Entry::of::<reachability::Reachability>(
         "reachability",
         "Tests whether all live members are reachable",

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::rpc::client::ClientOptions;
-use crate::rpc::protocol::error;
+use crate::rpc::protocol::{Stats, error};
 use crate::rpc::{Client, ClientError};
 
 use super::command::Failure;
+use super::output::complain;
 
 /// The agent's address if it is nowhere else.
 const ADDRESS: &str = "127.0.0.1:7373";
@@ -72,6 +73,21 @@ pub(crate) fn failed_unless_known(what: &'static str) -> impl Fn(ClientError) ->
             Failure::Message(format!("{what}: {reason}"))
         }
         failure => failed(what)(failure),
+    }
+}
+
+/// Returns why the agent's answers may be incomplete, if it has not caught up with its cluster.
+pub(crate) fn lag(stats: &Stats) -> Option<&'static str> {
+    stats.get("agent")?.get("phase")?;
+    Some("this agent has not joined its cluster yet")
+}
+
+/// Warns if the agent has not caught up with its cluster.
+pub(crate) async fn warn_of_lag(client: &Client) {
+    if let Some(lag) = client.stats().await.ok().as_ref().and_then(lag) {
+        complain(format_args!(
+            "Warning: {lag}, so the answer may be incomplete"
+        ));
     }
 }
 

@@ -34,6 +34,7 @@ impl Run for Render {
         let client = self.remote.connect().await?;
         let rendered = client.render(file, &template).await;
         let text = rendered.map_err(failed_unless_known("Error rendering"))?;
+        super::remote::warn_of_lag(&client).await;
         say_document(&text);
         Ok(ExitCode::SUCCESS)
     }

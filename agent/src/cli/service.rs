@@ -233,6 +233,9 @@ impl Service {
         };
         let mut instances = instances.map_err(failed("Error retrieving members"))?;
         instances.retain(|it| self.name.is_empty() || self.name.contains(&it.service));
+        if instances.is_empty() {
+            super::remote::warn_of_lag(client).await;
+        }
         instances.sort_by(|a, b| (&a.service, &a.node).cmp(&(&b.service, &b.node)));
         let row = |it: ServiceInstance| {
             let mut row = vec![it.service, it.address, it.state, it.node];

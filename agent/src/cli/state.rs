@@ -9,7 +9,8 @@ use serde::Serialize;
 
 use super::command::{Failure, Run};
 use super::output::{Format, complain_lines, say, say_bytes, say_json};
-use super::remote::{Remote, failed_unless_known};
+use super::remote::{Remote, failed_unless_known, lag, warn_of_lag};
+use crate::rpc::Client;
 use crate::rpc::codec::Decode;
 use crate::rpc::protocol::{StateEntry, StateRequest};
 use crate::text;
@@ -178,12 +179,17 @@ impl State {
             }
             return Err(Failure::Message("The agent has exited".to_owned()));
         }
-        let entries = if self.cluster || self.export {
+        let entries = if self.export {
+            Ok(export(&client, &request).await?)
+        } else if self.cluster {
             client.cluster_state(&request).await
         } else {
             client.state(&request).await
         };
         let entries = entries.map_err(failed)?;
+        if entries.is_empty() && !self.export {
+            warn_of_lag(&client).await;
+        }
         if let Some(key) = &self.get {
             let value = entries.into_iter().find_map(|entry| entry.value);
             let Some(value) = value else {
@@ -210,4 +216,26 @@ impl State {
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Returns the cluster's keys, unless the agent may lack them. An export often replaces a backup.
+async fn export(client: &Client, request: &StateRequest) -> Result<Vec<StateEntry>, Failure> {
+    let failed = failed_unless_known("Error reading state");
+    // This request waits for an agent that is catching up, so the statistics are final.
+    client.cluster_state(request).await.map_err(&failed)?;
+    let stats = client.stats().await.map_err(&failed)?;
+    if let Some(lag) = lag(&stats) {
+        Err(format!(
+            "Error: Cannot export: {lag}. `serf state -cluster` lists what it has"
+        ))?;
+    }
+    let entries = client.cluster_state(request).await.map_err(&failed)?;
+    let members = stats.get("serf").and_then(|it| it.get("members"));
+    if entries.is_empty() && members.is_some_and(|count| count == "1") {
+        Err(
+            "Error: Cannot export: this agent has no such keys, and has not joined a cluster"
+                .to_owned(),
+        )?;
+    }
+    Ok(entries)
 }

@@ -4,6 +4,7 @@ use std::io;
 use std::net::IpAddr;
 
 use super::InvalidConfig;
+use crate::text::without_brackets;
 
 /// A network interface and one of its addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,20 +93,40 @@ fn is_link_local(ip: IpAddr) -> bool {
     }
 }
 
-/// The address to bind, with the usual port if it has none. A port alone is that of every address.
+/// Returns the address to bind, with the default port if it has none. A port alone means every address,
+/// and an empty port a free one.
 pub(super) fn to_bind(text: &str) -> Result<String, InvalidConfig> {
-    match text.strip_prefix(':') {
-        Some(port) => with_port("bind", &format!("0.0.0.0:{port}")),
-        None => with_port("bind", text),
-    }
+    let host = if text.starts_with(':') { "0.0.0.0" } else { "" };
+    let port = if text.ends_with(':') { "0" } else { "" };
+    let completed = with_port("bind", &format!("{host}{text}{port}"));
+    completed.map_err(|_| InvalidConfig::Address {
+        what: "bind",
+        text: text.to_owned(),
+    })
 }
 
-/// Adds the usual port to an address that has none.
-pub(super) fn with_port(what: &'static str, text: &str) -> Result<String, InvalidConfig> {
+/// Returns the address to advertise, with the default port if it has none.
+pub(super) fn to_advertise(text: &str) -> Result<String, InvalidConfig> {
+    let addr = with_port("advertise", text)?;
+    let host = addr.rsplit_once(':').map_or("", |(host, _)| host);
+    // The system's resolver would read `7946` as 0.0.31.10, and `010.0.0.1` as 8.0.0.1.
+    let is_numeric = host.chars().all(|c| c.is_ascii_digit() || c == '.');
+    if is_numeric && host.parse::<IpAddr>().is_err() {
+        return Err(InvalidConfig::Address {
+            what: "advertise",
+            text: text.to_owned(),
+        });
+    }
+    Ok(addr)
+}
+
+/// Adds the default port to an address that has none.
+fn with_port(what: &'static str, given: &str) -> Result<String, InvalidConfig> {
     let invalid = || InvalidConfig::Address {
         what,
-        text: text.to_owned(),
+        text: given.to_owned(),
     };
+    let text = &*without_brackets(given);
     let (host, port) = match text.rsplit_once(':') {
         _ if text.ends_with(']') => (text, None),
         Some((host, port)) if host.starts_with('[') == host.ends_with(']') => (host, Some(port)),
@@ -146,7 +167,11 @@ mod tests {
         assert_eq!(bind("1.2.3.4:5").unwrap(), "1.2.3.4:5");
         assert_eq!(bind("[::1]").unwrap(), "[::1]:7946");
         assert_eq!(bind("[::1]:5").unwrap(), "[::1]:5");
-        assert!(bind("::1").is_err());
+        assert_eq!(bind("[1.2.3.4]:5").unwrap(), "1.2.3.4:5");
+        assert_eq!(bind("[web]").unwrap(), "web:7946");
+        assert_eq!(bind("1.2.3.4:").unwrap(), "1.2.3.4:0");
+        assert!(bind("::1").is_err() && bind("::").is_err());
+        assert!(to_advertise("7946").is_err() && to_advertise("010.0.0.1").is_err());
         let error = bind("1.2.3.4:99999").unwrap_err().to_string();
         assert!(error.contains("1.2.3.4:99999"));
     }

@@ -14,7 +14,7 @@ use super::effective::HIDDEN;
 use super::merge::config;
 use super::object::{alone, keys, tidy_within};
 use crate::duration::GoDuration;
-use crate::handler::Patience;
+use crate::handler::Timeouts;
 use crate::service::Definition;
 
 /// From what every IPv4 path can carry to the largest UDP payload.
@@ -22,6 +22,9 @@ const PACKET_SIZES: RangeInclusive<usize> = 508..=65_507;
 
 /// Peers keep a departed member at least this long.
 const MIN_FORGET_AFTER: Duration = Duration::from_secs(10);
+
+/// The longest time by which systemd can be asked to extend a stop is 71 minutes.
+const MAX_STOP_TIMEOUT: Duration = Duration::from_secs(3600);
 
 config! {
     /// The keys of one source. Empty and zero values count as not set.
@@ -39,6 +42,7 @@ config! {
         forget_after: GoDuration,
         handler_wait: GoDuration,
         handler_timeout: GoDuration,
+        handler_stop_timeout: Option<GoDuration>,
         packet_size: Option<usize>,
         allowed_signers: String,
         require_signature: Vec<String>,
@@ -79,6 +83,7 @@ impl Extensions {
             doubt_timeout: seconds(15 * 60),
             dns_domain: "serf".to_owned(),
             handler_wait: seconds(10),
+            handler_stop_timeout: Some(seconds(10)),
             packet_size: Some(serf_core::Config::lan().packet_budget),
             signature_max_age: seconds(300),
             state_size_limit: 65_536,
@@ -125,10 +130,15 @@ impl Extensions {
         )))
     }
 
-    pub(crate) fn patience(&self) -> Patience {
-        Patience {
+    pub(crate) fn timeouts(&self) -> Timeouts {
+        Timeouts {
             wait: self.handler_wait.0,
             limit: Some(self.handler_timeout.0).filter(|limit| !limit.is_zero()),
+            stop: self
+                .handler_stop_timeout
+                .unwrap_or_default()
+                .0
+                .min(MAX_STOP_TIMEOUT),
         }
     }
 }

@@ -8,7 +8,7 @@ use serf_core::wire::label::Label;
 use serf_core::{Config, Tags, Versions, Wires};
 use serf_tokio::JournalLimits;
 
-use super::address::{Interface, on_interface, to_bind, with_port};
+use super::address::{Interface, on_interface, to_advertise, to_bind};
 use super::{InvalidConfig, RawConfig, Runtime};
 use crate::duration::GoDuration;
 use crate::handler::EventScript;
@@ -211,7 +211,7 @@ impl Settings {
             event_handlers.extend(EventScript::parse(handler)?);
         }
         let advertise = given(raw.advertise)
-            .map(|text| with_port("advertise", &text))
+            .map(|text| to_advertise(&text))
             .transpose()?;
         let facility = || {
             let facility = raw.syslog_facility.parse::<Facility>();

@@ -14,14 +14,16 @@ pub(super) fn start(
     discovery: &Discovery,
     store: Option<Store>,
 ) -> Catalogue {
+    let restored_peers = snapshot_has_peers(settings);
     let policy = Policy {
+        restored_peers,
         below: discovery.doubt_below,
         timeout: discovery.doubt_timeout,
         limit: settings.protocol.reconnect_timeout,
         expects_peers: !settings.start_join.is_empty()
             || !settings.retry_join.addrs.is_empty()
             || settings.discover.is_some()
-            || snapshot_has_peers(settings),
+            || restored_peers,
     };
     let catch_up = CatchUp::start(handle.clone(), &settings.protocol, policy.expects_peers);
     let catalogue = Catalogue::new(handle, policy, catch_up, store);

@@ -59,20 +59,14 @@ pub(super) fn shown_addr(configured: &str, bound: Option<SocketAddr>) -> String 
     }
 }
 
-/// `:7373` means every address of the machine.
-pub(super) fn listen_addr(text: &str) -> String {
-    match text.strip_prefix(':') {
-        Some(port) => format!("0.0.0.0:{port}"),
-        None => text.to_owned(),
-    }
-}
-
 /// Where a program on this machine reaches a listener: one at every address has also the loopback
 /// one, and a socket of the file system its path.
 pub(super) fn local_addr(shown: &str, bound: Option<SocketAddr>) -> String {
     match bound {
         Some(addr) if !addr.ip().is_unspecified() => addr.to_string(),
-        Some(addr) if addr.is_ipv4() => format!("127.0.0.1:{}", addr.port()),
+        Some(addr) if addr.is_ipv4() || shown.starts_with(':') => {
+            format!("127.0.0.1:{}", addr.port())
+        }
         Some(addr) => format!("[::1]:{}", addr.port()),
         None => shown.to_owned(),
     }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use tokio::net::TcpListener;
 
-use super::console::{listen_addr, shown_addr};
+use super::addresses;
+use super::console::shown_addr;
 use crate::agent::Agent;
 use crate::agent::verified::EventSender;
 use crate::config::Discovery;
@@ -17,7 +18,7 @@ pub(super) async fn start(
     discovery: &Discovery,
     demo: Option<Arc<Demo>>,
 ) -> Result<(), String> {
-    let listener = TcpListener::bind(listen_addr(addr)).await;
+    let listener = async { TcpListener::bind(addresses::listener(addr).await?).await }.await;
     let listener = listener
         .map_err(|error| format!("Error starting HTTP listener: listen tcp {addr}: {error}"))?;
     let shown = shown_addr(addr, listener.local_addr().ok());

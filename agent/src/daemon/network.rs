@@ -1,8 +1,6 @@
-//! The address that others are told: a machine may get it later than its agent, or get another one.
+//! The host's address, which it may get after its agent has started, or replace later.
 
 use std::net::{IpAddr, SocketAddr};
-use std::os::unix::process::CommandExt as _;
-use std::process::Command;
 use std::time::Duration;
 
 use serf_core::{Member, Status};
@@ -11,22 +9,22 @@ use serf_tokio::Handle;
 use super::console::Console;
 use crate::config::{Settings, interfaces};
 
-/// How long to wait for an address, as long as networks usually take.
+/// How long a start waits for an address.
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// How often to look for it.
+/// How often to look for the first address.
 const STEP: Duration = Duration::from_millis(250);
 
-/// How often to look whether it is still there.
-const REGULARLY: Duration = Duration::from_secs(10);
+/// How often to check that the address is still there.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How many members an agent that starts again tries to join.
-const COMPANY: usize = 3;
+/// How many members a restarting agent tries to join.
+const SEEDS: usize = 3;
 
-/// Waits until this machine has an address at which others reach it, if the agent has to announce one
-/// and is about to join others. A node announces the one that it starts with for as long as it runs.
+/// Waits until the host has a routable address, if the agent must choose one and has remote seeds.
 pub(super) async fn address(settings: &Settings, console: Console) {
-    if !announces_any(settings) || !joins_others(settings) || has_address() {
+    let chooses_any = chooses_address(settings) && settings.interface.is_none();
+    if !chooses_any || !joins_others(settings) || has_address() {
         return;
     }
     console.status("Waiting for the network: this host has no routable address");
@@ -40,21 +38,20 @@ pub(super) async fn address(settings: &Settings, console: Console) {
     }
 }
 
-/// Waits until the node, which has `chosen` its address by itself, had better announce another one.
-pub(super) async fn other_address(chosen: bool, node: Handle) {
-    let announced = node.advertise_addr().ip();
-    if !chosen {
-        return std::future::pending().await;
-    }
-    match announced.is_loopback() {
-        true => first_address(node).await,
-        false => replaced(announced).await,
+/// Waits until a node that chose its own address should choose again.
+pub(super) async fn other_address(node: &Handle) {
+    let advertised = node.advertise_addr().ip();
+    if !advertised.is_loopback() {
+        replaced(advertised).await;
+    } else if node.bind_addr().ip().is_unspecified() {
+        first_address(node).await;
+    } else {
+        std::future::pending().await
     }
 }
 
-/// Waits until others reach this machine. A node that has company, which is on this machine then, is
-/// left alone.
-async fn first_address(node: Handle) {
+/// Waits until the host has a routable address. A node that has peers on this host is left alone.
+async fn first_address(node: &Handle) {
     loop {
         tokio::time::sleep(STEP).await;
         if has_address() && node.stats().await.is_ok_and(|stats| stats.alive <= 1) {
@@ -63,89 +60,67 @@ async fn first_address(node: Handle) {
     }
 }
 
-/// Waits until the interface with this address has others instead, as after a new lease. As long as it
-/// has none, as without its cable, the old one may come back.
-async fn replaced(announced: IpAddr) {
-    let Some(interface) = interfaces()
-        .ok()
-        .and_then(|found| found.into_iter().find(|it| it.ip == announced))
-    else {
+/// Waits until the interface with this address has others instead, as after a new lease. While it has
+/// none, as without its cable, the old one may come back.
+async fn replaced(advertised: IpAddr) {
+    let found = interfaces().unwrap_or_default();
+    let Some(interface) = found.into_iter().find(|it| it.ip == advertised) else {
         return std::future::pending().await;
     };
-    let now = || -> Vec<IpAddr> {
-        let found = interfaces().unwrap_or_default().into_iter();
-        let of_it = found.filter(|it| it.name == interface.name).map(|it| it.ip);
-        of_it
-            .filter(|ip| ip.is_ipv4() == announced.is_ipv4() && beyond(*ip))
-            .collect()
+    let is_replaced = || {
+        let found = interfaces().unwrap_or_default();
+        let mut on_interface = found.iter().filter(|it| it.name == interface.name);
+        found.iter().all(|it| it.ip != advertised)
+            && on_interface.any(|it| it.ip.is_ipv4() == advertised.is_ipv4() && is_routable(it.ip))
     };
-    let mut seen = false;
+    let mut was_replaced = false;
     loop {
-        tokio::time::sleep(REGULARLY).await;
-        let found = now();
-        let replaced = !found.is_empty() && !found.contains(&announced);
-        if replaced && seen {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        // One sighting is not enough: the address may be back at the next.
+        let replaced = is_replaced();
+        if replaced && was_replaced {
             return;
         }
-        // The next time it may be there again.
-        seen = replaced;
+        was_replaced = replaced;
     }
 }
 
-/// Some members that the node can be found back to through.
-pub(super) async fn company(node: &Handle) -> Vec<SocketAddr> {
-    let members = node.members().await.unwrap_or_default();
-    let others = members
-        .iter()
-        .filter(|member| member.status() == Status::Alive && member.name() != node.name());
-    others.map(Member::addr).take(COMPANY).collect()
+/// Returns members through which the node can rejoin. It may have marked live ones as failed while its
+/// address was gone.
+pub(super) async fn seeds(node: &Handle) -> Vec<SocketAddr> {
+    let mut members = node.members().await.unwrap_or_default();
+    members.retain(|it| {
+        it.name() != node.name() && matches!(it.status(), Status::Alive | Status::Failed)
+    });
+    members.sort_by_key(|it| it.status() == Status::Failed);
+    members.iter().map(Member::addr).take(SEEDS).collect()
 }
 
-/// Starts the agent anew, as the same process, and lets it join these. Returns only if that fails, and
-/// says why.
-pub(super) fn start_again(company: &[SocketAddr]) -> String {
-    let mut args = std::env::args_os().skip(1);
-    let command = args.next();
-    let joins = company.iter().map(|addr| format!("-retry-join={addr}"));
-    let error = match std::env::current_exe() {
-        Ok(program) => Command::new(program)
-            .args(command)
-            .args(joins)
-            .args(args)
-            .exec(),
-        Err(error) => error,
-    };
-    format!("Cannot restart: {error}")
-}
-
-/// Whether the address to announce is chosen among those of the machine.
-pub(super) fn announces_any(settings: &Settings) -> bool {
+/// Returns whether the agent chooses its address among those of the host, or of one interface.
+pub(super) fn chooses_address(settings: &Settings) -> bool {
     let host = settings.bind.rsplit_once(':').map(|(host, _)| host);
-    settings.advertise.is_none()
-        && settings.interface.is_none()
-        && matches!(host, Some("0.0.0.0" | "[::]"))
+    settings.advertise.is_none() && matches!(host, Some("0.0.0.0" | "[::]"))
 }
 
 fn joins_others(settings: &Settings) -> bool {
-    let seeds = settings.start_join.iter().chain(&settings.retry_join.addrs);
-    settings.discover.is_some() || seeds.into_iter().any(|seed| !is_local(seed))
+    let mut seeds = settings.start_join.iter().chain(&settings.retry_join.addrs);
+    settings.discover.is_some() || seeds.any(|seed| !is_local(seed))
 }
 
-/// Whether a seed is on this machine.
+/// Returns whether a seed is on this host.
 fn is_local(seed: &str) -> bool {
     let addr = seed.rsplit_once('/').map_or(seed, |(_, addr)| addr);
     addr.starts_with("127.") || addr.starts_with("[::1]") || addr.starts_with("localhost")
 }
 
-/// Whether others reach an address, as far as it alone can tell.
-fn beyond(ip: IpAddr) -> bool {
+fn is_routable(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),
         IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local(),
     }
 }
 
-/// Whether others reach this machine. If its addresses cannot be read, there is nothing to wait for.
+/// Returns whether the host has a routable address. If its addresses cannot be read, waiting is futile.
 fn has_address() -> bool {
-    interfaces().map_or(true, |found| found.iter().any(|it| beyond(it.ip)))
+    interfaces().map_or(true, |found| found.iter().any(|it| is_routable(it.ip)))
 }

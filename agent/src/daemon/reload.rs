@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use super::run::Started;
 use super::source::{Loaded, Source};
-use super::supervisor;
+use super::start::Started;
+use super::{preflight, supervisor};
 use crate::agent::state::configure_state;
 use crate::rpc::protocol::ReloadResponse;
 use crate::rpc_server::ReloadReply;
@@ -15,7 +15,7 @@ impl Started {
         supervisor::reloading();
         self.console.status("Reloading configuration...");
         let reply = move |outcome| drop(reply.map(|reply| reply.send(outcome)));
-        match source.read() {
+        match self.read(source).await {
             Ok(new) => {
                 let published = self.apply(new).await;
                 // Publishing waits for broadcasts, which must not delay signals.
@@ -30,6 +30,18 @@ impl Started {
             }
         }
         supervisor::reloaded();
+    }
+
+    /// Reads the configuration, and refuses it if a start would. A problem that the current configuration
+    /// also has, such as a lost address, is the host's, and must not keep an operator from revoking a key.
+    async fn read(&self, source: &Source) -> Result<Loaded, String> {
+        let new = source.read()?;
+        let mut problems = preflight::problems(&new).await;
+        if !problems.is_empty() {
+            let current = preflight::problems(&self.loaded).await;
+            problems.retain(|problem| !current.contains(problem));
+        }
+        problems.into_iter().next().map_or(Ok(new), Err)
     }
 
     /// Applies the local settings. The returned future publishes the rest and completes the report.
@@ -57,7 +69,7 @@ impl Started {
         }
         self.agent.log.set_level(settings.log_level);
         let scripts = settings.event_handlers.clone();
-        self.agent.handlers.replace(scripts, self.loaded.patience);
+        self.agent.handlers.replace(scripts, self.loaded.timeouts);
         let tags = self.loaded.own_tags();
         let state = self.loaded.state.clone();
         let discovery = self.loaded.discovery.clone();

@@ -9,8 +9,8 @@ use serf_tokio::Keyring;
 use serf_tokio::files::{load_keyring, load_tags};
 
 use crate::agent::announcer::OwnTags;
-use crate::config::{Discovery, Document, RawConfig, Settings, check_listener, interfaces};
-use crate::handler::Patience;
+use crate::config::{Discovery, Document, RawConfig, Settings, check_listener};
+use crate::handler::Timeouts;
 use crate::seeds::SeedList;
 use crate::signing::Policy;
 
@@ -26,6 +26,7 @@ const APPLIED_AT_ONCE: &[&str] = &[
     "templates",
     "handler_wait",
     "handler_timeout",
+    "handler_stop_timeout",
     "allowed_signers",
     "require_signature",
     "signature_cluster",
@@ -54,7 +55,7 @@ pub(super) struct Loaded {
     /// The tags of the configuration alone.
     pub(super) configured_tags: Tags,
     pub(super) discovery: Discovery,
-    pub(super) patience: Patience,
+    pub(super) timeouts: Timeouts,
     pub(super) signing: Option<Arc<Policy>>,
     /// What the configuration has the node say beyond its tags.
     pub(super) state: BTreeMap<String, String>,
@@ -105,15 +106,6 @@ impl Loaded {
         }
         told
     }
-}
-
-/// A configuration that an agent can run on.
-#[derive(Debug)]
-pub(crate) struct Checked {
-    /// All of it as JSON.
-    pub(crate) effective: String,
-    /// What the operator should know about it.
-    pub(crate) warnings: Vec<String>,
 }
 
 impl Source {
@@ -168,38 +160,14 @@ impl Source {
             settings,
             configured_tags,
             discovery,
-            patience: extensions.patience(),
+            timeouts: extensions.timeouts(),
             state: extensions.state,
             started: document.clone(),
             document,
         })
     }
 
-    /// Checks the configuration without running on it. The answer to what is wrong is a text for
-    /// the operator.
-    pub(crate) fn check(&self) -> Result<Checked, String> {
-        let Loaded {
-            mut settings,
-            discovery,
-            signing,
-            ..
-        } = self.read()?;
-        if let Some(error) = signing.as_deref().and_then(Policy::error) {
-            let warning = format!("Warning: all protected names will be refused: {error}");
-            settings.warnings.push(warning);
-        }
-        discovery.verify_templates()?;
-        if settings.interface.is_some() {
-            bind_addr(&settings)?;
-        }
-        read_keyring(&settings)?;
-        Ok(Checked {
-            effective: self.merge()?.effective(&host_name()),
-            warnings: settings.warnings,
-        })
-    }
-
-    fn merge(&self) -> Result<Document, String> {
+    pub(super) fn merge(&self) -> Result<Document, String> {
         let mut all = Document::default();
         for path in &self.paths {
             all = all.merge(Document::from_path(path).map_err(|error| error.to_string())?);
@@ -226,15 +194,6 @@ pub(super) fn read_keyring(settings: &Settings) -> Result<Option<Keyring>, Strin
             .map(Some)
             .map_err(|error| format!("Failed to setup the Serf agent: {error}")),
     }
-}
-
-/// The address to bind, which may be that of an interface.
-pub(super) fn bind_addr(settings: &Settings) -> Result<String, String> {
-    if settings.interface.is_none() {
-        return Ok(settings.bind.clone());
-    }
-    let found = interfaces().map_err(|error| format!("Invalid network interface: {error}"))?;
-    settings.bind_on(&found).map_err(|error| error.to_string())
 }
 
 /// The name of this machine.

@@ -3,6 +3,7 @@
 
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use sd_notify::NotifyState;
 use serf_tokio::Handle;
@@ -69,9 +70,13 @@ pub(super) fn reloaded() {
     }
 }
 
-/// The agent is on its way out.
-pub(super) fn stopping() {
-    tell(&[NotifyState::Stopping]);
+/// Reports that the agent is stopping, and that this may take up to `limit`, whatever the unit allows.
+pub(super) fn stopping(limit: Duration) {
+    let micros = u32::try_from(limit.as_micros()).unwrap_or(u32::MAX);
+    tell(&[
+        NotifyState::Stopping,
+        NotifyState::ExtendTimeoutUsec(micros),
+    ]);
 }
 
 fn tell(state: &[NotifyState<'_>]) {

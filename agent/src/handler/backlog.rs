@@ -24,6 +24,9 @@ const JOB_OVERHEAD: usize = 256;
 /// The limit on queries, which soon expire.
 const MAX_QUERIES: usize = 512;
 
+/// The waiting departures of one kind above which a member keeps only that of its latest address.
+const MAX_DEPARTURES: usize = 65_536;
+
 /// The number of the event, and the handler's position in the configuration.
 pub(super) type Order = (u64, u64);
 
@@ -120,7 +123,8 @@ pub(super) fn decode<'a>(mut key: &'a [u8], value: &[u8]) -> Option<(Order, &'a 
 /// The jobs of one handler, in order.
 ///
 /// Member events are never refused. Consecutive ones of a kind are merged, and only the latest of each
-/// kind is kept for a member, so they are bounded by the member table.
+/// kind is kept for a member, so they are bounded by the member table. A departure is kept for each address,
+/// up to [`MAX_DEPARTURES`].
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     events: VecDeque<Job>,
@@ -181,6 +185,18 @@ impl Backlog {
         self.take(self.first()?.order)
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Job> {
+        self.events.iter().chain(&self.queries)
+    }
+
+    /// Removes and returns the selected events, but no query. Their entries stay in the store.
+    pub(super) fn remove(&mut self, is_selected: impl Fn(&Job) -> bool) -> VecDeque<Job> {
+        let (removed, kept): (VecDeque<_>, _) = self.events.drain(..).partition(is_selected);
+        self.events = kept;
+        self.user_bytes -= removed.iter().filter_map(Job::user_bytes).sum::<usize>();
+        removed
+    }
+
     /// Leaves the user events to the next run, which finds them in the store.
     pub(super) fn forget_user_events(&mut self) -> usize {
         let before = self.events.len();
@@ -192,7 +208,15 @@ impl Backlog {
     /// Removes `members` from earlier events of this kind. Returns `true` if the last job took them.
     fn merge(&mut self, kind: MemberEventKind, members: &[Member], batch: &mut Batch) -> bool {
         let names: BTreeSet<_> = members.iter().map(Member::name).collect();
-        let is_other = |member: &&Member| !names.contains(member.name());
+        let places: BTreeSet<_> = members.iter().map(|it| (it.name(), it.addr())).collect();
+        let waiting = self.events.iter().filter_map(|job| job.members(kind));
+        // A handler must learn of each address that it has to remove.
+        let by_address = matches!(kind, MemberEventKind::Failed | MemberEventKind::Leave)
+            && waiting.map(<[Member]>::len).sum::<usize>() < MAX_DEPARTURES;
+        let is_other = |member: &&Member| match by_address {
+            true => !places.contains(&(member.name(), member.addr())),
+            false => !names.contains(member.name()),
+        };
         let rewrite = |job: &mut Job, members: Vec<Member>, batch: &mut Batch| {
             job.event = Arc::new(AgentEvent::Member { kind, members });
             job.save_waiting(batch);
@@ -271,14 +295,29 @@ mod tests {
 
     #[tokio::test]
     async fn a_flapping_member_waits_once_for_each_kind_and_ends_with_its_status() {
-        let mut backlog = Backlog::default();
+        let (mut backlog, a) = (Backlog::default(), member("a", &[]).await);
         push_members(&mut backlog, Join, &["a", "b"]).await;
-        for _ in 0..3 {
-            push_members(&mut backlog, Failed, &["a"]).await;
-            push_members(&mut backlog, Join, &["a"]).await;
+        for kind in [Failed, Join].repeat(3) {
+            push(&mut backlog, member_event(kind, vec![a.clone()]));
         }
         let expected = ["member-join b", "member-failed a", "member-join a"];
         assert_eq!(drain(backlog), expected);
+    }
+
+    #[tokio::test]
+    async fn a_member_that_fails_at_two_addresses_waits_for_both() {
+        let (mut backlog, old) = (Backlog::default(), member("a", &[]).await);
+        let mut new = old.clone();
+        while new.addr() == old.addr() {
+            new = member("a", &[]).await;
+        }
+        for (kind, member) in [(Failed, &old), (Join, &new), (Failed, &new)] {
+            push(&mut backlog, member_event(kind, vec![member.clone()]));
+        }
+        assert_eq!(
+            drain(backlog),
+            ["member-failed a", "member-join a", "member-failed a"]
+        );
     }
 
     #[tokio::test]

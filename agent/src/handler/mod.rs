@@ -6,22 +6,26 @@
 //! - `script`, `filter`: the configuration
 //! - `queue`, `backlog`: jobs for all handlers and for one, their limits, and their entries in the store
 //! - `schedule`: which job starts when
-//! - `runner`: the task that starts them
+//! - `runner`: the task that starts them; `gate`: its last check; `selection`: listing and purging
 //! - `command`, `invocation`, `output`: one process, its input and its output
 
 mod backlog;
 mod command;
 mod filter;
+mod gate;
 mod invocation;
 mod output;
 mod queue;
 mod runner;
 mod schedule;
 mod script;
+mod selection;
 
 pub(crate) use filter::{EventFilter, UnknownFilter};
-pub(crate) use runner::{Handlers, Patience};
+pub(crate) use gate::Gate;
+pub(crate) use runner::{Handlers, Timeouts};
 pub use script::{EventScript, InvalidScript};
+pub(crate) use selection::{Selection, Waiting};
 
 #[cfg(test)]
 mod fixture {

@@ -75,6 +75,22 @@ impl Queue {
         self.dispatch(self.next_event - 1, event, &BTreeSet::new(), batch);
     }
 
+    /// Queues a job that the previous program of this process could not save.
+    pub(super) fn resume(&mut self, command: &str, event: &Arc<AgentEvent>, batch: &mut Batch) {
+        self.next_event += 1;
+        self.push_job((self.next_event - 1, 0), command, event, batch);
+    }
+
+    /// Returns whether the job's command is still configured, but no longer for this event.
+    pub(super) fn is_filtered_out(&self, job: &Job) -> bool {
+        let mut scripts = self
+            .scripts
+            .iter()
+            .filter(|it| *it.command == *job.command)
+            .peekable();
+        scripts.peek().is_some() && !scripts.any(|it| it.wants(&job.event))
+    }
+
     /// Changes the handlers.
     pub(super) fn replace(&mut self, scripts: Vec<EventScript>, batch: &mut Batch) {
         let before = std::mem::replace(&mut self.scripts, scripts);

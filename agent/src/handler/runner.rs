@@ -12,19 +12,23 @@ use tokio::time::Instant;
 use super::EventScript;
 use super::backlog::Job;
 use super::command::{self, Local, Outcome};
+use super::gate::Gate;
 use super::queue::Queue;
+use super::selection::{Selection, Waiting};
 use crate::event::AgentEvent;
-use crate::store::flush_unless_failing;
+use crate::store;
 use crate::sync::lock;
 use crate::telemetry::{HandlerStats, Telemetry};
 
 /// How long handlers may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Patience {
+pub(crate) struct Timeouts {
     /// How long one handler may hold up the others.
     pub(crate) wait: Duration,
     /// The time after which a handler is killed, if any.
     pub(crate) limit: Option<Duration>,
+    /// How long a stop waits for running handlers.
+    pub(crate) stop: Duration,
 }
 
 /// The handlers of an agent, and the events that wait for them.
@@ -38,10 +42,14 @@ pub(crate) struct Handlers {
 #[derive(Debug)]
 struct State {
     queue: Queue,
-    patience: Patience,
+    timeouts: Timeouts,
     local: Local,
     /// Jobs that are marked as started, but whose process waits for the commit.
     starting: BTreeMap<Arc<str>, Job>,
+    /// The commands whose process runs.
+    running: BTreeSet<Arc<str>>,
+    /// Whether no job may start.
+    paused: bool,
     /// The queries in progress to which a handler's response was too large.
     too_large: BTreeSet<u64>,
     /// Whether user events are left in the store for the next run.
@@ -53,19 +61,21 @@ impl Handlers {
     /// Creates the handlers of a node with this name and these tags.
     pub(crate) fn new(
         scripts: Vec<EventScript>,
-        patience: Patience,
+        timeouts: Timeouts,
         name: &str,
         tags: Tags,
     ) -> Self {
         let state = State {
             queue: Queue::new(scripts),
-            patience,
+            timeouts,
             local: Local {
                 name: name.to_owned(),
                 tags,
                 rpc_addr: None,
             },
             starting: BTreeMap::new(),
+            running: BTreeSet::new(),
+            paused: false,
             too_large: BTreeSet::new(),
             deferring: false,
             deferred: 0,
@@ -92,9 +102,9 @@ impl Handlers {
     }
 
     /// Changes the handlers. Events that wait for a removed one go to the added ones.
-    pub(crate) fn replace(&self, scripts: Vec<EventScript>, patience: Patience) {
+    pub(crate) fn replace(&self, scripts: Vec<EventScript>, timeouts: Timeouts) {
         self.update(|state, batch| {
-            state.patience = patience;
+            state.timeouts = timeouts;
             state.queue.replace(scripts, batch);
         });
     }
@@ -144,22 +154,77 @@ impl Handlers {
         }
     }
 
+    /// Returns the selected jobs, in order.
+    pub(crate) fn waiting(&self, selection: &Selection) -> Vec<Waiting> {
+        let state = self.lock();
+        let mut jobs: Vec<_> = state
+            .queue
+            .schedule
+            .waiting()
+            .filter(|job| selection.includes(job))
+            .collect();
+        jobs.sort_by_key(|job| job.order);
+        jobs.into_iter().map(Waiting::from).collect()
+    }
+
+    /// Removes and returns the selected jobs of user events. Fails if that cannot be saved.
+    pub(crate) async fn purge(&self, selection: &Selection) -> Result<Vec<Waiting>, String> {
+        let is_selected =
+            |job: &Job| matches!(*job.event, AgentEvent::User(..)) && selection.includes(job);
+        let purged = self.update(|state, batch| {
+            let jobs = state.queue.schedule.remove(is_selected);
+            jobs.iter().for_each(|job| job.delete(batch));
+            jobs
+        });
+        tracing::warn!(target: "agent", "Purged {} waiting handler runs on request", purged.len());
+        if let Some(store) = &self.store {
+            store::confirm(store).await?;
+        }
+        Ok(purged.iter().map(Waiting::from).collect())
+    }
+
+    /// Removes the jobs that a store would have kept, for [`resume`](Self::resume).
+    pub(crate) fn take_unsaved(&self) -> Vec<Waiting> {
+        let is_unsaved = |job: &Job| !job.durable && job.event.is_durable();
+        let jobs = self.lock().queue.schedule.remove(is_unsaved);
+        jobs.iter().map(Waiting::from).collect()
+    }
+
+    pub(crate) fn resume(&self, jobs: Vec<Waiting>) {
+        self.update(|state, batch| {
+            for job in jobs {
+                state.queue.resume(&job.command, &job.event, batch);
+            }
+        });
+    }
+
     /// Starts jobs as they become due. A query that no handler answers is declined, unless one of
     /// `clients` may answer it.
     pub(crate) async fn run(
         self: Arc<Self>,
+        gate: Gate,
         telemetry: Arc<Telemetry>,
         node: Handle,
         clients: broadcast::Sender<Arc<AgentEvent>>,
     ) {
-        let mut changed = self.changed.subscribe();
+        let (gate, mut changed) = (Arc::new(gate), self.changed.subscribe());
+        let has_saved_events = self
+            .lock()
+            .queue
+            .schedule
+            .waiting()
+            .any(|job| job.event.sender().is_some());
+        if has_saved_events {
+            gate.learn_bans().await;
+        }
         loop {
             match self.start_next() {
                 Ok(job) => {
                     let (this, telemetry) = (Arc::clone(&self), Arc::clone(&telemetry));
                     let (node, clients) = (node.clone(), clients.clone());
+                    let gate = Arc::clone(&gate);
                     tokio::spawn(async move {
-                        if let Some(why) = this.invoke(&job, &telemetry, &node).await
+                        if let Some(why) = this.invoke(&job, &gate, &telemetry, &node).await
                             && let AgentEvent::Query(query, _) = &*job.event
                             && clients.receiver_count() == 0
                         {
@@ -174,17 +239,31 @@ impl Handlers {
         }
     }
 
-    /// Begins the shutdown. With a working store, no more user events start, because the exit would
-    /// interrupt them; the next run finds them there.
-    pub(crate) fn close(&self) {
-        self.lock().deferring = self
+    /// Starts no more jobs, and waits for the running ones. Cancel safe.
+    pub(crate) async fn pause(&self) {
+        let mut changed = self.changed.subscribe();
+        self.lock().paused = true;
+        while !self.lock().running.is_empty() {
+            let _ = changed.changed().await;
+        }
+    }
+
+    /// Returns the commands that are running.
+    pub(crate) fn running(&self) -> BTreeSet<Arc<str>> {
+        self.lock().running.clone()
+    }
+
+    /// Runs the remaining jobs for up to `limit`, then starts no more and reports those that are left. With
+    /// a working store, user events are left to the next run.
+    pub(crate) async fn finish(&self, limit: Duration) {
+        let has_store = self
             .store
             .as_ref()
             .is_some_and(|it| it.status().trouble.is_none());
-    }
-
-    /// Waits up to `limit` for the remaining jobs, then starts no more and reports those that are left.
-    pub(crate) async fn finish(&self, limit: Duration) {
+        self.update(|state, _| {
+            state.deferring = has_store;
+            state.paused = false;
+        });
         let mut changed = self.changed.subscribe();
         let idle = async {
             while !self.lock().is_idle() {
@@ -212,11 +291,14 @@ impl Handlers {
 
     fn start_next(&self) -> Result<Job, Option<Instant>> {
         let state = &mut *self.lock();
+        if state.paused {
+            return Err(None);
+        }
         state.defer();
         let job = state
             .queue
             .schedule
-            .start(state.patience.wait, Instant::now())?;
+            .start(state.timeouts.wait, Instant::now())?;
         if let Some(store) = &self.store {
             let mut batch = Batch::new();
             job.save_started(&mut batch);
@@ -227,27 +309,51 @@ impl Handlers {
     }
 
     /// Runs a job. After the last job of a query, returns the reason to give if none has answered.
-    async fn invoke(&self, job: &Job, telemetry: &Telemetry, node: &Handle) -> Option<NoAnswer> {
+    async fn invoke(
+        &self,
+        job: &Job,
+        gate: &Gate,
+        telemetry: &Telemetry,
+        node: &Handle,
+    ) -> Option<NoAnswer> {
+        let is_filtered_out = self.lock().queue.is_filtered_out(job);
+        let refusal = match is_filtered_out {
+            true => Some("the handler's filter has changed".to_owned()),
+            false => gate.refusal(&job.event).await,
+        };
+        if let Some(why) = refusal {
+            {
+                let mut state = self.lock();
+                state.starting.remove(&job.command)?;
+                state.queue.drop_event(&job.event, &job.command, &why);
+            }
+            return self.complete(job, false);
+        }
         if let Some(store) = self.store.as_ref().filter(|_| job.durable) {
-            // So that no crash makes it run twice.
-            flush_unless_failing(store).await;
+            // This keeps a crash from running it twice. The store reports its own failures.
+            let _ = store::flush(store).await;
         }
         let (local, limit) = {
             let mut state = self.lock();
             state.starting.remove(&job.command)?;
-            (state.local.clone(), state.patience.limit)
+            state.running.insert(Arc::clone(&job.command));
+            (state.local.clone(), state.timeouts.limit)
         };
         let began = Instant::now();
         let outcome = command::invoke(&job.command, limit, node, &local, &job.event).await;
         telemetry.measure("agent.invoke", "script", &job.command, began.elapsed());
+        let failed = outcome == Outcome::Failed;
+        self.lock().queue.record_run(&job.command, failed);
+        self.complete(job, outcome == Outcome::ResponseTooLarge)
+    }
+
+    /// Removes a job that has run or was refused. Returns the same as [`invoke`](Self::invoke).
+    fn complete(&self, job: &Job, too_large: bool) -> Option<NoAnswer> {
         self.update(|state, batch| {
+            state.running.remove(&job.command);
             job.delete(batch);
             state.queue.schedule.finish(&job.command, Instant::now());
-            state
-                .queue
-                .record_run(&job.command, outcome == Outcome::Failed);
             let number = job.order.0;
-            let too_large = outcome == Outcome::ResponseTooLarge;
             state.too_large.extend(too_large.then_some(number));
             if state.queue.schedule.has_query(number) {
                 return None;

@@ -144,6 +144,22 @@ impl Schedule {
         (self.lanes.values()).all(|lane| lane.slow_since.is_some() || lane.is_empty())
     }
 
+    /// Returns the waiting jobs, in no particular order.
+    pub(super) fn waiting(&self) -> impl Iterator<Item = &Job> {
+        self.lanes.values().flat_map(|lane| lane.backlog.iter())
+    }
+
+    /// Removes the selected jobs, except for queries, and returns them in order.
+    pub(super) fn remove(&mut self, is_selected: impl Fn(&Job) -> bool) -> Vec<Job> {
+        let mut removed = Vec::new();
+        self.lanes.retain(|_, lane| {
+            removed.extend(lane.backlog.remove(&is_selected));
+            !lane.is_empty()
+        });
+        removed.sort_by_key(|job| job.order);
+        removed
+    }
+
     /// Removes the waiting jobs of all commands but those in `keep`.
     pub(super) fn remove_except(&mut self, keep: &BTreeSet<&str>) -> Vec<Job> {
         let mut removed = Vec::new();

@@ -114,7 +114,13 @@ async fn route(request: Request<Incoming>, server: &Server) -> Result<Answer, Re
         "/v1/states/changes" => return watch::states(node, &limits.followers, method, query).await,
         "/v1/query" => return send::query(node, &limits.queries, request).await,
         "/v1/event" => send::event(&backend.sender, request).await.map(done)?,
-        "/v1/state" => send::state(node, request).await.map(done)?,
+        "/v1/state" => {
+            send::state(node, request).await?;
+            match crate::store::save_state(node).await {
+                Ok(()) => done(()),
+                Err(warning) => json(StatusCode::OK, &json!({ "warnings": [warning] })),
+            }
+        }
         _ => {
             let body = services::change(&backend.announcer, request).await?;
             json(StatusCode::OK, &body)

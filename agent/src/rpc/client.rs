@@ -2,6 +2,7 @@
 
 mod requests;
 mod services;
+mod storage;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};

@@ -26,7 +26,7 @@ pub(super) async fn dial(addr: &str, timeout: Duration) -> Result<Stream, String
     let target = if host.is_empty() {
         format!("127.0.0.1:{port}")
     } else {
-        addr.to_owned()
+        crate::text::without_brackets(addr).into_owned()
     };
     let addrs: Vec<SocketAddr> = tokio::net::lookup_host(&target)
         .await

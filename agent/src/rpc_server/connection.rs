@@ -3,6 +3,7 @@
 mod commands;
 mod events;
 mod services;
+mod storage;
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -285,6 +286,8 @@ impl Connection {
             command::SET_CLUSTER_STATE => self.set_state(StateScope::Cluster).await,
             command::WATCH_STATE => self.watch_state(false).await,
             command::WATCH_CLUSTER_STATE => self.watch_state(true).await,
+            command::SAVE_STATE => self.save_state().await,
+            command::QUEUE => self.queue().await,
             command::QUERY => self.query().await,
             command::RESPOND => self.respond().await,
             command::ROTATE_KEY => self.rotate_key().await,

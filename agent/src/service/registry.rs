@@ -43,16 +43,17 @@ pub(crate) struct Services {
 
 impl Services {
     /// Restores the services file and waits for first results, so that the agent joins with the true
-    /// state of its services.
+    /// state of its services. Without a file, it restores what [`unsaved`](Self::unsaved) returned.
     pub(crate) async fn start(
         configured: Vec<Service>,
         file: Option<PathBuf>,
+        unsaved: Tags,
         store: Option<Store>,
     ) -> Result<Arc<Self>, ServiceError> {
         let saved = file.as_deref().map_or(Ok(None), load_tags);
         let saved = saved
             .map_err(|error| ServiceError::Load(named(error)))?
-            .unwrap_or_default();
+            .unwrap_or(unsaved);
         let services = Arc::new(Self {
             file,
             heartbeats: Heartbeats(store),
@@ -284,6 +285,12 @@ impl Services {
             content.insert(format!("{DEFINITION_PREFIX}{}", entry.id()), definition);
         }
         Ok(content)
+    }
+
+    /// Returns the drains and registrations of an agent that has no services file.
+    pub(crate) fn unsaved(&self) -> Tags {
+        let content = self.file_content().ok().filter(|_| self.file.is_none());
+        content.unwrap_or_default()
     }
 
     /// Writes drains and registrations to the services file, if there is one and they have changed.

@@ -36,6 +36,16 @@ pub(crate) enum Kind<'a> {
     },
 }
 
+impl<'a> Kind<'a> {
+    /// Returns the kind of a query with these filters.
+    pub(crate) fn of_filters(filters: &'a serf_core::QueryFilters) -> Self {
+        Self::Query {
+            nodes: filters.nodes.iter().map(serf_core::Name::as_str).collect(),
+            tags: &filters.tags,
+        }
+    }
+}
+
 /// Identifies one act of signing. Ordered by time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Stamp {

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use serf_core::{Event, Name};
+use serf_core::Event;
 use serf_tokio::files::Store;
-use ssh_key::{Algorithm, Signature, SshSig};
+use ssh_key::{Algorithm, HashAlg, Signature, SshSig};
 use tokio::sync::{Mutex, watch};
 
 use super::message::{HASH, Kind, Message, Stamp, Trailer, key_hint};
@@ -23,6 +23,9 @@ pub(crate) struct Signed {
     pub(crate) signer: String,
     /// Microseconds since 1970, by the signer's clock.
     pub(crate) time: i64,
+    /// The SHA-256 fingerprint of the key. Events that version 0.1.3 saved have none.
+    #[serde(default)]
+    pub(crate) key: Option<String>,
 }
 
 /// Why a message is refused.
@@ -91,6 +94,33 @@ impl Policy {
         self.signers.as_ref().err()
     }
 
+    /// Checks that a message which passed an earlier policy would pass this one. Its age does not matter.
+    pub(crate) fn check_again(
+        &self,
+        message: &Message<'_>,
+        signed: Option<&Signed>,
+    ) -> Result<(), Refusal> {
+        let Some(signed) = signed else {
+            return match self.protected.matches(&message.subject()) {
+                true => Err(Refusal::Unsigned),
+                false => Ok(()),
+            };
+        };
+        let signers = self.signers.as_ref();
+        let signers = signers.map_err(|error| Refusal::Unavailable(error.clone()))?;
+        let has_signed = |signer: &&Signer| match &signed.key {
+            Some(key) => *key == fingerprint(signer),
+            None => signer.name == signed.signer,
+        };
+        let mut lines = signers.iter().filter(has_signed).peekable();
+        lines.peek().ok_or(Refusal::UnknownKey)?;
+        let (namespace, now) = (message.namespace(), Timestamp::now());
+        match lines.any(|signer| signer.allows(&namespace, now)) {
+            true => Ok(()),
+            false => Err(Refusal::NotAllowed(namespace)),
+        }
+    }
+
     fn authenticate(
         &self,
         message: &Message<'_>,
@@ -121,6 +151,10 @@ impl Policy {
         }
         Err(refusal)
     }
+}
+
+fn fingerprint(signer: &Signer) -> String {
+    signer.key.fingerprint(HashAlg::Sha256).to_string()
 }
 
 /// Applies the current [`Policy`]. Without one, all messages pass unchanged.
@@ -185,11 +219,11 @@ impl Verifier {
                 let coalesce = event.coalesce;
                 (Kind::Event { coalesce }, &event.name, &mut event.payload)
             }
-            Event::Query(query) => {
-                let nodes = query.filters.nodes.iter().map(Name::as_str).collect();
-                let tags = &query.filters.tags;
-                (Kind::Query { nodes, tags }, &query.name, &mut query.payload)
-            }
+            Event::Query(query) => (
+                Kind::of_filters(&query.filters),
+                &query.name,
+                &mut query.payload,
+            ),
             // It only reorders events that have been verified.
             Event::UserEventDated(copy) => {
                 if let Some((plain, _)) = self.policy().and(Trailer::split(&copy.payload)) {
@@ -204,12 +238,11 @@ impl Verifier {
             name,
             payload,
         };
-        let Some((signer, stamp)) = self.check(&mut message, true).await? else {
+        let Some((signed, _)) = self.check(&mut message, true).await? else {
             return Ok(None);
         };
         *payload = message.payload.into();
-        let time = stamp.time;
-        Ok(Some(Signed { signer, time }))
+        Ok(Some(signed))
     }
 
     /// Strips and verifies a signature, and returns its signer and stamp.
@@ -217,7 +250,7 @@ impl Verifier {
         &self,
         message: &mut Message<'_>,
         delivered: bool,
-    ) -> Result<Option<(String, Stamp)>, Refusal> {
+    ) -> Result<Option<(Signed, Stamp)>, Refusal> {
         let Some(policy) = self.policy() else {
             return Ok(None);
         };
@@ -229,7 +262,12 @@ impl Verifier {
         };
         message.payload = plain;
         let now = Timestamp::now();
-        let signer = policy.authenticate(message, &trailer, now)?.name.clone();
+        let signer = policy.authenticate(message, &trailer, now)?;
+        let signed = Signed {
+            signer: signer.name.clone(),
+            time: trailer.stamp.time,
+            key: Some(fingerprint(signer)),
+        };
         let (stamp, now) = (trailer.stamp, now.as_microsecond());
         let mut admitted = self.admitted.lock().await;
         // An event that the node refused to send is never delivered.
@@ -241,6 +279,6 @@ impl Verifier {
             let replays = replays.as_mut().expect("opened before a policy is set");
             replays.accept(stamp, now, policy.max_age).await?;
         }
-        Ok(Some((signer, stamp)))
+        Ok(Some((signed, stamp)))
     }
 }

@@ -31,9 +31,12 @@ fn queued_events_survive_a_stop_or_crash_and_an_interrupted_run_is_only_reported
             format!("-join={}", seed.ip),
             format!("-http-addr={ip}:7374"),
         );
+        let config = scratch.write("agent.json", r#"{"handler_stop_timeout": "100ms"}"#);
         let args = [
             join.as_str(),
             &http,
+            "-config-file",
+            &config,
             "-snapshot",
             &snapshot,
             "-event-handler",
@@ -109,7 +112,15 @@ fn a_waiting_event_is_dropped_if_another_release_has_run_since() {
         scratch.write("gate", ""),
     );
     let handler = format!("user=cat >> {ran}; while test -e {gate}; do sleep 0.05; done");
-    let args = ["-snapshot", &snapshot, "-event-handler", &handler];
+    let config = scratch.write("agent.json", r#"{"handler_stop_timeout": "100ms"}"#);
+    let args = [
+        "-snapshot",
+        &snapshot,
+        "-event-handler",
+        &handler,
+        "-config-file",
+        &config,
+    ];
     let mut agent = Agent::start(Which::Ours, "a", &args);
     for payload in ["v1", "v2"] {
         send(&agent, &["-coalesce=false", "deploy", payload]);

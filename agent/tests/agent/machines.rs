@@ -95,6 +95,69 @@ fn an_agent_whose_address_is_replaced_is_found_at_the_new_one_by_those_it_knew()
 
 #[serf_test_macros::needs(namespaces)]
 #[test]
+fn an_agent_follows_its_interface_without_loss_although_its_binary_was_replaced() {
+    let scratch = Scratch::new("machines-handover");
+    let (serf, gate) = (scratch.path("serf"), scratch.write("gate", ""));
+    let (key, rotated) = ("AAAAAAAAAAAAAAAAAAAAAA==", "AQEBAQEBAQEBAQEBAQEBAQ==");
+    let handler = format!("user=cat >> ran; while test -e {gate}; do sleep 0.05; done");
+    let config = serde_json::json!({
+        "interface": "eth0",
+        "encrypt_key": key,
+        "event_handlers": [handler],
+        "handler_stop_timeout": "0s",
+    });
+    scratch.write("agent.json", &config.to_string());
+    scratch.write("web.json", r#"{"name": "web", "port": 80}"#);
+    let script = format!(
+        "set -e; cd {}; cp {} serf; {NETWORK}; ip addr add 10.84.0.1/24 dev eth0
+        ./serf agent -node=alpha -config-file agent.json &
+        until ./serf tags -set colour=blue; do sleep 0.05; done
+        ./serf state -local -set shard=7; ./serf service -register web.json; ./serf service -out web
+        ./serf keys -install {rotated}; ./serf keys -use {rotated}
+        ./serf event -coalesce=false job 1; ./serf event -coalesce=false job 2
+        cp serf new; mv new {serf}
+        ip addr del 10.84.0.1/24 dev eth0; ip addr add 10.84.0.2/24 dev eth0
+        until ./serf members 2>/dev/null | grep -q 10.84.0.2; do sleep 0.2; done
+        rm {gate}; until grep -q 2 ran; do sleep 0.05; done
+        echo AFTER $(./serf members; ./serf state; ./serf service; ./serf keys -list; cat ran); wait",
+        scratch.path(""),
+        Which::Ours.program(),
+    );
+    let mut command = Command::new("unshare");
+    command.args([
+        "--map-root-user",
+        "--pid",
+        "--mount-proc",
+        "--fork",
+        "--kill-child",
+        "--net",
+    ]);
+    let machine = Process::of(command.args(["sh", "-c", &script]));
+    machine.wait_for("address-lost: this host no longer has 10.84.0.1");
+    let after = machine.wait_for("AFTER");
+    for kept in [
+        "colour=blue",
+        "shard 7",
+        "web 10.84.0.2:80 out",
+        rotated,
+        "1 2",
+    ] {
+        assert!(after.contains(kept), "{kept}: {after}");
+    }
+}
+
+#[serf_test_macros::needs(namespaces)]
+#[test]
+fn an_agent_advertises_the_address_on_its_default_route() {
+    let before = format!(
+        "{NETWORK}; ip addr add 10.200.0.1/32 dev lo; ip addr add 172.17.0.1/16 dev other; \
+         ip addr add 10.84.0.1/24 dev eth0; ip route add default dev eth0"
+    );
+    agent_in(&["--net"], &before, "").wait_for("EventMemberJoin: alpha 10.84.0.1");
+}
+
+#[serf_test_macros::needs(namespaces)]
+#[test]
 fn an_agent_that_only_its_own_machine_reaches_does_not_join_others() {
     let before = format!("{NETWORK}; ip addr add 10.84.0.1/24 dev eth0");
     let args = "-bind=127.0.0.1 -retry-join=10.84.0.2";

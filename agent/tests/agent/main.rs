@@ -4,6 +4,7 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
+mod catching_up;
 mod cluster;
 mod command_line;
 mod containers;
@@ -30,6 +31,7 @@ mod oracle;
 mod outputs;
 mod page;
 mod partition;
+mod preflight;
 mod protocol_versions;
 mod python_client;
 mod queries;
@@ -51,3 +53,4 @@ mod states;
 mod storage;
 mod support;
 mod templates;
+mod waiting_events;

@@ -45,14 +45,36 @@ fn limit_file_size(agent: &Agent, current: Option<u64>) {
     prlimit(pid, Resource::Fsize, Rlimit { current, maximum }).unwrap();
 }
 
+/// Returns an HTTP response.
+pub(crate) fn page(agent: &Agent, path: &str) -> String {
+    let (mut stream, mut page) = (TcpStream::connect((agent.ip, 7374)).unwrap(), String::new());
+    write!(stream, "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", agent.ip).unwrap();
+    stream.read_to_string(&mut page).unwrap();
+    page
+}
+
 /// Waits until an HTTP response contains `text`.
 pub(crate) fn wait_for_page(agent: &Agent, path: &str, text: &str) {
     eventually(text, || {
-        let (mut stream, mut page) = (TcpStream::connect((agent.ip, 7374)).unwrap(), String::new());
-        write!(stream, "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", agent.ip).unwrap();
-        stream.read_to_string(&mut page).unwrap();
+        let page = page(agent, path);
         page.contains(text).then_some(()).ok_or(page)
     });
+}
+
+#[test]
+fn a_command_whose_change_is_not_saved_reports_it() {
+    let scratch = Scratch::new("unsaved");
+    let agent = start_for_limits("", fresh_ip(), &["-snapshot", &scratch.path("s")]);
+    let set = |value| crate::support::stderr(&agent.run(Which::Ours, "state", &["-set", value]));
+    assert_eq!(set("k=1"), "");
+    limit_file_size(&agent, Some(1));
+    assert!(set("k=2").contains("not saved"));
+    let ban = agent.run(Which::Ours, "ban", &["intruder"]);
+    assert!(
+        !ban.status.success() && stdout(&ban).contains("not saved"),
+        "{ban:?}"
+    );
+    assert!(ask(&agent, "ban", &["-list"]).contains("intruder"));
 }
 
 #[test]

@@ -64,6 +64,10 @@ impl Members {
         self.intents.insert(name, intent, cx.now)
     }
 
+    pub(crate) fn has_pending_leave(&self, name: &Name) -> bool {
+        self.intents.get(name).is_some_and(|it| it.is_leave())
+    }
+
     pub(crate) fn set_own_intent(&mut self, intent: Intent, cx: &mut Cx) {
         self.transition(cx.me, Transition::Intent(intent), cx);
     }

@@ -64,6 +64,10 @@ impl Intents {
         Some(name)
     }
 
+    pub(crate) fn get(&self, name: &Name) -> Option<Intent> {
+        Some(self.by_name.get(name)?.intent)
+    }
+
     /// Removes and returns the intent of a member that has appeared.
     pub(crate) fn take(&mut self, name: &Name) -> Option<Intent> {
         let (name, waiting) = self.by_name.remove_entry(name)?;

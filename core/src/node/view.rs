@@ -44,6 +44,13 @@ impl Node {
         Some(record.to_member(self.cx.params.wires))
     }
 
+    /// Returns whether a member that this node does not know has left, or was forced to leave, within the
+    /// last five minutes.
+    #[must_use]
+    pub fn has_pending_leave(&self, name: &str) -> bool {
+        Name::new(name).is_ok_and(|name| self.members.has_pending_leave(&name))
+    }
+
     /// Returns this node as a member.
     #[must_use]
     pub fn local(&self) -> Member {

@@ -64,6 +64,7 @@ impl Dispatcher {
             }
 
             Kind::States(reply) => reply.send(self.states.open(node)),
+            Kind::SaveState(reply) => reply.send(self.persistence.save_keys(node)),
             Kind::Refusal(peer, reply) => reply.send(self.refusals.remove(&peer)),
             Kind::Rejection(seed, reply) => reply.send(self.rejections.of_seed(seed, node)),
             Kind::Pause(pause, reply) => self.alarms.set(now, pause, reply),

@@ -136,6 +136,13 @@ impl Persistence {
         tables.cursors.deadline()
     }
 
+    /// Queues the changed keys, and returns the store if there is one.
+    pub(crate) fn save_keys(&mut self, node: &Node) -> Option<Store> {
+        let tables = self.tables.as_mut()?;
+        tables.save_keys(node);
+        Some(tables.store.clone())
+    }
+
     /// Records that the node is leaving.
     pub(crate) fn leaves(&mut self, node: &Node) {
         if let Some(snapshot) = &mut self.snapshot {

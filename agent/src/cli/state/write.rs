@@ -13,7 +13,7 @@ use crate::cli::command::{Failure, read_input};
 use crate::cli::output::{complain, say};
 use crate::cli::remote::failed_unless_known;
 use crate::duration::GoDuration;
-use crate::rpc::protocol::StateRequest;
+use crate::rpc::protocol::{StateRequest, error};
 use crate::rpc::{Client, ClientError};
 use crate::service::ENTRY_OVERHEAD_BYTES;
 
@@ -42,6 +42,9 @@ impl State {
         // A key that is missing here is still deleted: a node that is out of reach may have it.
         let changed = client.change_state_in(scope, set, self.delete, ttl).await;
         changed.map_err(failed)?;
+        if ttl.is_none() {
+            warn_unless_saved(&client).await;
+        }
         for key in missing {
             complain(format_args!("Nothing to delete: '{key}' was not set"));
         }
@@ -122,6 +125,15 @@ impl State {
             true => Ok(values),
             false => Err(format!("Error: {size} bytes exceed state_size_limit"))?,
         }
+    }
+}
+
+/// Waits for the agent's disk. A failure is only a warning, because peers have the change.
+async fn warn_unless_saved(client: &Client) {
+    if let Err(ClientError::Server(text)) = client.save_state().await
+        && text != error::UNSUPPORTED_COMMAND
+    {
+        complain(format_args!("Warning: {text}"));
     }
 }
 
@@ -242,6 +254,7 @@ async fn write_all(
             ))?,
         }
     }
+    warn_unless_saved(client).await;
     say(format_args!(
         "{verb} {total} key{}",
         if total == 1 { "" } else { "s" }

@@ -78,3 +78,7 @@ pub const SET_CLUSTER_STATE: &str = "set-cluster-state";
 pub const CLUSTER_STATE: &str = "cluster-state";
 /// Like [`WATCH_STATE`], for the cluster's keys.
 pub const WATCH_CLUSTER_STATE: &str = "watch-cluster-state";
+/// Waits until key-value state is on disk. Not supported by HashiCorp's agents.
+pub const SAVE_STATE: &str = "save-state";
+/// Lists or purges the events that wait for handlers. Not supported by HashiCorp's agents.
+pub const QUEUE: &str = "queue";

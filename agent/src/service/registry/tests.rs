@@ -100,6 +100,7 @@ async fn ttl_checks_continue_after_a_restart() {
         Services::start(
             parse(text.to_string().as_bytes()).unwrap().0,
             None,
+            Tags::new(),
             store.clone(),
         )
     };
@@ -123,7 +124,7 @@ async fn ttl_checks_continue_after_a_restart() {
 async fn an_address_follows_its_host_name_and_outlasts_a_failed_lookup() {
     let text = br#"{"name": "db", "port": 1, "address": "localhost"}"#;
     let service = parse(text).unwrap().0.remove(0);
-    let services = Services::start(vec![service.clone()], None, None)
+    let services = Services::start(vec![service.clone()], None, Tags::new(), None)
         .await
         .unwrap();
     let mut changes = services.changes();
