@@ -1,4 +1,4 @@
-//! A small cluster to look at: nodes in this process, which can be stopped and started again.
+//! A demo cluster: nodes in this process, which can be stopped and restarted.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -7,7 +7,7 @@ use serf_core::{Config, Tags};
 use serf_tokio::{Handle, Options};
 use tokio::sync::Mutex;
 
-/// The nodes, and what they claim to offer.
+/// The nodes and their tags.
 const NODES: [(&str, &[(&str, &str)]); 8] = [
     ("api1", &[("role", "api"), ("svc:api", "9000")]),
     ("api2", &[("role", "api"), ("svc:api", "9000")]),
@@ -22,7 +22,7 @@ const NODES: [(&str, &[(&str, &str)]); 8] = [
 /// Nodes on loopback addresses. They end with this process.
 #[derive(Debug)]
 pub(crate) struct Demo {
-    /// Shown by whoever stops and starts nodes.
+    /// The token that authorises stopping and starting nodes.
     pub(crate) token: String,
     /// Where the agent is that shows them.
     agent: SocketAddr,
@@ -38,11 +38,10 @@ struct Node {
 }
 
 impl Demo {
-    /// Starts the nodes, which know nobody but themselves until the agent at this address joins all of
-    /// them.
+    /// Starts the nodes. Each is alone until the agent at this address joins them.
     ///
     /// # Errors
-    /// In words for the operator.
+    /// Returns a message for the operator.
     pub(crate) async fn start(agent: SocketAddr, token: String) -> Result<Self, String> {
         let mut nodes = BTreeMap::new();
         for (name, tags) in NODES {
@@ -70,10 +69,10 @@ impl Demo {
         nodes.values().map(|node| node.addr.to_string()).collect()
     }
 
-    /// Stops a node as a crash does: it says nothing, and the others have to find out.
+    /// Stops a node without a leave, so that its peers must detect the failure.
     ///
     /// # Errors
-    /// There is no such node, or it does not run. In words for the operator.
+    /// Fails if the node is unknown or not running.
     pub(crate) async fn crash(&self, name: &str) -> Result<(), String> {
         let mut nodes = self.nodes.lock().await;
         let handle = find(&mut nodes, name)?.handle.take();
@@ -85,7 +84,7 @@ impl Demo {
     /// Starts a node again, where it was.
     ///
     /// # Errors
-    /// There is no such node, or it runs, or cannot. In words for the operator.
+    /// Fails if the node is unknown, is running, or cannot start.
     pub(crate) async fn restart(&self, name: &str) -> Result<(), String> {
         let mut nodes = self.nodes.lock().await;
         let node = find(&mut nodes, name)?;

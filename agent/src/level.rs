@@ -8,11 +8,11 @@ use std::str::FromStr;
 pub enum Level {
     /// Every step.
     Trace,
-    /// What a developer wants to know.
+    /// Details for developers.
     Debug,
-    /// What an operator wants to know.
+    /// Normal operation.
     Info,
-    /// What an operator should look at.
+    /// A problem that may need attention.
     Warn,
     /// What went wrong.
     Err,

@@ -1,9 +1,8 @@
-//! The agent's log: what is printed, and what monitors are sent.
+//! The agent's log, which is printed and streamed to monitors.
 //!
-//! Lines look as they always did, `2026/01/31 12:00:00 [INFO] agent: text`. They come in as
-//! `tracing` events; the target names the component. Each stays one line, whatever others have put
-//! into its text. The last [`KEPT`] lines of any level are kept for monitors that come later and may
-//! want more detail than is printed.
+//! Lines have HashiCorp's format, `2026/01/31 12:00:00 [INFO] agent: text`. They arrive as `tracing`
+//! events, whose target names the component. Remote text cannot break a line. The last [`KEPT`] lines of
+//! all levels are retained for monitors, which may want more detail than is printed.
 
 mod collector;
 
@@ -44,7 +43,7 @@ pub struct Line {
     pub level: Level,
     /// All of it, time and level included.
     pub text: Arc<str>,
-    /// What is printed, if that is not the text.
+    /// The printed form, if it differs from `text`.
     printed: Option<Arc<str>>,
 }
 
@@ -90,10 +89,9 @@ struct Shared {
 struct State {
     kept: VecDeque<Line>,
     printed_from: Level,
-    /// Until the start is over, what is to be printed after it: lines of the log do not get
-    /// between those that tell of the start.
+    /// The lines that are held back during startup, so that they do not interleave with the banner.
     held: Option<String>,
-    /// Lines that were not printed, as too much waited to be, and that nobody was told of yet.
+    /// The lines that were dropped because the output's queue was full, and have not been reported yet.
     unprinted: u64,
 }
 
@@ -134,7 +132,7 @@ impl Log {
         tracing::subscriber::set_default(Collector(self.clone()))
     }
 
-    /// Prints what has waited, and everything from now on.
+    /// Prints the lines that were held back, and all later ones at once.
     pub fn release(&self) {
         if let Some(held) = self.state().held.take() {
             STDOUT.print(&held);
@@ -190,7 +188,7 @@ impl Log {
                 state.unprinted += 1;
             }
         }
-        // Nobody may be listening.
+        // Fails only if there is no monitor.
         let _ = self.shared.monitors.send(line);
     }
 
@@ -213,7 +211,7 @@ impl Log {
 }
 
 impl State {
-    /// Prints a line, or has it wait for the end of the start. False if there is no room for it.
+    /// Prints a line, or holds it back during startup. Returns `false` if the queue is full.
     fn print(&mut self, line: &Line) -> bool {
         let printed = line.printed();
         match &mut self.held {
@@ -247,7 +245,7 @@ fn json(
     fields: &[StoredField],
 ) -> String {
     let mut object = serde_json::Map::new();
-    // Fields first: none may take the place of what every line has.
+    // Fields come first, so that none can replace a standard key.
     for (name, value) in fields {
         object.insert((*name).to_owned(), value.as_str().into());
     }

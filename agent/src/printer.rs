@@ -1,7 +1,7 @@
 //! Printing that waits for no reader.
 //!
-//! A paused terminal, or a pipe that nobody empties, would hold up whoever writes to it: for an
-//! agent, the node. So each output has a thread that may wait, and what waits for it is bounded.
+//! A paused terminal or a full pipe blocks its writer, which would stall the node. Each output therefore
+//! has its own thread and a bounded queue.
 
 use std::io;
 use std::mem;
@@ -32,7 +32,7 @@ pub(crate) struct Printer {
     gap: OnceLock<Gap>,
 }
 
-/// Makes the line that stands where others could not be written: how many, and why.
+/// Formats the notice about lines that could not be written, from their number and the cause.
 type Gap = Box<dyn Fn(u64, Errno) -> String + Send + Sync>;
 
 #[derive(Debug)]
@@ -67,8 +67,8 @@ impl Printer {
         }
     }
 
-    /// Has a line say so where others are missing because they could not be written, as on a full
-    /// disk. Only the first call counts.
+    /// Sets the notice that replaces lines which could not be written, as on a full disk. Only the first
+    /// call has an effect.
     pub(crate) fn mark_gaps(&self, gap: impl Fn(u64, Errno) -> String + Send + Sync + 'static) {
         // Later logs of the process print nothing.
         let _ = self.gap.set(Box::new(gap));
@@ -115,8 +115,8 @@ impl Printer {
         }
     }
 
-    /// Writes lines, or as many as the output takes. The first begins on a line of its own, and
-    /// behind a word about those that are missing before it.
+    /// Writes as much of `lines` as the output accepts. After a failed write, it starts a new line and
+    /// writes the notice first.
     fn put(&self, lines: &str, progress: &mut Progress) {
         let mut text = String::new();
         if progress.torn {
@@ -178,8 +178,8 @@ mod tests {
     static READ: AtomicUsize = AtomicUsize::new(0);
 
     #[test]
-    fn after_a_full_disk_a_line_of_its_own_says_how_many_are_missing() {
-        /// What is on the disk, and how much fits on it.
+    fn after_a_full_disk_a_notice_counts_the_missing_lines() {
+        /// The disk's contents and capacity.
         static DISK: Mutex<(String, usize)> = Mutex::new((String::new(), 0));
         static FILE: Printer = Printer::new(|text| {
             let (written, size) = &mut *DISK.lock().unwrap();
@@ -198,7 +198,7 @@ mod tests {
         };
         FILE.mark_gaps(|count, why| format!("{count} missing: {}\n", why.raw_os_error()));
         assert_eq!(print("one\ntwo\nthree\n", 6), "one\ntw");
-        // There is room for the end of the torn line, and for a part of the word about it.
+        // The end of the torn line fits, and a part of the notice.
         assert_eq!(print("four\n", 9), "one\ntw\n2 ");
         let whole = "one\ntw\n2 \n3 missing: 28\nfive\nsix\n";
         assert_eq!(print("five\nsix\n", 100), whole);
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn an_output_that_nobody_reads_takes_what_may_wait_and_then_refuses_without_waiting() {
+    fn an_unread_output_fills_its_queue_and_then_refuses_without_blocking() {
         static PIPE: Printer = Printer::new(|text| {
             let _reading = READER.lock();
             READ.fetch_add(text.len(), Ordering::Relaxed);
@@ -218,7 +218,7 @@ mod tests {
         while PIPE.print(&line) {
             taken += line.len();
         }
-        // What the thread has in its hands does not wait any more.
+        // The lines that the thread is writing do not count as queued.
         assert!((WAITING..=2 * WAITING).contains(&taken), "{taken}");
         PIPE.finish(Instant::now());
         drop(paused);

@@ -1,4 +1,4 @@
-//! Why the node refused something, in the words that scripts know.
+//! The node's errors in the wording of HashiCorp's agent.
 
 use serf_core::CommandError;
 use serf_tokio::{BindError, CallError};
@@ -19,7 +19,7 @@ pub(crate) fn of_start(error: &BindError) -> String {
     }
 }
 
-/// Scripts match a line of the reference system to its end: what else there is to say comes below.
+/// Scripts match HashiCorp's messages to the end of the line, so details go on the next one.
 fn refusal(error: &CommandError) -> String {
     let text = error.to_string();
     match error {
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_lines_end_as_they_always_did() {
+    fn known_messages_keep_their_first_line() {
         let refused = |error| of_call(&CallError::Refused(error));
         let (size, limit) = (600, 512);
         assert_eq!(

@@ -1,8 +1,7 @@
 //! Log lines to the system's logger.
 //!
-//! One datagram for each line, in the form of RFC 3164, which is what loggers read from their
-//! local socket; or, where that is for streams, one line for each. Nothing waits for the logger: what
-//! it does not take at once is lost.
+//! Each line is an RFC 3164 message on the logger's local socket: one datagram, or one line on a stream
+//! socket. Writes never block, so a line that the logger does not accept at once is lost.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -105,7 +104,7 @@ impl Syslog {
             && let Ok(again) = Connection::open(&self.path)
         {
             *connection = again;
-            // There is nobody else to tell.
+            // There is nowhere to report a failure.
             let _ = connection.send(&line);
         }
     }

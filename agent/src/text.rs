@@ -1,6 +1,5 @@
-//! What others say, written so that it stays text: on a terminal and in the log it neither ends the
-//! line that it stands in, nor moves the cursor, changes colours or turns the order of what is
-//! around it.
+//! Escapes remote text. On a terminal and in the log it then cannot end its line, move the cursor,
+//! change colours or reorder the surrounding text.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -18,8 +17,8 @@ pub(crate) fn lines(text: &str) -> Cow<'_, str> {
     escape(text, |c| acts(c) && !matches!(c, '\n' | '\t'))
 }
 
-/// Bytes that ought to be text, which may have several lines. All but the first are indented, so
-/// that none looks like another line of ours. What is not UTF-8 is written as in `\xf6`.
+/// Escapes bytes that may be several lines of text. All lines but the first are indented, so that none
+/// looks like the agent's own. Invalid UTF-8 is written as in `\xf6`.
 pub(crate) fn block(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
@@ -83,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_does_something_is_spelt_out_and_all_else_stays() {
+    fn only_control_characters_are_escaped() {
         let plain = "web-1 ö€😀 a\\nb ع\u{200d}";
         assert!(matches!(line(plain), Cow::Borrowed(text) if text == plain));
         assert_eq!(line("a\n\u{1b}[31m\tb"), r"a\n\u{1b}[31m\tb");

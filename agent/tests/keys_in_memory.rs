@@ -16,7 +16,7 @@ use serf_agent::rpc::protocol::{KeyRequest, KeyResponse, response};
 use zeroize::Zeroizing;
 
 #[test]
-fn a_key_leaves_no_trace_in_what_requests_and_configuration_have_freed() {
+fn a_key_leaves_no_trace_in_freed_memory() {
     request_comes_in();
     assert_eq!(traces(), 0, "after a request");
     keys_are_listed();

@@ -314,8 +314,8 @@ impl Announcer {
         }
     }
 
-    /// Sends the node what differs. Records are added before the tags change and removed after, because
-    /// a tag without records is read as an instance of its own.
+    /// Sends the differences to the node. Records are added before the tags change and removed after,
+    /// because a tag without records is read as an instance of its own.
     async fn publish(&self, own_tags: &Tags, wait: Duration) -> Result<(), CallError> {
         let Announcement { tags, records, .. } = self.announcement(own_tags);
         let state = self.own_state().await?;

@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_with_company_is_ready_and_otherwise_the_reasons_are_named() {
+    fn a_node_with_peers_is_ready_and_otherwise_the_reasons_are_named() {
         let well = State {
             alive: 2,
             failed: 5,

@@ -1,9 +1,9 @@
 //! Whether the key for gossip has to be changed.
 //!
-//! Every message is encrypted with 96 random bits of its own, which must never come twice under a
-//! key. That is as good as certain for 2^32 messages of all members together. Nobody counts those,
-//! so this is an estimate: the others send as much as this node does, and it sent what a node at rest
-//! sends while the key was in use and this agent did not run.
+//! Every message is encrypted with a random 96-bit nonce, which must never repeat under one key. That is
+//! practically certain for 2^32 messages of all members together. No node has that count, so this is an
+//! estimate: peers send as much as this node does, and it sent at the idle rate while the key was in use
+//! and this agent was stopped.
 
 use std::fs;
 use std::sync::{Arc, Mutex};
@@ -18,7 +18,7 @@ use crate::sync::lock;
 /// Messages that may be encrypted with one key (NIST SP 800-38D, section 8.3).
 const LIMIT: f64 = 4_294_967_296.0;
 
-/// What a node at rest sends for each probe interval: a ping and an ack.
+/// The messages that an idle node sends per probe interval: a ping and an ack.
 const PER_PROBE: f64 = 2.0;
 
 /// How often to look, and how often to remind of it.
@@ -28,7 +28,7 @@ const REMIND: Duration = Duration::from_secs(24 * 3600);
 /// Since when the key has been in use.
 #[derive(Debug)]
 pub(super) struct KeyAge {
-    /// Messages that a node at rest sends in a second.
+    /// The messages that an idle node sends per second.
     at_rest: f64,
     since: Mutex<Since>,
 }
@@ -37,9 +37,9 @@ pub(super) struct KeyAge {
 enum Since {
     /// So long before the start of this agent.
     Before(Duration),
-    /// It has changed, and nobody has asked since then.
+    /// The key has changed since the last reading.
     Now,
-    /// When this node had sent so many messages.
+    /// The key changed when this node had sent this many messages.
     Sent(u64),
 }
 
@@ -55,13 +55,12 @@ impl KeyAge {
         }
     }
 
-    /// Takes note that the keys have changed.
+    /// Records that the keys have changed.
     pub(super) fn renew(&self) {
         *lock(&self.since) = Since::Now;
     }
 
-    /// How much of what a key is good for has been used, by these numbers of the node: 1 is all of
-    /// it. `None` without a key.
+    /// Returns the fraction of the key's message budget that is used, or `None` without a key.
     pub(super) fn used(&self, node: &Stats) -> Option<f64> {
         let used = self.messages(node.counters.datagrams_sent, node.alive) / LIMIT;
         node.encrypted.then_some(used)
@@ -95,7 +94,7 @@ pub(crate) async fn watch(agent: Arc<Agent>) {
     }
 }
 
-/// What to do, if so much of a key has been used that it is time.
+/// Returns a warning if the key is due for rotation.
 pub(super) fn warning(used: Option<f64>) -> Option<String> {
     used.filter(|used| *used >= 1.0).map(|_| {
         "old-key: the primary key is near its safe message limit; \
@@ -119,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_good_for_as_many_days_as_the_manual_says() {
+    fn a_key_lasts_the_documented_number_of_days() {
         for (members, days, more) in [(100, 240, 250), (1_000, 24, 25), (10_000, 2, 3)] {
             assert!(aged(days).messages(0, members) < LIMIT);
             assert!(aged(more).messages(0, members) > LIMIT);
@@ -127,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_sent_counts_from_the_last_change_on() {
+    fn messages_are_counted_from_the_last_key_change() {
         let key = aged(0);
         assert_eq!(key.messages(50, 10), 500.0);
         key.renew();

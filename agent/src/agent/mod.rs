@@ -52,7 +52,7 @@ pub(crate) const EVENTS_KEPT: usize = 512;
 /// Events by which the agent may fall behind its node. Repair can release a whole history at once.
 pub(crate) const NODE_EVENTS_KEPT: usize = 32_768;
 
-/// What all parts of an agent share.
+/// The state that all parts of an agent share.
 #[derive(Debug)]
 pub(crate) struct Agent {
     pub(crate) handle: Handle,
@@ -143,7 +143,7 @@ impl Agent {
         joined
     }
 
-    /// Takes note of an event for those who ask later.
+    /// Updates the history, health and catalogue with an event.
     fn note(&self, event: &Event) {
         if let Event::NameVote {
             rival, lost: true, ..
@@ -238,8 +238,8 @@ impl Agent {
         readings
     }
 
-    /// Leaves the cluster, or waits for the end of a leave that is under way. Whoever asked for it
-    /// owes a [`dismiss`](Self::dismiss).
+    /// Leaves the cluster, or waits for a leave that is in progress. The caller must then call
+    /// [`dismiss`](Self::dismiss).
     pub(crate) async fn leave(&self) -> Result<(), CallError> {
         if self.leaving.swap(true, Ordering::Relaxed) {
             self.handle.stopped().await;
@@ -249,12 +249,12 @@ impl Agent {
         self.handle.leave().await.map(drop)
     }
 
-    /// Ends the agent, now that whoever asked for a leave has been answered.
+    /// Ends the agent, once the client that requested the leave has its response.
     pub(crate) fn dismiss(&self) {
         self.dismissed.notify_one();
     }
 
-    /// Waits until the agent is to end because of a leave that somebody asked for.
+    /// Waits until a client's leave request ends the agent.
     pub(crate) async fn dismissal(&self) {
         self.dismissed.notified().await;
     }
@@ -264,7 +264,7 @@ impl Agent {
         self.rival.get().copied()
     }
 
-    /// Waits until the node stops although nobody asked it to leave.
+    /// Waits until the node stops without a request to leave.
     pub(crate) async fn stopped_by_itself(&self) {
         self.handle.stopped().await;
         if self.leaving.load(Ordering::Relaxed) {

@@ -1,4 +1,4 @@
-//! Tells the operator of pings that were meant for another node.
+//! Logs pings that were meant for another node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ pub(crate) async fn watch(agent: Arc<Agent>) {
     while let Ok(stats) = agent.handle.stats().await {
         let count = stats.counters.dropped_misdirected;
         if count > known {
-            // The first words are those of the reference system.
+            // The message begins like that of HashiCorp's agent.
             tracing::warn!(
                 target: "memberlist",
                 "Got ping for unexpected node, {} times recently: peers associate this address \

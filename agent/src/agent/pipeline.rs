@@ -55,8 +55,8 @@ impl Pipeline {
         }
     }
 
-    /// Takes over the events of the previous run. User events wait again, so that catching up can
-    /// supersede them. Returns the others.
+    /// Restores the events of the previous run. User events wait again, so that catching up can
+    /// supersede them. Returns the other events.
     pub(super) fn restore(&mut self, local: &str, now: Instant) -> Vec<AgentEvent> {
         let Some(store) = self.handlers.store().cloned() else {
             return Vec::new();

@@ -11,11 +11,10 @@ use crate::sync::lock;
 /// Entries kept of all members together.
 const KEPT: usize = 1024;
 
-/// Entries kept of one member, so that one that comes and goes does not displace all others.
+/// The limit on one member's entries, so that a flapping member does not evict those of the rest.
 const KEPT_OF_ONE: usize = 16;
 
-/// The latest entries of the stories of all members. What happens to a member again and again has
-/// one entry.
+/// The latest history entries of all members. A repeated event has one entry.
 #[derive(Debug, Default)]
 pub(crate) struct Stories(Mutex<VecDeque<Entry>>);
 
@@ -33,7 +32,7 @@ struct Entry {
 }
 
 impl Stories {
-    /// Takes note of an event, if it is about a member.
+    /// Records an event if it concerns a member.
     pub(crate) fn note(&self, local: &Name, event: &Event) {
         let Some((of, what, cause)) = tell(local, event) else {
             return;
@@ -58,7 +57,7 @@ impl Stories {
             entry.count += 1;
             entry.time = time;
             entry.detail = detail;
-            // Behind what has happened to others meanwhile.
+            // A repeat moves the entry to the end.
             entries.push_back(entry);
             return;
         }
@@ -80,7 +79,7 @@ impl Stories {
         });
     }
 
-    /// What is known of a member, or of all if the name is empty, the latest last.
+    /// Returns the history of a member, or of all if the name is empty, oldest first.
     pub(crate) fn of(&self, name: &str) -> Vec<Happening> {
         let entries = lock(&self.0);
         let of_it = entries
@@ -98,7 +97,7 @@ impl Stories {
     }
 }
 
-/// Whom an event is about, what it is, and why it happened.
+/// Returns the member that an event concerns, its kind and its cause.
 pub(crate) fn tell(local: &Name, event: &Event) -> Option<(Name, &'static str, String)> {
     Some(match event {
         Event::Member(event)
@@ -218,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn what_happens_again_and_again_is_counted_and_comes_last() {
+    fn a_repeated_event_is_counted_and_listed_last() {
         let stories = Stories::default();
         let [a, b] = ["a", "b"].map(|name| Name::new(name).unwrap());
         for n in 0..40 {
@@ -246,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cause_has_words_that_name_who_is_behind_it() {
+    fn every_cause_names_the_responsible_member() {
         let (a, b) = (Name::new("a").unwrap(), Name::new("b").unwrap());
         let accusers = vec![a.clone(), b.clone()];
         let text = because(&Cause::SuspicionExpired { accusers }, &b);

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serf_core::Name;
 use serf_tokio::files::Entries;
 
-/// Names in the list. Lifted bans count, and make room for new ones, oldest first.
+/// The limit on names in the list. Lifted bans count, and are evicted oldest first.
 const MAX_NAMES: usize = 512;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,7 +15,7 @@ pub(super) struct BanList(BTreeMap<Name, Decision>);
 /// Ordered by precedence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Decision {
-    /// Milliseconds since 1970, but later than the decision it replaces, whatever the clock says.
+    /// Milliseconds since 1970, but later than the decision that it replaces, regardless of the clock.
     time: i64,
     lifted: bool,
 }
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn only_lifted_bans_make_room() {
+    fn only_lifted_bans_are_evicted() {
         let mut list = BanList::default();
         (0..MAX_NAMES).for_each(|n| list.decide(name(n), false, 1).unwrap());
         assert!(list.decide(name(MAX_NAMES), false, 2).is_err());

@@ -130,7 +130,7 @@ fn publish(sender: &watch::Sender<Arc<Snapshot>>, new: &Snapshot) {
     }
 }
 
-/// A host and what it was parsed from.
+/// A host and the inputs that it was parsed from.
 struct Parsed {
     member: Member,
     state: Option<Arc<NodeState>>,

@@ -9,7 +9,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// One command of the command line.
 pub(super) trait Run: CommandFactory + FromArgMatches {
-    /// Whether it takes no notice of its arguments, whatever they are.
+    /// Whether the command ignores its arguments.
     const IGNORES_ARGUMENTS: bool = false;
 
     /// Whether flags may also stand behind other arguments.
@@ -22,9 +22,9 @@ pub(super) trait Run: CommandFactory + FromArgMatches {
 /// Why a command failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Failure {
-    /// In these words.
+    /// A failure with this message.
     Message(String),
-    /// The arguments make no sense: these words (if any), then the command's help.
+    /// Invalid arguments. The message, if any, is followed by the command's help.
     Usage(String),
 }
 

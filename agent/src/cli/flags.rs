@@ -11,7 +11,7 @@ use std::num::ParseIntError;
 use clap::error::{ContextKind, ContextValue};
 use clap::{ArgAction, ArgMatches, Command};
 
-/// Why arguments were refused. The text says what is accepted.
+/// Why arguments were refused. The message states what is accepted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FlagError {
     /// Not a flag of this command.
@@ -28,7 +28,7 @@ pub(crate) enum FlagError {
     NotBoolean {
         /// The flag.
         flag: String,
-        /// What was given.
+        /// The given value.
         value: String,
     },
     /// clap does not like a value.
@@ -53,7 +53,7 @@ pub(crate) fn parse(
         .map_err(|error| FlagError::Invalid(describe(&error)))
 }
 
-/// What clap does not like, in the words that operators know.
+/// Describes an error of clap in the wording of HashiCorp's command line.
 fn describe(error: &clap::Error) -> String {
     let context = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => Some(text.as_str()),
@@ -118,7 +118,7 @@ fn normalise(command: &Command, anywhere: bool, args: &[String]) -> Result<Vec<S
             let long = format!("--{name}");
             match is_on()? {
                 true => out.push(long),
-                // The last one counts: take back what was said before.
+                // The last occurrence wins, so this removes the earlier ones.
                 false => out.retain(|earlier| *earlier != long),
             }
             continue;
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn says_what_is_wrong() {
+    fn errors_name_the_cause() {
         assert_eq!(run(&["-nope"]), Err(FlagError::Unknown("nope".into())));
         assert_eq!(run(&["-tag"]), Err(FlagError::MissingValue("tag".into())));
         assert_eq!(run(&["---on"]), Err(FlagError::Syntax("---on".into())));

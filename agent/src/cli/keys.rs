@@ -79,12 +79,12 @@ impl Operation {
     }
 }
 
-/// What is printed as JSON.
+/// The JSON output.
 #[derive(Serialize)]
 struct Report {
     /// What went wrong; empty if nothing did.
     error: String,
-    /// What members had to say, above all those that failed or were silent.
+    /// The members' messages, mainly of those that failed or did not respond.
     messages: BTreeMap<String, String>,
     members: i64,
     responses: i64,

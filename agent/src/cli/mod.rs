@@ -142,7 +142,7 @@ fn main<C: Run>(args: &[String]) -> ExitCode {
         }
     };
     let outcome = runtime.block_on(command.run());
-    // Name resolution cannot be interrupted and must not hold up the end.
+    // Name resolution cannot be interrupted, and must not delay the exit.
     runtime.shutdown_background();
     match outcome {
         Ok(code) => code,
@@ -161,7 +161,7 @@ fn main<C: Run>(args: &[String]) -> ExitCode {
     }
 }
 
-/// The whole command line, for those who make manual pages or completions of it.
+/// Returns the definition of the whole command line, for generating manual pages and completions.
 #[must_use]
 pub fn describe() -> clap::Command {
     let commands = COMMANDS.iter().map(|entry| {
@@ -177,7 +177,7 @@ pub fn describe() -> clap::Command {
         .subcommands(commands)
 }
 
-/// Tells of a flag's other names in its text: manual pages would not show them.
+/// Adds a flag's aliases to its help text, because manual pages would not show them.
 fn with_aliases(arg: clap::Arg) -> clap::Arg {
     let Some(names) = arg.get_visible_aliases().filter(|names| !names.is_empty()) else {
         return arg;

@@ -8,8 +8,8 @@ use serde::Serialize;
 
 use crate::text;
 
-/// Prints a line. On a terminal it stays one line, whatever others say in it; elsewhere it is
-/// printed as it is. A reader that went away is no reason to fail.
+/// Prints a line. On a terminal, control characters are escaped so that remote text stays on one line. A
+/// closed output is not an error.
 pub(crate) fn say(line: impl Display) {
     print(&mut stdout().lock(), &line.to_string(), a_line);
 }
@@ -19,17 +19,17 @@ pub(crate) fn say_lines(lines: impl Display) {
     print(&mut stdout().lock(), &lines.to_string(), text::lines);
 }
 
-/// Prints a line for a person at a terminal, as [`say`] does.
+/// As [`say`], to standard error.
 pub(crate) fn complain(line: impl Display) {
     print(&mut stderr().lock(), &line.to_string(), a_line);
 }
 
-/// Prints text of our own for a person at a terminal, as [`say_lines`] does.
+/// As [`say_lines`], to standard error.
 pub(crate) fn complain_lines(lines: impl Display) {
     print(&mut stderr().lock(), &lines.to_string(), text::lines);
 }
 
-/// Prints what somebody answered, behind words of our own: the very bytes, except on a terminal.
+/// Prints a prefix and a remote payload, whose bytes are escaped only on a terminal.
 pub(crate) fn say_bytes(words: &str, bytes: &[u8]) {
     let mut output = stdout().lock();
     let line = match output.is_terminal() {
@@ -44,7 +44,7 @@ pub(crate) fn say_bytes(words: &str, bytes: &[u8]) {
     let _ = output.write_all(&line);
 }
 
-/// Prints a text with line ends of its own, to the last byte, except on a terminal.
+/// Prints multi-line text unchanged, except for escapes on a terminal.
 pub(crate) fn say_document(text: &str) {
     let mut output = stdout().lock();
     let text = match output.is_terminal() {
@@ -54,7 +54,7 @@ pub(crate) fn say_document(text: &str) {
     let _ = output.write_all(text.as_bytes());
 }
 
-/// Prints a text and the end of its line, made safe if it goes to a terminal.
+/// Prints text and a newline, with escapes if the output is a terminal.
 fn print(
     output: &mut (impl Write + IsTerminal),
     text: &str,
@@ -67,7 +67,7 @@ fn print(
     let _ = writeln!(output, "{text}");
 }
 
-/// One line, in which tabs are ours: they indent.
+/// Escapes a line, except for its tabs, which are indentation.
 fn a_line(text: &str) -> Cow<'_, str> {
     match text::lines(text) {
         safe if safe.contains('\n') => safe.replace('\n', "\\n").into(),
@@ -75,8 +75,8 @@ fn a_line(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// Says why something failed: on standard output, where scripts of old look for it, and on
-/// standard error, where others expect it; once if both are the same.
+/// Prints an error to standard output, as HashiCorp's command line does, and to standard error. It
+/// appears once if both are the same file.
 pub(crate) fn fail(text: impl Display) {
     say_lines(&text);
     if !outputs_are_one() {
@@ -128,7 +128,7 @@ fn json(value: &impl Serialize) -> String {
         .replace('\u{2029}', "\\u2029")
 }
 
-/// Prints aligned columns. On a terminal each row stays one line, whatever others say in it.
+/// Prints aligned columns. On a terminal, remote text cannot break a row.
 pub(crate) fn say_table(rows: &[Vec<String>]) {
     let mut output = stdout().lock();
     let table = match output.is_terminal() {
@@ -167,7 +167,7 @@ fn table(rows: &[Vec<String>]) -> String {
         }
         table.push('\n');
     }
-    // Only the end of the whole table is trimmed: this is how scripts know it.
+    // Scripts expect trailing spaces to be trimmed only at the end of the table.
     table.truncate(table.trim_end().len());
     table
 }

@@ -105,7 +105,7 @@ impl Test {
         self.acked.insert(from);
     }
 
-    /// What there is to say, and whether all is well.
+    /// Returns the lines of the report, and whether the test passed.
     fn judge(&self) -> (Vec<String>, bool) {
         let mut lines = Vec::new();
         let mut say = |line: &str| lines.push(line.to_owned());

@@ -1,4 +1,4 @@
-//! What all commands that contact an agent have in common.
+//! The options and errors of commands that contact an agent.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -40,8 +40,8 @@ impl Remote {
     }
 }
 
-/// The socket if there is one, also if this user may not look: whoever else listens at the usual
-/// port must not get what is for the service.
+/// Returns the socket if it exists, even if this user cannot access it. Another process at the default
+/// port must not receive requests that are meant for the service.
 fn default_address(socket: &Path) -> &str {
     match (socket.try_exists(), socket.to_str()) {
         (Ok(false), _) | (_, None) => ADDRESS,
@@ -59,7 +59,7 @@ fn or_environment(flag: Option<&str>, variable: &str, default: &str) -> String {
     }
 }
 
-/// Puts words in front of what an agent answered.
+/// Prefixes an error from the agent with `what`.
 pub(crate) fn failed(what: &'static str) -> impl Fn(ClientError) -> Failure {
     move |error| Failure::Message(format!("{what}: {error}"))
 }

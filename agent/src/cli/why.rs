@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_happened_often_says_how_often_and_since_when() {
+    fn a_repeated_event_shows_its_count_and_first_time() {
         let row = |since| {
             let happening = Happening {
                 time: 1_764_000_000_000,

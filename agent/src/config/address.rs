@@ -144,7 +144,7 @@ fn with_port(what: &'static str, given: &str) -> Result<String, InvalidConfig> {
 /// Checks where something is to listen: an address or a name, or nothing for every address, and a port.
 ///
 /// # Errors
-/// In words for the operator.
+/// Returns a message for the operator.
 pub(crate) fn check_listener(key: &str, text: &str) -> Result<(), String> {
     let complete = text.rsplit_once(':').is_some_and(|(host, port)| {
         // The parts of an IPv6 address look like ports.

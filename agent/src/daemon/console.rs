@@ -1,4 +1,4 @@
-//! What the agent tells the person who starts it.
+//! The agent's status messages at startup and shutdown.
 
 use std::net::SocketAddr;
 
@@ -6,8 +6,8 @@ use crate::agent::Agent;
 use crate::config::Settings;
 use crate::printer::Printer;
 
-/// Where the agent tells how it starts and ends. Standard output, unless that is for structured
-/// lines only; nowhere if somebody else tells all of it.
+/// The destination of status messages: standard output, standard error if the log is JSON, or none in a
+/// demo.
 #[derive(Clone, Copy)]
 pub(super) struct Console(pub(super) Option<&'static Printer>);
 
@@ -22,7 +22,7 @@ impl Console {
 
     pub(super) fn line(self, text: &str) {
         if let Some(printer) = self.0 {
-            // Where it is lost, nobody has read for long.
+            // The line is lost only if the output has not been read for a long time.
             printer.print(&format!("{text}\n"));
         }
     }
@@ -33,7 +33,7 @@ impl Console {
         detail("Node name", &format!("'{}'", settings.node_name));
         detail("Bind addr", &format!("'{}'", handle.bind_addr()));
         if settings.advertise.is_some() {
-            // Never aligned with the others, and scripts may look for it so.
+            // HashiCorp's agent does not align this line, and scripts may match it.
             let advertised = handle.advertise_addr();
             self.info(&format!("Advertise addr: '{advertised}'"));
         }

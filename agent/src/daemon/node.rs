@@ -10,7 +10,7 @@ use crate::refusal;
 /// Starts the node.
 ///
 /// # Errors
-/// In words for the operator: what is wrong with the options, or why the runtime cannot be used.
+/// Returns a message for the operator if an option is invalid or the runtime is unavailable.
 pub(super) async fn start(runtime: Runtime, options: Options) -> Result<(Handle, Events), String> {
     match runtime {
         Runtime::Tokio => said(serf_tokio::bind_with_events(options).await),
@@ -63,7 +63,7 @@ mod glommio {
             let remote = handle.remote();
             drop(handle);
             let stopped = remote.clone();
-            // Whoever asked waits for it.
+            // The caller is waiting for the reply.
             let _ = reply.send(Ok((remote, events)));
             stopped.stopped().await;
         });

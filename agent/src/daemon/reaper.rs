@@ -1,5 +1,5 @@
-//! What process 1 of a container owes to others: whoever loses its parent becomes its child, and stays
-//! in the process table until it is waited for.
+//! Reaps orphans when the agent is process 1 of a container. They become its children, and stay in the
+//! process table until it waits for them.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,11 +9,10 @@ use std::time::Duration;
 use rustix::process::{Pid, WaitOptions, waitpid};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// How long whoever started a process has to take note of its end. Only after that nobody will.
+/// How long the task that spawned a process has to wait for it. After that, it counts as an orphan.
 const UNCLAIMED: Duration = Duration::from_secs(5);
 
-/// Waits for the children that nobody else waits for, for ever. Returns at once unless this is
-/// process 1.
+/// Reaps orphans forever. Returns at once unless this is process 1.
 pub(super) async fn run() -> io::Result<()> {
     if std::process::id() != 1 {
         return Ok(());
@@ -27,7 +26,7 @@ pub(super) async fn run() -> io::Result<()> {
         tokio::time::sleep(UNCLAIMED).await;
         let found: BTreeSet<_> = zombies(1).collect();
         for process in found.intersection(&known) {
-            // Somebody may have been faster.
+            // Another task may have reaped it already.
             let _ = waitpid(Pid::from_raw(process.id), WaitOptions::NOHANG);
         }
         known = found.difference(&known).copied().collect();

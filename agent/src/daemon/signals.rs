@@ -1,4 +1,4 @@
-//! Signals, as a service supervisor and a person at a terminal send them.
+//! The signals that the agent handles.
 
 use std::io;
 
@@ -24,7 +24,7 @@ impl Caught {
         }
     }
 
-    /// Whether it asks the agent to end.
+    /// Returns whether the signal stops the agent.
     pub(super) fn ends(self) -> bool {
         matches!(self, Self::Interrupt | Self::Terminate)
     }
@@ -43,8 +43,8 @@ impl Signals {
     pub(super) fn new() -> io::Result<Self> {
         // Writing to a file that has reached the limit for its size: that fails, and is enough.
         let file_size = SignalKind::from_raw(ProcessSignal::XFSZ.as_raw());
-        // Without any meaning here, they would end the agent by themselves. Caught, not ignored: what
-        // the agent runs would inherit that.
+        // By default these would kill the agent. They are caught, not ignored, because child processes
+        // inherit ignored signals.
         for ignored in [SignalKind::user_defined2(), SignalKind::alarm(), file_size] {
             drop(signal(ignored)?);
         }
@@ -65,7 +65,7 @@ impl Signals {
         }
     }
 
-    /// Waits for a signal that asks the agent to end.
+    /// Waits for a signal that stops the agent.
     pub(super) async fn next_end(&mut self) {
         while !self.next().await.ends() {}
     }

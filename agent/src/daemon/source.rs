@@ -43,11 +43,11 @@ pub(crate) struct Source {
     pub(crate) paths: Vec<PathBuf>,
     /// The settings of the environment and of `-set`, which override the files.
     pub(crate) inline: Document,
-    /// What the flags say; they come last.
+    /// The flags, which override all other sources.
     pub(crate) flags: RawConfig,
 }
 
-/// What was read.
+/// A configuration that has been read.
 #[derive(Debug)]
 pub(super) struct Loaded {
     /// The tags are those of the configuration, and, where they differ, those of the tags file.
@@ -57,10 +57,10 @@ pub(super) struct Loaded {
     pub(super) discovery: Discovery,
     pub(super) timeouts: Timeouts,
     pub(super) signing: Option<Arc<Policy>>,
-    /// What the configuration has the node say beyond its tags.
+    /// The configured defaults of key-value state.
     pub(super) state: BTreeMap<String, String>,
     document: Document,
-    /// What the agent was started with.
+    /// The configuration that the agent started with.
     started: Document,
 }
 
@@ -73,8 +73,8 @@ impl Loaded {
         }
     }
 
-    /// Goes on with `new`. Tells what that changes, in words for the operator; `tags_differ` if the
-    /// node has others than those.
+    /// Switches to `new`, and returns the changes as messages for the operator. `tags_differ` is true if
+    /// the node's tags are not those of `new`.
     pub(super) fn replace(&mut self, new: Self, tags_differ: bool) -> Vec<String> {
         let at_once = |key: &String| APPLIED_AT_ONCE.contains(&key.as_str());
         let mut applied = self.document.differences(&new.document);
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reload_tells_what_is_applied_and_what_is_not() {
+    fn a_reload_reports_applied_changes_and_those_that_need_a_restart() {
         let mut agent = loaded(r#"{"log_level": "info", "rpc_addr": "127.0.0.1:1"}"#);
         let new = r#"{"log_level": "warn", "tags": {"a": "b"}, "bind": "127.0.0.1"}"#;
         let expected = [
@@ -223,11 +223,11 @@ mod tests {
             "Changes that need a restart: bind, rpc_addr",
         ];
         assert_eq!(agent.replace(loaded(new), true), expected);
-        // It still runs with what it was started with.
+        // The agent still uses the values that it started with.
         assert_eq!(agent.replace(loaded(new), false), expected[1..]);
         let as_before = r#"{"log_level": "warn", "tags": {"a": "b"}, "rpc_addr": "127.0.0.1:1"}"#;
         assert!(agent.replace(loaded(as_before), false).is_empty());
-        // Somebody has set others meanwhile.
+        // A client has changed the tags since.
         let told = agent.replace(loaded(as_before), true);
         assert_eq!(told, ["Applied: tags"]);
     }

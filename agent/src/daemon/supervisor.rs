@@ -1,5 +1,4 @@
-//! Tells the supervisor of services (systemd, with `Type=notify`) how the agent is doing. Without
-//! one that wants to know, nothing happens.
+//! Reports the agent's state to systemd (`Type=notify`). Without a supervisor, it does nothing.
 
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,11 +7,11 @@ use std::time::Duration;
 use sd_notify::NotifyState;
 use serf_tokio::Handle;
 
-/// What a supervisor is told when a restart would not help: `EX_CONFIG` of `sysexits.h`.
+/// The exit code for a failure that a restart would repeat: `EX_CONFIG` of `sysexits.h`.
 const NOT_AGAIN: u8 = 78;
 
-/// The exit code of an agent that was asked to end: `code`, or success if a supervisor listens. It
-/// asked by itself, and would take anything else for a failure.
+/// Returns the exit code after a stop signal: `code`, or success under a supervisor, which would report
+/// any other code as a failure.
 pub(super) fn asked(code: ExitCode) -> ExitCode {
     if listens() { ExitCode::SUCCESS } else { code }
 }
@@ -25,15 +24,14 @@ pub(super) fn not_again() -> ExitCode {
     }
 }
 
-/// Whether it has been told that the agent is ready.
+/// Whether readiness has been reported.
 static READY: AtomicBool = AtomicBool::new(false);
 
 fn listens() -> bool {
     std::env::var_os("NOTIFY_SOCKET").is_some_and(|socket| !socket.is_empty())
 }
 
-/// Tells the supervisor again and again that the node answers, if it wants to know. Ends with the
-/// node.
+/// Feeds the supervisor's watchdog, if it has one, while the node responds.
 pub(super) async fn watch(node: Handle) {
     let Some(limit) = sd_notify::watchdog_enabled() else {
         return;
@@ -45,7 +43,7 @@ pub(super) async fn watch(node: Handle) {
     }
 }
 
-/// The agent can be talked to, and has joined what it must join before it runs.
+/// Reports that RPC is available and `start_join` has succeeded.
 pub(super) fn ready() {
     READY.store(true, Ordering::Relaxed);
     tell(&[NotifyState::Ready]);

@@ -23,7 +23,7 @@ const SLOW: Duration = Duration::from_secs(1);
 /// still holds its end of the pipe.
 const AFTERWARDS: Duration = Duration::from_millis(500);
 
-/// How long a handler that was told to end may take for that.
+/// How long a handler has between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(5);
 
 /// How a run ended.
@@ -91,8 +91,7 @@ pub(super) async fn invoke(
     }
 }
 
-/// Answers with what a handler printed, if the event was a query and if it printed anything. True if
-/// that was too large.
+/// Responds to a query with the handler's output, if there is any. Returns `true` if it was too large.
 async fn answer(node: &Handle, event: &AgentEvent, output: &[u8]) -> bool {
     let AgentEvent::Query(query, _) = event else {
         return false;
@@ -125,7 +124,7 @@ async fn execute(
     event: &AgentEvent,
     output: &mut Tail,
 ) -> std::io::Result<ExitStatus> {
-    // One pipe for both, so that what is printed stays in order.
+    // Both outputs share one pipe, which keeps their lines in order.
     let (write, mut read) = pipe::pipe()?;
     let write: OwnedFd = write.into_blocking_fd()?;
     let mut shell = crate::shell::command(command)?;
@@ -135,7 +134,7 @@ async fn execute(
         .stdout(write.try_clone()?)
         .stderr(write);
     if limit.is_some() {
-        // To be ended together with what it starts.
+        // A process group lets a timeout kill its children too.
         shell.process_group(0);
     }
     let mut child = shell.spawn()?;
@@ -198,7 +197,7 @@ async fn end_after(limit: Option<Duration>, process: Option<u32>, command: &str)
     tokio::time::sleep(limit).await;
     tracing::warn!(target: "agent", "Killing script '{command}' after {limit:?}");
     for signal in [Signal::TERM, Signal::KILL] {
-        // It may have ended meanwhile.
+        // It may have exited already.
         let _ = kill_process_group(group, signal);
         tokio::time::sleep(GRACE).await;
     }
@@ -248,7 +247,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_handler_leaves_behind_is_not_waited_for() {
+    async fn background_children_of_a_handler_are_not_awaited() {
         let (status, output) = run("sleep 600 & echo $!", "").await;
         assert!(status.success());
         let sleeping = output.trim();
@@ -263,7 +262,7 @@ mod tests {
         let (status, output) = run_for(limit, "sleep 600 & echo $!; wait", "").await;
         assert_eq!(describe(status), "killed by signal 15");
         let sleeping = output.trim();
-        // A process that nobody has waited for yet is there still, and does nothing.
+        // A zombie process still exists, but does not run.
         let state = format!("! grep -q '^State:.*sleeping' /proc/{sleeping}/status");
         let (gone, _) = run(&state, "").await;
         assert!(gone.success(), "{sleeping} still runs");

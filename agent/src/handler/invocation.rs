@@ -1,4 +1,4 @@
-//! What a handler is told: environment variables and standard input.
+//! A handler's input: environment variables and standard input.
 
 use serf_core::Tags;
 use serf_tokio::Member;
@@ -14,8 +14,8 @@ pub(super) struct Local {
     pub(super) rpc_addr: Option<String>,
 }
 
-/// The variables that a handler gets besides the agent's own. No variable can have a NUL; where
-/// somebody put one into a name or a tag, it is replaced.
+/// Returns the variables that a handler gets besides the agent's own. A variable cannot contain NUL, so
+/// any in a name or tag is replaced.
 pub(super) fn variables(local: &Local, event: &AgentEvent) -> Vec<(String, String)> {
     let Local {
         name,
@@ -68,7 +68,7 @@ fn variable_name(key: &str) -> String {
         .collect()
 }
 
-/// What a handler reads from its standard input: a line for each member, or the payload.
+/// Returns a handler's standard input: a line for each member, or the payload.
 pub(super) fn input(event: &AgentEvent) -> Vec<u8> {
     match event {
         AgentEvent::Member { members, .. } => {
@@ -105,7 +105,7 @@ fn line(member: &Member) -> String {
     )
 }
 
-/// Keeps a value from looking like the end of a field or of a line.
+/// Escapes the separators of fields and lines.
 fn escaped(text: &str) -> String {
     text.replace('\t', "\\t").replace('\n', "\\n")
 }
@@ -117,7 +117,7 @@ mod tests {
     use serf_core::MemberEventKind::Join;
 
     #[test]
-    fn variables_tell_of_the_node_and_the_event() {
+    fn variables_describe_the_node_and_the_event() {
         let tags = [("role", "web"), ("dc-1.é", "x\ty")];
         let tags = tags.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let local = Local {
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nul_in_what_others_say_is_replaced_and_handlers_know_their_agent() {
+    fn a_nul_in_remote_text_is_replaced_and_handlers_get_the_rpc_address() {
         let local = Local {
             name: "a".to_owned(),
             tags: [("x".to_owned(), "1\0".to_owned())].into(),

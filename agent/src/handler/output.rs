@@ -1,4 +1,4 @@
-//! What a handler prints, of which the end is kept.
+//! The tail of a handler's output.
 
 use std::collections::VecDeque;
 
@@ -26,12 +26,12 @@ impl Tail {
         (self.written > KEPT as u64).then_some((self.written, KEPT))
     }
 
-    /// What is kept.
+    /// Returns the retained bytes.
     pub(super) fn bytes(&mut self) -> &[u8] {
         self.kept.make_contiguous()
     }
 
-    /// What is kept, as far as it is text.
+    /// Returns the retained bytes as text.
     pub(super) fn text(&mut self) -> String {
         String::from_utf8_lossy(self.bytes()).into_owned()
     }

@@ -1,4 +1,4 @@
-//! What the configuration says about handlers: `[FILTERS=]COMMAND`.
+//! The configuration of a handler: `[FILTERS=]COMMAND`.
 
 use crate::event::AgentEvent;
 

@@ -10,7 +10,7 @@ use super::{Log, StoredField};
 /// Takes `tracing` events.
 pub(super) struct Collector(pub(super) Log);
 
-/// The component that a module belongs to, or `None` for code that is not ours.
+/// Returns the component of a module, or `None` for a dependency.
 fn component(target: &str) -> Option<&str> {
     match target {
         "agent" | "agent.ipc" | "agent.mdns" | "serf" | "memberlist" => Some(target),
@@ -23,10 +23,10 @@ fn component(target: &str) -> Option<&str> {
 
 impl tracing::Subscriber for Collector {
     fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
-        // The agent reports events of the node itself, in the words that operators know.
+        // The agent logs the node's events itself, in HashiCorp's wording.
         let reported = metadata.target() == "serf_runtime::driver"
             && [tracing::Level::INFO, tracing::Level::ERROR].contains(metadata.level());
-        // `enabled!` asks for what is neither an event nor a span.
+        // `enabled!` passes metadata that is neither an event nor a span.
         !metadata.is_span() && !reported && component(metadata.target()).is_some()
     }
 
@@ -82,7 +82,7 @@ mod tests {
     use crate::log::{Format, Level};
 
     #[test]
-    fn what_is_only_worked_out_for_the_log_gets_there() {
+    fn lines_guarded_by_enabled_reach_the_log() {
         let log = Log::new(Level::Info, Format::Text, None);
         let _here = log.install_here();
         if tracing::enabled!(target: "serf_runtime::driver", tracing::Level::DEBUG) {

@@ -62,7 +62,7 @@ impl ClientOptions {
 /// Why there is no connection to the agent.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// The network said no. The text names the address.
+    /// The connection failed. The text names the address.
     #[error("dial {network}{0}", network = network(.0))]
     Dial(String),
     /// The handshake or the token was refused, or the agent speaks something else.
@@ -70,7 +70,7 @@ pub enum ConnectError {
     Refused(#[from] ClientError),
 }
 
-/// What was dialled, by the text that follows: an address, or the path of a socket.
+/// Returns the kind of network, `tcp` or `unix`, that a dial error refers to.
 fn network(refusal: &str) -> &'static str {
     match refusal.starts_with(" /") {
         true => "unix",
@@ -81,7 +81,7 @@ fn network(refusal: &str) -> &'static str {
 /// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
-    /// The agent's own words.
+    /// An error message from the agent.
     #[error("{0}")]
     Server(String),
     /// The connection is gone; the agent closes it on requests that it cannot read.
@@ -95,13 +95,13 @@ pub enum ClientError {
     Malformed(#[from] Malformed),
 }
 
-/// Why a key operation failed, and what is known all the same.
+/// A failed key operation, with its partial results.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[error("{error}")]
 pub struct KeyFailure {
     /// Why.
     pub error: ClientError,
-    /// Who said what, as far as the agent got to ask.
+    /// The members' responses, as far as the agent collected them.
     pub response: msg::KeyResponse,
 }
 
@@ -142,7 +142,7 @@ enum Waiter {
         /// Until the request is answered.
         accepted: Option<oneshot::Sender<Answered>>,
         records: mpsc::Sender<Value>,
-        /// Whether it ends by itself, with a record that says so.
+        /// Whether it ends with a final record.
         is_query: bool,
     },
 }
@@ -230,7 +230,7 @@ impl Replies {
             return Some(Err(ClientError::Closed));
         };
         match msg::QueryRecord::decode(value) {
-            // Real agents may send records of nobody around the end.
+            // HashiCorp's agent may send records without a sender near the end.
             Ok(record) if record.kind == msg::query::DONE || record.from.is_empty() => {
                 self.over = true;
                 if let Some(Bytes(missing)) = record.payload {
@@ -246,8 +246,8 @@ impl Replies {
         }
     }
 
-    /// Who did not answer, and why, a line for each; to be asked at the end. Empty if all did, or if
-    /// the agent does not tell, as those of HashiCorp and of the first release.
+    /// Returns a line for each member that did not respond, with the reason. Call this after the query
+    /// has ended. It is empty if all responded, and with HashiCorp's agent or version 0.1.0.
     #[must_use]
     pub fn missing(&self) -> &str {
         &self.missing
@@ -283,7 +283,7 @@ impl Client {
             version: msg::VERSION,
         };
         let shaking = client.execute(command::HANDSHAKE, &version);
-        // Something that accepts connections and says nothing is no agent.
+        // A server that accepts the connection but does not respond is not an agent.
         tokio::time::timeout(options.timeout, shaking)
             .await
             .map_err(|_| ClientError::TimedOut)??;
@@ -387,7 +387,7 @@ impl Drop for Client {
 
 async fn read_responses(read: Source, waiting: Arc<Mutex<Waiting>>) {
     let mut frames = FrameReader::new(read, Limits::RESPONSE);
-    // What is wrong with the stream does not matter: it cannot be read any further.
+    // After any error the stream is unusable, so the cause does not matter.
     let _ = dispatch(&mut frames, &waiting).await;
     *lock(&waiting) = None;
 }
@@ -433,7 +433,7 @@ async fn dispatch(frames: &mut FrameReader<Source>, waiting: &Mutex<Waiting>) ->
                 let ended = is_query && body["Type"].as_str() == Some(msg::query::DONE);
                 match accepted {
                     Some(accepted) => drop(accepted.send(Answered { error, body })),
-                    // Full: a slow consumer loses records rather than stopping all others.
+                    // If its queue is full, a slow consumer loses records instead of blocking the rest.
                     None if !refused => drop(records.try_send(body)),
                     None => {}
                 }

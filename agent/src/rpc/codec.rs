@@ -33,9 +33,9 @@ pub enum Malformed {
     /// Some other type was expected.
     #[error("expected {expected}, found {found}")]
     Type {
-        /// What was expected.
+        /// The expected type.
         expected: &'static str,
-        /// What was found.
+        /// The actual type.
         found: &'static str,
     },
     /// A value that does not fit its field.
@@ -320,8 +320,8 @@ impl Fields {
     }
 }
 
-/// Declares records: the fields in the order of the reference implementation (which positional
-/// encodings follow), each with its key. They are written in ascending order of the keys.
+/// Declares records. Fields are listed with their keys in HashiCorp's order, which positional encodings
+/// follow. They are written in ascending order of the keys.
 macro_rules! records {
     ($(
         $(#[$meta:meta])*

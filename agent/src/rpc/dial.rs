@@ -8,8 +8,8 @@ use tokio::net::{TcpStream, UnixStream};
 
 use super::stream::{Stream, socket_path};
 
-/// Connects to a socket in the file system, or to the first address of `host:port` that answers.
-/// The error is what follows `dial tcp` or `dial unix`, in the words that operators know.
+/// Connects to a Unix socket, or to the first address of `host:port` that accepts. The error is the text
+/// after `dial tcp` or `dial unix` in Go's message.
 pub(super) async fn dial(addr: &str, timeout: Duration) -> Result<Stream, String> {
     if let Some(path) = socket_path(addr) {
         let connected = UnixStream::connect(path).await;
@@ -43,8 +43,7 @@ pub(super) async fn dial(addr: &str, timeout: Duration) -> Result<Stream, String
     Err(last)
 }
 
-/// The system's words for an error, as the rest of the field writes them: in lower case and
-/// without the number.
+/// Formats a system error as Go does: in lower case and without the number.
 fn describe(error: &io::Error) -> String {
     let text = error.to_string();
     let text = text.split(" (os error").next().unwrap_or_default();

@@ -1,8 +1,8 @@
 //! Cuts a byte stream into msgpack values, within limits.
 //!
-//! The protocol has no length prefix: a value ends where its msgpack ends. [`Framer`] remembers
-//! how far it has looked, so bytes that trickle in one by one cost no more than a single read,
-//! and counts what a value claims to hold before anything is allocated for it.
+//! The protocol has no length prefix: a value ends where its msgpack ends. [`Framer`] remembers how far
+//! it has scanned, so bytes that arrive one by one cost no more than a single read. It checks the sizes
+//! that a value declares before allocating.
 
 use std::io;
 
@@ -26,7 +26,7 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// For requests, which come from anybody who can connect.
+    /// The limits for requests, which any client can send.
     pub const REQUEST: Self = Self {
         bytes: 1 << 20,
         elements: 1 << 16,
@@ -51,7 +51,7 @@ impl Limits {
 pub struct Framer {
     limits: Limits,
     buffer: BytesMut,
-    /// Bytes of `buffer` that belong to the value under way and have been looked at.
+    /// The bytes of the current value in `buffer` that have been scanned.
     scanned: usize,
     /// Elements still to come on each open level of nesting.
     open: Vec<u64>,
@@ -71,7 +71,7 @@ impl Framer {
         }
     }
 
-    /// Changes what is accepted from the next value on.
+    /// Changes the limits from the next value on.
     pub fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
     }
@@ -101,7 +101,7 @@ impl Framer {
         // It may have been a request with a key.
         whole.zeroize();
         if self.scanned == self.buffer.len() {
-            // Do not hold on to the room that one large message took.
+            // This releases the capacity that one large message needed.
             self.buffer = BytesMut::new();
         } else {
             self.buffer.advance(self.scanned);
@@ -113,7 +113,7 @@ impl Framer {
             .map_err(|error| Malformed::Syntax(error.to_string()))
     }
 
-    /// Makes room for more bytes. What has to move leaves no copy behind.
+    /// Reserves capacity for more bytes, and zeroes the old buffer if they move.
     fn reserve(&mut self, more: usize) {
         let len = self.buffer.len();
         if self.buffer.capacity() - len < more {
@@ -124,7 +124,7 @@ impl Framer {
         }
     }
 
-    /// Looks for the end of the value under way; true when `scanned` has reached it.
+    /// Scans for the end of the current value. Returns `true` when `scanned` has reached it.
     fn scan(&mut self) -> Result<bool, Malformed> {
         loop {
             let Some((&marker, rest)) = self.buffer[self.scanned..].split_first() else {
@@ -271,7 +271,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Changes what is accepted from the next value on.
+    /// Changes the limits from the next value on.
     pub fn set_limits(&mut self, limits: Limits) {
         self.framer.set_limits(limits);
     }
@@ -290,7 +290,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.framer.next_value()
     }
 
-    /// Reads once; false at the end of the stream. Cancelling loses nothing.
+    /// Reads once. Returns `false` at the end of the stream. Cancel safe.
     ///
     /// # Errors
     /// The connection broke.

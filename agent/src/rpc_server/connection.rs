@@ -32,7 +32,7 @@ use crate::rpc::stream::{Source, Stream};
 /// How long a client may take to show who it is, and to finish a message it has begun.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a stranger has to go by itself once it has been told that it must.
+/// How long a refused client has to close its connection.
 const FAREWELL: Duration = Duration::from_secs(1);
 
 /// Commands refused for lack of authentication before the connection is closed.
@@ -64,7 +64,7 @@ pub(super) struct Connection {
     frames: FrameReader<Source>,
     /// Values that were taken from `frames` ahead of their turn.
     peeked: VecDeque<Result<Value, Malformed>>,
-    /// By when the request that has begun must be here whole, or a stranger be none any more.
+    /// The deadline for completing the current request, or for authenticating.
     deadline: Option<Instant>,
     output: Output,
     /// Kept from one request to the next: missing keys keep their values.
@@ -136,7 +136,7 @@ impl Connection {
         }
     }
 
-    /// Serves until the client goes or has to go, and logs why it had to.
+    /// Serves the client until it disconnects or is closed, and logs the reason for closing it.
     pub(super) async fn run(mut self) {
         let Err(reason) = self.serve().await else {
             return;
@@ -184,7 +184,7 @@ impl Connection {
             self.subscriptions.retain(|_, open| !open.has_ended());
             let idle = self.subscriptions.is_empty();
             tokio::select! {
-                // What has been sent is answered first.
+                // Requests that have arrived are answered first.
                 biased;
                 value = read(&mut self.frames, &mut self.deadline) => return value,
                 Some(ended) = self.tasks.join_next() => check(ended)?,
@@ -214,8 +214,8 @@ impl Connection {
         Ok(self.output.send(self.header.seq, error, Some(body)).await?)
     }
 
-    /// Answers what takes its time to put together, such as anything about all members: on another
-    /// thread, as this one is the node's.
+    /// Builds an expensive response, such as a list of all members, on another thread, because this one
+    /// runs the node.
     async fn reply_aside<B: Encode>(
         &self,
         work: impl FnOnce() -> (String, B) + Send + 'static,
@@ -231,7 +231,7 @@ impl Connection {
         Ok(self.output.write(&response).await?)
     }
 
-    /// A failure is told to the client, in its words.
+    /// Replies with success, or with the error's message.
     async fn reply_result<T>(&self, result: Result<T, impl ToString>) -> Replied {
         result.map_err(refused)?;
         self.reply().await
@@ -302,9 +302,9 @@ impl Connection {
         }
     }
 
-    /// Answers a stranger for the last time, and waits until it has gone, or its time is over: a
-    /// connection that is closed before all of a request was read takes the answer with it. HashiCorp's
-    /// client also misses an answer with which the end comes, so that follows later.
+    /// Sends a last error to an unauthenticated client, and waits until it disconnects or times out.
+    /// Closing a connection with unread input would discard the response. HashiCorp's client also misses
+    /// a response that arrives together with the close, so that is delayed.
     async fn turn_away(&mut self, error: &str) -> Result<(), Closed> {
         self.send(error).await?;
         if timeout(FAREWELL, self.read_to_end()).await.is_err() {
@@ -363,7 +363,7 @@ async fn read(
     deadline: &mut Option<Instant>,
 ) -> Result<Option<Value>, Closed> {
     loop {
-        // Also for those who always have something to say.
+        // The deadline also applies to a client that never stops sending.
         if deadline.is_some_and(|deadline| deadline <= Instant::now()) {
             return Err(Closed::TimedOut);
         }
@@ -393,7 +393,7 @@ fn check(ended: Result<io::Result<()>, JoinError>) -> Result<(), Closed> {
     }
 }
 
-/// Compares in a time that does not tell where the difference is.
+/// Compares in constant time, which does not reveal the position of a difference.
 pub(crate) fn same(a: &[u8], b: &[u8]) -> bool {
     let differing = a.iter().zip(b).fold(0, |bits, (a, b)| bits | (a ^ b));
     a.len() == b.len() && differing == 0

@@ -1,4 +1,4 @@
-//! Key operations that a client asks for.
+//! The commands that change and list encryption keys.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -9,7 +9,7 @@ use serf_tokio::KeyReport;
 
 use crate::rpc::protocol::{KeyResponse, command};
 
-/// What is said of a member that did not answer.
+/// The message for a member that did not respond.
 const SILENT: &str = "no answer in time";
 
 /// The operation that a command stands for.
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn who_failed_and_who_was_silent_is_named_and_the_words_tell_which() {
+    fn failed_and_silent_members_are_named_and_distinguished() {
         assert_eq!(failure(&report(3, 3)), "");
         let mut silent = report(3, 2);
         silent.silent = vec![Name::new("c").unwrap()];

@@ -18,7 +18,7 @@ const BACKLOG: u32 = 1024;
 pub(crate) enum Listener {
     Tcp(TcpListener),
     Unix {
-        /// Removed before its listener ends, when nobody else can have it.
+        /// Removed before the listener closes, so that it cannot be another process's file.
         _file: SocketFile,
         listener: UnixListener,
     },
@@ -72,7 +72,7 @@ impl Listener {
     }
 }
 
-/// The file of a socket, which goes with it.
+/// The file of a socket, which is removed on drop.
 #[derive(Debug)]
 pub(crate) struct SocketFile(PathBuf);
 
@@ -83,7 +83,7 @@ impl Drop for SocketFile {
     }
 }
 
-/// Listens at a path, in place of an agent that has ended without removing its file.
+/// Listens at a path, replacing the socket of an agent that has exited.
 async fn listen(path: &Path) -> io::Result<UnixListener> {
     let mut socket = UnixSocket::new_stream()?;
     if let Err(error) = socket.bind(path) {
@@ -94,8 +94,8 @@ async fn listen(path: &Path) -> io::Result<UnixListener> {
         socket = UnixSocket::new_stream()?;
         socket.bind(path)?;
     }
-    // Nobody can connect yet. Whoever may write to the file then can, which is never everybody; the
-    // group can if the umask lets it write.
+    // No client can connect yet. Afterwards, write permission on the file decides: the owner has it, and
+    // the group if the umask allows, but never other users.
     let mode = fs::metadata(path)?.permissions().mode();
     let mode = match mode & 0o020 {
         0 => 0o600,
@@ -105,7 +105,7 @@ async fn listen(path: &Path) -> io::Result<UnixListener> {
     socket.listen(BACKLOG)
 }
 
-/// Whether this is a socket at which nobody listens.
+/// Returns whether this is a socket without a listener.
 async fn is_left_over(path: &Path) -> bool {
     let is_socket = fs::symlink_metadata(path).is_ok_and(|file| file.file_type().is_socket());
     let refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;

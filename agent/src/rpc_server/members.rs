@@ -1,7 +1,7 @@
 //! Which members a request wants.
 //!
-//! Patterns come from clients, and one of a few bytes can stand for a very large machine. So their
-//! number, the size of what they are compiled to, and the time that a search takes are bounded.
+//! Patterns come from clients, and a few bytes can compile to a very large automaton. Their number,
+//! their compiled size and the time of a search are therefore bounded.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -26,7 +26,7 @@ const MAX_CACHE: usize = 1 << 17;
 /// The longest time for a search.
 const MAX_TIME: Duration = Duration::from_secs(10);
 
-/// The members that a request wants, or what is wrong with it. This can take long.
+/// Returns the members that match a request, or why it is invalid. This can be slow.
 pub(super) fn search(
     members: &[serf_core::Member],
     request: &MembersFilteredRequest,
@@ -95,8 +95,8 @@ impl MemberFilter {
     }
 }
 
-/// Anchored by putting `^` and `$` around it and no more: `a|b` means "begins with a or ends
-/// with b", and scripts may know it. `room` is what it may take, in bytes.
+/// Compiles a pattern between `^` and `$` without grouping it, as HashiCorp's agent does: `a|b` means
+/// "begins with a or ends with b". `room` limits its compiled size, in bytes.
 fn anchored(pattern: &str, room: usize) -> Result<Regex, String> {
     if pattern.len() > MAX_PATTERN {
         return Err(format!(
@@ -114,7 +114,7 @@ fn anchored(pattern: &str, room: usize) -> Result<Regex, String> {
                 format!("it needs more than {room} bytes of memory, its share of the {MAX_COMPILED}-byte \
                  limit")
             }
-            // The error draws a picture of the pattern; its last line says what is wrong.
+            // The error shows the pattern on several lines, the last of which has the cause.
             other => other
                 .to_string()
                 .lines()
@@ -160,7 +160,7 @@ mod tests {
         assert!(passes(&named("web-.")));
         assert!(!passes(&named("web")));
         assert!(passes(&tagged("role", "w.b")));
-        // As the reference system reads them.
+        // These have the meaning that they have in HashiCorp's agent.
         assert!(passes(&named(r"\Qweb-1\E")));
         assert!(passes(&tagged("role", "web|{")));
         assert!(!passes(&tagged("role", "w")));
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_pattern_is_an_error_that_says_why() {
+    fn an_invalid_pattern_is_refused_with_the_cause() {
         let error = MemberFilter::new(&named("web(")).unwrap_err();
         assert!(
             error.contains("`^web($`") && error.contains("unclosed group"),
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn many_patterns_have_no_more_room_than_one() {
+    fn all_patterns_share_one_size_limit() {
         let tags = |count: usize, pattern: &str| MembersFilteredRequest {
             tags: (0..count)
                 .map(|n| (n.to_string(), pattern.to_owned()))

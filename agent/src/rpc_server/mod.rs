@@ -1,9 +1,9 @@
 //! The agent's side of the RPC protocol.
 //!
-//! Everything a client can do is bounded: the size of a request, the time it may take to arrive,
-//! the number of connections and of subscriptions on each, and the records that wait for a slow
-//! reader. What takes long to put together is done on other threads than the node's. A client that
-//! stalls or sends garbage loses its own connection and nothing else.
+//! Everything a client can do is bounded: the size of a request, the time it may take to arrive, the
+//! number of connections and of subscriptions on each, and the records that wait for a slow reader.
+//! Expensive responses are built off the node's thread. A client that stalls or sends garbage loses only
+//! its own connection.
 
 mod connection;
 mod keys;
@@ -38,8 +38,7 @@ const MAX_CONNECTIONS: usize = 256;
 /// How long an idle connection may take to go.
 const MAKE_ROOM: Duration = Duration::from_millis(100);
 
-/// Requests that are searching the members at a time; others wait. So one core at least is the
-/// node's on most machines.
+/// The limit on concurrent member searches. On most machines it leaves a core for the node.
 const MAX_SEARCHES: usize = 1;
 
 /// The pause after an error of the system on accepting, such as too many open files.

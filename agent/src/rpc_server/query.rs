@@ -1,4 +1,4 @@
-//! Queries that a client asks, and its answers to those that others ask.
+//! Sends a client's query and streams the responses.
 
 use std::io;
 use std::time::Duration;
@@ -13,21 +13,21 @@ use crate::refusal;
 use crate::rpc::codec::Bytes;
 use crate::rpc::protocol::{QueryRecord, QueryRequest, error, query};
 
-/// Members that are named at the end of a query, as they did not answer.
+/// The limit on unresponsive members that the end of a query lists.
 const MAX_LISTED: usize = 100;
 
-/// How long after an answer the end of a query is told at the earliest: where both are there, HashiCorp's client takes
-/// either first, and forgets the answer then.
+/// The minimum delay between a response and the end of its query. If both are ready, HashiCorp's client
+/// may read the end first and discard the response.
 const READING: Duration = Duration::from_millis(20);
 
-/// The beginning of names that only Serf itself asks for, and the one that clients may use.
+/// The prefix of Serf's internal queries, and the only one that clients may send.
 const INTERNAL: &str = "_serf_";
 const PING: &str = "_serf_ping";
 
-/// Why there is no answer from a member that was not heard.
+/// The reason for a member that did not respond.
 pub(crate) const SILENT: &str = "timed out";
 
-/// Why there is none from one that said so.
+/// Returns the reason for a member that declined.
 pub(crate) const fn declined(why: NoAnswer) -> &'static str {
     match why {
         NoAnswer::TooLarge => "the response is too large",
@@ -36,7 +36,7 @@ pub(crate) const fn declined(why: NoAnswer) -> &'static str {
     }
 }
 
-/// Asks what a client wants to know. The failure is for the client.
+/// Sends a client's query. The error is a message for the client.
 pub(crate) async fn ask(handle: &Handle, request: QueryRequest) -> Result<Answers, String> {
     let Bytes(payload) = request.payload.unwrap_or_default();
     let name = request.name;
@@ -63,8 +63,7 @@ pub(crate) async fn ask(handle: &Handle, request: QueryRequest) -> Result<Answer
     asked.map_err(|error| refusal::of_call(&error))
 }
 
-/// Sends the answers to a query as they come, and says when its time is over; or ends it when told
-/// to stop.
+/// Streams the responses to a query and then its end, unless `stop` fires first.
 pub(super) async fn pass_on(
     seq: u64,
     mut answers: Answers,

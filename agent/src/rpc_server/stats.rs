@@ -9,7 +9,7 @@ use crate::agent::Agent;
 use crate::catch_up::Phase;
 use crate::rpc::protocol::Stats;
 
-/// What the numbers are made of.
+/// The inputs of the statistics.
 pub(super) struct Numbers {
     node: serf_tokio::Stats,
     local: Member,
@@ -21,7 +21,7 @@ pub(super) struct Numbers {
     signature_cluster: Option<String>,
 }
 
-/// Asks the node for its numbers.
+/// Reads the statistics from the node.
 pub(super) async fn collect(agent: &Agent) -> Result<Numbers, Stopped> {
     let local = agent.handle.local().await?;
     let coordinate = agent.handle.coordinate(local.name().as_str()).await?;
@@ -106,7 +106,7 @@ impl Numbers {
             ("serf", serf),
             ("tags", local.tags()),
             ("versions", versions.collect()),
-            // Ours: by member, what this agent speaks to it.
+            // An extension: the wire format that this agent uses for each member.
             ("wire", wires.collect()),
         ]
         .into_iter()

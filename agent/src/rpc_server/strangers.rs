@@ -1,5 +1,4 @@
-//! What is logged of clients that have yet to show who they are: anybody can send any number of
-//! them, so that it is one line for many.
+//! Logs unauthenticated clients. Any host can open any number of connections, so one line covers many.
 
 use std::fmt::Display;
 use std::sync::{Arc, Mutex};
@@ -10,7 +9,7 @@ use crate::sync::lock;
 /// The time for which one line has to do, after the first.
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// Counts strangers that were sent away. Clones count together.
+/// Counts the unauthenticated clients that were closed. Clones share the count.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Strangers(
     /// How many were not logged since the last one that was; `None` if that is long ago.
@@ -18,8 +17,7 @@ pub(super) struct Strangers(
 );
 
 impl Strangers {
-    /// Logs why a client was sent away: at once if it is the first in a while, and otherwise
-    /// together with others.
+    /// Logs why a client was closed: at once if it is the first in a while, and otherwise in a summary.
     pub(super) fn report(&self, peer: &str, reason: impl Display) {
         let mut unlogged = lock(&self.0);
         if let Some(unlogged) = &mut *unlogged {

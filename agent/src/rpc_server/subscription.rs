@@ -1,4 +1,4 @@
-//! Streams and monitors: records that a connection sends without being asked each time.
+//! Streams and monitors: records that a connection sends without a request for each.
 
 use std::io;
 use std::sync::Arc;
@@ -19,13 +19,13 @@ use crate::rpc::protocol::{
 };
 use crate::rpc::stream::Sink;
 
-/// How long a client may take none of what it is sent.
+/// How long a write to a client may make no progress.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Bytes of event records that are collected for one write.
 const MAX_BATCH_BYTES: usize = 64 * 1024;
 
-/// Members in an event above which its record is put together on another thread than the node's.
+/// The number of members above which an event's record is encoded off the node's thread.
 const MANY: usize = 100;
 
 /// The sending side of a connection, shared by its commands and its subscriptions. Messages are
@@ -55,7 +55,7 @@ impl Output {
         self.write(&Zeroizing::new(bytes)).await
     }
 
-    /// Sends what [`response`] has put together. The rest is as for [`send`](Self::send).
+    /// As [`send`](Self::send), for bytes that [`response`] has encoded.
     pub(super) async fn write(&self, mut rest: &[u8]) -> io::Result<()> {
         let mut half = self.half.lock().await;
         while !rest.is_empty() {
@@ -68,14 +68,13 @@ impl Output {
         Ok(())
     }
 
-    /// Tells the client that nothing more comes.
+    /// Closes the sending side of the connection.
     pub(super) async fn close(&self) -> io::Result<()> {
         self.half.lock().await.shutdown().await
     }
 }
 
-/// Sends the events that pass the filter until told to stop. Queries among them are pending from
-/// then on.
+/// Sends the events that pass the filter until `stop` fires. Queries among them become pending.
 pub(super) async fn stream(
     seq: u64,
     filters: Vec<EventFilter>,
@@ -164,7 +163,7 @@ fn carried(payload: &[u8]) -> Option<Bytes> {
     (!payload.is_empty()).then(|| Bytes(payload.to_vec()))
 }
 
-/// Sends the log lines from a level on until told to stop, first those that are kept.
+/// Sends the retained log lines and then new ones, from `level` up, until `stop` fires.
 pub(super) async fn monitor(
     seq: u64,
     level: Level,
@@ -211,13 +210,14 @@ impl<T> Feed<T> {
         }
     }
 
-    /// The next record, or `None` when told to stop or when there will be no more.
+    /// Returns the next record, or `None` when `stop` fires or the source has ended.
     async fn next(&mut self, stop: &mut oneshot::Receiver<()>) -> Option<T>
     where
         T: Clone,
     {
         loop {
-            // Only now: the log may be what the client gets, and would be longer each time.
+            // This waits until the backlog is empty, because the client may be streaming the log, which
+            // each report lengthens.
             if self.records.is_empty() {
                 self.tell();
             }
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_monitor_that_was_slow_is_told_of_its_losses_once_and_goes_on() {
+    async fn a_slow_monitor_gets_one_loss_report_and_continues() {
         let log = Log::new(Level::Err, Format::Text, None);
         let _recording = log.install_here();
         // With a single dispatcher, `tracing` lets the first thread to reach a call site disable it.

@@ -245,7 +245,7 @@ mod tests {
             }
         }
 
-        /// What is there: names and contents.
+        /// Returns the names and contents of the files.
         fn files(&self) -> Vec<(String, String)> {
             let entries = fs::read_dir(&self.0)
                 .unwrap()

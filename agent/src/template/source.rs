@@ -1,4 +1,4 @@
-//! The text of a template, as people save it.
+//! Reads a template's source file.
 
 use std::path::Path;
 

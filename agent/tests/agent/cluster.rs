@@ -32,7 +32,7 @@ impl Drop for ConfigFile {
 }
 
 #[test]
-fn the_start_is_told_in_the_usual_words() {
+fn the_startup_banner_has_the_usual_wording() {
     let first = start("first", &[]);
     let join = first.ip.to_string();
     let args = [
@@ -167,7 +167,7 @@ fn leave_and_interrupt_leave_and_terminate_does_not() {
 }
 
 #[test]
-fn what_signals_do_can_be_configured() {
+fn the_effect_of_signals_is_configurable() {
     let file = ConfigFile::new(
         "signals",
         r#"{"leave_on_terminate": true, "skip_leave_on_interrupt": true, "profile": "local"}"#,
@@ -188,7 +188,7 @@ fn what_signals_do_can_be_configured() {
 fn a_second_signal_ends_the_agent_at_once() {
     let mut agent = start("a", &[]);
     agent.process.signal("INT");
-    // Leaving takes a second at least: the agent lingers so that others can pass the news on.
+    // Leaving takes at least a second, because the agent waits for peers to rebroadcast its leave.
     agent.process.wait_for("Gracefully shutting down");
     agent.process.signal("TERM");
     assert_eq!(agent.process.exit_code(), Some(1));
@@ -200,7 +200,7 @@ fn a_second_signal_ends_the_agent_at_once() {
 }
 
 #[test]
-fn a_join_that_reaches_nobody_is_fatal_at_the_start() {
+fn a_join_that_reaches_no_peer_is_fatal_at_the_start() {
     let nobody = fresh_ip().to_string();
     let mut agent = Agent::spawn(Which::Ours, fresh_ip(), "a", &["-join", &nobody]);
     assert_eq!(agent.process.exit_code(), Some(1));

@@ -4,7 +4,7 @@ use crate::support::{Which, run, stderr, stdout};
 use clap_complete::Shell;
 
 #[test]
-fn help_goes_to_stderr_and_says_which_commands_there_are() {
+fn help_goes_to_stderr_and_lists_the_commands() {
     for (args, code) in [
         (&["--help"][..], 0),
         (&["-h"], 0),
@@ -146,7 +146,7 @@ fn a_key_is_32_random_bytes_in_base64() {
 }
 
 #[test]
-fn an_agent_that_cannot_start_says_why_and_exits_1() {
+fn an_agent_that_cannot_start_prints_the_cause_and_exits_1() {
     for (args, complaint) in [
         (&["-profile", "x"][..], "==> Unknown profile: x"),
         (
@@ -241,7 +241,7 @@ fn without_an_agent_commands_fail_like_those_of_the_reference() {
             reference.stdout.is_empty(),
             "{args:?}"
         );
-        // What is wrong is said on stderr, too; the reference does so for flags only.
+        // Errors also go to stderr; HashiCorp's command line does that only for flags.
         let help_only = args.first() == Some(&"tags");
         assert!(!ours.stderr.is_empty() || help_only, "{args:?}");
         assert!(

@@ -1,4 +1,4 @@
-//! Files that agents share with those of the reference system.
+//! Files that are shared with HashiCorp's agent.
 
 use crate::support::{Agent, Scratch, Which, eventually, reference_is_installed, run, stdout};
 
@@ -90,7 +90,7 @@ fn tags_of_the_configuration_are_the_start_and_those_of_the_file_win() {
     let set = agent.run(Which::Ours, "tags", &["-set", "dc=y", "-set", "more=1"]);
     assert!(set.status.success());
     agent.process.kill();
-    // What nobody has changed follows the configuration.
+    // Unchanged tags follow the configuration.
     config("db");
     let agent = Agent::start_at(Which::Ours, agent.ip, "alpha", &[&config_file]);
     let listed = || stdout(&agent.run(Which::Ours, "members", &[]));

@@ -1,4 +1,4 @@
-//! What others say, on a terminal, in pipes and in the log; and what scripts read out of it.
+//! Remote text on a terminal, in pipes and in the log, and as scripts parse it.
 
 use std::process::{Command, Stdio};
 
@@ -23,7 +23,7 @@ fn assert_harmless(text: &str) {
 }
 
 #[test]
-fn on_a_terminal_what_others_say_neither_ends_lines_nor_colours_them() {
+fn on_a_terminal_remote_text_neither_ends_lines_nor_colours_them() {
     let tag = format!("-tag=x={EVIL}");
     let handler = format!("-event-handler=query:q=printf '%s' '{EVIL}'");
     let alpha = Agent::start(Which::Ours, "alpha", &["-profile=local"]);
@@ -139,7 +139,7 @@ fn answers_to_queries_are_printed_as_the_bytes_that_they_are() {
 }
 
 #[test]
-fn a_query_says_on_standard_error_who_did_not_answer() {
+fn a_query_lists_silent_members_on_standard_error() {
     let agent = Agent::start(Which::Ours, "alpha", &["-event-handler=query:q=echo x"]);
     for (name, expected) in [
         ("q", ""),

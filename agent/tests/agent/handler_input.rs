@@ -1,8 +1,8 @@
-//! What event handlers are told, of ours and of the reference agent: the same bytes, but for one variable.
+//! The input of event handlers, which equals that of HashiCorp's agent except for one variable.
 
 use crate::support::{Agent, Scratch, Which, concurrently, eventually};
 
-/// What a handler of this agent was given for each kind of event: its variables, then its input.
+/// Returns a handler's variables and input for each kind of event.
 fn handled(which: Which, scratch: &Scratch) -> Vec<(String, String)> {
     let file = |kind: &str| scratch.path(&format!("{which:?}-{kind}"));
     // Renamed when complete.
@@ -50,7 +50,7 @@ fn handled(which: Which, scratch: &Scratch) -> Vec<(String, String)> {
     for (_, text) in &mut all {
         *text = text.replace(&ips[0], "IP-1").replace(&ips[1], "IP-2");
         if which == Which::Ours {
-            // The one thing that only ours tells.
+            // Only our agent sets this variable.
             let without = text.replace("SERF_RPC_ADDR=IP-1:7373\n", "");
             assert_ne!(*text, without);
             *text = without;
@@ -61,7 +61,7 @@ fn handled(which: Which, scratch: &Scratch) -> Vec<(String, String)> {
 
 #[serf_test_macros::needs(reference)]
 #[test]
-fn handlers_of_both_agents_are_told_the_same_bytes() {
+fn handlers_of_both_agents_receive_the_same_bytes() {
     let scratch = Scratch::new("handler-input");
     let [ours, reference] = concurrently(Which::BOTH, |which| handled(which, &scratch));
     assert_eq!(ours, reference);

@@ -103,7 +103,7 @@ fn events_that_may_be_coalesced_come_as_the_latest_one() {
 fn a_handler_that_hangs_or_fails_does_not_hold_up_the_agent() {
     let scratch = Scratch::new("slow");
     let go = scratch.file("go");
-    // It ends when the test says so.
+    // The test decides when it ends.
     let hang = format!(
         "user:hang=while ! test -e {}; do sleep 0.05; done; echo over; exit 3",
         go.display()
@@ -191,7 +191,7 @@ fn a_handler_asks_its_own_agent_and_a_nul_does_not_keep_it_from_running() {
         file.display()
     );
     let agent = Agent::start(Which::Ours, "a", &with_handler(&handler, &[]));
-    // No command line can have a NUL, but whoever speaks RPC can.
+    // A command line cannot contain NUL, but an RPC request can.
     let runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = { runtime }.enable_all().build().unwrap();
     runtime.block_on(async {
@@ -254,7 +254,7 @@ fn a_replaying_join_runs_handlers_on_old_events_and_a_plain_one_does_not() {
 
 #[serf_test_macros::needs(reference)]
 #[test]
-fn both_event_commands_say_and_do_the_same_on_both_agents() {
+fn both_event_commands_behave_alike_on_both_agents() {
     for agent_of in Which::BOTH {
         let agent = Agent::start(agent_of, "alpha", &[]);
         let large = "x".repeat(600);

@@ -93,7 +93,7 @@ fn keys_are_rotated_and_kept_in_the_files_of_all_agents() {
 }
 
 #[test]
-fn an_agent_that_hears_others_and_has_none_of_their_keys_says_so() {
+fn an_agent_without_the_key_of_its_peers_reports_it() {
     let http = "127.0.0.1:0";
     let args = ["-profile=local", "-encrypt", OLD, "-http-addr", http];
     let agent = Agent::start(Which::Ours, "alpha", &args);
@@ -176,7 +176,7 @@ fn a_key_that_was_used_for_too_long_is_a_warning_until_it_is_changed() {
 }
 
 #[test]
-fn agents_with_another_label_are_not_heard() {
+fn agents_with_another_label_are_ignored() {
     let alpha = Agent::start(Which::Ours, "alpha", &["-label=x"]);
     let join = alpha.ip.to_string();
     let mut other = Agent::spawn(

@@ -1,4 +1,4 @@
-//! User events that no packet can take, between our agents and reference ones.
+//! User events that exceed a packet, between our agents and HashiCorp's.
 
 use crate::support::{Agent, Scratch, Which, eventually, reference_is_installed};
 

@@ -73,7 +73,7 @@ fn an_agent_that_has_started_without_a_network_takes_the_address_that_it_gets() 
 
 #[serf_test_macros::needs(namespaces)]
 #[test]
-fn an_agent_whose_address_is_replaced_is_found_at_the_new_one_by_those_it_knew() {
+fn an_agent_whose_address_is_replaced_rejoins_at_the_new_one() {
     let scratch = Scratch::new("machines-moved");
     let moved = scratch.path("moved");
     let program = Which::Ours.program();
@@ -182,7 +182,7 @@ fn the_first_process_of_a_container_is_ended_by_a_signal_while_it_joins() {
 
 #[serf_test_macros::needs(namespaces)]
 #[test]
-fn the_first_process_of_a_container_reaps_what_handlers_leave_behind() {
+fn the_first_process_of_a_container_reaps_orphans_of_handlers() {
     let scratch = Scratch::new("machines-reaped");
     let left = scratch.path("left");
     let ip = fresh_ip();

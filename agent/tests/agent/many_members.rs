@@ -1,4 +1,4 @@
-//! Many members that an agent hears of at once, and that do not answer.
+//! Many members that join at once and do not respond.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
@@ -48,7 +48,7 @@ pub(crate) fn announce(agent: &Agent, members: u16, tags: &Tags) {
 }
 
 #[test]
-fn handlers_hear_of_every_member_of_a_large_cluster() {
+fn handlers_receive_every_member_of_a_large_cluster() {
     let scratch = Scratch::new("many");
     let file = scratch.path("joined");
     let handler = format!("-event-handler=member-join=cat >> {file}");
@@ -73,7 +73,7 @@ fn handlers_hear_of_every_member_of_a_large_cluster() {
 }
 
 #[test]
-fn whoever_sets_tags_does_not_wait_for_members_that_do_not_answer() {
+fn setting_tags_does_not_wait_for_unresponsive_members() {
     let agent = Agent::start(Which::Ours, "alpha", &["-broadcast-timeout=24h"]);
     announce(&agent, 500, &Tags::new());
     let mut set = Process::start(

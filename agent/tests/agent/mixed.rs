@@ -1,10 +1,10 @@
-//! Our agents and reference ones in one cluster, steered from both command lines.
+//! Our agents and HashiCorp's in one cluster, driven by both command lines.
 
 use std::net::Ipv4Addr;
 
 use crate::support::{Agent, Scratch, Which, concurrently, eventually, fresh_ip, stdout};
 
-/// What one place in the cluster keeps while the agents on it change.
+/// A position in the cluster, whose address and files outlast its agents.
 struct Place {
     name: &'static str,
     ip: Ipv4Addr,
@@ -75,7 +75,7 @@ fn holds_together(places: &[Place; 3], round: &str) {
                     .ok_or_else(|| format!("{}: {payload} {times} times in {heard}", place.name))
             });
         }
-        // Nobody says a query again that was lost, so ask again.
+        // A lost query is not retransmitted, so this retries.
         eventually("all answers", || {
             let query = ["-timeout=2s", "who"];
             let text = stdout(&sender.agent().run(which, "query", &query));
@@ -122,7 +122,7 @@ fn a_cluster_moves_over_agent_by_agent_and_back_with_its_data_and_traffic() {
     holds_together(&places, "reference");
     for which in [Which::Ours, Which::Reference] {
         for index in 0..places.len() {
-            // The snapshot tells the one after where the others are.
+            // The next agent finds its peers in the snapshot.
             places[index].stop();
             places[index].start(which, None);
             holds_together(&places, &format!("{which:?}-{index}"));
@@ -168,8 +168,8 @@ fn both_sides_of_a_mixed_cluster_see_the_other_fail_leave_and_measure_it() {
         };
         match which {
             Which::Reference => prune(&ours),
-            // HashiCorp's agent counts what it tells the freshly dead as told, so that its few copies may
-            // all go to the one who is not there. Then it has to be said again.
+            // HashiCorp's agent counts transmissions to a member that has just failed, so all of its few
+            // copies may be lost. The event must then be sent again.
             Which::Ours => eventually("ours has heard of it", || {
                 prune(&theirs);
                 let known = ours.members();
@@ -224,7 +224,7 @@ fn keys_of_a_mixed_cluster_are_rotated_from_either_side() {
                 (keys == [old.clone()]).then_some(()).ok_or(text)
             });
         }
-        // They still hear each other.
+        // They still exchange events.
         let output = theirs.run(which, "event", &["-coalesce=false", "rotated"]);
         assert!(output.status.success());
     }

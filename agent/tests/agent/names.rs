@@ -50,7 +50,7 @@ fn read(answer: &[u8]) -> (RCODE, usize) {
 }
 
 #[test]
-fn both_transports_answer_and_only_what_can_be_used_has_a_name() {
+fn both_transports_answer_and_only_usable_instances_resolve() {
     let scratch = Scratch::new("names");
     let ip = crate::support::fresh_ip();
     let server = format!("{ip}:8600");
@@ -86,7 +86,7 @@ fn both_transports_answer_and_only_what_can_be_used_has_a_name() {
     expect((RCODE::NoError, 0));
     other.run(Which::Ours, "leave", &[]);
     expect((RCODE::NameError, 0));
-    // Where it is taken, the agent says so.
+    // The agent reports an address that is in use.
     let taken = ["-config-file", &config];
     let mut second = Agent::spawn(Which::Ours, crate::support::fresh_ip(), "c", &taken);
     assert_eq!(second.process.exit_code(), Some(1));

@@ -36,7 +36,7 @@ fn with_http(name: &str, more: &[&str]) -> Agent {
 }
 
 #[test]
-fn health_is_ready_in_company_and_degraded_with_the_reason_when_alone() {
+fn health_is_ready_with_peers_and_degraded_with_the_reason_when_alone() {
     let alpha = with_http("alpha", &["-profile=local"]);
     let (status, body) = get(alpha.ip, "/healthz");
     assert_eq!(status, 503);
@@ -99,7 +99,7 @@ fn metrics_are_there_for_prometheus_and_other_paths_are_refused_with_those_there
 }
 
 #[test]
-fn metrics_say_how_long_members_take_to_answer_probes() {
+fn metrics_report_the_round_trip_of_probes() {
     let alpha = with_http("alpha", &["-profile=local"]);
     let join = alpha.ip.to_string();
     let _beta = Agent::start(Which::Ours, "beta", &["-profile=local", "-join", &join]);
@@ -116,7 +116,7 @@ fn metrics_say_how_long_members_take_to_answer_probes() {
 }
 
 #[test]
-fn why_tells_what_happened_to_a_member() {
+fn why_shows_the_history_of_a_member() {
     let alpha = Agent::start(Which::Ours, "alpha", &["-profile=local"]);
     let join = alpha.ip.to_string();
     let mut beta = Agent::start(Which::Ours, "beta", &["-profile=local", "-join", &join]);
@@ -137,7 +137,7 @@ fn why_tells_what_happened_to_a_member() {
     let story: serde_json::Value = serde_json::from_str(&json).unwrap();
     assert_eq!(story["history"][2]["event"], "member-failed");
 
-    // Flags may also come last, and without a name it tells of all.
+    // Flags may also come last, and without a name the command covers all members.
     let output = alpha.run(Which::Ours, "why", &["beta", "-format=json"]);
     assert_eq!(stdout(&output), json);
     let all = stdout(&alpha.run(Which::Ours, "why", &[]));
@@ -157,7 +157,7 @@ fn why_tells_what_happened_to_a_member() {
 }
 
 #[test]
-fn the_supervisor_is_told_of_start_reload_and_end() {
+fn the_supervisor_is_notified_of_start_reload_and_stop() {
     let scratch = Scratch::new("notify");
     let path = scratch.path("socket");
     let socket = UnixDatagram::bind(&path).unwrap();
@@ -215,7 +215,7 @@ fn a_reload_during_the_first_join_does_not_make_the_agent_ready() {
 }
 
 #[test]
-fn a_supervisor_hears_from_the_node_and_takes_an_end_that_it_asked_for_as_a_success() {
+fn the_watchdog_is_fed_and_a_requested_stop_exits_with_success() {
     let scratch = Scratch::new("watchdog");
     let path = scratch.path("socket");
     let socket = UnixDatagram::bind(&path).unwrap();
@@ -271,8 +271,8 @@ fn numbers_are_pushed_to_statsd_and_statsite() {
     assert!(lines.take(1000).any(|line| wanted(&line)));
 }
 
-/// What the reference system measures of its own code: how long a piece of it took, how large each
-/// message was. `docs/reference/deviations.md` says what there is instead.
+/// The metrics of HashiCorp's internals: the duration of functions and the size of messages.
+/// `docs/reference/deviations.md` lists their replacements.
 const MEASURED_THERE_ONLY: [&str; 9] = [
     "serf-agent.memberlist.degraded.probe",
     "serf-agent.memberlist.degraded.timeout",
@@ -287,7 +287,7 @@ const MEASURED_THERE_ONLY: [&str; 9] = [
 
 #[serf_test_macros::needs(reference)]
 #[test]
-fn what_the_reference_pushes_to_statsd_is_pushed_under_the_same_names_and_types() {
+fn statsd_metrics_have_the_names_and_types_of_the_reference() {
     let scratch = Scratch::new("names");
     // Names and types, until there are all of these.
     let pushed = |which: Which, until: &[&str]| {

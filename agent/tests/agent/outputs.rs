@@ -1,14 +1,14 @@
-//! Outputs that nobody reads, or whose reader has gone.
+//! Outputs that are not read, or whose reader has exited.
 
 use std::io::pipe;
 use std::process::{Command, Stdio};
 
 use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip};
 
-/// What a pipe holds on Linux unless told otherwise.
+/// The default capacity of a pipe on Linux.
 const PIPE: usize = 64 * 1024;
 
-/// An agent whose output goes elsewhere than to the test.
+/// Starts an agent whose output the test does not collect.
 fn agent(output: impl FnOnce(&mut Command)) -> Agent {
     let ip = fresh_ip();
     let (bind, rpc_addr) = (format!("-bind={ip}"), format!("{ip}:7373"));
@@ -25,7 +25,7 @@ fn agent(output: impl FnOnce(&mut Command)) -> Agent {
 }
 
 #[test]
-fn a_standard_output_that_nobody_reads_does_not_hold_up_the_agent() {
+fn an_unread_standard_output_does_not_block_the_agent() {
     let (_nobody_reads, full) = pipe().unwrap();
     let scratch = Scratch::new("outputs");
     let config = scratch.write("large.json", r#"{"user_event_size_limit": 9000}"#);
@@ -60,7 +60,7 @@ fn a_standard_output_that_nobody_reads_does_not_hold_up_the_agent() {
 }
 
 #[test]
-fn numbers_that_nobody_can_read_any_more_do_no_harm() {
+fn a_metrics_dump_to_a_closed_output_does_no_harm() {
     let mut agent = agent(|command| {
         let (reader, closed) = pipe().unwrap();
         drop(reader);

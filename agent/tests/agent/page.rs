@@ -7,7 +7,7 @@ use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip, run};
 use serde_json::{Value, json};
 use serf_core::tags;
 
-/// Chromium without a window, told what to do by its driver. Ends when dropped.
+/// Headless Chromium under its driver. It exits when dropped.
 struct Browser {
     driver: Process,
     session: String,

@@ -11,11 +11,11 @@ const INSIDE: &str = "SERF_TEST_NAMESPACE";
 
 #[serf_test_macros::needs(reference, namespaces)]
 #[test]
-fn both_sides_of_a_partition_find_each_other_again_and_hear_what_they_missed() {
+fn both_sides_of_a_partition_reunite_and_receive_missed_events() {
     if std::env::var_os(INSIDE).is_some() {
         return part_and_heal();
     }
-    // Whoever is not root may be it in a namespace of users.
+    // A user namespace gives an unprivileged user the rights of root.
     let allowed = [&[][..], &["--map-root-user"]].into_iter().find(|way| {
         let tried = in_namespaces(way).arg("true").output();
         tried.is_ok_and(|output| output.status.success())
@@ -24,7 +24,7 @@ fn both_sides_of_a_partition_find_each_other_again_and_hear_what_they_missed() {
     let inside = in_namespaces(way)
         .arg(std::env::current_exe().unwrap())
         .args(["--exact", "--nocapture"])
-        .arg("partition::both_sides_of_a_partition_find_each_other_again_and_hear_what_they_missed")
+        .arg("partition::both_sides_of_a_partition_reunite_and_receive_missed_events")
         .env(INSIDE, "1")
         .output()
         .unwrap();
@@ -57,7 +57,7 @@ fn run(line: &str) {
 
 /// Two networks, between which this process is the router.
 fn build_networks() {
-    // Where names of namespaces and locks are kept: of these nobody else is to know.
+    // A private `/run` keeps the names of namespaces and locks from other tests.
     run("mount -t tmpfs none /run");
     run("ip link set lo up");
     for side in [1, 2] {

@@ -4,8 +4,8 @@ use std::process::Output;
 
 use crate::support::{Agent, Which, concurrently, eventually, reference_is_installed, stdout};
 
-/// What a command printed, without what comes after the common words of its errors and without
-/// the address of the agent, and its exit code.
+/// Returns a command's output, without the common error prefix and the agent's address, and its exit
+/// code.
 fn told(agent: &Agent, output: &Output) -> (String, Option<i32>) {
     let text = stdout(output).replace(&agent.ip.to_string(), "IP");
     let text = match text.split_once("Feature not supported") {
@@ -57,7 +57,7 @@ fn each_version_does_and_refuses_the_same_as_in_the_reference() {
 }
 
 #[test]
-fn versions_that_nobody_speaks_are_refused_with_those_that_are() {
+fn an_unknown_protocol_version_is_refused_with_the_supported_ones() {
     for version in ["1", "6", "300"] {
         let output = crate::support::run(Which::Ours, &["agent", "-protocol", version]);
         let words = format!("Error creating Serf: Protocol version '{version}' too ");
@@ -106,7 +106,7 @@ fn agents_of_all_versions_are_members_of_one_cluster_and_ours_speak_their_own_wi
             .ok_or(text)
     });
     assert!(listed().contains("Protocol Version: 2  Available Protocol Range: [2, 5]"));
-    // The oldest announces its role alone, and its handlers are told of no more.
+    // The oldest version advertises only its role, so its handlers see no other tag.
     v2.run(Which::Ours, "event", &["-coalesce=false", "x"]);
     let text = stdout(&newest.run(Which::Ours, "members", &["-name=v2", "-format=json"]));
     let json: serde_json::Value = serde_json::from_str(&text).unwrap();

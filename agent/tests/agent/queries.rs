@@ -1,8 +1,8 @@
-//! Queries as those who ask and those who answer see them.
+//! Queries, as requesters and responders see them.
 
 use crate::support::{Agent, Process, Scratch, Which, eventually, stderr, stdout};
 
-/// Asks for so long that only the test ends it.
+/// Sends a query whose timeout outlasts the test.
 fn asking(agent: &Agent, which: Which, args: &[&str]) -> Process {
     let mut all = vec!["query", "-rpc-addr", &agent.rpc_addr, "-timeout=10m"];
     all.extend(args);
@@ -53,7 +53,7 @@ fn a_query_is_answered_by_the_handlers_of_all_who_are_asked() {
 }
 
 #[test]
-fn handlers_that_fail_or_say_nothing_or_too_much_do_not_answer() {
+fn handlers_that_fail_or_print_nothing_or_too_much_do_not_respond() {
     let args = [
         "-event-handler=query:fail=echo no; exit 3",
         "-event-handler=query:mute=true",
@@ -121,7 +121,7 @@ fn both_monitors_show_queries_and_both_commands_get_the_answers_of_our_agent() {
 }
 
 #[test]
-fn a_query_is_over_when_everybody_has_answered_or_has_nothing_to_say() {
+fn a_query_ends_when_all_members_have_responded_or_declined() {
     let handler = ["-event-handler", "query:load=echo 0.5"];
     let one = Agent::start(Which::Ours, "one", &handler);
     let join = ["-join", &one.ip.to_string()];

@@ -1,4 +1,4 @@
-//! `-record` and `-runtime`: an agent on each runtime of this build, and what it has journalled.
+//! `-record` and `-runtime`: an agent on each runtime of this build, and its journal.
 
 use std::net::UdpSocket;
 use std::os::unix::fs::MetadataExt as _;
@@ -8,7 +8,7 @@ use serf_agent::config::Runtime;
 use serf_core::journal::Reader;
 use serf_sim::replay::Replay;
 
-/// True if this machine lets the runtime run; says why if it does not.
+/// Returns whether this machine supports the runtime, and prints the reason if not.
 fn runs(runtime: &str) -> bool {
     #[cfg(all(feature = "glommio", target_os = "linux"))]
     if runtime == "glommio"
@@ -22,7 +22,7 @@ fn runs(runtime: &str) -> bool {
 }
 
 #[test]
-fn what_an_agent_on_any_runtime_has_recorded_can_be_replayed() {
+fn the_journal_of_an_agent_on_any_runtime_can_be_replayed() {
     for (runtime, _) in Runtime::ALL {
         if !runs(runtime) {
             continue;
@@ -56,7 +56,7 @@ fn what_an_agent_on_any_runtime_has_recorded_can_be_replayed() {
 }
 
 #[test]
-fn what_an_agent_that_was_killed_has_recorded_can_be_replayed() {
+fn the_journal_of_a_killed_agent_can_be_replayed() {
     let scratch = Scratch::new("record-killed");
     let journal = scratch.path("journal");
     let args = ["-profile=local", "-record", &journal];

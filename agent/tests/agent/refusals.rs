@@ -1,5 +1,5 @@
-//! What is refused, by every command and by the agent's configuration: by ours and the reference
-//! with the same exit codes, on the same outputs, with the same first words.
+//! Invalid commands and configurations. Both implementations refuse them with the same exit codes, on
+//! the same outputs, and with the same first words.
 
 use std::net::TcpListener;
 
@@ -130,7 +130,7 @@ fn values_that_a_flag_does_not_take_are_refused_alike() {
     }
 }
 
-/// Runs an agent that cannot start, on an address of its own, and answers what it says last.
+/// Runs an agent that cannot start, on a fresh address, and returns its last message.
 fn refused(which: Which, args: &[&str]) -> String {
     let ip = fresh_ip();
     let (bind, rpc) = (format!("-bind={ip}"), format!("-rpc-addr={ip}:7373"));
@@ -146,7 +146,7 @@ fn refused(which: Which, args: &[&str]) -> String {
 
 #[serf_test_macros::needs(reference)]
 #[test]
-fn agents_that_cannot_start_say_why_in_the_same_first_words() {
+fn startup_errors_of_both_agents_begin_alike() {
     let scratch = Scratch::new("refusals");
     let file = |name: &str, text: &str| scratch.write(name, text);
     let broken = file("broken.json", "x");
@@ -261,7 +261,7 @@ fn files_that_are_no_configuration_are_refused_by_both_and_ours_names_the_key() 
             assert!(named, "{told}");
         }
     }
-    // Both take what is null for what is not there.
+    // Both treat null as absent.
     let nobody = fresh_ip();
     let text = format!(
         r#"{{"Node_Name": null, "tags": null, "event_handlers": null, "start_join": ["{nobody}"]}}"#
@@ -277,7 +277,7 @@ fn files_that_are_no_configuration_are_refused_by_both_and_ours_names_the_key() 
 }
 
 #[test]
-fn a_join_that_the_other_side_closes_says_what_that_may_mean() {
+fn a_join_that_the_peer_closes_lists_possible_causes() {
     let full = TcpListener::bind((fresh_ip(), 7946)).unwrap();
     let join = format!("-join={}", full.local_addr().unwrap().ip());
     std::thread::spawn(move || full.incoming().for_each(drop));

@@ -1,4 +1,4 @@
-//! What the released version stored opens, whole: its files are in `released/`.
+//! The files of released versions, in `released/`, open without loss.
 
 use std::fs;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! What an agent remembers, and how it ends.
+//! Snapshots, restarts and shutdown.
 
 use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip};
 
@@ -10,7 +10,7 @@ fn wait_for_content(path: &str, part: &str) {
 }
 
 #[test]
-fn after_a_crash_an_agent_finds_back_and_is_not_told_again_what_it_knew() {
+fn after_a_crash_an_agent_rejoins_and_repeats_no_event() {
     let scratch = Scratch::new("crash");
     let (snapshot, got) = (scratch.path("snapshot"), scratch.path("got"));
     let seed = Agent::start(Which::Ours, "seed", &["-profile=local"]);
@@ -42,7 +42,7 @@ fn after_a_crash_an_agent_finds_back_and_is_not_told_again_what_it_knew() {
 }
 
 #[test]
-fn after_a_leave_an_agent_finds_back_only_if_it_is_told_to() {
+fn after_a_leave_an_agent_rejoins_only_if_configured_to() {
     let scratch = Scratch::new("rejoin");
     let snapshot = scratch.path("snapshot");
     let seed = Agent::start(Which::Ours, "seed", &["-profile=local"]);
@@ -60,7 +60,7 @@ fn after_a_leave_an_agent_finds_back_only_if_it_is_told_to() {
     member.wait_for_members(&both);
     member.process.signal("INT");
     assert_eq!(member.process.exit_code(), Some(0));
-    // What it knew is gone from the file once an agent without the flag has read it.
+    // An agent without the flag clears the members from the file.
     let member = Agent::start_at(Which::Ours, ip, "member", &args);
     assert_eq!(
         member.members(),
@@ -149,7 +149,7 @@ fn either_agent_takes_over_the_data_directory_of_the_other() {
 }
 
 #[test]
-fn trouble_with_the_snapshot_is_told_and_the_agent_runs_on() {
+fn snapshot_failures_are_reported_and_the_agent_continues() {
     let args = ["-profile=local", "-snapshot=/dev/full"];
     let agent = Agent::start(Which::Ours, "alpha", &args);
     let told = agent
@@ -178,7 +178,7 @@ fn an_agent_that_leaves_logs_it_and_runs_its_handlers() {
 }
 
 #[test]
-fn an_agent_whose_name_belongs_to_another_ends_and_says_so() {
+fn an_agent_whose_name_is_taken_exits_with_the_cause() {
     let args = ["-profile=local"];
     let first = Agent::start(Which::Ours, "alpha", &args);
     let join = first.ip.to_string();
@@ -192,7 +192,7 @@ fn an_agent_whose_name_belongs_to_another_ends_and_says_so() {
     let joined = ["-profile=local", "-retry-join", &beta, "-retry-interval=1s"];
     let mut second = Agent::start(Which::Ours, "alpha", &joined);
     assert_eq!(second.process.exit_code(), Some(1));
-    // A supervisor is told that it would happen again.
+    // The exit code shows a supervisor that a restart would fail again.
     let ip = fresh_ip();
     let (bind, rpc) = (format!("-bind={ip}"), format!("-rpc-addr={ip}:7373"));
     let supervised = [&["agent", "-node=alpha", &bind, &rpc], &joined[..]].concat();

@@ -105,7 +105,7 @@ async fn requests_of_several_tasks_get_their_own_answers() {
 }
 
 #[tokio::test]
-async fn who_asks_for_a_leave_that_is_under_way_waits_for_its_end_and_does_not_cut_it_short() {
+async fn a_second_leave_waits_for_the_first_and_does_not_interrupt_it() {
     let watcher = Agent::start(Which::Ours, "watcher", &["-profile=local"]);
     let seed = watcher.ip.to_string();
     let mut agent = Agent::start(Which::Ours, "a", &["-profile=local", "-join", &seed]);

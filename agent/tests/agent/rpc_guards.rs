@@ -1,5 +1,5 @@
-//! What keeps the RPC listener of our agent there for those who may use it: places, patience, tokens,
-//! and the permissions of its socket.
+//! The protections of the RPC listener: connection limits, timeouts, tokens, and the permissions of its
+//! socket.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -40,7 +40,7 @@ fn idle_half_sent_and_unread_connections_do_not_hold_up_others() {
             0 => {}
             // Half a message.
             1 => raw.bytes(b"\x82\xa7Command\xda\xff\xff"),
-            // Asks for much and reads nothing.
+            // This client requests much and reads nothing.
             _ => {
                 let filter = text("*");
                 raw.send("stream", 1, Some(&msg::StreamRequest { filter }));
@@ -63,7 +63,7 @@ fn idle_half_sent_and_unread_connections_do_not_hold_up_others() {
 }
 
 #[test]
-fn the_longest_idle_of_too_many_clients_makes_room() {
+fn the_longest_idle_of_too_many_clients_is_evicted() {
     let agent = agent();
     let mut clients: Vec<Raw> = (0..256).map(|_| Raw::greeted(&agent)).collect();
     for _ in 0..3 {
@@ -78,7 +78,7 @@ fn the_longest_idle_of_too_many_clients_makes_room() {
 }
 
 #[test]
-fn too_many_busy_clients_leave_no_room_until_they_go() {
+fn new_clients_are_refused_while_all_slots_are_busy() {
     let agent = agent();
     let mut clients: Vec<Raw> = (0..256).map(|_| Raw::greeted(&agent)).collect();
     for client in &mut clients {
@@ -89,7 +89,7 @@ fn too_many_busy_clients_leave_no_room_until_they_go() {
     let mut refused = Raw::connect(&agent);
     assert!(refused.is_closed());
     agent.process.wait_for("256 clients are connected and busy");
-    // Nobody waits for a place any more: who is idle from now on may stay.
+    // No client waits for a slot any more, so idle ones may stay.
     let idle = &mut clients[0];
     idle.send("stop", 2, Some(&msg::StopRequest { stop: 1 }));
     assert_eq!(idle.header().1, "");
@@ -107,7 +107,7 @@ fn too_many_busy_clients_leave_no_room_until_they_go() {
 }
 
 #[test]
-fn hundreds_of_connections_that_say_nothing_or_garbage_do_no_harm() {
+fn hundreds_of_connections_that_send_nothing_or_garbage_do_no_harm() {
     let agent = agent();
     let before = agent.process.resident();
     let mut strangers = Vec::new();
@@ -163,7 +163,7 @@ fn a_client_can_authenticate_after_a_bounded_number_of_refusals() {
 }
 
 #[test]
-fn clients_without_the_token_keep_nobody_out_who_has_it_and_are_one_line_of_the_log() {
+fn unauthenticated_clients_lock_out_no_client_and_share_one_log_line() {
     let scratch = Scratch::new("strangers");
     let agent = guarded(&scratch);
     let mut operator = Raw::greeted(&agent);
@@ -177,7 +177,7 @@ fn clients_without_the_token_keep_nobody_out_who_has_it_and_are_one_line_of_the_
     operator.send("members", 2, None);
     assert_eq!(operator.header(), (2, text("")));
     assert!(strangers[0].is_closed());
-    // Nobody needs the place of the last one, and still it has to go.
+    // The last one is closed although its slot is not needed.
     assert!(strangers.last_mut().unwrap().is_closed());
     let lines = agent.process.lines();
     let closed = lines.iter().filter(|line| line.contains(" Closed "));
@@ -185,7 +185,7 @@ fn clients_without_the_token_keep_nobody_out_who_has_it_and_are_one_line_of_the_
 }
 
 #[test]
-fn a_search_for_members_is_bounded_and_says_what_is_wrong_with_it() {
+fn a_search_for_members_is_bounded_and_its_errors_name_the_cause() {
     let agent = agent();
     let mut raw = Raw::greeted(&agent);
     let wanted = |count: usize, pattern: &str| msg::MembersFilteredRequest {

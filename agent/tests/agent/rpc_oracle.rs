@@ -8,7 +8,7 @@ use crate::support::{Agent, Which};
 use rmpv::Value;
 use serde_json::{Value as Json, json};
 
-/// Asks for an answer that comes after all others.
+/// The sequence number of a request that is answered last.
 const LAST: u64 = 999;
 
 fn value(json: &Json) -> Value {
@@ -28,8 +28,8 @@ fn value(json: &Json) -> Value {
     }
 }
 
-/// Sends the messages over a connection of their own and answers what comes back, in the order of
-/// its keys, until the connection is closed or the last answer has come.
+/// Sends the messages over a new connection. Returns the responses, with sorted keys, until the
+/// connection closes or the last one arrives.
 fn answers(agent: &Agent, messages: &[Json]) -> Vec<String> {
     let mut stream = TcpStream::connect((agent.ip, 7373)).unwrap();
     let patience = Some(Duration::from_secs(60));

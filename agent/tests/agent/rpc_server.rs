@@ -196,7 +196,7 @@ fn requests_that_cannot_be_read_close_the_connection_without_an_answer() {
         &b"\xc1"[..],
         b"\xa3abc",
         b"\x81\xa3Seq\xa1x",
-        // More bytes, more elements, deeper than anybody needs.
+        // Values that exceed the limits on bytes, elements and depth.
         b"\xdb\xff\xff\xff\xff",
         b"\xdf\xff\xff\xff\xff",
         &[0x91; 100],

@@ -1,4 +1,4 @@
-//! Services: their checks, and what the cluster hears of them.
+//! Services: their checks, and how the cluster sees them.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener};

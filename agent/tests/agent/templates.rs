@@ -75,7 +75,7 @@ fn a_file_follows_the_services_and_its_command_runs_only_when_it_changed() {
 }
 
 #[test]
-fn what_a_check_refuses_does_not_stay_and_what_failed_is_tried_again() {
+fn a_refused_file_is_rolled_back_and_a_failed_update_is_retried() {
     let scratch = Scratch::new("refused");
     let (fine, ready, ran) = (
         scratch.path("fine"),
@@ -118,7 +118,7 @@ fn a_check_of_the_new_file_by_its_path_comes_before_it_is_in_place() {
 }
 
 #[test]
-fn who_knows_nobody_writes_nothing_and_who_loses_everybody_keeps_them() {
+fn an_unjoined_agent_writes_nothing_and_an_isolated_one_keeps_its_backends() {
     let scratch = Scratch::new("harmless");
     let http = crate::support::fresh_ip();
     let http = format!("{http}:8080");

@@ -1,4 +1,4 @@
-//! What an agent can be asked, one request each.
+//! The client's requests, with a method for each.
 
 use serf_core::StateScope;
 
@@ -17,8 +17,8 @@ impl Client {
     /// The members that match all patterns.
     ///
     /// # Errors
-    /// As [`ClientError`], in particular if a pattern is invalid or too large. HashiCorp's agent
-    /// says nothing then, and closes the connection.
+    /// As [`ClientError`], in particular if a pattern is invalid or too large. HashiCorp's agent then
+    /// closes the connection without an error message.
     pub async fn members_filtered(
         &self,
         filter: &msg::MembersFilteredRequest,
@@ -156,8 +156,7 @@ impl Client {
         Ok(response.ok.then_some(response.coord))
     }
 
-    /// Asks members of the cluster something. What they answer comes through the agent until the
-    /// time of the query is over.
+    /// Sends a query. The agent streams the responses until the query times out.
     ///
     /// # Errors
     /// As [`ClientError`], in particular if the query is too large.
@@ -241,9 +240,8 @@ impl Client {
         }
     }
 
-    /// What the agent has seen happen to a member, and why. Agents of HashiCorp do not know this
-    /// command; they answer [`UNSUPPORTED_COMMAND`](msg::error::UNSUPPORTED_COMMAND) and close the
-    /// connection.
+    /// Returns a member's history as the agent saw it. HashiCorp's agents do not support this command;
+    /// they answer [`UNSUPPORTED_COMMAND`](msg::error::UNSUPPORTED_COMMAND) and close the connection.
     ///
     /// # Errors
     /// As [`ClientError`].
@@ -267,8 +265,8 @@ impl Client {
         self.fetch(command::WHY, Some(&request)).await
     }
 
-    /// Takes a service of the agent out, so that nobody is sent to it, or back in. Agents of HashiCorp
-    /// do not know this command, as for [`why`](Self::why).
+    /// Drains or restores a service of the agent. HashiCorp's agents refuse this, as they do
+    /// [`why`](Self::why).
     ///
     /// # Errors
     /// As [`ClientError`], in particular if the agent has no such service.
@@ -280,8 +278,8 @@ impl Client {
         self.execute(command::SERVICE, &request).await
     }
 
-    /// What the agent would make of a template now. `name` is what mistakes are told with. Agents of
-    /// HashiCorp do not know this command, as for [`why`](Self::why).
+    /// Renders a template with the agent's current data. `name` appears in error messages. HashiCorp's
+    /// agents refuse this, as they do [`why`](Self::why).
     ///
     /// # Errors
     /// As [`ClientError`], in particular if the template has a mistake.
@@ -294,7 +292,7 @@ impl Client {
         Ok(response.text)
     }
 
-    /// What members say beyond their tags. Agents of HashiCorp do not know this command, as for
+    /// Returns the members' key-value state. HashiCorp's agents refuse this, as they do
     /// [`why`](Self::why).
     ///
     /// # Errors
@@ -307,11 +305,11 @@ impl Client {
         Ok(response.entries)
     }
 
-    /// Changes what the agent's node says beyond its tags; with `ttl`, what is set goes after that time.
-    /// Removal comes first. Agents of HashiCorp do not know this command, as for [`why`](Self::why).
+    /// Deletes and then sets keys of the agent's state. With `ttl`, the keys that are set expire after
+    /// that time. HashiCorp's agents refuse this, as they do [`why`](Self::why).
     ///
     /// # Errors
-    /// As [`ClientError`], in particular if there is no room.
+    /// As [`ClientError`], in particular if the state would exceed its size limit.
     pub async fn change_state(
         &self,
         set: BTreeMap<String, String>,
@@ -344,8 +342,8 @@ impl Client {
         self.execute(command, &request).await
     }
 
-    /// Subscribes to what members say under keys that begin with `prefix`: first the values that there are,
-    /// then each change, as [`msg::StateEntry`]. Agents of HashiCorp do not know this command, as for
+    /// Subscribes to the members' keys that begin with `prefix`. The stream has the current values and
+    /// then each change, as [`msg::StateEntry`]. HashiCorp's agents refuse this, as they do
     /// [`why`](Self::why).
     ///
     /// # Errors

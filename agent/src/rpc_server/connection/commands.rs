@@ -1,4 +1,4 @@
-//! What a client can ask for, one command each.
+//! The commands, with a method for each.
 
 use super::*;
 use crate::agent::describe_join_error;
@@ -55,7 +55,7 @@ impl Connection {
     pub(super) async fn join(&mut self) -> Replied {
         let msg::JoinRequest { existing, replay } = self.body().await?;
         let (error, contacted) = match existing.len() {
-            // HashiCorp's agent takes it for a success.
+            // HashiCorp's agent treats this as a success.
             0 => (String::new(), 0),
             count if count > MAX_SEEDS => {
                 (format!("{count} addresses: the limit is {MAX_SEEDS}"), 0)

@@ -37,9 +37,8 @@ fn without_moving_values(text: &str) -> String {
         .join("\n")
 }
 
-/// What both command lines say of `agent`, where the output of `command` is compared without
-/// what moves. An agent that hears news in between, as of a join that gossip still spreads, is
-/// asked again: what ours said before must be what it says after the reference.
+/// Returns the output of both command lines for `agent`, without volatile values. If the agent receives
+/// an update in between, it retries until our output is the same before and after HashiCorp's.
 fn readings(agent: &Agent, command: &str, args: &[&str]) -> (Output, Output) {
     let still = |output: &Output| without_moving_values(&stdout(output));
     eventually("an agent at rest", || {
@@ -398,8 +397,8 @@ fn agents_start_and_end_alike() {
         let [ours, reference] = Which::BOTH.map(|which| {
             let mut agent = Agent::start_at(which, ip, "alpha", args);
             if which == Which::Reference {
-                // It says that it runs just before it begins to listen for signals, and a signal that
-                // comes too early kills it. This it says a second later.
+                // The agent prints its banner just before it catches signals, so an early signal kills
+                // it. This line comes a second later.
                 agent.process.wait_for("Received event: member-join");
             }
             agent.process.signal(signal);

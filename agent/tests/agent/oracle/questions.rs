@@ -3,8 +3,8 @@
 use super::{both, cluster_with, eventually_same, same};
 use crate::support::{Agent, Process, Scratch, Which, eventually, stdout};
 
-/// What `reachability -verbose` says and ends with. Times and numbers are left out, and answers are
-/// in the order of the names.
+/// Returns the output and exit code of `reachability -verbose`, without times and numbers, and with
+/// responses sorted by name.
 fn reachability_in_detail(agent: &Agent, which: Which) -> (Vec<String>, Option<i32>) {
     let output = agent.run(which, "reachability", &["-verbose"]);
     let is_number = |word: &str| word.trim_end_matches(',').parse::<f64>().is_ok();
@@ -135,7 +135,7 @@ fn questions_that_are_interrupted_end_alike() {
             Which::Reference => ("echo 0.42".to_owned(), &["Ack", "Response"][..]),
         };
         let handler = format!("-event-handler=query:load={handler}");
-        // With the timing of a wide area a test of reachability goes on for some seconds.
+        // With WAN timing, a reachability test lasts several seconds.
         let args = ["-profile=wan", &handler];
         let agent = Agent::start(agent_of, "alpha", &args);
         let ask = |which: Which, args: &[&str]| {

@@ -1,4 +1,4 @@
-//! Starts agents, ours and the reference ones, and runs command lines against them.
+//! Starts our agents and HashiCorp's (the reference), and runs command lines against them.
 
 #![allow(unreachable_pub, reason = "a test binary exports nothing")]
 
@@ -67,7 +67,7 @@ pub fn stderr(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).unwrap()
 }
 
-/// Tries until the check answers something; panics with the last complaint.
+/// Retries until the check succeeds. Panics with its last error after a timeout.
 pub fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T, String>) -> T {
     let (start, mut pause) = (Instant::now(), Duration::from_millis(5));
     loop {
@@ -92,7 +92,7 @@ pub fn concurrently<C: Send, T: Send, const N: usize>(
     })
 }
 
-/// A directory of its own, removed when dropped.
+/// A temporary directory, which is removed when dropped.
 pub struct Scratch(std::path::PathBuf);
 
 impl Scratch {
@@ -110,7 +110,7 @@ impl Scratch {
         self.0.join(file).to_str().unwrap().to_owned()
     }
 
-    /// Writes a file into it and answers its path.
+    /// Writes a file into the directory and returns its path.
     pub fn write(&self, file: &str, content: &str) -> String {
         let path = self.path(file);
         std::fs::write(&path, content).unwrap();
@@ -143,7 +143,7 @@ impl Process {
         Self::of(&mut command)
     }
 
-    /// Starts what the command says.
+    /// Starts the command.
     pub fn of(command: &mut Command) -> Self {
         let mut child = command
             .stdin(Stdio::null())
@@ -190,8 +190,8 @@ impl Process {
         assert!(status.unwrap().success());
     }
 
-    /// Waits for the end and answers the exit code, `None` if a signal ended it. After that,
-    /// `lines` has all that was printed.
+    /// Waits for the exit and returns its code, or `None` if a signal killed the process. `lines` then
+    /// has all of its output.
     pub fn exit_code(&mut self) -> Option<i32> {
         let code = eventually("the end of the program", || {
             match self.child.try_wait().unwrap() {

@@ -11,7 +11,7 @@ use serf_agent::rpc::protocol as msg;
 
 use super::Agent;
 
-/// A client that sends what it is told to.
+/// A client that sends arbitrary bytes.
 pub struct Raw {
     pub stream: TcpStream,
     framer: Framer,
