@@ -46,6 +46,7 @@ pub(crate) fn of_health(ready: bool, reasons: &[String], warnings: &[String]) ->
 
 /// The codes that have a series also while they do not apply. Any other has one while it does.
 const REASONS: &[&str] = &[
+    "address-lost",
     "alone",
     "cannot-decrypt",
     "doubt",
