@@ -198,10 +198,14 @@ impl Check for Lifeguard {
         match (seen.what, node) {
             (What::Started { .. }, _) => drop(self.probers.remove(&index)),
             (What::Waits { .. }, Some(node)) => self.on_wait(world, index, node)?,
-            (What::Event(Event::Member(MemberEvent { member, cause, .. })), Some(node)) => {
+            (What::Event(Event::Member(event)), Some(node))
+                if event.kind == MemberEventKind::Failed =>
+            {
+                let MemberEvent { member, cause, .. } = event;
                 let timeout = |count| timeout(params, node.alive_count() + 1, count);
-                if let Cause::SuspicionExpired { accusers } = cause
-                    && self.lone.is_first_verdict(world, member)
+                // A node that follows another's verdict needs no confirmation.
+                if self.lone.is_first_verdict(world, member)
+                    && let Cause::SuspicionExpired { accusers } = cause
                     && (params.lifeguard.suspicion && params.retransmit_mult > 1)
                     && (accusers.len() < 2 && timeout(1) < timeout(0))
                     && timeout(0) >= CONFIRMATION_PROBES * params.probe_interval

@@ -45,7 +45,10 @@ impl FreshWork<'_> {
         self.long_pause(member)?;
         self.single_copy()?;
         self.leave_and_join(member, root)?;
-        self.lost_root(member)
+        // After a pause, the links to a member expect late acks for a while.
+        let unpaused = Vec::from_iter(others.into_iter().filter(|&it| it != member));
+        let other = self.pick(&unpaused);
+        self.lost_root(other)
     }
 
     /// Requires that all nodes name the same root, and returns it.
@@ -84,7 +87,7 @@ impl FreshWork<'_> {
     fn long_pause(&mut self, member: usize) -> Step {
         let incarnation = self.world.node(member).map_or(0, Node::incarnation);
         self.world.pause(member);
-        self.spreads("a suspicion", member, Duration::ZERO, |it| {
+        self.spreads("a suspicion", member, self.bypass_time(), |it| {
             it.suspected() || it.status() == Status::Failed
         })?;
         self.bypassed_suspect(member)?;
@@ -174,14 +177,14 @@ impl FreshWork<'_> {
         }
         let incarnation = self.world.node(member).map_or(0, Node::incarnation);
         self.world.pause(member);
-        self.spreads("a suspicion", member, Duration::ZERO, |it| {
+        self.spreads("a suspicion", member, self.bypass_time(), |it| {
             it.suspected() || it.status() == Status::Failed
         })?;
         self.nodes.retain(|&it| it != root);
         self.world.power_off(root);
         self.world.resume(member);
-        // A link waits for two acks before it gives up on the root, and so does the root's parent in the tree.
-        let timeouts = 4 * (self.world.network.longest_latency() * 4 + Duration::from_millis(25));
+        // The reporter gives up on the root, and so does the root's parent in the tree.
+        let timeouts = 2 * self.bypass_time();
         self.spreads("a refutation without the root", member, timeouts, |it| {
             it.incarnation() > incarnation
         })?;
@@ -221,6 +224,11 @@ impl FreshWork<'_> {
     fn prompt_limit(&self) -> Duration {
         let travel = HOPS * (self.world.network.longest_latency() + LINK_DELAY);
         2 * self.world.params.gossip_interval + travel
+    }
+
+    /// Returns how long a link waits for two acks, before its peer is bypassed.
+    fn bypass_time(&self) -> Duration {
+        2 * (self.world.network.longest_latency() * 4 + Duration::from_millis(25))
     }
 
     fn total(&self, count: impl Fn(&Node) -> u64) -> u64 {
