@@ -31,7 +31,8 @@ pub(crate) fn start(name: &str, listener: TcpListener) -> io::Result<(Handle, Tc
 pub(crate) fn descriptors() -> usize {
     let capped = |limit: Option<u64>| limit.unwrap_or(u64::MAX).min(WANTED_DESCRIPTORS);
     let mut limit = getrlimit(Resource::Nofile);
-    let (soft, hard) = (capped(limit.current), capped(limit.maximum));
+    let soft = capped(limit.current);
+    let hard = capped(limit.maximum);
     limit.current = Some(hard);
     if soft < hard && setrlimit(Resource::Nofile, limit).is_ok() {
         return hard as usize;

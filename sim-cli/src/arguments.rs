@@ -40,7 +40,8 @@ pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
 /// Parses a shard, such as `0/4`.
 pub(crate) fn shard(text: &str) -> Result<(u64, u64), String> {
     let shard = text.split_once('/').and_then(|(nth, of)| {
-        let (nth, of) = (nth.trim().parse().ok()?, of.trim().parse().ok()?);
+        let nth = nth.trim().parse().ok()?;
+        let of = of.trim().parse().ok()?;
         (nth < of).then_some((nth, of))
     });
     shard.ok_or_else(|| "expected I/N with I less than N, such as 0/4".to_owned())
@@ -62,7 +63,9 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
 /// Parses `KEY=A,B`. Commas inside brackets or quotes do not separate values.
 pub(crate) fn values(text: &str) -> Result<(String, Vec<String>), String> {
     let (key, all) = pair(text)?;
-    let (mut values, mut depth, mut quoted) = (vec![String::new()], 0_i32, false);
+    let mut values = vec![String::new()];
+    let mut depth = 0_i32;
+    let mut quoted = false;
     for c in all.chars() {
         match c {
             '"' => quoted = !quoted,

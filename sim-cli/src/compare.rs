@@ -67,7 +67,8 @@ pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
     let b = given(args, &args.b, "--set-b", &args.set_b)?;
     args.junit.as_deref().map_or(Ok(()), check_writable)?;
     let (a, b) = (a.side(args)?, b.side(args)?);
-    let (before, now) = (Measurements::of(&a.numbers), Measurements::of(&b.numbers));
+    let before = Measurements::of(&a.numbers);
+    let now = Measurements::of(&b.numbers);
     let is_gated = args.tolerances.are_given();
     let comparison = is_gated.then(|| Comparison::of(&before, &now, &args.tolerances));
     let comparison = comparison.transpose()?;

@@ -72,7 +72,8 @@ fn cases(results: &Results) -> Vec<Case> {
     let case = |seed, failure| Case::of(format!("seed {seed}"), failure);
     let failures = results.failures.iter();
     let mut cases = Vec::from_iter(failures.map(|it| case(it.seed, Some(it.to_string()))));
-    let (unlisted, passed) = (results.unlisted_failures, results.passed());
+    let unlisted = results.unlisted_failures;
+    let passed = results.passed();
     if unlisted > 0 {
         let failure = format!("{unlisted} more seeds failed");
         cases.push(Case::of("later seeds".to_owned(), Some(failure)));

@@ -55,7 +55,8 @@ impl Coverage {
             named.map(|(_, count)| count).sum()
         };
         let operations = OPERATIONS.into_iter().map(|(name, judged, total)| {
-            let (judged, total) = (sum(judged), sum(total));
+            let judged = sum(judged);
+            let total = sum(total);
             (name, Judged { judged, total })
         });
         let never = |tally: &BTreeMap<String, u64>| {

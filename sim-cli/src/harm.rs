@@ -23,7 +23,8 @@ pub(crate) fn of_sweep(numbers: &Numbers) -> Vec<String> {
     let all = numbers.seeds;
     let counted = HARMS.iter().filter_map(|name| {
         let of = numbers.get(name).filter(|it| it.seeds > 0)?;
-        let (name, most) = (heading(name), number(of.quantile(1.0)?));
+        let name = heading(name);
+        let most = number(of.quantile(1.0)?);
         Some(format!(
             "{name}: up to {most}, in {} of {all} seeds",
             of.seeds

@@ -75,8 +75,10 @@ pub(crate) fn spread<R: Send>(
     mut take: impl FnMut(&ProgressBar, u64, R),
 ) -> bool {
     interrupt::watch();
-    let (next, taken) = (AtomicU64::new(0), AtomicU64::new(0));
-    let (over, start) = (AtomicBool::new(false), Instant::now());
+    let next = AtomicU64::new(0);
+    let taken = AtomicU64::new(0);
+    let over = AtomicBool::new(false);
+    let start = Instant::now();
     let stop = || {
         let late = limits.budget.is_some_and(|budget| start.elapsed() > budget);
         over.fetch_or(late, Ordering::Relaxed) || late || interrupt::requested()
@@ -108,7 +110,8 @@ pub(crate) fn spread<R: Send>(
     std::thread::scope(|scope| {
         let (sender, reports) = mpsc::channel();
         for _ in 0..count.min(limits.jobs as u64) {
-            let (sender, work) = (sender.clone(), &work);
+            let sender = sender.clone();
+            let work = &work;
             let worker = std::thread::Builder::new().spawn_scoped(scope, move || work(sender));
             if let Err(error) = worker {
                 errln!("warning: running fewer than {} jobs: {error}", limits.jobs);
@@ -123,7 +126,8 @@ pub(crate) fn spread<R: Send>(
             }
         };
         // Reorder the results, so that the output is deterministic.
-        let (mut early, mut next) = (BTreeMap::new(), 0);
+        let mut early = BTreeMap::new();
+        let mut next = 0;
         for (nth, result) in reports {
             bar.inc(1);
             early.insert(nth, result);

@@ -88,7 +88,8 @@ fn reconstruct(found: &Postmortem, path: &str) -> Result<Reconstruction, BadInpu
 
 impl Reconstruction {
     fn of(found: &Postmortem, run: &Reproduction) -> Self {
-        let (missing, extra) = (run.missing(), run.extra());
+        let missing = run.missing();
+        let extra = run.extra();
         let matching = run.failures.len() - missing - extra;
         let counts = format!("Failures: {matching} matching, {missing} missing, {extra} extra");
         let seed = match run.seeds {
@@ -185,7 +186,8 @@ fn read(path: &Path, keys: &[Key]) -> Result<Witness, BadInput> {
 
 fn print(found: &Postmortem) {
     let rows = found.witnesses().iter().enumerate().map(|(nth, witness)| {
-        let ((from, to), name) = (found.span(nth), &witness.name);
+        let (from, to) = found.span(nth);
+        let name = &witness.name;
         let name = match found.is_aligned(nth) {
             true => name.to_string(),
             false => format!("{name} (by its own clock)"),

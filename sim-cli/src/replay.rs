@@ -143,7 +143,8 @@ fn run<'a>(replay: &mut Replay<'a>, args: &Args, journal: &'a [u8]) -> Option<St
 }
 
 fn summarize(replay: &Replay<'_>, args: &Args, stop: Option<&Stop>, torn: bool) {
-    let (member, summary) = (replay.node().local(), replay.summary());
+    let member = replay.node().local();
+    let summary = replay.summary();
     let seconds = replay.now().since(replay.began()).as_secs_f64();
     if args.json {
         let outcome = Outcome {

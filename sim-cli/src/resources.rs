@@ -84,7 +84,8 @@ fn free_memory(root: &Path, used: u64) -> Option<(u64, &'static str)> {
 pub(crate) fn watch(max_mebibytes: Option<u32>) {
     let limit = max_mebibytes.map(|it| u64::from(it) << 20);
     let watch = move || -> Option<()> {
-        let (mut history, mut warned) = (VecDeque::new(), false);
+        let mut history = VecDeque::new();
+        let mut warned = false;
         while limit != Some(0) {
             let used = field("/proc/self/status", "VmRSS:")?;
             let (free, source) = match limit {
@@ -92,7 +93,8 @@ pub(crate) fn watch(max_mebibytes: Option<u32>) {
                 None => free_memory(Path::new("/"), used)?,
             };
             let growth = |before: Option<&u64>| used.saturating_sub(*before.unwrap_or(&used));
-            let (step, rate) = (growth(history.back()), growth(history.front()) / 5);
+            let step = growth(history.back());
+            let rate = growth(history.front()) / 5;
             let state = format!(
                 "it uses {}, and {source} leaves {}",
                 HumanBytes(used),

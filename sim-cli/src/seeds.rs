@@ -39,7 +39,8 @@ impl Part {
 
 impl fmt::Display for Part {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (nth, of) = (self.nth, self.of);
+        let nth = self.nth;
+        let of = self.of;
         write!(f, "part {nth}/{of} of seeds {}..{}", self.first, self.end)
     }
 }

@@ -153,7 +153,8 @@ pub(crate) fn read_results(path: &str) -> Result<String, BadInput> {
 /// Reads a text file of limited size, ignoring a byte order mark.
 fn read(path: &str, max_mebibytes: u64) -> Result<String, BadInput> {
     let wrong = |error| BadInput(format!("{path}: {error}"));
-    let (file, most) = (File::open(path).map_err(wrong)?, max_mebibytes << 20);
+    let file = File::open(path).map_err(wrong)?;
+    let most = max_mebibytes << 20;
     let size = file.metadata().map_or(0, |it| it.len());
     // A pipe has no size.
     let mut bytes = Vec::new();

@@ -112,7 +112,8 @@ fn prepare(args: &Args) -> Result<(Vec<Point>, Vec<Scenarios>), BadInput> {
             .map(|(before, value)| [before, value].concat())
             .collect();
     }
-    let (mut points, mut all) = (Vec::new(), Vec::new());
+    let mut points = Vec::new();
+    let mut all = Vec::new();
     for values in chosen {
         let mut source = args.source.clone();
         let keys = args.vary.iter().map(|(key, _)| key.clone());

@@ -84,10 +84,13 @@ pub(super) async fn wait(
     round: Duration,
     limit: Duration,
 ) -> Result<DrainResponse, WaitError> {
-    let (deadline, mut round_end) = (Instant::now() + limit, Instant::now());
+    let deadline = Instant::now() + limit;
+    let mut round_end = Instant::now();
     let mut progress = BTreeMap::new();
     loop {
-        let (mut pending, mut unsupported, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+        let mut pending = Vec::new();
+        let mut unsupported = Vec::new();
+        let mut failed = Vec::new();
         let mut members = 0;
         for member in handle.members().await.map_err(CallError::from)? {
             let name = member.name().clone();

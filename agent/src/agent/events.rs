@@ -39,7 +39,8 @@ pub(crate) async fn follow(
         if agent.events.len().max(agent.accepted.len()) >= super::EVENTS_KEPT / 8 {
             tokio::task::yield_now().await;
         }
-        let (deadline, position) = (follower.pipeline.deadline(), events.position());
+        let deadline = follower.pipeline.deadline();
+        let position = events.position();
         let due = async {
             tokio::time::sleep_until(start + deadline?.since(Instant::ZERO)).await;
             Some(())
@@ -122,7 +123,8 @@ impl Follower<'_> {
                 self.staged.push(event);
             } else if !has_subscribers && let AgentEvent::Query(query, _) = &*event {
                 // In the background, because a stopping node takes no calls until it has its checkpoint.
-                let (node, key) = (self.agent.handle.clone(), query.key);
+                let node = self.agent.handle.clone();
+                let key = query.key;
                 tokio::spawn(async move { node.decline(key, NoAnswer::Nothing).await });
             }
         }
@@ -131,10 +133,8 @@ impl Follower<'_> {
     fn commit(&mut self, checkpoint: Option<Checkpoint>) {
         self.needs_checkpoint = false;
         if checkpoint.is_some() || !self.staged.is_empty() || !self.pipeline.batch.is_empty() {
-            let (events, batch) = (
-                mem::take(&mut self.staged),
-                mem::take(&mut self.pipeline.batch),
-            );
+            let events = mem::take(&mut self.staged);
+            let batch = mem::take(&mut self.pipeline.batch);
             self.agent.handlers.push(&events, batch, checkpoint);
         }
     }
@@ -195,7 +195,8 @@ fn log(event: &Event) {
             member,
             cause,
         }) => {
-            let (name, ip) = (member.name(), member.addr().ip());
+            let name = member.name();
+            let ip = member.addr().ip();
             match kind {
                 MemberEventKind::Join => {
                     tracing::info!(target: "serf", "EventMemberJoin: {name} {ip}");

@@ -71,7 +71,8 @@ impl Health {
             let seconds = since.elapsed().as_secs();
             format!("handler-late: '{command}' is still running, {seconds} s after the other handlers continued")
         });
-        let (dropped, interrupted) = (stats.dropped, stats.interrupted);
+        let dropped = stats.dropped;
+        let interrupted = stats.interrupted;
         let loss = is_recent(stats.last_loss).then(|| {
             format!("handler-loss: '{command}' had {dropped} events dropped and {interrupted} runs interrupted")
         });
@@ -159,7 +160,8 @@ struct State {
 }
 
 fn judge(state: &State) -> Health {
-    let (score, unreached) = (state.score, state.unreached);
+    let score = state.score;
+    let unreached = state.unreached;
     let ready = Health {
         status: "ready",
         reasons: Vec::new(),

@@ -44,7 +44,8 @@ impl LossMonitor {
         if now.since(state.last_report) < REPORT_INTERVAL {
             return;
         }
-        let (lossy, window) = (state.tracker.lossy(now), state.tracker.window());
+        let lossy = state.tracker.lossy(now);
+        let window = state.tracker.window();
         for member in &lossy {
             let cause = "it loses packets or stalls";
             let detail = format!(

@@ -226,7 +226,8 @@ impl Agent {
         for (command, handler) in self.handlers.stats() {
             readings.extend(crate::telemetry::of_handler(&command, &handler));
         }
-        let (health, ready) = (self.health(node), self.unready_reasons(node).is_empty());
+        let health = self.health(node);
+        let ready = self.unready_reasons(node).is_empty();
         readings.extend(of_health(ready, &health.reasons, &health.warnings));
         readings.extend(of_process(self.started));
         readings.extend(self.announcer.probe_metrics());

@@ -110,7 +110,8 @@ impl Pipeline {
                     .extend(signed.clone().map(|signed| (event.clone(), signed)));
                 let ready = self.users.push(event.clone(), now);
                 if is_superseded {
-                    let (name, ltime) = (&event.name, event.ltime);
+                    let name = &event.name;
+                    let ltime = event.ltime;
                     tracing::info!(target: "agent", "Skipping event '{name}' of time {ltime}: a later one supersedes it");
                 } else if ready.is_none() {
                     let key = self.save(&AgentEvent::User(event, signed));
@@ -132,7 +133,8 @@ impl Pipeline {
 
     /// Returns the events that are due.
     pub(super) fn flush(&mut self, now: Instant) -> Vec<AgentEvent> {
-        let (members, users) = (self.members.flush(now), self.users.flush(now));
+        let members = self.members.flush(now);
+        let users = self.users.flush(now);
         let ready = [self.release_members(members), self.release_users(users)].concat();
         if self.users.deadline().is_none() {
             self.signers.retain(|event, _| self.users.retains(event));
@@ -142,7 +144,8 @@ impl Pipeline {
 
     /// Returns all events that wait.
     pub(super) fn drain(&mut self) -> Vec<AgentEvent> {
-        let (members, users) = (self.members.drain(), self.users.drain());
+        let members = self.members.drain();
+        let users = self.users.drain();
         [self.release_members(members), self.release_users(users)].concat()
     }
 
@@ -150,7 +153,8 @@ impl Pipeline {
         // The reap that follows a ban must not supersede its leave, which handlers rely on.
         let follows_ban = event.cause == Cause::Banned && event.kind == MemberEventKind::Reap;
         // Nor may a return at another address, or handlers would never remove the old one.
-        let (name, addr) = (event.member.name(), event.member.addr());
+        let name = event.member.name();
+        let addr = event.member.addr();
         let has_moved = self.departures.remove(name).is_some_and(|old| old != addr);
         let mut ready = if follows_ban || has_moved {
             self.drain_members()

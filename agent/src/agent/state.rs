@@ -44,7 +44,8 @@ impl Wanted {
                 .map(|(key, (node, value))| entry(node, key, value))
                 .collect();
         }
-        let (all, snapshot) = (states.all(), states.snapshot());
+        let all = states.all();
+        let snapshot = states.snapshot();
         let mut found = Vec::new();
         for (node, state) in &*all {
             if selected(node) {

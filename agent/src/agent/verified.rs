@@ -15,7 +15,8 @@ pub(crate) struct EventSender(pub(crate) Arc<Agent>);
 impl EventSender {
     /// Sends a batch of (name, payload, coalesce). Returns the outcome of each event, in order.
     pub(crate) async fn send(&self, events: &[(&str, &[u8], bool)]) -> Vec<Result<(), String>> {
-        let (mut outcomes, mut admitted) = (Vec::new(), Vec::new());
+        let mut outcomes = Vec::new();
+        let mut admitted = Vec::new();
         for &(name, payload, coalesce) in events {
             let kind = Kind::Event { coalesce };
             let outcome = self
@@ -86,7 +87,8 @@ impl Agent {
                 if let Event::User(event) = &event {
                     tracing::warn!(target: "agent", "Refused event '{}': {refusal}", event.name);
                 } else if let Event::Query(query) = &event {
-                    let (name, source) = (&query.name, query.source);
+                    let name = &query.name;
+                    let source = query.source;
                     tracing::warn!(target: "agent", "Refused query '{name}' from {source}: {refusal}");
                     // Fails only if the requester no longer waits.
                     let _ = self.handle.decline(query.key, NoAnswer::Unauthorized).await;

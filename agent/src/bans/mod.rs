@@ -174,7 +174,8 @@ impl Bans {
 
     async fn merge_published(&self, states: &States) {
         let mut list = self.list.lock().await;
-        let (mut merged, known) = (list.clone(), list.to_json());
+        let mut merged = list.clone();
+        let known = list.to_json();
         for state in states.all().values() {
             if let Some(text) = state.get(STATE_KEY).filter(|text| *text != known)
                 && let Ok(theirs) = serde_json::from_str(text)
@@ -196,7 +197,9 @@ impl Bans {
     async fn check_publishers(&self, states: &States) -> Result<(), CallError> {
         let list = self.list.lock().await;
         let members = self.node.members().await?;
-        let (text, states, own_name) = (list.to_json(), states.all(), self.node.name());
+        let text = list.to_json();
+        let states = states.all();
+        let own_name = self.node.name();
         let copy = |name: &Name| states.get(name).and_then(|state| state.get(STATE_KEY));
         let publishes = |name: &Name| copy(name) == Some(text.as_str());
         let publishing = publishes(own_name);

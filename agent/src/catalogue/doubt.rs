@@ -91,7 +91,8 @@ impl Missing {
 
     fn listed(&self) -> Host {
         let mut host = self.host.absent();
-        (host.status, host.suspected) = (Status::Failed, false);
+        host.status = Status::Failed;
+        host.suspected = false;
         if let Some(kept) = &self.kept {
             host.present = true;
             for (listed, announced) in host.instances.iter_mut().zip(&self.host.instances) {
@@ -330,7 +331,8 @@ impl Doubt {
     /// Returns the addresses to connect to: the gossip port and the instances of each missing member
     /// and, for comparison, one instance of each of their services on a live member.
     pub(super) fn targets(&self) -> BTreeSet<SocketAddr> {
-        let (mut targets, mut services) = (BTreeSet::new(), BTreeSet::new());
+        let mut targets = BTreeSet::new();
+        let mut services = BTreeSet::new();
         for Missing { host, .. } in self.missing.values().filter(|_| self.is_active()) {
             targets.insert(host.addr);
             targets.extend(healthy(host).map(|it| host.addr_of(it)));

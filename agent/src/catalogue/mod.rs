@@ -81,7 +81,8 @@ impl Catalogue {
     pub(crate) fn snapshots(&self) -> Snapshots {
         let start = || {
             let (sender, snapshots) = watch::channel(Arc::default());
-            let (handle, inbox) = (self.handle.clone(), Arc::clone(&self.inbox));
+            let handle = self.handle.clone();
+            let inbox = Arc::clone(&self.inbox);
             tokio::spawn(update::run(
                 handle,
                 inbox,
@@ -143,7 +144,8 @@ impl Catalogue {
     pub(crate) fn record<'e>(&self, event: &'e Event) -> Option<&'e Name> {
         match event {
             Event::User(event) if self.snapshots.get().is_some() => {
-                let (time, payload) = (event.ltime.get(), Arc::clone(&event.payload));
+                let time = event.ltime.get();
+                let payload = Arc::clone(&event.payload);
                 self.inbox
                     .lock()
                     .events

@@ -38,7 +38,8 @@ impl SavedMembers {
 
     /// Writes the difference to `members`.
     pub(super) fn replace(&mut self, members: Vec<Missing>) {
-        let (mut before, mut batch) = (std::mem::take(&mut self.members), Batch::new());
+        let mut before = std::mem::take(&mut self.members);
+        let mut batch = Batch::new();
         for member in members {
             let name = member.host.name.clone();
             if before.remove(&name).as_ref() != Some(&member) {

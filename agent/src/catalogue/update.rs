@@ -56,11 +56,13 @@ pub(super) async fn run(
     sender: watch::Sender<Arc<Snapshot>>,
 ) -> Option<()> {
     let states = handle.states().await.ok()?;
-    let (local, for_builder) = (handle.name().clone(), Arc::clone(&inbox));
+    let local = handle.name().clone();
+    let for_builder = Arc::clone(&inbox);
     let load = move || Builder::new(&local, policy, store, &for_builder);
     let mut builder = spawn_blocking(load).await.ok()?;
     let mut dials = JoinSet::new();
-    let (mut next_dial, mut next_poll) = (Instant::now(), None);
+    let mut next_dial = Instant::now();
+    let mut next_poll = None;
     let mut due = true;
     loop {
         let began = Instant::now();
@@ -189,7 +191,8 @@ impl Builder {
 
     /// `removed` are the unlisted failures that were forced to leave.
     fn rebuild(mut self, members: Vec<Member>, removed: BTreeSet<String>, inbox: &Inbox) -> Self {
-        let (now, score) = (inbox.now(), inbox.lock().health_score);
+        let now = inbox.now();
+        let score = inbox.lock().health_score;
         let flapping = inbox.lock().flaps.flapping(now);
         let mut announced = self.parse(members);
         let circumstances = Circumstances {
@@ -248,7 +251,8 @@ impl Builder {
 }
 
 async fn dial_all(targets: BTreeSet<SocketAddr>) -> BTreeMap<SocketAddr, Dialled> {
-    let (mut round, mut dials) = (BTreeMap::new(), JoinSet::new());
+    let mut round = BTreeMap::new();
+    let mut dials = JoinSet::new();
     for addr in targets {
         if dials.len() >= MAX_CONCURRENT_DIALS
             && let Some(Ok(result)) = dials.join_next().await

@@ -23,7 +23,8 @@ pub(super) struct Demonstration {
 impl Run for Demonstration {
     async fn run(self) -> Result<ExitCode, Failure> {
         let [gossip, rpc, http] = [7946, 7373, 7374].map(free);
-        let (gossip, rpc) = (gossip?, rpc?);
+        let gossip = gossip?;
+        let rpc = rpc?;
         let http = match self.http_addr {
             Some(given) => given,
             None => http?.to_string(),

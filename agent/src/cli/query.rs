@@ -106,7 +106,8 @@ impl Run for Query {
         if format == Format::Text {
             say(format_args!("Query '{name}' dispatched"));
         }
-        let (mut answers, mut acks) = (Answers::default(), 0);
+        let mut answers = Answers::default();
+        let mut acks = 0;
         let collecting = async {
             while let Some(record) = replies.next().await {
                 let record = record.map_err(failed("Error receiving answers"))?;
@@ -157,7 +158,8 @@ impl Run for Query {
             [] if replies.missing().is_empty() => return Ok(ExitCode::SUCCESS),
             [] => complain("Error: a member that joined meanwhile did not respond"),
             silent => {
-                let (count, names) = (silent.len(), silent.join(", "));
+                let count = silent.len();
+                let names = silent.join(", ");
                 complain(format_args!(
                     "Error: {count} of {total} members did not respond: {names}"
                 ));

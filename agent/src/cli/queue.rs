@@ -53,7 +53,8 @@ impl Run for Queue {
         let client = self.remote.connect().await?;
         let response = client.queue(&request).await;
         let response = response.map_err(failed_unless_known("Error"))?;
-        let (total, listed) = (response.total, response.runs.len() as u64);
+        let total = response.total;
+        let listed = response.runs.len() as u64;
         match format {
             Format::Json => say_json(&response),
             Format::Text if self.purge => say(format_args!("Purged {total} waiting run(s)")),

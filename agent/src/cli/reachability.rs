@@ -44,7 +44,8 @@ impl Run for Reachability {
             live: live.map(|member| member.name.clone()).collect(),
             ..Test::default()
         };
-        let (all, alive) = (members.len(), test.live.len());
+        let all = members.len();
+        let alive = test.live.len();
         say(format_args!("Total members: {all}, live members: {alive}"));
         let began = Instant::now();
         let request = QueryRequest {
@@ -116,7 +117,8 @@ impl Test {
             }
             say(why);
         };
-        let (acks, live) = (self.acks, self.live.len());
+        let acks = self.acks;
+        let live = self.live.len();
         if acks > live {
             let title = "Received more acks than live nodes! Acks from non-live nodes:";
             let why = "Members marked as failed responded. These are false positives, possibly caused by \

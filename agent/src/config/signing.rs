@@ -24,7 +24,8 @@ impl Extensions {
             "allowed_signers needs signature_cluster, a name such as \"production\" that keeps \
              signatures for other clusters from being valid in this one",
         )?;
-        let (file, max_age) = (Path::new(&self.allowed_signers), self.signature_max_age.0);
+        let file = Path::new(&self.allowed_signers);
+        let max_age = self.signature_max_age.0;
         let mut policy = Policy::load(file, &protected, cluster, max_age)?;
         if protected.is_empty() {
             let warning = "Warning: 'allowed_signers' protects nothing without 'require_signature'";

@@ -104,7 +104,8 @@ impl Handover {
         if self.local_keys.is_empty() {
             return;
         }
-        let (node, keys) = (&agent.handle, self.local_keys);
+        let node = &agent.handle;
+        let keys = self.local_keys;
         if let Err(error) = change_state(node, StateScope::Local, keys, Vec::new(), None).await {
             tracing::error!(target: "agent", "Cannot restore the local keys: {error}");
         }

@@ -32,7 +32,8 @@ pub(super) async fn start(
         },
         names,
     };
-    let (for_health, for_metrics) = (Arc::clone(agent), Arc::clone(agent));
+    let for_health = Arc::clone(agent);
+    let for_metrics = Arc::clone(agent);
     let for_readiness = Arc::clone(agent);
     let backend = Backend {
         snapshots: agent.catalogue().snapshots(),

@@ -59,7 +59,8 @@ async fn serve(
     source: &Source,
     signals: &mut Signals,
 ) -> Result<Ending, String> {
-    let (agent, console) = (Arc::clone(&started.agent), started.console);
+    let agent = Arc::clone(&started.agent);
+    let console = started.console;
     let settings = &started.loaded.settings;
     let joins = join_all(
         Arc::clone(&agent),

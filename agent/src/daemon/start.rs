@@ -44,7 +44,8 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     let mut handover = Handover::receive()?;
     let mut loaded = source.read()?;
     handover.adjust(&mut loaded.settings);
-    let (settings, discovery) = (&loaded.settings, &loaded.discovery);
+    let settings = &loaded.settings;
+    let discovery = &loaded.discovery;
     let console = Console(match settings.log_format {
         _ if demo.is_some() => None,
         Format::Text => Some(&STDOUT),
@@ -77,10 +78,8 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     let settings = &loaded.settings;
     let checkpoints = store.as_ref().map(Store::checkpoints);
     let offered = discovery.services.clone();
-    let (file, unsaved) = (
-        discovery.services_file.clone(),
-        std::mem::take(&mut handover.services),
-    );
+    let file = discovery.services_file.clone();
+    let unsaved = std::mem::take(&mut handover.services);
     let services = Services::start(offered, file, unsaved, store.clone()).await;
     let services = services.map_err(|error| error.to_string())?;
     let tags = Announcement::new(&services.instances(), &services.own_tags(&settings.tags)).tags;
@@ -100,7 +99,8 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     options.label = settings.label.clone();
     options.record = settings.record.clone();
     if let (Some(path), Some(keys)) = (&settings.keyring_file, &options.keyring) {
-        let (count, path) = (keys.keys().len(), path.display());
+        let count = keys.keys().len();
+        let path = path.display();
         tracing::info!(target: "agent", "Restored keyring with {count} keys from {path}");
     }
     if let Some(path) = &settings.tags_file {
@@ -109,7 +109,8 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
             .tags
             .iter()
             .filter(|(key, value)| configured.get(*key) != Some(value));
-        let (count, path) = (of_file.count(), path.display());
+        let count = of_file.count();
+        let path = path.display();
         if count > 0 {
             tracing::info!(target: "agent", "Restored {count} tag(s) from {path}");
         }
@@ -185,7 +186,8 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     ));
     // Handlers start last, because they may use RPC.
     let handlers = Arc::clone(&agent.handlers);
-    let (telemetry, node) = (Arc::clone(&agent.telemetry), agent.handle.clone());
+    let telemetry = Arc::clone(&agent.telemetry);
+    let node = agent.handle.clone();
     let gate = Gate {
         bans: Arc::clone(&agent.bans),
         verifier: Arc::clone(&agent.verifier),
@@ -198,7 +200,8 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     }
 
     if let Some((addr, domain)) = &discovery.dns {
-        let (snapshots, node) = (agent.catalogue().snapshots(), agent.handle.clone());
+        let snapshots = agent.catalogue().snapshots();
+        let node = agent.handle.clone();
         let failed = |error| format!("Error starting DNS listener: listen {addr}: {error}");
         let resolved = addresses::listener(addr).await.map_err(failed)?;
         let counters = agent.telemetry.dns();

@@ -79,7 +79,8 @@ impl Stop {
 
     /// Leaves the cluster and ends the agent. Another signal ends it at once.
     pub(super) async fn leave(mut self) -> ExitCode {
-        let (agent, console) = (&self.started.agent, self.started.console);
+        let agent = &self.started.agent;
+        let console = self.started.console;
         console.status("Gracefully shutting down agent...");
         let code = tokio::select! {
             left = agent.leave() => match left {
@@ -106,7 +107,8 @@ impl Stop {
     pub(super) async fn give_up(mut self) -> ExitCode {
         self.stop_node().await;
         self.finish().await;
-        let (agent, console) = (&self.started.agent, self.started.console);
+        let agent = &self.started.agent;
+        let console = self.started.console;
         let Some(rival) = agent.rival() else {
             console.status("The node has stopped");
             return ExitCode::FAILURE;

@@ -87,7 +87,8 @@ impl<'a> Query<'a> {
     /// Returns `None` for a message that must not be answered: a response, or less than a header.
     pub(super) fn parse(message: &'a [u8]) -> Option<Self> {
         let mut reader = Reader(message);
-        let (id, flags) = (reader.u16()?, reader.u16()?);
+        let id = reader.u16()?;
+        let flags = reader.u16()?;
         let counts = [reader.u16()?, reader.u16()?, reader.u16()?, reader.u16()?];
         let mut edns = None;
         let question = reader.sections(counts, &mut edns);
@@ -126,7 +127,9 @@ impl<'a> Reader<'a> {
         for _ in 0..answers + authorities + additionals {
             let is_root = self.0.starts_with(&[0]);
             self.skip_name()?;
-            let (kind, class, ttl) = (self.u16()?, self.u16()?, self.take(4)?);
+            let kind = self.u16()?;
+            let class = self.u16()?;
+            let ttl = self.take(4)?;
             if kind == kind::OPT {
                 let earlier = edns.replace(Edns {
                     udp_size: class,
@@ -233,7 +236,8 @@ impl<'a> Reply<'a> {
     pub(super) fn finish(mut self, code: Code) -> Vec<u8> {
         let query = self.query;
         if let Some(edns) = query.edns {
-            let (extended_code, flags) = ((code as u16 >> 4) << 8, u16::from(edns.dnssec_ok) << 15);
+            let extended_code = (code as u16 >> 4) << 8;
+            let flags = u16::from(edns.dnssec_ok) << 15;
             self.bytes.push(0);
             self.put([kind::OPT, SAFE_UDP_SIZE, extended_code, flags, 0]);
             self.counts[Section::Additional as usize] += 1;

@@ -66,7 +66,8 @@ mod platform {
     ) -> io::Result<(usize, Route)> {
         let mut control = nix::cmsg_space!(in6_pktinfo);
         let receive = || {
-            let (fd, mut parts) = (socket.as_raw_fd(), [IoSliceMut::new(buffer)]);
+            let fd = socket.as_raw_fd();
+            let mut parts = [IoSliceMut::new(buffer)];
             let message =
                 recvmsg::<SockaddrStorage>(fd, &mut parts, Some(&mut control), MsgFlags::empty())?;
             let client = message.address.and_then(|from| {
@@ -93,7 +94,8 @@ mod platform {
     ) -> io::Result<usize> {
         let client = SockaddrStorage::from(route.client);
         let send_with = |control: &[ControlMessage<'_>]| {
-            let (fd, parts) = (socket.as_raw_fd(), [IoSlice::new(reply)]);
+            let fd = socket.as_raw_fd();
+            let parts = [IoSlice::new(reply)];
             Ok(sendmsg(
                 fd,
                 &parts,

@@ -236,7 +236,9 @@ impl Zone {
     /// Each instance gets a target of its own, because HAProxy applies an additional record to only
     /// one SRV record. The member's name goes to the instance with the default id.
     fn srv(&self, endpoint: &Endpoint) -> Srv {
-        let (Endpoint { host, instance }, ip, domain) = (endpoint, endpoint.ip(), &self.domain);
+        let Endpoint { host, instance } = endpoint;
+        let ip = endpoint.ip();
+        let domain = &self.domain;
         let node = self.names.get(&node_name(&host.name));
         let resolves = matches!(node, Some(Entry::Address(it)) if *it == ip);
         let target = encode_name(&format!("{}.node.{domain}", host.name))

@@ -87,7 +87,8 @@ impl Job {
     }
 
     fn key(&self) -> Vec<u8> {
-        let (event, script) = (self.order.0.to_be_bytes(), self.order.1.to_be_bytes());
+        let event = self.order.0.to_be_bytes();
+        let script = self.order.1.to_be_bytes();
         [&event, &script, self.command.as_bytes()].concat()
     }
 

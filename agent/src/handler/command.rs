@@ -65,7 +65,8 @@ pub(super) async fn invoke(
             "Script '{command}' generated {written} bytes of output, truncated to {kept}"
         );
     }
-    let (kind, text) = (event.kind(), output.text());
+    let kind = event.kind();
+    let text = output.text();
     let failure = match ended {
         Ok(status) if status.success() => None,
         Ok(status) => Some(describe(status)),

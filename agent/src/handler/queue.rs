@@ -35,7 +35,8 @@ impl Queue {
 
     /// Takes over the jobs of the previous run, and saves jobs from here on.
     pub(super) fn restore(&mut self, store: &Store, local: &str) -> Batch {
-        let (mut batch, outdated) = (Batch::new(), store.status().outdated);
+        let mut batch = Batch::new();
+        let outdated = store.status().outdated;
         self.durable = true;
         for (key, value) in store.load(backlog::TABLE) {
             batch.delete(backlog::TABLE, key.as_slice());
@@ -109,7 +110,8 @@ impl Queue {
         }
         for (command, lane) in &self.schedule.lanes {
             let stats = stats.entry(Arc::clone(command)).or_default();
-            (stats.waiting, stats.slow_since) = (lane.backlog.len(), lane.slow_since);
+            stats.waiting = lane.backlog.len();
+            stats.slow_since = lane.slow_since;
         }
         stats
     }

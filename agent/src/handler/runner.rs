@@ -207,7 +207,8 @@ impl Handlers {
         node: Handle,
         clients: broadcast::Sender<Arc<AgentEvent>>,
     ) {
-        let (gate, mut changed) = (Arc::new(gate), self.changed.subscribe());
+        let gate = Arc::new(gate);
+        let mut changed = self.changed.subscribe();
         let has_saved_events = self
             .lock()
             .queue
@@ -220,8 +221,10 @@ impl Handlers {
         loop {
             match self.start_next() {
                 Ok(job) => {
-                    let (this, telemetry) = (Arc::clone(&self), Arc::clone(&telemetry));
-                    let (node, clients) = (node.clone(), clients.clone());
+                    let this = Arc::clone(&self);
+                    let telemetry = Arc::clone(&telemetry);
+                    let node = node.clone();
+                    let clients = clients.clone();
                     let gate = Arc::clone(&gate);
                     tokio::spawn(async move {
                         if let Some(why) = this.invoke(&job, &gate, &telemetry, &node).await
@@ -367,7 +370,8 @@ impl Handlers {
 
     /// Changes the state and the store together, and wakes the tasks that wait for a change.
     fn update<T>(&self, change: impl FnOnce(&mut State, &mut Batch) -> T) -> T {
-        let (mut state, mut batch) = (self.lock(), Batch::new());
+        let mut state = self.lock();
+        let mut batch = Batch::new();
         let result = change(&mut state, &mut batch);
         if let Some(store) = &self.store {
             store.write(batch);

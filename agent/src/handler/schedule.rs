@@ -100,7 +100,8 @@ impl Schedule {
                 continue;
             };
             if lane.slow_since.is_none() && is_due(started + wait) {
-                (lane.slow_since, lane.detached) = (Some(now), true);
+                lane.slow_since = Some(now);
+                lane.detached = true;
                 tracing::warn!(
                     target: "agent",
                     "Script '{command}' is still running after {wait:?}; continuing with the other handlers"
@@ -120,7 +121,8 @@ impl Schedule {
         let Some(lane) = self.lanes.get_mut(command) else {
             return;
         };
-        (lane.running, lane.last_finished) = (None, Some(now));
+        lane.running = None;
+        lane.last_finished = Some(now);
         if lane.is_empty() {
             if lane.detached {
                 tracing::info!(target: "agent", "Script '{command}' has caught up");

@@ -128,7 +128,8 @@ pub(super) fn changes(
 
 /// Forwards the feed to one client until it disconnects or stalls.
 async fn follow(feed: Arc<Feed>, mut client: Sender<Bytes>) {
-    let (mut frames, mut events) = (feed.frames.subscribe(), feed.events.subscribe());
+    let mut frames = feed.frames.subscribe();
+    let mut events = feed.events.subscribe();
     frames.mark_changed();
     feed.subscribed.notify_one();
     let mut known = Arc::<Frame>::default();
@@ -176,7 +177,8 @@ async fn publish_frames(feed: &Feed) -> Option<()> {
         .wait_for(|it| !it.directory.hosts.is_empty())
         .await
         .ok()?;
-    let (mut distances, mut distances_due) = (Arc::default(), Instant::now());
+    let mut distances = Arc::default();
+    let mut distances_due = Instant::now();
     let mut number = 0;
     loop {
         let began = Instant::now();

@@ -102,7 +102,8 @@ impl Access {
 /// Compares host names, ignoring case and a final dot.
 fn matches_name(pattern: &str, name: &str) -> bool {
     let normalise = |text: &str| text.trim_end_matches('.').to_ascii_lowercase();
-    let (pattern, name) = (normalise(pattern), normalise(name));
+    let pattern = normalise(pattern);
+    let name = normalise(name);
     match pattern.strip_prefix("*.") {
         Some(domain) => name.ends_with(&format!(".{domain}")),
         None => name == pattern,

@@ -89,18 +89,22 @@ async fn route(request: Request<Incoming>, server: &Server) -> Result<Answer, Re
                 .into(),
         );
     }
-    let (access, headers) = (&server.access, request.headers());
+    let access = &server.access;
+    let headers = request.headers();
     let mut admitted = access.admit(headers, path == "/");
     if changes {
         admitted = admitted.and_then(|()| access.admit_change(headers));
     }
     admitted.map_err(|why| Refusal(StatusCode::FORBIDDEN, why.to_string()))?;
-    let (query, method) = (request.uri().query(), request.method());
+    let query = request.uri().query();
+    let method = request.method();
     let done = |()| json(StatusCode::OK, &json!({}));
     if let Some(demo) = demo {
         return Ok(send::demo(demo, query).await.map(done)?.into());
     }
-    let (node, limits, roster) = (&backend.node, &server.limits, &server.roster);
+    let node = &backend.node;
+    let limits = &server.limits;
+    let roster = &server.roster;
     let reply = match path.as_str() {
         "/" => page::page(backend.demo.as_ref().map_or("", |demo| &demo.token)),
         "/v1/members" => read::members(roster, &server.distance_cache, query).await?,

@@ -50,7 +50,8 @@ pub(super) async fn change(
                 .await?
         }
         "/v1/service/fail" => {
-            let (params, reason) = (params(&["id"])?, String::from_utf8_lossy(&body));
+            let params = params(&["id"])?;
+            let reason = String::from_utf8_lossy(&body);
             announcer
                 .heartbeat(params.needed("id")?, Some(reason.trim()))
                 .await?;

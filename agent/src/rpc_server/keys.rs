@@ -29,7 +29,8 @@ pub(super) fn answer(report: KeyReport, lists: bool) -> (String, KeyResponse) {
 }
 
 fn failure(report: &KeyReport) -> String {
-    let (failed, expected) = (report.failed.len(), report.expected);
+    let failed = report.failed.len();
+    let expected = report.expected;
     match report.is_complete() {
         true => String::new(),
         false if failed > 0 => format!("{failed}/{expected} nodes reported failure"),

@@ -31,7 +31,8 @@ impl Pending {
             queries.open.pop_first();
         }
         queries.last_id += 1;
-        let (id, deadline) = (queries.last_id, now.checked_add(query.timeout));
+        let id = queries.last_id;
+        let deadline = now.checked_add(query.timeout);
         if let Some(deadline) = deadline {
             queries.open.insert(id, (query.key, deadline));
         }

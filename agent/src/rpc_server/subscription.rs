@@ -103,7 +103,8 @@ pub(super) async fn stream(
         }
         match &*event {
             AgentEvent::Member { kind, members } => {
-                let (kind, members) = (kind.to_string(), members.clone());
+                let kind = kind.to_string();
+                let members = members.clone();
                 let many = members.len() > MANY;
                 let write = move || {
                     let record = MemberEventRecord {
@@ -237,7 +238,8 @@ impl<T> Feed<T> {
     }
 
     fn tell(&mut self) {
-        let (lost, what) = (std::mem::take(&mut self.lost), self.what);
+        let lost = std::mem::take(&mut self.lost);
+        let what = self.what;
         if lost > 0 {
             tracing::warn!(target: "agent.ipc", "Dropped {lost} {what} records for a slow client");
         }

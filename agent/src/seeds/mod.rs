@@ -101,7 +101,8 @@ impl SeedList {
             match seed.source.addresses().await {
                 Ok(addresses) => seed.addresses = addresses,
                 Err(why) => {
-                    let (written, why) = (&seed.written, text::line(&why));
+                    let written = &seed.written;
+                    let why = text::line(&why);
                     tracing::warn!(target: "agent", "Cannot get seeds from '{written}': {why}");
                     complete = false;
                 }

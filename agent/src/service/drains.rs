@@ -72,7 +72,8 @@ impl Drains {
         registered: impl Fn(&str) -> bool,
     ) {
         let sequence = self.0.values().map(|it| it.sequence + 1).max().unwrap_or(0);
-        let (service, reason) = (service.to_owned(), reason.to_owned());
+        let service = service.to_owned();
+        let reason = reason.to_owned();
         self.0.insert(
             id.to_owned(),
             Drain {

@@ -101,9 +101,11 @@ impl Entry {
         index: usize,
         change: impl FnOnce(&mut Health, &Check),
     ) -> bool {
-        let (before, pending) = (self.instance(), self.health[index].pending);
+        let before = self.instance();
+        let pending = self.health[index].pending;
         change(&mut self.health[index], &self.service.checks[index]);
-        let (after, first) = (self.instance(), pending && !self.health[index].pending);
+        let after = self.instance();
+        let first = pending && !self.health[index].pending;
         let Instance { id, reason, .. } = &after;
         if after.state != before.state || (first && self.health[index].failure.is_some()) {
             match (after.state, self.health[index].hold) {
@@ -123,10 +125,8 @@ impl Entry {
 
     /// Returns whether the check at `index` has failed for its `deregister_after`.
     pub(super) fn is_abandoned(&self, index: usize) -> bool {
-        let (health, limit) = (
-            &self.health[index],
-            self.service.checks[index].deregister_after,
-        );
+        let health = &self.health[index];
+        let limit = self.service.checks[index].deregister_after;
         health.failure.is_some() && limit.is_some_and(|limit| health.since.elapsed() >= limit)
     }
 }

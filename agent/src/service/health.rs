@@ -66,7 +66,8 @@ impl Health {
         let needed = failure.map_or(check.rise, |_| check.fall);
         let flips = !agrees && (first || self.streak >= needed);
         if flips {
-            (self.streak, self.since) = (0, now);
+            self.streak = 0;
+            self.since = now;
         }
         if flips && failure.is_some() {
             self.hold = match self.last_fall.replace(now) {
@@ -111,7 +112,9 @@ impl Health {
 
     /// Forgets past falls.
     pub(super) fn reset_damping(&mut self) {
-        (self.damped, self.hold, self.last_fall) = (false, Duration::ZERO, None);
+        self.damped = false;
+        self.hold = Duration::ZERO;
+        self.last_fall = None;
     }
 }
 

@@ -61,12 +61,14 @@ impl Heartbeats {
 fn restore(entry: &mut Entry, json: &[u8]) -> Option<()> {
     let saved = serde_json::from_slice::<Heartbeat>(json).ok();
     let saved = saved.filter(|it| it.port == entry.service.instance.port)?;
-    let (age, now) = (saved.at.elapsed().unwrap_or(Duration::ZERO), Instant::now());
+    let age = saved.at.elapsed().unwrap_or(Duration::ZERO);
+    let now = Instant::now();
     let checks = entry.service.checks.iter().zip(&mut entry.health);
     for ((check, health), failure) in checks.zip(saved.failures) {
         if let Kind::Ttl(ttl) = check.kind {
             health.updated = now.checked_sub(age.min(ttl))?;
-            (health.failure, health.pending) = (failure, false);
+            health.failure = failure;
+            health.pending = false;
             health.advance(check, ttl, now);
         }
     }

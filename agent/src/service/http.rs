@@ -64,7 +64,8 @@ impl Url {
         let scheme = uri
             .scheme_str()
             .filter(|it| matches!(*it, "http" | "https"))?;
-        let (mut authority, mut authorization) = (uri.authority()?.as_str(), None);
+        let mut authority = uri.authority()?.as_str();
+        let mut authorization = None;
         if let Some((credentials, rest)) = authority.rsplit_once('@') {
             let mut decoded: Vec<u8> = percent_decode_str(credentials).collect();
             decoded.extend((!credentials.contains(':')).then_some(b':'));
@@ -167,14 +168,16 @@ impl HttpProbe {
             url.authorization = self.url.authorization.take();
         }
         if status <= 303 && self.method != Method::HEAD {
-            (self.method, self.body) = (Method::GET, String::new());
+            self.method = Method::GET;
+            self.body = String::new();
         }
         self.url = url;
         Ok(())
     }
 
     fn request(&self) -> String {
-        let (Url { path, query, .. }, method) = (&self.url, &self.method);
+        let Url { path, query, .. } = &self.url;
+        let method = &self.method;
         let headers = self.header_lines().join("\r\n");
         format!("{method} {path}{query} HTTP/1.1\r\n{headers}\r\n\r\n") + &self.body
     }

@@ -88,7 +88,8 @@ impl Services {
 
     /// Returns the instances in their current states.
     pub(crate) fn instances(&self) -> Vec<Instance> {
-        let (entries, drains) = (lock(&self.entries), lock(&self.drains));
+        let entries = lock(&self.entries);
+        let drains = lock(&self.drains);
         entries
             .iter()
             .map(|it| drains.apply(it.instance()))
@@ -140,7 +141,8 @@ impl Services {
         }
         let entry = Entry::new(service, old.as_deref());
         for index in 0..entry.health.len() {
-            let (service, heartbeats) = (Arc::clone(&entry.service), entry.heartbeats.subscribe());
+            let service = Arc::clone(&entry.service);
+            let heartbeats = entry.heartbeats.subscribe();
             tokio::spawn(Arc::clone(self).run_check(service, index, heartbeats));
         }
         match old {
@@ -163,8 +165,10 @@ impl Services {
     /// Drains with a reason, or else restores, the instance with the id `name`; if there is none, all of
     /// that service; or the [`WHOLE_HOST`].
     pub(crate) fn set_drain(&self, name: &str, reason: Option<&str>) -> Result<(), ServiceError> {
-        let (mut entries, mut drains) = (lock(&self.entries), lock(&self.drains));
-        let (by_id, host) = (position(&entries, name), name == WHOLE_HOST);
+        let mut entries = lock(&self.entries);
+        let mut drains = lock(&self.drains);
+        let by_id = position(&entries, name);
+        let host = name == WHOLE_HOST;
         let by_service = by_id.is_err();
         let is_chosen =
             |it: &Entry| it.id() == name || (by_service && it.service.instance.service == name);
@@ -260,7 +264,8 @@ impl Services {
             .iter()
             .position(|it| Arc::ptr_eq(&it.service, service))?;
         let entry = &mut entries[position];
-        let (changed, abandoned) = (change(entry), entry.is_abandoned(index));
+        let changed = change(entry);
+        let abandoned = entry.is_abandoned(index);
         let due = entry.health[index].due(&service.checks[index]);
         if abandoned {
             let id = entry.id();

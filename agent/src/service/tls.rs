@@ -63,7 +63,8 @@ impl Tls {
         host: &str,
         stream: TcpStream,
     ) -> io::Result<TlsStream<TcpStream>> {
-        let (tls, host) = (self.clone(), host.to_owned().try_into());
+        let tls = self.clone();
+        let host = host.to_owned().try_into();
         let name = self.server_name.clone().map_or(host, Ok);
         let config = spawn_blocking(move || tls.config()).await??;
         let connector = TlsConnector::from(Arc::new(config));
@@ -153,7 +154,8 @@ impl ServerCertVerifier for Verifier {
         let Some(roots) = &self.roots else {
             return Ok(ServerCertVerified::assertion());
         };
-        let (parsed, algorithms) = (certificate.try_into()?, self.algorithms.all);
+        let parsed = certificate.try_into()?;
+        let algorithms = self.algorithms.all;
         // The period of validity is checked before the issuer.
         verify_server_cert_signed_by_trust_anchor(&parsed, &roots.store, chain, now, algorithms)
             .or_else(|error| {

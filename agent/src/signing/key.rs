@@ -57,7 +57,8 @@ pub(crate) fn sign(key: &Path, cluster: &str, message: &Message<'_>) -> Result<V
         time: Timestamp::now().as_microsecond(),
         nonce: getrandom::u64().map_err(SignError::Entropy)?.to_be_bytes(),
     };
-    let (namespace, bytes) = (message.namespace(), message.signed_bytes(cluster, stamp));
+    let namespace = message.namespace();
+    let bytes = message.signed_bytes(cluster, stamp);
     let signature = match private.filter(|private| !private.is_encrypted()) {
         Some(private) => private.sign(&namespace, HASH, &bytes)?,
         None => sign_with_openssh(key, &namespace, &bytes).map_err(|error| match error {

@@ -28,7 +28,8 @@ pub(super) struct Signer {
 
 /// Returns the usable signers, and why each other line grants nothing.
 pub(super) fn parse(text: &str) -> (Vec<Signer>, Vec<String>) {
-    let (mut signers, mut skipped) = (Vec::new(), Vec::new());
+    let mut signers = Vec::new();
+    let mut skipped = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
         let line = line.split_once('\0').map_or(line, |(before, _)| before);
         let line = line.trim_start_matches(BLANKS_OR_CR);
@@ -131,7 +132,8 @@ fn split_principals(line: &str) -> Option<(String, &str)> {
 
 /// Splits at separators outside double quotes. `\"` is not a quote.
 fn split_unquoted<'a>(text: &'a str, separators: &[char]) -> impl Iterator<Item = &'a str> {
-    let (mut quoted, mut escaped) = (false, false);
+    let mut quoted = false;
+    let mut escaped = false;
     let fields = text.split(move |c| {
         quoted ^= c == '"' && !escaped;
         escaped = c == '\\';

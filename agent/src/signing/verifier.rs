@@ -114,7 +114,8 @@ impl Policy {
         };
         let mut lines = signers.iter().filter(has_signed).peekable();
         lines.peek().ok_or(Refusal::UnknownKey)?;
-        let (namespace, now) = (message.namespace(), Timestamp::now());
+        let namespace = message.namespace();
+        let now = Timestamp::now();
         match lines.any(|signer| signer.allows(&namespace, now)) {
             true => Ok(()),
             false => Err(Refusal::NotAllowed(namespace)),
@@ -268,7 +269,8 @@ impl Verifier {
             time: trailer.stamp.time,
             key: Some(fingerprint(signer)),
         };
-        let (stamp, now) = (trailer.stamp, now.as_microsecond());
+        let stamp = trailer.stamp;
+        let now = now.as_microsecond();
         let mut admitted = self.admitted.lock().await;
         // An event that the node refused to send is never delivered.
         admitted.retain(|it| Duration::from_micros(it.time.abs_diff(now)) <= policy.max_age);

@@ -240,7 +240,8 @@ impl Telemetry {
             ("queries", node.queues.queries),
             ("events", node.queues.events),
         ] {
-            let (label, age) = (Some(("queue", queue)), stats.age.as_secs_f64());
+            let label = Some(("queue", queue));
+            let age = stats.age.as_secs_f64();
             readings.extend([
                 gauge("queue_depth", label, stats.depth),
                 Reading::new("queue_age_seconds", label, Value::Gauge(age)),

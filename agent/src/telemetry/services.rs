@@ -63,7 +63,8 @@ pub(crate) fn of_catalogue(snapshot: &Snapshot) -> Vec<Reading> {
     }
     let mut readings = vec![gauge("members_preserved", None, preserved)];
     for (name, service) in snapshot.directory.services.iter().take(MAX_NAMES) {
-        let (label, total) = (Some(("service", &**name)), totals.get(&**name).copied());
+        let label = Some(("service", &**name));
+        let total = totals.get(&**name).copied();
         readings.push(gauge("service_instances", label, total.unwrap_or(0)));
         readings.push(gauge("service_instances_up", label, service.usable.len()));
     }

@@ -34,7 +34,8 @@ impl Destination {
     /// update is unfinished. With `keep`, the update ends with [`restore`](Self::restore) or
     /// [`commit`](Self::commit).
     pub(super) fn put(&mut self, text: &[u8], keep: bool) -> io::Result<bool> {
-        let (path, current) = (self.resolved(), self.content()?);
+        let path = self.resolved();
+        let current = self.content()?;
         let backup = hidden(&path, OLD_SUFFIX);
         // Earlier releases left a visible backup.
         let mut visible = OsString::from(&path);

@@ -200,7 +200,9 @@ fn regex_replace(
     let regex = compile(state, pattern, &options)?;
     let parts = parse_replacement(&replacement.unwrap_or_default(), &regex)?;
     on_real_text(&text.into(), |text| {
-        let (text, mut replaced, mut end) = (text.to_string(), String::new(), 0);
+        let text = text.to_string();
+        let mut replaced = String::new();
+        let mut end = 0;
         for groups in regex.captures_iter(&text).take(count.unwrap_or(usize::MAX)) {
             let whole = groups.get(0).expect("group 0 is the whole match");
             replaced += &text[end..whole.start()];
@@ -238,7 +240,8 @@ fn parse_replacement(mut rest: &str, regex: &Regex) -> Result<Vec<Part>, Error> 
     // In a string literal, '\1' with a single backslash has already become U+0001.
     while let Some(at) = rest.find(|c| matches!(c, '\\' | '\u{1}'..='\u{7}')) {
         parts.push(Part::Text(rest[..at].to_owned()));
-        let (marker, after) = (rest.as_bytes()[at], &rest[at + 1..]);
+        let marker = rest.as_bytes()[at];
+        let after = &rest[at + 1..];
         let digits = after.bytes().take(2).take_while(u8::is_ascii_digit).count();
         let (part, remaining) = if marker != b'\\' {
             (group(&marker.to_string())?, after)

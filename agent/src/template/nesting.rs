@@ -75,7 +75,8 @@ pub(super) fn confine<T: Send>(
 /// Passes everything that is assigned to a namespace through the filter. Lines keep their numbers.
 fn guard_assignments(source: &str, tokens: &Tokens<'_>) -> String {
     use Token::{Assign, BlockEnd, BlockStart, Ident, Pipe};
-    let (mut guarded, mut copied) = (String::new(), 0);
+    let mut guarded = String::new();
+    let mut copied = 0;
     let mut insert = |offset: u32, text: &str| {
         guarded += &source[copied..offset as usize];
         guarded += text;
@@ -88,7 +89,8 @@ fn guard_assignments(source: &str, tokens: &Tokens<'_>) -> String {
         let Some(end) = rest.iter().position(|it| matches!(it.0, Assign | Pipe)) else {
             continue;
         };
-        let (target, value) = (&rest[..end], &rest[end + 1..]);
+        let target = &rest[..end];
+        let value = &rest[end + 1..];
         let namespaces = namespaces(source, target);
         if value.is_empty() || namespaces.is_empty() {
             continue;
@@ -121,7 +123,9 @@ fn namespaces(source: &str, target: &Tokens<'_>) -> Vec<String> {
 
 /// Splits a sum into its terms. Returns `None` if the expression has another operator.
 fn terms<'t, 'a>(expression: &'t Tokens<'a>) -> Option<Vec<&'t Tokens<'a>>> {
-    let (mut terms, mut start, mut brackets) = (Vec::new(), 0, 0);
+    let mut terms = Vec::new();
+    let mut start = 0;
+    let mut brackets = 0;
     for (index, (token, _)) in expression.iter().enumerate() {
         match token {
             Token::ParenOpen | Token::BracketOpen | Token::BraceOpen => brackets += 1,

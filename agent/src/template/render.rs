@@ -74,7 +74,8 @@ fn run(
     let Err(error) = compiled.render_captured_to(variables, &mut output) else {
         return Ok(remote::escape(&String::from_utf8_lossy(&output.0)));
     };
-    let (template, mebibytes) = (name.to_owned(), MAX_OUTPUT_MEBIBYTES);
+    let template = name.to_owned();
+    let mebibytes = MAX_OUTPUT_MEBIBYTES;
     Err(match error.kind() {
         ErrorKind::OutOfFuel => Error::TooManySteps {
             template,

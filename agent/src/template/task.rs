@@ -78,8 +78,11 @@ type Rendered = Result<Arc<str>, Error>;
 impl Task {
     /// Runs until the template is replaced or the node stops.
     pub(super) async fn run(&mut self) {
-        let (name, mut running) = (self.template.name(), self.running.clone());
-        let (mut text, mut backoff, mut logged) = (None, None, String::new());
+        let name = self.template.name();
+        let mut running = self.running.clone();
+        let mut text = None;
+        let mut backoff = None;
+        let mut logged = String::new();
         self.snapshots.mark_changed();
         loop {
             let rendered = tokio::select! {
@@ -131,7 +134,8 @@ impl Task {
         let installed = last.clone().filter(|_| backoff.is_none());
         let Wait { quiet, most } = self.template.wait;
         let mut due = backoff.map(|it| Instant::now() + it);
-        let (mut first_change, mut rested) = (None, Instant::now());
+        let mut first_change = None;
+        let mut rested = Instant::now();
         loop {
             let changed = async {
                 sleep_until(rested).await;
@@ -144,7 +148,8 @@ impl Task {
             // An agent that has not joined yet knows less than the existing file.
             let joined = self.snapshots.wait_for(|it| it.trust != Trust::Alone);
             let snapshot = Arc::clone(&*joined.await.ok()?);
-            let (began, version) = (Instant::now(), snapshot.version);
+            let began = Instant::now();
+            let version = snapshot.version;
             let rendered = self.render(snapshot).await;
             if rendered
                 .as_ref()

@@ -168,7 +168,8 @@ impl Samples {
     /// Returns the difference in standard errors. One extreme seed cannot raise it much above one.
     fn standard_score(&self) -> f64 {
         let Self { before, now } = self;
-        let (m, n) = (before.count as f64, now.count as f64);
+        let m = before.count as f64;
+        let n = now.count as f64;
         let (one, other) = (before.deviation.powi(2), now.deviation.powi(2));
         let separate = one / m + other / n;
         // The smaller sample may lack the rare large values, and then understates its own variance.
@@ -207,11 +208,10 @@ fn largest_error(tolerance: f64) -> f64 {
 /// Describes a rise in the seeds that never got there. The mean covers only the others, and can even
 /// improve when the slowest seeds drop out.
 fn more_missing(before: &Entry, now: &Series, rule: Rule) -> Option<String> {
-    let (then, seeds) = (
-        before.seeds + before.missing,
-        now.values.len() + now.missing,
-    );
-    let (m, n) = (then as f64, seeds as f64);
+    let then = before.seeds + before.missing;
+    let seeds = now.values.len() + now.missing;
+    let m = then as f64;
+    let n = seeds as f64;
     let rise = now.missing as f64 / n - before.missing as f64 / m;
     let pooled = (before.missing + now.missing) as f64 / (m + n);
     let error = (pooled * (1.0 - pooled) * (1.0 / m + 1.0 / n)).sqrt();
@@ -230,8 +230,10 @@ fn longer_tail(before: &Entry, now: &Series, rule: Rule) -> Option<String> {
     let factor = WELL_ABOVE.max(1.0 + rule.tolerance);
     let mut quantiles = QUANTILES.into_iter().zip(before.quantiles);
     quantiles.find_map(|(share, value)| {
-        let (seeds, above) = (now.values.len(), now.values.count_above(value * factor));
-        let (n, m) = (seeds as f64, before.seeds as f64);
+        let seeds = now.values.len();
+        let above = now.values.count_above(value * factor);
+        let n = seeds as f64;
+        let m = before.seeds as f64;
         let deviation = (share * (1.0 - share) * n * (1.0 + n / m)).sqrt();
         // The extra two make up for the skew of small samples.
         (above as f64 > n * (1.0 - share) + CLEAR * deviation + 2.0).then(|| {

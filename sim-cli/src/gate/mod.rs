@@ -147,7 +147,8 @@ impl Comparison {
             ..Series::default()
         };
         let decisions = baseline.statistics.iter().filter_map(|(name, before)| {
-            let (now, rule) = (now.0.get(name).unwrap_or(&absent), tolerances.rule(name)?);
+            let now = now.0.get(name).unwrap_or(&absent);
+            let rule = tolerances.rule(name)?;
             let decision = Decision::of(before, now, rule, name.ends_with("[s]"));
             Some((name.clone(), decision))
         });
@@ -174,7 +175,8 @@ impl Comparison {
     /// Returns one test case per statistic.
     pub(crate) fn cases(&self) -> Vec<Case> {
         let all = self.statistics.iter().map(|(name, decision)| {
-            let (name, reason) = (heading(name), decision.reason.as_ref());
+            let name = heading(name);
+            let reason = decision.reason.as_ref();
             let case = format!("baseline: {name}");
             let label = match decision.verdict {
                 Finding::Worse => "worse than the baseline",

@@ -113,7 +113,8 @@ impl Chart<'_> {
             let _ = writeln!(out, "<path class=\"line {}\" d=\"{path}\"/>", line.class);
             // A categorical axis has few points, so mark each one.
             for (at, value) in line.points.iter().filter(|_| !self.x.names.is_empty()) {
-                let (at, value) = (x.place(*at), y.place(*value));
+                let at = x.place(*at);
+                let value = y.place(*value);
                 let _ = writeln!(
                     out,
                     "<circle class=\"dot {}\" cx=\"{at:.1}\" cy=\"{value:.1}\" r=\"3\"/>",
@@ -188,7 +189,8 @@ impl Chart<'_> {
             names => (0..names.len()).map(|nth| nth as f64).collect(),
         };
         for (nth, value) in marks.into_iter().enumerate() {
-            let (at, label) = (x.place(value), label(value));
+            let at = x.place(value);
+            let label = label(value);
             let label = self.x.names.get(nth).unwrap_or(&label);
             *out += &line("mark", (at, at), (y.from, y.from + 4.0));
             *out += &text("tick", at, y.from + 17.0, "middle", label);
@@ -265,7 +267,8 @@ fn thinned(points: &[(f64, f64)]) -> impl Iterator<Item = (f64, f64)> + '_ {
 fn path(line: &Line, x: Scale, y: Scale) -> String {
     let mut out = String::new();
     for (nth, (at, value)) in thinned(&line.points).enumerate() {
-        let (at, value) = (x.place(at), y.place(value));
+        let at = x.place(at);
+        let value = y.place(value);
         let _ = match (nth, line.steps) {
             (0, _) => write!(out, "M{at:.1} {value:.1}"),
             (_, true) => write!(out, "H{at:.1}V{value:.1}"),

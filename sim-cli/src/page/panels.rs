@@ -179,7 +179,8 @@ fn infection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
                 .map(|at| (at, f64::from(percent)))
         }))
     };
-    let (most, median) = (by_then(0.9), by_then(0.5));
+    let most = by_then(0.9);
+    let median = by_then(0.5);
     if resolves(spreads.len() as u64, 0.9) {
         lines.push(steps("90 %", "a dashed", most));
     }

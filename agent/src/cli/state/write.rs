@@ -33,7 +33,8 @@ impl State {
             Some(Ok(GoDuration(ttl))) if !ttl.is_zero() => Some(ttl),
             Some(_) => Err("Error: Invalid -ttl (expected a duration, such as 30s)".to_owned())?,
         };
-        let (set, scope) = (self.values()?, self.scope());
+        let set = self.values()?;
+        let scope = self.scope();
         let client = self.remote.connect().await?;
         let failed = failed_unless_known("Error changing state");
         let missing = missing(&client, scope, &self.delete).await;
@@ -59,7 +60,8 @@ impl State {
             Err("Error: -delete-prefix is empty, which would delete every key".to_owned())?;
         }
         let client = self.remote.connect().await?;
-        let (scope, failed) = (self.scope(), failed_unless_known("Error reading state"));
+        let scope = self.scope();
+        let failed = failed_unless_known("Error reading state");
         let mut keys = BTreeSet::new();
         if scope != StateScope::Cluster {
             keys = own_keys(&client, prefix).await.map_err(&failed)?;
@@ -197,7 +199,8 @@ async fn missing(
     scope: StateScope,
     keys: &[String],
 ) -> Result<Vec<String>, ClientError> {
-    let (mut own, mut missing) = (BTreeSet::new(), Vec::new());
+    let mut own = BTreeSet::new();
+    let mut missing = Vec::new();
     if scope != StateScope::Cluster && !keys.is_empty() {
         own = own_keys(client, "").await?;
     }
@@ -232,9 +235,13 @@ async fn write_all(
     writes: &[(String, Option<String>)],
     verb: &str,
 ) -> Result<ExitCode, Failure> {
-    let (mut done, mut batch_size, total) = (0, BATCH_SIZE, writes.len());
+    let mut done = 0;
+    let mut batch_size = BATCH_SIZE;
+    let total = writes.len();
     while done < total {
-        let (mut set, mut delete, mut bytes) = (Values::new(), Vec::new(), 0);
+        let mut set = Values::new();
+        let mut delete = Vec::new();
+        let mut bytes = 0;
         for (index, (key, value)) in writes[done..].iter().enumerate() {
             bytes += size(key, value.as_deref().unwrap_or_default());
             match value {

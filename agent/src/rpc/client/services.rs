@@ -56,7 +56,8 @@ impl Client {
         id: &str,
         failure: Option<&str>,
     ) -> Result<(), ClientError> {
-        let (id, failure) = (id.to_owned(), failure.map(str::to_owned));
+        let id = id.to_owned();
+        let failure = failure.map(str::to_owned);
         let request = msg::ServiceHeartbeatRequest { id, failure };
         self.execute(command::SERVICE_HEARTBEAT, &request).await
     }

@@ -116,7 +116,8 @@ impl Connection {
         }
         let filters = EventFilter::parse_stream_list(&request.filter);
         let filters = filters.map_err(|_| refused(error::INVALID_FILTER))?;
-        let (events, pending) = (self.agent.events.subscribe(), self.pending.clone());
+        let events = self.agent.events.subscribe();
+        let pending = self.pending.clone();
         self.subscribe(|output, stop| stream(seq, filters, events, pending, output, stop))
             .await
     }
@@ -128,7 +129,8 @@ impl Connection {
         if self.monitor.is_some() {
             return Err(refused(error::MONITOR_EXISTS));
         }
-        let (seq, lines) = (self.subscription_seq()?, self.agent.log.subscribe());
+        let seq = self.subscription_seq()?;
+        let lines = self.agent.log.subscribe();
         self.monitor = Some(seq);
         self.subscribe(|output, stop| monitor(seq, level, lines, output, stop))
             .await

@@ -22,7 +22,8 @@ impl Connection {
         }
         let mut events = Vec::with_capacity(requests.len());
         for (_, request) in &requests {
-            let (name, coalesce) = (request.name.as_str(), request.coalesce);
+            let name = request.name.as_str();
+            let coalesce = request.coalesce;
             let payload = request.payload.as_ref().map_or(&[][..], |it| &it.0);
             tracing::debug!(
                 target: "agent",

@@ -93,7 +93,8 @@ impl CheckDefinition {
         if origin == Origin::Client && !harmless {
             return Err(Problem::ConfigOnly);
         }
-        let (kind, interval) = (self.kind()?, self.interval.0);
+        let kind = self.kind()?;
+        let interval = self.interval.0;
         if !(SECOND..=HOUR).contains(&interval) {
             return Err(Problem::value("interval", self.interval, "1s to 1h"));
         }

@@ -66,7 +66,8 @@ pub(super) fn as_file(value: Value) -> Map<String, Value> {
 /// Merges `service` into `services` and rewrites the definitions in canonical spelling. Returns
 /// warnings. Unknown keys stay, for deserialization to refuse.
 pub(crate) fn normalize(file: &mut Map<String, Value>) -> Vec<String> {
-    let (mut services, mut translator) = (Vec::new(), Translator::default());
+    let mut services = Vec::new();
+    let mut translator = Translator::default();
     for key in ["services", "service"] {
         for mut service in file.remove(key).into_iter().flat_map(list) {
             translator.for_consul = key == "service";
@@ -106,7 +107,8 @@ impl Translator {
 
     /// Raises a duration to Consul's minimum.
     fn raise(&mut self, key: &str, value: &mut Value, seconds: u64) {
-        let (least, given) = (Duration::from_secs(seconds), value.as_str().map(str::parse));
+        let least = Duration::from_secs(seconds);
+        let given = value.as_str().map(str::parse);
         if matches!(given, Some(Ok(GoDuration(it))) if !it.is_zero() && it < least) {
             self.warnings
                 .insert(format!("'{key}' is raised to {least:?}, as in Consul"));

@@ -58,7 +58,8 @@ pub(super) async fn send(
 
 /// Returns the request as a configuration file for curl.
 fn options(probe: &HttpProbe, peer: SocketAddr) -> String {
-    let (Url { path, query, .. }, tls) = (&probe.url, &probe.tls);
+    let Url { path, query, .. } = &probe.url;
+    let tls = &probe.tls;
     let name = tls.server_name.as_ref().map(|name| name.to_str());
     let url = match name.as_deref().unwrap_or(&probe.url.host) {
         ipv6 if ipv6.contains(':') => format!("https://[{ipv6}]{path}{query}"),

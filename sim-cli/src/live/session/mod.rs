@@ -185,7 +185,8 @@ impl Session {
         {
             if let Err(cause) = action.perform(&mut self.live) {
                 self.link.actions.truncate(self.performed);
-                (self.link.until, self.link.trace) = (None, None);
+                self.link.until = None;
+                self.link.trace = None;
                 return Err(format!("the link is damaged: {cause}"));
             }
             self.performed += 1;
@@ -247,7 +248,8 @@ impl Session {
         self.link.actions.insert(self.performed, (self.now, action));
         self.performed += 1;
         // From here on, this is another run than the one that was opened.
-        (self.link.until, self.link.trace) = (None, None);
+        self.link.until = None;
+        self.link.trace = None;
         Ok(())
     }
 
@@ -308,7 +310,8 @@ impl Session {
 }
 
 fn load(link: &Link, custom: Option<&Custom>) -> Result<Trial, String> {
-    let (name, overrides) = (&link.scenario, link.overrides());
+    let name = &link.scenario;
+    let overrides = link.overrides();
     if let Some(custom) = custom.filter(|it| it.name == *name) {
         return (custom.load)(&overrides);
     }
