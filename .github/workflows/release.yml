@@ -26,7 +26,9 @@ jobs:
       - name: Check that the tag is the version
         if: github.ref_type == 'tag'
         run: grep -x "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - run: rustup component add clippy rustfmt
       - run: .ci/run tools
+      - run: apt-get install -qy --no-install-recommends buildah
       - run: cargo install --locked cargo-deb@3.8.0
       - run: packaging/release
       - name: Try the package and the image
