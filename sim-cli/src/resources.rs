@@ -4,6 +4,7 @@
 
 use std::collections::VecDeque;
 use std::path::Path;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use indicatif::HumanBytes;
@@ -19,6 +20,9 @@ const RESERVE: u64 = 16 << 20;
 
 const ADVICE: &str = "Use fewer --nodes or --jobs, or a fault that affects fewer nodes. \
     `--set cluster.joined=true` skips the joins, and `--max-memory` overrides the limit.";
+
+/// The bytes that `--max-memory` allows, if it is given.
+static LIMIT: OnceLock<u64> = OnceLock::new();
 
 /// What a run has used so far.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -79,10 +83,22 @@ fn free_memory(root: &Path, used: u64) -> Option<(u64, &'static str)> {
     limits.into_iter().min()
 }
 
+/// Returns the bytes that are left, and their limit, if `needed` more do not fit. The watchdog cannot
+/// foresee one large allocation.
+pub(crate) fn shortage(needed: u64) -> Option<(u64, &'static str)> {
+    let (free, source) = match LIMIT.get() {
+        Some(0) => return None,
+        Some(&limit) => (limit, "--max-memory"),
+        None => free_memory(Path::new("/"), field("/proc/self/status", "VmRSS:")?)?,
+    };
+    (needed > free).then_some((free, source))
+}
+
 /// Starts the watchdog. It warns when memory will run out within a minute at the current growth,
 /// and exits just before it does. A limit of zero disables it.
 pub(crate) fn watch(max_mebibytes: Option<u32>) {
     let limit = max_mebibytes.map(|it| u64::from(it) << 20);
+    let limit = limit.map(|limit| *LIMIT.get_or_init(|| limit));
     let watch = move || -> Option<()> {
         let mut history = VecDeque::new();
         let mut warned = false;

@@ -5,10 +5,11 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Once;
 
+use indicatif::HumanBytes;
 use serf_sim::scenario::{Cluster, Trial, builtins};
 
-use crate::BadInput;
 use crate::arguments::pair;
+use crate::{BadInput, resources};
 
 /// The cluster size from which joining takes seconds of real time.
 const MANY: usize = 300;
@@ -49,6 +50,7 @@ impl Source {
         }
         let scenario = parse(&text(name)?, &overrides)
             .map_err(|BadInput(what)| BadInput(format!("{name}: {what}")))?;
+        check_memory(&scenario)?;
         hint(&scenario.cluster);
         warn_of_overrun(&scenario);
         Ok(Scenarios::One(Box::new(scenario)))
@@ -114,6 +116,19 @@ fn hint(cluster: &Cluster) {
                 cluster.nodes
             );
         });
+    }
+}
+
+fn check_memory(scenario: &Trial) -> Result<(), BadInput> {
+    let needed = scenario.schedule_bytes();
+    match resources::shortage(needed) {
+        None => Ok(()),
+        Some((free, limit)) => Err(BadInput(format!(
+            "the faults and work need about {} to schedule, and {limit} leaves {}: repeat them less \
+             often, or shorten the run. `--max-memory` overrides the limit",
+            HumanBytes(needed),
+            HumanBytes(free)
+        ))),
     }
 }
 

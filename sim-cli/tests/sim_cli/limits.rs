@@ -32,6 +32,10 @@ fn inputs_beyond_a_limit_are_refused_with_it() {
     let large = std::fs::File::create(dir.path().join("large.toml")).unwrap();
     large.set_len(17 << 20).unwrap();
     for (line, wanted) in [
+        (
+            "run calm --max-memory 100 --set lasts=1h --set work.0={every='1ms',event={}}",
+            "repeat them less often",
+        ),
         ("run large.toml", "more than 16 MiB"),
         ("explore calm --seeds 0..9 --jobs 99999", "up to 1024"),
         ("bench detection --seeds 9999999999", "up to 100000"),

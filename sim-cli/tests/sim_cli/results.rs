@@ -98,7 +98,7 @@ fn sweeps_and_comparisons_show_the_tail_and_how_often_something_happened() {
     );
     assert_eq!(
         line(&found, "crashes ")[..4],
-        ["100", "%", "2", "2"],
+        ["100", "%", "2", "-"],
         "{found}"
     );
     assert_eq!(

@@ -9,7 +9,7 @@ use super::settings::MoreSettings;
 use super::workload::Options;
 
 /// The parser's terms, and ours.
-const TERMS: [(&str, &str); 15] = [
+const TERMS: [(&str, &str); 16] = [
     ("expected usize", "expected a whole number from 0 up"),
     ("expected u64", "expected a whole number from 0 up"),
     (
@@ -19,6 +19,7 @@ const TERMS: [(&str, &str); 15] = [
     ("expected u16", "expected a whole number from 0 to 65535"),
     ("expected u8", "expected a whole number from 0 to 255"),
     ("expected i32", "expected a whole number"),
+    ("expected i64", "expected a whole number"),
     ("expected f64", "expected a number"),
     ("expected a boolean", "expected true or false"),
     ("expected a string", "expected text in quotes"),

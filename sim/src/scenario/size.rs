@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use super::{Fault, Invalid, Trial, Workload};
+use super::workload::Options;
+use super::{Fault, Invalid, Trial, Work};
 
 /// The approximate bytes of a scheduled operation, without its payload.
 const OPERATION: f64 = 256.0;
@@ -25,12 +26,30 @@ impl Entry {
     }
 }
 
+impl Trial {
+    /// Estimates the bytes of memory that the scheduled faults and work take, besides the nodes.
+    #[must_use]
+    pub fn schedule_bytes(&self) -> u64 {
+        entries(self).iter().map(Entry::bytes).sum::<f64>() as u64
+    }
+}
+
+fn entries(trial: &Trial) -> Vec<Entry> {
+    let plain = Options::default();
+    let schedules = trial.host_faults.iter().map(|it| &it.schedule);
+    let faults = trial.faults.iter().chain(schedules).enumerate();
+    let faults = faults.map(|(nth, it)| fault(nth, it, trial.cluster.nodes));
+    let workloads = trial.workloads.iter().map(|it| (&it.work, &it.options));
+    let all = trial.work.iter().map(|it| (it, &plain)).chain(workloads);
+    let all = all
+        .enumerate()
+        .map(|(nth, (it, options))| work(nth, it, options, trial));
+    faults.chain(all).collect()
+}
+
 /// Checks a trial that is valid otherwise, and still has its faults and work in file order.
 pub(super) fn validate(trial: &Trial) -> Result<(), Invalid> {
-    let faults = trial.host_faults.iter().enumerate();
-    let faults = faults.map(|(nth, it)| fault(nth, &it.schedule, trial.cluster.nodes));
-    let workloads = trial.workloads.iter().enumerate();
-    let entries = Vec::from_iter(faults.chain(workloads.map(|(nth, it)| work(nth, it, trial))));
+    let entries = entries(trial);
     let total: f64 = entries.iter().map(Entry::bytes).sum();
     let largest = entries
         .iter()
@@ -70,7 +89,7 @@ fn fault(nth: usize, fault: &Fault, count: usize) -> Entry {
     }
 }
 
-fn work(nth: usize, Workload { work, options }: &Workload, trial: &Trial) -> Entry {
+fn work(nth: usize, work: &Work, options: &Options, trial: &Trial) -> Entry {
     let during = work.end(trial.lasts.0).saturating_sub(work.from.0);
     let mut operations = turns(during, work.every.0) * options.burst.unwrap_or(1) as f64;
     if work.join.is_some() || work.leave.is_some() {

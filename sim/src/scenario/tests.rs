@@ -204,7 +204,7 @@ converged_within = "2m"
 "#;
     let scenario = Scenario::parse(text).expect("it is valid");
     assert!(scenario.run(1).held());
-    let small = shrink(&scenario, 500, &mut |it| it.faults.len() == 2).scenario;
+    let small = shrink(&scenario, 1_000, &mut |it| it.faults.len() == 2).scenario;
     let report = small.run(1);
     assert!(report.held(), "{}{report}", small.to_toml());
     assert!(small.lasts < scenario.lasts && small.faults[1].at < scenario.faults[1].at);
