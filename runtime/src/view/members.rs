@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use serf_core::{Member, Name};
+use serf_core::{Member, Name, Status};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The mean number of members in a chunk.
@@ -39,9 +39,17 @@ fn begins_chunk(name: &Name) -> bool {
     xxh3_64(name.as_bytes()).is_multiple_of(CHUNK)
 }
 
+/// No event reports that a leave begins or is withdrawn, so a view that kept `Leaving` could keep it forever.
+fn until_it_has_left(member: Member) -> Member {
+    match member.status() {
+        Status::Leaving => member.with_status(Status::Alive),
+        _ => member,
+    }
+}
+
 impl FromIterator<Member> for Members {
     fn from_iter<T: IntoIterator<Item = Member>>(members: T) -> Self {
-        let mut sorted = Vec::from_iter(members);
+        let mut sorted = Vec::from_iter(members.into_iter().map(until_it_has_left));
         sorted.sort_unstable_by(|one, other| one.name().cmp(other.name()));
         let mut chunks = Vec::new();
         let mut current = Vec::new();
@@ -69,6 +77,7 @@ impl Members {
 
     /// Adds or replaces a member.
     pub(super) fn insert(&mut self, member: Member) {
+        let member = until_it_has_left(member);
         let (index, position) = self.find(member.name());
         let members = self.edit(index);
         match position {
@@ -111,8 +120,6 @@ impl Members {
 
 #[cfg(test)]
 mod tests {
-    use serf_core::Status;
-
     use super::*;
 
     fn member(n: u64) -> Member {
@@ -122,6 +129,15 @@ mod tests {
 
     fn layout(members: &Members) -> Vec<&[Member]> {
         members.chunks.iter().map(|it| &it.members[..]).collect()
+    }
+
+    #[test]
+    fn a_member_that_is_leaving_counts_as_alive_whenever_the_view_learns_of_it() {
+        let leaving = |n| member(n).with_status(Status::Leaving);
+        let mut members = Members::from_iter([leaving(0)]);
+        members.insert(leaving(1));
+        let statuses = Vec::from_iter(members.iter().map(Member::status));
+        assert_eq!(statuses, [Status::Alive; 2]);
     }
 
     #[test]

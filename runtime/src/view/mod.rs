@@ -20,7 +20,7 @@ use crate::watch::{self, Snapshots};
 /// changes independently.
 ///
 /// The view is updated on every [`MemberEvent`] and never lags. Becoming
-/// [suspected](Member::suspected) or starting to leave is not such an event; use
+/// [suspected](Member::suspected) or starting to leave is not such an event, so the member stays alive; use
 /// [`Handle::members`](crate::Handle::members) to see those.
 #[derive(Debug, Clone)]
 pub struct View(watch::Receiver<Members>);
