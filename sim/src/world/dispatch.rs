@@ -150,6 +150,10 @@ impl World {
                     }
                     return;
                 }
+                // The application's verdict must precede the next action. It then resumes the drain.
+                Action::Event(event @ Event::Newcomer(_)) if !self.hosts[node].has_rule => {
+                    return self.emit(node, event);
+                }
                 other => self.perform_rare(node, other),
             }
         }
