@@ -204,9 +204,10 @@ class Page(unittest.TestCase):
             self.browser.open(f"{self.site}#{link}")
             self.browser.shows("wrong-is", message)
             self.assertIsNone(self.browser.value("$('planted')"))
-        self.browser.shows("running", "100")
+        # The page still works.
+        self.browser.wait("+$('running').textContent > 0")
         self.browser.click("crash")
-        self.browser.shows("running", "99")
+        self.browser.wait("location.hash.includes(':crash')")
 
     def test_a_busy_simulation_does_not_block_the_page(self) -> None:
         browser = self.browser

@@ -13,6 +13,9 @@ const AHEAD = 0.12;
 // After a burst of work has held playback up, it runs at double speed for up to this many real seconds.
 const CATCH_UP = 3;
 
+// A link is repeated in about this many steps, because each costs a round trip.
+const REPEAT_STEPS = 150;
+
 // Longer addresses are cut, so that the simulator gets to refuse them.
 const MAX_ADDRESS = 30001;
 
@@ -68,7 +71,7 @@ async function open(link) {
   playing = ownsAddress && until === null;
   await fetchFrame(0);
   // A link runs as fast as it can, and pauses at its end.
-  while (asked === epoch && until !== null && await fetchFrame(Math.max(100, until / 2)));
+  while (asked === epoch && until !== null && await fetchFrame(Math.max(250, until * 1000 / REPEAT_STEPS)));
   if (asked === epoch && (await refresh())?.about) panel.showNetwork(about);
 }
 
@@ -231,9 +234,11 @@ function tick(now) {
   before = now;
   if (playing && timeline.latest) advance(passed);
   fetchAhead();
-  field.draw(timeline, view, passed);
+  const isDue = now - drawn > 100;
+  // Only playback needs every frame.
+  if (playing || isDue) field.draw(timeline, view, playing ? passed : 0.1);
   $('clock').textContent = view.shown.toFixed(view.speed < 0.2 ? 3 : 2);
-  if (now - drawn > 100) {
+  if (isDue) {
     drawn = now;
     charts.draw(timeline, view.shown);
     drawControls();
