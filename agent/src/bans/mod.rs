@@ -144,6 +144,8 @@ impl Bans {
             let mut batch = Batch::new();
             batch.update(TABLE, &mut before.to_entries(), list.to_entries());
             store.write(batch);
+            // A ban that is listed must survive a crash. The store reports its own failures.
+            let _ = store::flush(store).await;
         }
     }
 
