@@ -182,7 +182,7 @@ fn the_supervisor_is_notified_of_start_reload_and_stop() {
     );
     assert_eq!(told(), "READY=1\n");
     agent.signal("INT");
-    assert_eq!(told(), "STOPPING=1\n");
+    assert_eq!(told(), "STOPPING=1\nEXTEND_TIMEOUT_USEC=20000000\n");
     assert_eq!(agent.exit_code(), Some(0));
 }
 

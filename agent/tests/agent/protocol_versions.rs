@@ -96,7 +96,10 @@ fn agents_of_all_versions_are_members_of_one_cluster_and_ours_speak_their_own_wi
     v2.wait_for_members(&expected);
     let listed = || stdout(&newest.run(Which::Ours, "members", &["-detailed", "-name=v."]));
     let wires = |text: &str| -> Vec<String> {
-        let wire = |line: &str| line.split("Wire: ").nth(1).unwrap_or("").to_owned();
+        let wire = |line: &str| {
+            let rest = line.split("Wire: ").nth(1).unwrap_or("");
+            rest.split(' ').next().unwrap_or("").to_owned()
+        };
         text.lines().map(wire).collect()
     };
     eventually("the wires", || {

@@ -233,7 +233,7 @@ fn a_command_without_effect_does_not_look_like_success() {
     let output = agent.run(Which::Ours, "state", &["-delete", "none"]);
     assert!(output.status.success() && output.stdout.is_empty());
     assert_eq!(stderr(&output), "Nothing to delete: 'none' was not set\n");
-    assert_eq!(state(&agent, &["-export"]), "{}\n");
+    assert_eq!(state(&agent, &["-cluster"]), "");
 }
 
 #[test]
