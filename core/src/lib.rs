@@ -174,7 +174,9 @@ pub use event::{Cause, Event, Exclusion, MemberEvent, MemberEventKind, Request};
 pub use events::coalesce;
 pub use intent::Intent;
 pub use keyring::report::{KeyOperation, KeyReport};
-pub use kv::data::{ClusterState, ClusterValue, NodeState, StateBatch, StateScope, StateValue};
+#[doc(hidden)]
+pub use kv::data::StateWrites as StateBatch;
+pub use kv::data::{ClusterState, ClusterValue, NodeState, StateScope, StateValue, StateWrites};
 pub use limits::SizeError;
 pub use member::{InvalidName, Member, Name, Profile, Status, VersionRange, Versions};
 pub use membership::table::pool::ProfilePool;

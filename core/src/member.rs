@@ -167,7 +167,7 @@ impl Member {
 
     /// Returns a number that differs after each restart of the member. It has no order.
     ///
-    /// `None` for HashiCorp's agents, for release da044f1 and older, for a node that has not
+    /// `None` for HashiCorp's agents, for version 0.1.2 and older, for a node that has not
     /// [set one](crate::Node::with_run_id), and if the encoded tags exceed 502 bytes.
     #[must_use]
     pub fn run_id(&self) -> Option<u32> {

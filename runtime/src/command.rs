@@ -12,7 +12,7 @@ use async_channel::{Receiver, Sender, WeakSender, bounded};
 use futures_lite::{StreamExt, future};
 use serf_core::keyring::Keyring;
 use serf_core::{
-    Instant, KeyOperation, LamportTime, Node, Outcome, QueryParams, StateBatch, StateScope, Tags,
+    Instant, KeyOperation, LamportTime, Node, Outcome, QueryParams, StateScope, StateWrites, Tags,
 };
 use std::net::SocketAddr;
 
@@ -48,7 +48,7 @@ pub(crate) enum Kind {
     View(Reply<View>),
     WriteState(
         StateScope,
-        StateBatch,
+        StateWrites,
         Reply<Result<LamportTime, CallError>>,
     ),
     StateDefaults(BTreeMap<String, String>, Reply<Result<(), CallError>>),

@@ -83,6 +83,8 @@ pub use portable::{Spawned, TimeoutError};
 pub use query::Answers;
 pub use reload::ReloadError;
 pub use serf_core;
+#[doc(hidden)]
+pub use serf_core::StateWrites as StateBatch;
 pub use serf_core::keyring::{Key, Keyring, KeyringError};
 pub use serf_core::wire::label::{Label, LabelTooLong};
 pub use serf_core::{
@@ -92,7 +94,7 @@ pub use serf_core::{
     QueueReport, QueueStats, RespondError, SizeError, Status, StreamFailure, Tags, UserEvent,
     Versions,
 };
-pub use serf_core::{ClusterState, ClusterValue, NodeState, StateBatch, StateScope, StateValue};
+pub use serf_core::{ClusterState, ClusterValue, NodeState, StateScope, StateValue, StateWrites};
 pub use serf_core::{Dissemination, GossipReason};
 pub use serf_core::{Exclusion, QueryFilters, Request, UnknownWires, Wire, Wires, tags};
 pub use state::{StateChange, StateChanges, StateSnapshot, States};

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use serf_runtime::{CallError, CommandError, StateBatch, StateChanges, StateScope, Stopped};
+use serf_runtime::{CallError, CommandError, StateChanges, StateScope, StateWrites, Stopped};
 
 use crate::harness::{Runtime, cluster, eventually, join, options, start, within};
 
@@ -93,7 +93,7 @@ pub async fn a_restarted_node_has_its_state_again<R: Runtime>() {
 
 pub async fn a_join_brings_the_state_and_its_clock<R: Runtime>() {
     let old = start::<R>("old").await;
-    let batch = StateBatch::new().set_bytes("ring", b"\xff\0");
+    let batch = StateWrites::new().set_bytes("ring", b"\xff\0");
     let version = old.write_state(StateScope::Both, batch).await.unwrap();
     for options in [options("new"), options("selective").admit(|_| Ok(()))] {
         let new = R::bind(options).await.unwrap();
@@ -119,7 +119,7 @@ pub async fn cluster_keys_outlive_their_writer_and_a_restart<R: Runtime>() {
     let mut changes = a.watch_cluster_state("max").await.unwrap();
     writer.set_state("local", "1").await.unwrap();
     writer
-        .write_state(StateScope::Both, StateBatch::new().set("max", "20"))
+        .write_state(StateScope::Both, StateWrites::new().set("max", "20"))
         .await
         .unwrap();
     assert_eq!(
@@ -144,7 +144,7 @@ pub async fn cluster_keys_outlive_their_writer_and_a_restart<R: Runtime>() {
     let states = a.states().await.unwrap();
     assert_eq!(states.newest("max").unwrap().1.text(), "20");
     assert_eq!(states.newest("min").unwrap().1.text(), "1");
-    a.write_state(StateScope::Cluster, StateBatch::new().remove("max"))
+    a.write_state(StateScope::Cluster, StateWrites::new().remove("max"))
         .await
         .unwrap();
     assert_eq!(states.newest("max"), None);

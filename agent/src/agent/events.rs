@@ -132,10 +132,11 @@ impl Follower<'_> {
 
     fn commit(&mut self, checkpoint: Option<Checkpoint>) {
         self.needs_checkpoint = false;
-        if checkpoint.is_some() || !self.staged.is_empty() || !self.pipeline.batch.is_empty() {
+        if checkpoint.is_some() || !self.staged.is_empty() || !self.pipeline.transaction.is_empty()
+        {
             let events = mem::take(&mut self.staged);
-            let batch = mem::take(&mut self.pipeline.batch);
-            self.agent.handlers.push(&events, batch, checkpoint);
+            let transaction = mem::take(&mut self.pipeline.transaction);
+            self.agent.handlers.push(&events, transaction, checkpoint);
         }
     }
 }

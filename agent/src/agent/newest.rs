@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serf_core::coalesce::{MAX_WAITING, UserCoalescer};
 use serf_core::{LamportTime, UserEvent};
-use serf_tokio::files::{Batch, Store};
+use serf_tokio::files::{Store, Transaction};
 
 /// Maps [`key`] to the event as JSON, without its payload.
 const TABLE: &str = "newest-events";
@@ -19,10 +19,15 @@ pub(super) struct NewestEvents {
 
 impl NewestEvents {
     /// Passes the saved events to the coalescer.
-    pub(super) fn restore(&mut self, store: &Store, users: &mut UserCoalescer, batch: &mut Batch) {
+    pub(super) fn restore(
+        &mut self,
+        store: &Store,
+        users: &mut UserCoalescer,
+        transaction: &mut Transaction,
+    ) {
         let mut events = Vec::new();
         for (key, bytes) in store.load(TABLE) {
-            batch.delete(TABLE, key);
+            transaction.delete(TABLE, key);
             events.extend(serde_json::from_slice::<UserEvent>(&bytes));
         }
         if store.status().outdated {
@@ -31,11 +36,11 @@ impl NewestEvents {
         events.iter().for_each(|event| users.remember(event));
         // Version 0.1.3 used other keys, so a name has two entries after a rollback.
         for event in events.iter().filter(|event| !users.is_superseded(event)) {
-            self.save(event, batch);
+            self.save(event, transaction);
         }
     }
 
-    pub(super) fn save(&mut self, event: &UserEvent, batch: &mut Batch) {
+    pub(super) fn save(&mut self, event: &UserEvent, transaction: &mut Transaction) {
         let name = &event.name;
         if let Some(earlier) = self.times.insert(Arc::clone(name), event.ltime) {
             self.by_time.remove(&(earlier, Arc::clone(name)));
@@ -44,13 +49,13 @@ impl NewestEvents {
             && let Some((_, oldest)) = self.by_time.pop_first()
         {
             self.times.remove(&oldest);
-            batch.delete(TABLE, key(&oldest));
+            transaction.delete(TABLE, key(&oldest));
         }
         self.by_time.insert((event.ltime, Arc::clone(name)));
         let mut event = event.clone();
         event.payload = Arc::default();
         let json = serde_json::to_vec(&event).expect("an event has a JSON form");
-        batch.put(TABLE, key(name), json);
+        transaction.put(TABLE, key(name), json);
     }
 }
 
@@ -77,9 +82,9 @@ mod tests {
     }
 
     fn restored(store: &Store) -> UserCoalescer {
-        let (mut users, mut batch) = (UserCoalescer::new(Periods::OFF), Batch::new());
-        NewestEvents::default().restore(store, &mut users, &mut batch);
-        store.write(batch);
+        let (mut users, mut transaction) = (UserCoalescer::new(Periods::OFF), Transaction::new());
+        NewestEvents::default().restore(store, &mut users, &mut transaction);
+        store.write(transaction);
         users
     }
 
@@ -87,11 +92,11 @@ mod tests {
     fn every_name_keeps_its_newest_event_and_only_the_oldest_name_is_evicted() {
         let directory = tempfile::tempdir().unwrap();
         let store = Store::open(&directory.path().join("s")).unwrap().unwrap();
-        let (mut newest, mut batch) = (NewestEvents::default(), Batch::new());
+        let (mut newest, mut transaction) = (NewestEvents::default(), Transaction::new());
         for n in 0..=MAX_WAITING as u64 {
-            newest.save(&event(&n.to_string(), n + 2), &mut batch);
+            newest.save(&event(&n.to_string(), n + 2), &mut transaction);
         }
-        store.write(batch);
+        store.write(transaction);
         let users = restored(&store);
         let forgotten =
             (0..=MAX_WAITING).filter(|n| !users.is_superseded(&event(&n.to_string(), 1)));
@@ -102,14 +107,14 @@ mod tests {
     fn an_entry_under_a_hash_is_migrated_and_the_later_of_two_wins() {
         let directory = tempfile::tempdir().unwrap();
         let store = Store::open(&directory.path().join("s")).unwrap().unwrap();
-        let mut batch = Batch::new();
-        NewestEvents::default().save(&event("deploy", 3), &mut batch);
-        batch.put(
+        let mut transaction = Transaction::new();
+        NewestEvents::default().save(&event("deploy", 3), &mut transaction);
+        transaction.put(
             TABLE,
             [0, 7],
             serde_json::to_vec(&event("deploy", 9)).unwrap(),
         );
-        store.write(batch);
+        store.write(transaction);
         restored(&store);
         assert_eq!(store.load(TABLE).len(), 1);
         assert!(restored(&store).is_superseded(&event("deploy", 8)));

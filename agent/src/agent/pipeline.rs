@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serf_core::coalesce::{MemberBurst, MemberCoalescer, Periods, UserCoalescer};
 use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Name, UserEvent};
-use serf_tokio::files::Batch;
+use serf_tokio::files::Transaction;
 
 use super::newest::NewestEvents;
 use crate::event::{AgentEvent, Loss};
@@ -32,7 +32,7 @@ pub(super) struct Pipeline {
     signers: BTreeMap<UserEvent, Signed>,
     handlers: Arc<Handlers>,
     /// Changes that must commit together with the jobs of the returned events.
-    pub(super) batch: Batch,
+    pub(super) transaction: Transaction,
     next_key: u64,
     /// The keys of the entries for `members` and for `users`.
     member_keys: Vec<u64>,
@@ -48,7 +48,7 @@ impl Pipeline {
             newest: NewestEvents::default(),
             signers: BTreeMap::new(),
             handlers,
-            batch: Batch::new(),
+            transaction: Transaction::new(),
             next_key: 0,
             member_keys: Vec::new(),
             user_keys: Vec::new(),
@@ -62,11 +62,11 @@ impl Pipeline {
             return Vec::new();
         };
         self.newest
-            .restore(&store, &mut self.users, &mut self.batch);
+            .restore(&store, &mut self.users, &mut self.transaction);
         let saved = store.load(TABLE);
         saved
             .keys()
-            .for_each(|key| self.batch.delete(TABLE, key.as_slice()));
+            .for_each(|key| self.transaction.delete(TABLE, key.as_slice()));
         let mut ready = Vec::new();
         for bytes in saved.values() {
             let event = serde_json::from_slice::<AgentEvent>(bytes).ok();
@@ -191,7 +191,8 @@ impl Pipeline {
         }
         self.next_key += 1;
         let json = serde_json::to_vec(event).expect("a durable event has a JSON form");
-        self.batch.put(TABLE, self.next_key.to_be_bytes(), json);
+        self.transaction
+            .put(TABLE, self.next_key.to_be_bytes(), json);
         Some(self.next_key)
     }
 
@@ -202,14 +203,14 @@ impl Pipeline {
             && self.handlers.store().is_some()
             && self.handlers.wants(released)
         {
-            self.newest.save(event, &mut self.batch);
+            self.newest.save(event, &mut self.transaction);
         }
     }
 
     fn release_members(&mut self, bursts: Vec<MemberBurst>) -> Vec<AgentEvent> {
         if self.members.deadline().is_none() {
             self.departures.clear();
-            delete(&mut self.member_keys, &mut self.batch);
+            delete(&mut self.member_keys, &mut self.transaction);
         }
         let merge = |burst: MemberBurst| AgentEvent::Member {
             kind: burst.kind,
@@ -231,14 +232,14 @@ impl Pipeline {
         let events: Vec<_> = events.into_iter().map(attach).collect();
         events.iter().for_each(|event| self.save_newest(event));
         if self.users.deadline().is_none() {
-            delete(&mut self.user_keys, &mut self.batch);
+            delete(&mut self.user_keys, &mut self.transaction);
         }
         events
     }
 }
 
-fn delete(keys: &mut Vec<u64>, batch: &mut Batch) {
+fn delete(keys: &mut Vec<u64>, transaction: &mut Transaction) {
     for key in keys.drain(..) {
-        batch.delete(TABLE, key.to_be_bytes());
+        transaction.delete(TABLE, key.to_be_bytes());
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_tokio::{Handle, StateBatch, StateChanges, StateScope, StateValue, States, Stopped};
+use serf_tokio::{Handle, StateChanges, StateScope, StateValue, StateWrites, States, Stopped};
 
 use crate::refusal;
 use crate::rpc::protocol::StateEntry;
@@ -69,7 +69,7 @@ pub(crate) async fn change_state(
 ) -> Result<(), String> {
     let batch = delete
         .into_iter()
-        .fold(StateBatch::new().ttl(ttl), StateBatch::remove);
+        .fold(StateWrites::new().ttl(ttl), StateWrites::remove);
     let batch = set
         .into_iter()
         .fold(batch, |batch, (key, value)| batch.set(key, value));

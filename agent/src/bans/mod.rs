@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serf_core::{Name, Status, UserEvent};
-use serf_tokio::files::{Batch, Entries, Store};
+use serf_tokio::files::{Entries, Store, Transaction};
 use serf_tokio::{CallError, Handle, States, Stopped};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -59,9 +59,9 @@ impl Bans {
         if let Some(store) = &self.store {
             store.import(".bans", |bytes| {
                 let list: BanList = serde_json::from_slice(bytes).ok()?;
-                let mut batch = Batch::new();
-                batch.update(TABLE, &mut Entries::new(), list.to_entries());
-                Some(batch)
+                let mut transaction = Transaction::new();
+                transaction.update(TABLE, &mut Entries::new(), list.to_entries());
+                Some(transaction)
             });
             let stored = BanList::from_entries(&store.load(TABLE));
             self.adopt(&mut *self.list.lock().await, stored).await;
@@ -141,9 +141,9 @@ impl Bans {
         // A node that has stopped needs no bans.
         let _ = self.node.set_bans_since(bans).await;
         if let Some(store) = &self.store {
-            let mut batch = Batch::new();
-            batch.update(TABLE, &mut before.to_entries(), list.to_entries());
-            store.write(batch);
+            let mut transaction = Transaction::new();
+            transaction.update(TABLE, &mut before.to_entries(), list.to_entries());
+            store.write(transaction);
             // A ban that is listed must survive a crash. The store reports its own failures.
             let _ = store::flush(store).await;
         }

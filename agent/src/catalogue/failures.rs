@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serf_core::Status;
-use serf_tokio::files::{Batch, Store};
+use serf_tokio::files::{Store, Transaction};
 
 use super::snapshot::Host;
 
@@ -45,12 +45,12 @@ impl Failures {
         let rows = store.load(TABLE).into_values();
         let failures = rows.filter_map(|json| serde_json::from_slice::<Failure>(&json).ok());
         let mut known: BTreeMap<_, _> = failures.map(|it| (it.host.name.clone(), it)).collect();
-        let mut batch = Batch::new();
+        let mut transaction = Transaction::new();
         for failure in known.values_mut().filter(|_| node_forgot) {
             failure.unlisted = true;
-            failure.save(&mut batch);
+            failure.save(&mut transaction);
         }
-        store.write(batch);
+        store.write(transaction);
         Self {
             store: Some(store),
             known,
@@ -73,8 +73,8 @@ impl Failures {
         let Some(store) = self.store.clone() else {
             return;
         };
-        let mut batch = Batch::new();
-        self.expire(hosts, circumstances, &mut batch);
+        let mut transaction = Transaction::new();
+        self.expire(hosts, circumstances, &mut transaction);
         for host in hosts.iter_mut() {
             if host.status != Status::Failed {
                 self.last_alive.remove(&host.name);
@@ -90,11 +90,11 @@ impl Failures {
                     since: circumstances.now,
                     unlisted: false,
                 };
-                failure.save(&mut batch);
+                failure.save(&mut transaction);
                 self.known.insert(host.name.clone(), failure);
             }
         }
-        store.write(batch);
+        store.write(transaction);
         let missing = self
             .known
             .values()
@@ -106,7 +106,12 @@ impl Failures {
         }
     }
 
-    fn expire(&mut self, hosts: &[Arc<Host>], circumstances: &Circumstances, batch: &mut Batch) {
+    fn expire(
+        &mut self,
+        hosts: &[Arc<Host>],
+        circumstances: &Circumstances,
+        transaction: &mut Transaction,
+    ) {
         if self.known.is_empty() {
             return;
         }
@@ -123,7 +128,7 @@ impl Failures {
                 }
             };
             if !stays {
-                batch.delete(TABLE, name.as_str());
+                transaction.delete(TABLE, name.as_str());
             }
             stays
         });
@@ -141,9 +146,9 @@ pub(super) struct Circumstances {
 }
 
 impl Failure {
-    fn save(&self, batch: &mut Batch) {
+    fn save(&self, transaction: &mut Transaction) {
         let json = serde_json::to_vec(self).expect("plain data has a JSON form");
-        batch.put(TABLE, self.host.name.as_str(), json);
+        transaction.put(TABLE, self.host.name.as_str(), json);
     }
 }
 

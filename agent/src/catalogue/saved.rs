@@ -3,21 +3,21 @@
 use std::collections::BTreeMap;
 
 use serf_core::Tags;
-use serf_tokio::files::{Batch, Store};
+use serf_tokio::files::{Store, Transaction};
 
 use super::doubt::Missing;
 
 /// Maps a member's name to its [`Missing`] as JSON.
 const TABLE: &str = "discovery/members";
 
-/// Moves the `.doubt` file of release da044f1 into the store. It has the same entries in a JSON object.
+/// Moves the `.doubt` file of version 0.1.2 into the store. It has the same entries in a JSON object.
 pub(super) fn import(store: &Store) {
     store.import(".doubt", |bytes| {
-        let mut batch = Batch::new();
+        let mut transaction = Transaction::new();
         for (name, json) in serde_json::from_slice::<Tags>(bytes).ok()? {
-            batch.put(TABLE, name, json);
+            transaction.put(TABLE, name, json);
         }
-        Some(batch)
+        Some(transaction)
     });
 }
 
@@ -39,18 +39,18 @@ impl SavedMembers {
     /// Writes the difference to `members`.
     pub(super) fn replace(&mut self, members: Vec<Missing>) {
         let mut before = std::mem::take(&mut self.members);
-        let mut batch = Batch::new();
+        let mut transaction = Transaction::new();
         for member in members {
             let name = member.host.name.clone();
             if before.remove(&name).as_ref() != Some(&member) {
                 let json = serde_json::to_vec(&member).expect("plain data has a JSON form");
-                batch.put(TABLE, name.as_str(), json);
+                transaction.put(TABLE, name.as_str(), json);
             }
             self.members.insert(name, member);
         }
         before
             .into_keys()
-            .for_each(|name| batch.delete(TABLE, name));
-        self.store.write(batch);
+            .for_each(|name| transaction.delete(TABLE, name));
+        self.store.write(transaction);
     }
 }

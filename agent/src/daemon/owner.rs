@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use serf_core::snapshot::{Replay, State};
-use serf_tokio::files::{Batch, Store};
+use serf_tokio::files::{Store, Transaction};
 
 use crate::config::Settings;
 
@@ -48,7 +48,7 @@ pub(super) fn claim(store: &Store, settings: &mut Settings) -> Result<(), String
         None => (!store.load(CURSORS).is_empty() && omits(&snapshot, &state, &name))
             .then(|| "another name".to_owned()),
     };
-    let mut batch = Batch::new();
+    let mut transaction = Transaction::new();
     if let Some(other) = other {
         let copy = with_suffix(&path, ".foreign");
         let failed = |error| {
@@ -64,7 +64,7 @@ pub(super) fn claim(store: &Store, settings: &mut Settings) -> Result<(), String
         );
         for table in PERSONAL {
             for key in store.load(table).into_keys() {
-                batch.delete(table, key);
+                transaction.delete(table, key);
             }
         }
         if settings.start_join.is_empty() && settings.retry_join.addrs.is_empty() {
@@ -73,8 +73,8 @@ pub(super) fn claim(store: &Store, settings: &mut Settings) -> Result<(), String
             settings.retry_join.max_retries = None;
         }
     }
-    batch.put(TABLE, NAME, name);
-    store.write(batch);
+    transaction.put(TABLE, NAME, name);
+    store.write(transaction);
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serf_core::MemberEventKind;
 use serf_tokio::Member;
-use serf_tokio::files::Batch;
+use serf_tokio::files::Transaction;
 use tokio::time::Instant;
 
 use crate::event::AgentEvent;
@@ -59,30 +59,33 @@ impl Saved {
 }
 
 impl Job {
-    pub(super) fn save_waiting(&self, batch: &mut Batch) {
-        self.save(|| Saved::Waiting(AgentEvent::clone(&self.event)), batch);
+    pub(super) fn save_waiting(&self, transaction: &mut Transaction) {
+        self.save(
+            || Saved::Waiting(AgentEvent::clone(&self.event)),
+            transaction,
+        );
     }
 
-    pub(super) fn save_started(&self, batch: &mut Batch) {
+    pub(super) fn save_started(&self, transaction: &mut Transaction) {
         let describe = || match &*self.event {
             AgentEvent::User(user, _) => format!("'{}' of time {}", self.event, user.ltime),
             other => format!("'{other}'"),
         };
-        self.save(|| Saved::Started(describe()), batch);
+        self.save(|| Saved::Started(describe()), transaction);
     }
 
-    pub(super) fn delete(&self, batch: &mut Batch) {
+    pub(super) fn delete(&self, transaction: &mut Transaction) {
         if self.durable {
-            batch.delete(TABLE, self.key());
+            transaction.delete(TABLE, self.key());
         }
     }
 
-    fn save(&self, entry: impl FnOnce() -> Saved, batch: &mut Batch) {
+    fn save(&self, entry: impl FnOnce() -> Saved, transaction: &mut Transaction) {
         if self.durable {
             let mut entry = entry();
             let payload = entry.payload().map(std::mem::take).unwrap_or_default();
             let json = serde_json::to_vec(&entry).expect("a durable event has a JSON form");
-            batch.put(TABLE, self.key(), [&json[..], b"\n", &payload].concat());
+            transaction.put(TABLE, self.key(), [&json[..], b"\n", &payload].concat());
         }
     }
 
@@ -136,7 +139,7 @@ pub(super) struct Backlog {
 
 impl Backlog {
     /// Queues and saves a job. Returns `false` if the backlog is full.
-    pub(super) fn push(&mut self, job: Job, batch: &mut Batch) -> bool {
+    pub(super) fn push(&mut self, job: Job, transaction: &mut Transaction) -> bool {
         if let AgentEvent::Query(..) = *job.event {
             let fits = self.queries.len() < MAX_QUERIES;
             self.queries.extend(fits.then_some(job));
@@ -149,11 +152,11 @@ impl Backlog {
             self.user_bytes += bytes;
         }
         if let AgentEvent::Member { kind, members } = &*job.event
-            && self.merge(*kind, members, batch)
+            && self.merge(*kind, members, transaction)
         {
             return true;
         }
-        job.save_waiting(batch);
+        job.save_waiting(transaction);
         self.events.push_back(job);
         true
     }
@@ -207,7 +210,12 @@ impl Backlog {
     }
 
     /// Removes `members` from earlier events of this kind. Returns `true` if the last job took them.
-    fn merge(&mut self, kind: MemberEventKind, members: &[Member], batch: &mut Batch) -> bool {
+    fn merge(
+        &mut self,
+        kind: MemberEventKind,
+        members: &[Member],
+        transaction: &mut Transaction,
+    ) -> bool {
         let names: BTreeSet<_> = members.iter().map(Member::name).collect();
         let places: BTreeSet<_> = members.iter().map(|it| (it.name(), it.addr())).collect();
         let waiting = self.events.iter().filter_map(|job| job.members(kind));
@@ -218,9 +226,9 @@ impl Backlog {
             true => !places.contains(&(member.name(), member.addr())),
             false => !names.contains(member.name()),
         };
-        let rewrite = |job: &mut Job, members: Vec<Member>, batch: &mut Batch| {
+        let rewrite = |job: &mut Job, members: Vec<Member>, transaction: &mut Transaction| {
             job.event = Arc::new(AgentEvent::Member { kind, members });
-            job.save_waiting(batch);
+            job.save_waiting(transaction);
         };
         self.events.retain_mut(|job| {
             let Some(earlier) = job.members(kind) else {
@@ -228,11 +236,11 @@ impl Backlog {
             };
             let others: Vec<_> = earlier.iter().filter(is_other).cloned().collect();
             if others.is_empty() {
-                job.delete(batch);
+                job.delete(transaction);
                 return false;
             }
             if others.len() < earlier.len() {
-                rewrite(job, others, batch);
+                rewrite(job, others, transaction);
             }
             true
         });
@@ -242,7 +250,9 @@ impl Backlog {
         let merged = last
             .members(kind)
             .map(|earlier| [earlier, members].concat());
-        merged.map(|merged| rewrite(last, merged, batch)).is_some()
+        merged
+            .map(|merged| rewrite(last, merged, transaction))
+            .is_some()
     }
 }
 
@@ -260,7 +270,7 @@ mod tests {
             queued: Instant::now(),
             durable: false,
         };
-        backlog.push(job, &mut Batch::new())
+        backlog.push(job, &mut Transaction::new())
     }
 
     async fn push_members(backlog: &mut Backlog, kind: MemberEventKind, names: &[&str]) {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use serf_tokio::files::{Batch, Store};
+use serf_tokio::files::{Store, Transaction};
 use tokio::time::Instant;
 
 use super::EventScript;
@@ -34,12 +34,12 @@ impl Queue {
     }
 
     /// Takes over the jobs of the previous run, and saves jobs from here on.
-    pub(super) fn restore(&mut self, store: &Store, local: &str) -> Batch {
-        let mut batch = Batch::new();
+    pub(super) fn restore(&mut self, store: &Store, local: &str) -> Transaction {
+        let mut transaction = Transaction::new();
         let outdated = store.status().outdated;
         self.durable = true;
         for (key, value) in store.load(backlog::TABLE) {
-            batch.delete(backlog::TABLE, key.as_slice());
+            transaction.delete(backlog::TABLE, key.as_slice());
             let Some((order, command, saved)) = backlog::decode(&key, &value) else {
                 tracing::warn!(target: "agent", "Dropped a saved event that cannot be read");
                 continue;
@@ -59,27 +59,32 @@ impl Queue {
                 }
                 Saved::Waiting(event) => {
                     if let Some(event) = event.after_restart(local) {
-                        self.push_job(order, command, &Arc::new(event), &mut batch);
+                        self.push_job(order, command, &Arc::new(event), &mut transaction);
                     }
                 }
             }
         }
         let before = store.load(COMMANDS).into_keys();
         let before = before.filter_map(|command| String::from_utf8(command).ok());
-        self.reassign(&before.collect(), &mut batch);
-        batch
+        self.reassign(&before.collect(), &mut transaction);
+        transaction
     }
 
     /// Queues a job for each handler that wants the event.
-    pub(super) fn push(&mut self, event: &Arc<AgentEvent>, batch: &mut Batch) {
+    pub(super) fn push(&mut self, event: &Arc<AgentEvent>, transaction: &mut Transaction) {
         self.next_event += 1;
-        self.dispatch(self.next_event - 1, event, &BTreeSet::new(), batch);
+        self.dispatch(self.next_event - 1, event, &BTreeSet::new(), transaction);
     }
 
     /// Queues a job that the previous program of this process could not save.
-    pub(super) fn resume(&mut self, command: &str, event: &Arc<AgentEvent>, batch: &mut Batch) {
+    pub(super) fn resume(
+        &mut self,
+        command: &str,
+        event: &Arc<AgentEvent>,
+        transaction: &mut Transaction,
+    ) {
         self.next_event += 1;
-        self.push_job((self.next_event - 1, 0), command, event, batch);
+        self.push_job((self.next_event - 1, 0), command, event, transaction);
     }
 
     /// Returns whether the job's command is still configured, but no longer for this event.
@@ -93,9 +98,12 @@ impl Queue {
     }
 
     /// Changes the handlers.
-    pub(super) fn replace(&mut self, scripts: Vec<EventScript>, batch: &mut Batch) {
+    pub(super) fn replace(&mut self, scripts: Vec<EventScript>, transaction: &mut Transaction) {
         let before = std::mem::replace(&mut self.scripts, scripts);
-        self.reassign(&before.into_iter().map(|it| it.command).collect(), batch);
+        self.reassign(
+            &before.into_iter().map(|it| it.command).collect(),
+            transaction,
+        );
     }
 
     /// Returns the numbers of each command that is configured or has lost a job.
@@ -131,18 +139,20 @@ impl Queue {
     }
 
     /// Gives the jobs of removed commands to added ones, so that editing a handler loses no event.
-    fn reassign(&mut self, before: &BTreeSet<String>, batch: &mut Batch) {
+    fn reassign(&mut self, before: &BTreeSet<String>, transaction: &mut Transaction) {
         let commands: BTreeSet<_> = self.scripts.iter().map(|it| it.command.as_str()).collect();
         before
             .iter()
-            .for_each(|it| batch.delete(COMMANDS, it.as_str()));
-        commands.iter().for_each(|it| batch.put(COMMANDS, *it, []));
+            .for_each(|it| transaction.delete(COMMANDS, it.as_str()));
+        commands
+            .iter()
+            .for_each(|it| transaction.put(COMMANDS, *it, []));
         let mut orphans = self.schedule.remove_except(&commands);
         orphans.sort_by_key(|job| job.order);
         for jobs in orphans.chunk_by(|a, b| a.order.0 == b.order.0) {
-            let taken = self.dispatch(jobs[0].order.0, &jobs[0].event, before, batch);
+            let taken = self.dispatch(jobs[0].order.0, &jobs[0].event, before, transaction);
             for job in jobs {
-                job.delete(batch);
+                job.delete(transaction);
                 if !taken {
                     self.drop_event(&job.event, &job.command, "the handler was removed");
                 }
@@ -156,7 +166,7 @@ impl Queue {
         number: u64,
         event: &Arc<AgentEvent>,
         except: &BTreeSet<String>,
-        batch: &mut Batch,
+        transaction: &mut Transaction,
     ) -> bool {
         let scripts = (0..).zip(&self.scripts);
         let scripts = scripts.filter(|(_, it)| it.wants(event) && !except.contains(&it.command));
@@ -164,7 +174,7 @@ impl Queue {
             .map(|(index, it)| (index, it.command.clone()))
             .collect();
         for (index, command) in &commands {
-            self.push_job((number, *index), command, event, batch);
+            self.push_job((number, *index), command, event, transaction);
         }
         !commands.is_empty()
     }
@@ -174,7 +184,7 @@ impl Queue {
         order: backlog::Order,
         command: &str,
         event: &Arc<AgentEvent>,
-        batch: &mut Batch,
+        transaction: &mut Transaction,
     ) {
         let job = Job {
             order,
@@ -183,7 +193,7 @@ impl Queue {
             queued: Instant::now(),
             durable: self.durable && event.is_durable(),
         };
-        if !self.schedule.push(job, batch) {
+        if !self.schedule.push(job, transaction) {
             self.drop_event(event, command, "its queue is full");
         }
     }
@@ -231,7 +241,7 @@ mod tests {
     async fn a_restart_keeps_user_events_and_departures_and_reports_a_started_job() {
         let directory = tempfile::tempdir().unwrap();
         let store = Store::open(&directory.path().join("s")).unwrap().unwrap();
-        let (mut queue, mut batch) = (restored(&store, &["a", "user=b"]), Batch::new());
+        let (mut queue, mut transaction) = (restored(&store, &["a", "user=b"]), Transaction::new());
         for event in [
             user_event("1", ""),
             member_event(Leave, vec![member("local", &[]).await]),
@@ -240,13 +250,13 @@ mod tests {
             member_event(Leave, vec![member("y", &[]).await]),
             user_event("2", ""),
         ] {
-            queue.push(&Arc::new(event), &mut batch);
+            queue.push(&Arc::new(event), &mut transaction);
         }
         let started = queue
             .schedule
             .start(Duration::from_secs(600), Instant::now());
-        started.unwrap().save_started(&mut batch);
-        store.write(batch);
+        started.unwrap().save_started(&mut transaction);
+        store.write(transaction);
         // The second restart finds what the first one saved, with one command edited.
         for (command, interrupted) in [("b", 1), ("edited", 0)] {
             let mut queue = restored(&store, &["a", &format!("user={command}")]);
@@ -263,9 +273,12 @@ mod tests {
     fn a_payload_survives_a_restart_and_takes_its_own_size_in_the_store() {
         let directory = tempfile::tempdir().unwrap();
         let store = Store::open(&directory.path().join("s")).unwrap().unwrap();
-        let (event, mut batch) = (Arc::new(user_event("x", &"a\n".repeat(4000))), Batch::new());
-        restored(&store, &["a"]).push(&event, &mut batch);
-        store.write(batch);
+        let (event, mut transaction) = (
+            Arc::new(user_event("x", &"a\n".repeat(4000))),
+            Transaction::new(),
+        );
+        restored(&store, &["a"]).push(&event, &mut transaction);
+        store.write(transaction);
         let saved = store.load(backlog::TABLE).pop_first().unwrap().1;
         assert!(saved.len() < 8500, "{}", saved.len());
         let job = restored(&store, &["a"])
@@ -276,15 +289,15 @@ mod tests {
 
     #[tokio::test]
     async fn a_full_queue_or_a_removed_handler_costs_only_that_handler_its_events() {
-        let (mut queue, batch) = (
+        let (mut queue, transaction) = (
             Queue::new(scripts(&["user:x=a", "user:y=b"])),
-            &mut Batch::new(),
+            &mut Transaction::new(),
         );
         let event = Arc::new(user_event("x", &"y".repeat(10 << 20)));
-        (0..6).for_each(|_| queue.push(&event, batch));
-        queue.push(&Arc::new(user_event("y", "")), batch);
+        (0..6).for_each(|_| queue.push(&event, transaction));
+        queue.push(&Arc::new(user_event("y", "")), transaction);
         assert_eq!(queue.stats()["a"].dropped, 3);
-        queue.replace(scripts(&["user=b"]), batch);
+        queue.replace(scripts(&["user=b"]), transaction);
         assert_eq!(queue.stats()["a"].dropped, 6);
         assert_eq!(run_all(&mut queue), ["b user-event: y"]);
     }

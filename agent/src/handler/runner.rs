@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use serf_tokio::files::{Batch, Checkpoint, Store};
+use serf_tokio::files::{Checkpoint, Store, Transaction};
 use serf_tokio::{Handle, NoAnswer, Tags};
 use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
@@ -103,9 +103,9 @@ impl Handlers {
 
     /// Changes the handlers. Events that wait for a removed one go to the added ones.
     pub(crate) fn replace(&self, scripts: Vec<EventScript>, timeouts: Timeouts) {
-        self.update(|state, batch| {
+        self.update(|state, transaction| {
             state.timeouts = timeouts;
-            state.queue.replace(scripts, batch);
+            state.queue.replace(scripts, transaction);
         });
     }
 
@@ -133,20 +133,20 @@ impl Handlers {
         self.lock().queue.scripts.iter().any(|it| it.wants(event))
     }
 
-    /// Queues events, and commits their jobs together with `batch` and the checkpoint that covers them.
+    /// Queues events, and commits their jobs together with `transaction` and the checkpoint that covers them.
     pub(crate) fn push(
         &self,
         events: &[Arc<AgentEvent>],
-        mut batch: Batch,
+        mut transaction: Transaction,
         checkpoint: Option<Checkpoint>,
     ) {
         let mut state = self.lock();
         for event in events {
-            state.queue.push(event, &mut batch);
+            state.queue.push(event, &mut transaction);
         }
         match (checkpoint, &self.store) {
-            (Some(checkpoint), _) => checkpoint.commit(batch),
-            (None, Some(store)) => store.write(batch),
+            (Some(checkpoint), _) => checkpoint.commit(transaction),
+            (None, Some(store)) => store.write(transaction),
             (None, None) => {}
         }
         if !events.is_empty() {
@@ -171,9 +171,9 @@ impl Handlers {
     pub(crate) async fn purge(&self, selection: &Selection) -> Result<Vec<Waiting>, String> {
         let is_selected =
             |job: &Job| matches!(*job.event, AgentEvent::User(..)) && selection.includes(job);
-        let purged = self.update(|state, batch| {
+        let purged = self.update(|state, transaction| {
             let jobs = state.queue.schedule.remove(is_selected);
-            jobs.iter().for_each(|job| job.delete(batch));
+            jobs.iter().for_each(|job| job.delete(transaction));
             jobs
         });
         tracing::warn!(target: "agent", "Purged {} waiting handler runs on request", purged.len());
@@ -191,9 +191,9 @@ impl Handlers {
     }
 
     pub(crate) fn resume(&self, jobs: Vec<Waiting>) {
-        self.update(|state, batch| {
+        self.update(|state, transaction| {
             for job in jobs {
-                state.queue.resume(&job.command, &job.event, batch);
+                state.queue.resume(&job.command, &job.event, transaction);
             }
         });
     }
@@ -274,10 +274,10 @@ impl Handlers {
             }
         };
         let _ = tokio::time::timeout(limit, idle).await;
-        self.update(|state, batch| {
+        self.update(|state, transaction| {
             let mut left = state.queue.schedule.remove_except(&BTreeSet::new());
             for job in std::mem::take(&mut state.starting).into_values() {
-                job.save_waiting(batch);
+                job.save_waiting(transaction);
                 left.push(job);
             }
             for job in left {
@@ -303,9 +303,9 @@ impl Handlers {
             .schedule
             .start(state.timeouts.wait, Instant::now())?;
         if let Some(store) = &self.store {
-            let mut batch = Batch::new();
-            job.save_started(&mut batch);
-            store.write(batch);
+            let mut transaction = Transaction::new();
+            job.save_started(&mut transaction);
+            store.write(transaction);
         }
         state.starting.insert(Arc::clone(&job.command), job.clone());
         Ok(job)
@@ -352,9 +352,9 @@ impl Handlers {
 
     /// Removes a job that has run or was refused. Returns the same as [`invoke`](Self::invoke).
     fn complete(&self, job: &Job, too_large: bool) -> Option<NoAnswer> {
-        self.update(|state, batch| {
+        self.update(|state, transaction| {
             state.running.remove(&job.command);
-            job.delete(batch);
+            job.delete(transaction);
             state.queue.schedule.finish(&job.command, Instant::now());
             let number = job.order.0;
             state.too_large.extend(too_large.then_some(number));
@@ -369,12 +369,12 @@ impl Handlers {
     }
 
     /// Changes the state and the store together, and wakes the tasks that wait for a change.
-    fn update<T>(&self, change: impl FnOnce(&mut State, &mut Batch) -> T) -> T {
+    fn update<T>(&self, change: impl FnOnce(&mut State, &mut Transaction) -> T) -> T {
         let mut state = self.lock();
-        let mut batch = Batch::new();
-        let result = change(&mut state, &mut batch);
+        let mut transaction = Transaction::new();
+        let result = change(&mut state, &mut transaction);
         if let Some(store) = &self.store {
-            store.write(batch);
+            store.write(transaction);
         }
         self.changed.send_replace(());
         result

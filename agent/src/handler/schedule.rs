@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_tokio::files::Batch;
+use serf_tokio::files::Transaction;
 use tokio::time::Instant;
 
 use super::backlog::{Backlog, Job, Order};
@@ -48,9 +48,9 @@ pub(super) struct Schedule {
 
 impl Schedule {
     /// Queues a job. Returns `false` if its handler's backlog is full.
-    pub(super) fn push(&mut self, job: Job, batch: &mut Batch) -> bool {
+    pub(super) fn push(&mut self, job: Job, transaction: &mut Transaction) -> bool {
         let lane = self.lanes.entry(Arc::clone(&job.command)).or_default();
-        lane.backlog.push(job, batch)
+        lane.backlog.push(job, transaction)
     }
 
     /// Starts a job, or returns when time alone may allow one to start.
@@ -194,7 +194,7 @@ mod tests {
                 queued: zero,
                 durable: false,
             };
-            assert!(schedule.push(job, &mut Batch::new()));
+            assert!(schedule.push(job, &mut Transaction::new()));
         }
         let (mut now, mut ends, mut starts) = (zero, BTreeSet::new(), Vec::new());
         loop {

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
-use serf_tokio::files::{Batch, Store};
+use serf_tokio::files::{Store, Transaction};
 use tokio::time::Instant;
 
 use super::check::Kind;
@@ -35,16 +35,18 @@ impl Heartbeats {
         };
         // Fails only for a time before 1970.
         if let (Some(store), Ok(json)) = (&self.0, serde_json::to_vec(&heartbeat)) {
-            let mut batch = Batch::new();
-            batch.put(TABLE, entry.id(), json);
-            store.write(batch);
+            let mut transaction = Transaction::new();
+            transaction.put(TABLE, entry.id(), json);
+            store.write(transaction);
         }
     }
 
     pub(super) fn remove(&self, id: impl Into<Vec<u8>>) {
-        let mut batch = Batch::new();
-        batch.delete(TABLE, id);
-        self.0.iter().for_each(|store| store.write(batch.clone()));
+        let mut transaction = Transaction::new();
+        transaction.delete(TABLE, id);
+        self.0
+            .iter()
+            .for_each(|store| store.write(transaction.clone()));
     }
 
     /// Restores the TTL checks of `entries`, and removes the heartbeats of other instances. This blocks.

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serf_tokio::files::{Batch, Store, load_json, save_json};
+use serf_tokio::files::{Store, Transaction, load_json, save_json};
 
 use super::Refusal;
 use super::message::Stamp;
@@ -32,7 +32,7 @@ pub(super) struct ReplayGuard {
     floor: i64,
     accepted: BTreeSet<Stamp>,
     store: Option<Store>,
-    /// Whether the replay file is in use. While it exists, it has the latest time, as in release da044f1.
+    /// Whether the replay file is in use. While it exists, it has the latest time, as in version 0.1.2.
     has_file: bool,
 }
 
@@ -130,9 +130,9 @@ impl ReplayGuard {
         let Some(store) = &self.store else {
             return Ok(());
         };
-        let mut batch = Batch::new();
-        batch.put(TABLE, LATEST, latest_micros.to_le_bytes());
-        store.write(batch);
+        let mut transaction = Transaction::new();
+        transaction.put(TABLE, LATEST, latest_micros.to_le_bytes());
+        store.write(transaction);
         store.flush().await.map_err(unavailable)?;
         if self.has_file {
             let path = replay_file(store);

@@ -17,7 +17,7 @@ use crate::config::{Config, ConfigError, Identity, Params};
 use crate::error::CommandError;
 use crate::keyring::report::KeyOperation;
 use crate::keyring::{Key, Keyring};
-use crate::kv::data::{ClusterState, NodeState, StateBatch, StateScope};
+use crate::kv::data::{ClusterState, NodeState, StateScope, StateWrites};
 use crate::member::{InvalidName, Name, Versions};
 use crate::message::DirectKind;
 use crate::push_pull::redial::Seeds;
@@ -250,7 +250,7 @@ pub enum Input<'a> {
     /// [`Node::set_wall_time`](crate::Node::set_wall_time).
     WallTime(Duration),
     /// [`Node::write_state`](crate::Node::write_state).
-    WriteState(StateScope, Cow<'a, StateBatch>),
+    WriteState(StateScope, Cow<'a, StateWrites>),
     /// [`Node::set_state_defaults`](crate::Node::set_state_defaults).
     StateDefaults(Cow<'a, BTreeMap<String, String>>),
     /// [`Node::restore_cluster_state`](crate::Node::restore_cluster_state).

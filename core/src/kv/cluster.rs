@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::data::{self, ClusterChange, ClusterState, StateBatch, StateScope};
+use super::data::{self, ClusterChange, ClusterState, StateScope, StateWrites};
 use super::{States, state_limit};
 use crate::clock::{LamportTime, MAX_CLOCK_SKEW};
 use crate::context::Cx;
@@ -37,16 +37,16 @@ pub(super) struct ClusterKeys {
 }
 
 impl ClusterKeys {
-    /// Applies the cluster's part of a batch, and returns the encoded changes.
+    /// Applies the cluster's part of the writes, and returns the encoded changes.
     pub(super) fn write(
         &mut self,
         scope: StateScope,
-        batch: &StateBatch,
+        writes: &StateWrites,
         version: LamportTime,
         cx: &mut Cx,
     ) -> Result<Vec<u8>, CommandError> {
         let mut changes = Vec::new();
-        for (key, text, ttl) in batch.iter() {
+        for (key, text, ttl) in writes.iter() {
             let is_own = || self.state.value(key).is_some_and(|it| *it.0 == cx.name);
             let (text, version) = match (scope, ttl) {
                 (StateScope::Cluster | StateScope::Both, None) => (text, version),
@@ -197,10 +197,10 @@ impl States {
         };
         let changes = Items::<ClusterChange<'_>>::new(list).flatten();
         let orphans = changes.filter(|it| own.is_orphan(it.key, cluster));
-        let batch = orphans.fold(StateBatch::new(), |batch, it| batch.remove(it.key));
-        if batch != StateBatch::new() {
+        let writes = orphans.fold(StateWrites::new(), |writes, it| writes.remove(it.key));
+        if writes != StateWrites::new() {
             // Fails only while the node is leaving. A restore removes them then.
-            let _ = self.write(StateScope::Local, &batch, members, cx);
+            let _ = self.write(StateScope::Local, &writes, members, cx);
         }
     }
 

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::data::{MAX_KEY, NodeState, StateBatch, StateScope};
+use super::data::{MAX_KEY, NodeState, StateScope, StateWrites};
 use super::{StateUpdate, States, run_number, state_limit};
 use crate::clock::LamportTime;
 use crate::context::Cx;
@@ -48,24 +48,25 @@ impl States {
         self.restore_state(&next, members, cx)
     }
 
-    /// Writes a batch. Returns its version and the encoded changes of cluster keys, to be broadcast.
+    /// Applies the writes. Returns their version and the encoded changes of cluster keys, to be broadcast.
     pub(crate) fn write(
         &mut self,
         scope: StateScope,
-        batch: &StateBatch,
+        writes: &StateWrites,
         members: &Members,
         cx: &mut Cx,
     ) -> Result<(LamportTime, Vec<u8>), CommandError> {
         cx.check_running()?;
-        batch.iter().try_for_each(|(key, ..)| check_key(key))?;
+        writes.iter().try_for_each(|(key, ..)| check_key(key))?;
         let store = self.store();
         let own = store.get(cx.me);
         let version = store.clock.time();
-        let next = (scope != StateScope::Cluster).then(|| own.write(scope, batch, version, cx.now));
+        let next =
+            (scope != StateScope::Cluster).then(|| own.write(scope, writes, version, cx.now));
         if let Some(next) = next.as_ref().filter(|it| it.size() > own.size()) {
             check_state_size(next, cx)?;
         }
-        let changes = store.cluster.write(scope, batch, version, cx)?;
+        let changes = store.cluster.write(scope, writes, version, cx)?;
         store.clock.tick();
         if let Some(mut next) = next.filter(|it| it.upto() > own.upto()) {
             if next.generation() == 0 {

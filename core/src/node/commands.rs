@@ -16,7 +16,7 @@ use crate::gossip::Subject;
 use crate::journal::{Input, KeyMark};
 use crate::keyring::Keyring;
 use crate::keyring::report::KeyOperation;
-use crate::kv::data::{ClusterState, NodeState, StateBatch, StateScope};
+use crate::kv::data::{ClusterState, NodeState, StateScope, StateWrites};
 use crate::member::release;
 use crate::member::{Name, Profile};
 use crate::membership::admission::Waiting;
@@ -270,7 +270,7 @@ impl Node {
         self.begin_input(now, || Input::SetState { key, value, ttl });
         self.commit_state(
             StateScope::Local,
-            &StateBatch::new().set(key, value).ttl(ttl),
+            &StateWrites::new().set(key, value).ttl(ttl),
         )
     }
 
@@ -285,11 +285,11 @@ impl Node {
         if own.is_none_or(|own| own.value(key).is_none()) {
             return Ok(false);
         }
-        self.commit_state(StateScope::Local, &StateBatch::new().remove(key))
+        self.commit_state(StateScope::Local, &StateWrites::new().remove(key))
             .map(|_| true)
     }
 
-    /// Writes a batch to this node's keys, the cluster's, or both. Returns its version.
+    /// Writes to this node's keys, the cluster's, or both. Returns the new version.
     ///
     /// While the node [is congested](Self::is_congested), local writes are merged, and only the last
     /// value of each key is sent. Cluster keys need the [wall time](Self::set_wall_time).
@@ -300,24 +300,24 @@ impl Node {
     pub fn write_state(
         &mut self,
         scope: StateScope,
-        batch: &StateBatch,
+        writes: &StateWrites,
         now: Instant,
     ) -> Result<LamportTime, CommandError> {
-        self.begin_input(now, || Input::WriteState(scope, Cow::Borrowed(batch)));
+        self.begin_input(now, || Input::WriteState(scope, Cow::Borrowed(writes)));
         if scope != StateScope::Local {
             self.broadcast.check_capacity(&self.cx)?;
         }
-        self.commit_state(scope, batch)
+        self.commit_state(scope, writes)
     }
 
     fn commit_state(
         &mut self,
         scope: StateScope,
-        batch: &StateBatch,
+        writes: &StateWrites,
     ) -> Result<LamportTime, CommandError> {
         let (version, changes) = self
             .states
-            .write(scope, batch, &self.members, &mut self.cx)?;
+            .write(scope, writes, &self.members, &mut self.cx)?;
         if !changes.is_empty() {
             let name = self.cx.name.clone();
             self.send_to_all(&Payload::ClusterKeys {

@@ -41,7 +41,7 @@ impl Node {
     /// Completes with [`Outcome::Replied`](crate::Outcome::Replied), at the latest after `timeout`.
     ///
     /// # Errors
-    /// Fails for the same reasons as [`send`](Self::send), or if the member runs release da044f1 or older.
+    /// Fails for the same reasons as [`send`](Self::send), or if the member runs version 0.1.2 or older.
     pub fn request(
         &mut self,
         member: &str,

@@ -103,7 +103,7 @@ impl Input<'_> {
             Self::CancelSend(command) => node.cancel_send(*command, now),
             Self::PauseMessages(paused) => node.pause_messages(*paused),
             Self::WallTime(time) => node.set_wall_time(*time, now),
-            Self::WriteState(scope, batch) => drop(node.write_state(*scope, batch, now)),
+            Self::WriteState(scope, writes) => drop(node.write_state(*scope, writes, now)),
             Self::StateDefaults(defaults) => drop(node.set_state_defaults(defaults, now)),
             Self::RestoreClusterState(saved) => node.restore_cluster_state(saved, now),
             Self::RestoreState(saved) => drop(node.restore_state(saved, now)),

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use serf_tokio::{Handle, Options, StateBatch, StateChanges, StateScope, bind};
+use serf_tokio::{Handle, Options, StateChanges, StateScope, StateWrites, bind};
 
 async fn node() -> Handle {
     bind(Options::new("node").bind("127.0.0.1:0"))
@@ -30,7 +30,7 @@ async fn every_write_is_visible_when_its_call_returns() {
 async fn time_until_watched(node: &Handle, changes: &mut StateChanges) -> Duration {
     let mut shortest = Duration::MAX;
     for n in 0..200 {
-        let (batch, began) = (StateBatch::new().set("one", n.to_string()), Instant::now());
+        let (batch, began) = (StateWrites::new().set("one", n.to_string()), Instant::now());
         node.write_state(StateScope::Cluster, batch).await.unwrap();
         assert_eq!(changes.next().await.unwrap().value, Some(n.to_string()));
         shortest = shortest.min(began.elapsed());
@@ -45,7 +45,7 @@ async fn the_cost_of_a_watched_write_does_not_grow_with_the_keys() {
     let with_one_key = time_until_watched(&node, &mut changes).await;
     for round in 0..20 {
         let keys = (0..1_000).map(|n| format!("{round}/{n}"));
-        let batch = keys.fold(StateBatch::new(), |batch, key| match round % 2 {
+        let batch = keys.fold(StateWrites::new(), |batch, key| match round % 2 {
             0 => batch.set(key, "x"),
             _ => batch.remove(key),
         });

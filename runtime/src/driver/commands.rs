@@ -1,6 +1,6 @@
 //! Passes the commands of handles to the node.
 
-use serf_core::{CommandError, CommandId, Node, Outcome, StateBatch, StateScope, Status, Tags};
+use serf_core::{CommandError, CommandId, Node, Outcome, StateScope, StateWrites, Status, Tags};
 
 use super::dispatcher::Dispatcher;
 use super::owner::{Accepted, Owner};
@@ -57,7 +57,7 @@ impl Dispatcher {
                 self.states.publish_own(node);
                 if removed == Ok(true) {
                     let scope = StateScope::Local;
-                    let batch = &StateBatch::new().remove(key);
+                    let batch = &StateWrites::new().remove(key);
                     owner.accepted(Accepted::WriteState { scope, batch });
                 }
                 reply.send(removed.map_err(CallError::Refused));

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use serf_core::{
-    CommandId, KeyOperation, LamportTime, Node, QueryKey, QueryParams, StateBatch, StateScope,
+    CommandId, KeyOperation, LamportTime, Node, QueryKey, QueryParams, StateScope, StateWrites,
 };
 
 /// The owner of a node.
@@ -69,7 +69,7 @@ pub enum Accepted<'a> {
     },
     WriteState {
         scope: StateScope,
-        batch: &'a StateBatch,
+        batch: &'a StateWrites,
     },
     StateDefaults {
         bytes: usize,

@@ -24,7 +24,9 @@ pub(crate) use journal::{JournalWriter, Lost};
 pub use keyring::{load_keyring, save_keyring};
 pub use small::{load_json, load_text, save_json};
 pub use snapshot::{SnapshotStatus, SnapshotWriter};
-pub use store::{Batch, Checkpoint, Checkpoints, Entries, Store, StoreStatus};
+#[doc(hidden)]
+pub use store::Transaction as Batch;
+pub use store::{Checkpoint, Checkpoints, Entries, Store, StoreStatus, Transaction};
 pub use tags::{load_tags, save_tags};
 pub use text::{NotJson, explain, json_text};
 

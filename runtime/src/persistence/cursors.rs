@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use serf_core::Instant;
 use serf_core::snapshot::{EventCursors, Record, State};
 
-use crate::files::{Batch, Checkpoint, Entries, Store};
+use crate::files::{Checkpoint, Entries, Store, Transaction};
 
 const TABLE: &str = "event-cursors";
 
@@ -45,9 +45,9 @@ impl Cursors {
             let clock = serde_json::from_slice::<Value>(bytes).ok()?["event_clock"].as_u64()?;
             let entries = encode(Some(&serde_json::from_slice(bytes).ok()?), clock);
             store.mark_outdated();
-            let mut batch = Batch::new();
-            batch.update(TABLE, &mut store.load(TABLE), entries);
-            Some(batch)
+            let mut transaction = Transaction::new();
+            transaction.update(TABLE, &mut store.load(TABLE), entries);
+            Some(transaction)
         });
         let entries = store.load(TABLE);
         let saved = decode(&entries).filter(|(_, clock)| *clock >= snapshot.event_clock());
@@ -91,7 +91,7 @@ impl Cursors {
             match &self.application {
                 // Fails only if the application has ended.
                 Some(application) => drop(application.try_send(checkpoint)),
-                None => checkpoint.commit(Batch::new()),
+                None => checkpoint.commit(Transaction::new()),
             }
         }
     }
@@ -100,7 +100,7 @@ impl Cursors {
     pub(super) async fn close(mut self, cursors: Option<EventCursors>, clock: u64) {
         match (self.checkpoint(cursors, clock), &self.application) {
             (Some(checkpoint), Some(application)) => drop(application.send(checkpoint).await),
-            (Some(checkpoint), None) => checkpoint.commit(Batch::new()),
+            (Some(checkpoint), None) => checkpoint.commit(Transaction::new()),
             (None, _) => {}
         }
         let (sender, all_committed) = self.uncommitted;
@@ -113,13 +113,13 @@ impl Cursors {
         if !std::mem::take(&mut self.owed) && self.last.as_ref() == Some(&current) {
             return None;
         }
-        let mut batch = Batch::new();
-        batch.update(TABLE, &mut self.entries, encode(current.0.as_ref(), clock));
-        batch.event_clock = clock;
+        let mut transaction = Transaction::new();
+        transaction.update(TABLE, &mut self.entries, encode(current.0.as_ref(), clock));
+        transaction.event_clock = clock;
         self.last = Some(current);
         Some(Checkpoint {
             position: self.position,
-            cursors: batch,
+            cursors: transaction,
             store: self.store.clone(),
             _pending: self.uncommitted.0.clone(),
         })

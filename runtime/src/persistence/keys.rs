@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serf_core::{ClusterState, Instant, LamportTime, Node, NodeState, StateValue};
 use tracing::warn;
 
-use crate::files::{Batch, Entries, Store};
+use crate::files::{Entries, Store, Transaction};
 
 /// Each local key, with its [`StateValue`] as JSON.
 const LOCAL: &str = "local-keys";
@@ -34,13 +34,13 @@ impl Keys {
     /// Restores the cluster keys. Call this before the snapshot is restored.
     pub(super) fn restore_cluster(&mut self, store: &Store, node: &mut Node, now: Instant) {
         store.import(".cluster", |bytes| {
-            let mut batch = Batch::new();
+            let mut transaction = Transaction::new();
             save_cluster(
                 &ClusterState::from_bytes(bytes)?,
                 &ClusterState::default(),
-                &mut batch,
+                &mut transaction,
             );
-            Some(batch)
+            Some(transaction)
         });
         let entries: Vec<u8> = store.load(CLUSTER).into_values().flatten().collect();
         self.cluster = Arc::new(ClusterState::from_entries(&entries));
@@ -56,9 +56,9 @@ impl Keys {
             let saved = saved
                 .into_iter()
                 .map(|(key, it)| (key, it.value, it.version));
-            let mut batch = Batch::new();
-            batch.update(LOCAL, &mut Entries::new(), local_entries(&saved.collect()));
-            Some(batch)
+            let mut transaction = Transaction::new();
+            transaction.update(LOCAL, &mut Entries::new(), local_entries(&saved.collect()));
+            Some(transaction)
         });
         self.local_entries = store.load(LOCAL);
         let saved = self.local_entries.iter().filter_map(|(key, bytes)| {
@@ -72,15 +72,15 @@ impl Keys {
         }
     }
 
-    /// Adds what has changed since the last call to `batch`.
-    pub(super) fn save(&mut self, node: &Node, batch: &mut Batch) {
+    /// Adds what has changed since the last call to `transaction`.
+    pub(super) fn save(&mut self, node: &Node, transaction: &mut Transaction) {
         if let Some(local) = node.own_state()
             && self
                 .local
                 .as_ref()
                 .is_none_or(|saved| !Arc::ptr_eq(saved, &local))
         {
-            batch.update(LOCAL, &mut self.local_entries, local_entries(&local));
+            transaction.update(LOCAL, &mut self.local_entries, local_entries(&local));
             self.local = Some(local);
         }
         // A node with a limit of zero has not restored the keys, and must not erase them.
@@ -88,7 +88,7 @@ impl Keys {
             .cluster_state()
             .filter(|_| node.params().state_size_limit > 0)
         {
-            save_cluster(&cluster, &self.cluster, batch);
+            save_cluster(&cluster, &self.cluster, transaction);
             self.cluster = cluster;
         }
     }
@@ -102,18 +102,18 @@ fn local_entries(state: &NodeState) -> Entries {
         .collect()
 }
 
-fn save_cluster(state: &ClusterState, saved: &ClusterState, batch: &mut Batch) {
+fn save_cluster(state: &ClusterState, saved: &ClusterState, transaction: &mut Transaction) {
     for key in state.changed_since(saved) {
         match state.entry(key) {
-            Some(entry) => batch.put(CLUSTER, key, entry),
-            None => batch.delete(CLUSTER, key),
+            Some(entry) => transaction.put(CLUSTER, key, entry),
+            None => transaction.delete(CLUSTER, key),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serf_core::{Config, Identity, Name, Params, StateBatch, StateScope};
+    use serf_core::{Config, Identity, Name, Params, StateScope, StateWrites};
 
     use super::*;
 
@@ -123,28 +123,28 @@ mod tests {
         Node::new(identity, params, [0; 32], Instant::ZERO).unwrap()
     }
 
-    fn write(node: &mut Node, scope: StateScope, batch: &StateBatch) {
-        node.write_state(scope, batch, Instant::ZERO).unwrap();
+    fn write(node: &mut Node, scope: StateScope, writes: &StateWrites) {
+        node.write_state(scope, writes, Instant::ZERO).unwrap();
     }
 
-    fn saved(keys: &mut Keys, node: &Node) -> Batch {
-        let mut batch = Batch::new();
-        keys.save(node, &mut batch);
-        batch
+    fn saved(keys: &mut Keys, node: &Node) -> Transaction {
+        let mut transaction = Transaction::new();
+        keys.save(node, &mut transaction);
+        transaction
     }
 
     #[test]
     fn a_write_saves_only_its_own_entries_in_a_stable_format() {
         let (mut node, mut keys) = (node(), Keys::default());
-        let many = (0..100).fold(StateBatch::new(), |it, n| it.set(n.to_string(), "x"));
+        let many = (0..100).fold(StateWrites::new(), |it, n| it.set(n.to_string(), "x"));
         write(&mut node, StateScope::Both, &many);
         saved(&mut keys, &node);
         write(
             &mut node,
             StateScope::Both,
-            &StateBatch::new().set("k", "v"),
+            &StateWrites::new().set("k", "v"),
         );
-        let mut expected = Batch::new();
+        let mut expected = Transaction::new();
         let local = r#"{"text":"v","version":3,"expires":null,"is_default":false,"is_copy":true}"#;
         expected.put(LOCAL, "k", local);
         expected.put(CLUSTER, "k", *b"\x0a\x01k\x00\x01\x01\x01a\x01v\x03");
@@ -163,17 +163,17 @@ mod tests {
         write(
             &mut first,
             StateScope::Local,
-            &StateBatch::new().set("own", "1"),
+            &StateWrites::new().set("own", "1"),
         );
         write(
             &mut first,
             StateScope::Cluster,
-            &StateBatch::new().remove("own"),
+            &StateWrites::new().remove("own"),
         );
         write(
             &mut first,
             StateScope::Both,
-            &StateBatch::new().set("both", "1"),
+            &StateWrites::new().set("both", "1"),
         );
         store.write(saved(&mut Keys::default(), &first));
         futures_lite::future::block_on(store.flush()).unwrap();
@@ -186,7 +186,7 @@ mod tests {
         write(
             &mut node,
             StateScope::Cluster,
-            &StateBatch::new().remove("both"),
+            &StateWrites::new().remove("both"),
         );
         let own = node.own_state().unwrap();
         assert_eq!((own.get("own"), own.get("both")), (Some("1"), None));

@@ -21,7 +21,9 @@ use self::cursors::Cursors;
 pub(crate) use self::keyring::KeyringFile;
 use self::keyring::KeyringSaved;
 use self::keys::Keys;
-use crate::files::{Batch, FileError, SnapshotStatus, SnapshotWriter, Store, StoreStatus, Writing};
+use crate::files::{
+    FileError, SnapshotStatus, SnapshotWriter, Store, StoreStatus, Transaction, Writing,
+};
 use crate::reload::StoredKeys;
 
 /// How often clocks and keys are saved.
@@ -197,9 +199,9 @@ impl Persistence {
 
 impl Tables {
     fn save_keys(&mut self, node: &Node) {
-        let mut batch = Batch::new();
-        self.keys.save(node, &mut batch);
-        self.store.write(batch);
+        let mut transaction = Transaction::new();
+        self.keys.save(node, &mut transaction);
+        self.store.write(transaction);
     }
 }
 

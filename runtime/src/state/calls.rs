@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::{LamportTime, NodeState, StateBatch, StateScope};
+use serf_core::{LamportTime, NodeState, StateScope, StateWrites};
 
 use super::{StateChanges, States};
 use crate::command::Kind;
@@ -33,7 +33,7 @@ impl Handle {
         key: impl Into<String>,
         value: impl Into<String>,
     ) -> Result<LamportTime, CallError> {
-        self.write_state(StateScope::Local, StateBatch::new().set(key, value))
+        self.write_state(StateScope::Local, StateWrites::new().set(key, value))
             .await
     }
 
@@ -50,20 +50,20 @@ impl Handle {
     ) -> Result<LamportTime, CallError> {
         self.write_state(
             StateScope::Local,
-            StateBatch::new().set(key, value).ttl(ttl),
+            StateWrites::new().set(key, value).ttl(ttl),
         )
         .await
     }
 
-    /// Writes a batch to this node's keys, the cluster's, or both. Returns its version.
+    /// Writes to this node's keys, the cluster's, or both. Returns the new version.
     ///
     /// The write takes effect locally at once. Like [`set_state`](Self::set_state), the call then waits
     /// while the node is congested, but not for delivery.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
-    /// use serf_runtime::{StateBatch, StateScope};
-    /// node.write_state(StateScope::Cluster, StateBatch::new().set("config/max", "10")).await?;
+    /// use serf_runtime::{StateWrites, StateScope};
+    /// node.write_state(StateScope::Cluster, StateWrites::new().set("config/max", "10")).await?;
     /// assert_eq!(node.states().await?.cluster().get("config/max"), Some("10"));
     /// # Ok(()) }
     /// ```
@@ -73,9 +73,9 @@ impl Handle {
     pub async fn write_state(
         &self,
         scope: StateScope,
-        batch: StateBatch,
+        writes: StateWrites,
     ) -> Result<LamportTime, CallError> {
-        let write = |reply| Kind::WriteState(scope, batch, reply);
+        let write = |reply| Kind::WriteState(scope, writes, reply);
         self.invoke(write).await?
     }
 

@@ -12,7 +12,7 @@ use serf_core::{Config, Event, Instant, Lifeguard, MemberEventKind, Params};
 use crate::Failure;
 use crate::Op;
 use crate::check::{Check, Observation, What, describe};
-use crate::engine::rng::{Domain, below, generator};
+use crate::rng::{Domain, below, generator};
 use crate::world::World;
 
 /// The idle time before the first anomaly.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serf_core::keyring::Keyring;
-use serf_core::{KeyOperation, QueryParams, StateBatch, StateScope, Tags};
+use serf_core::{KeyOperation, QueryParams, StateScope, StateWrites, Tags};
 
 use crate::engine::lasting::LastingId;
 use crate::network::Forgery;
@@ -227,7 +227,7 @@ pub enum Op {
         /// The scope of the keys.
         scope: StateScope,
         /// The writes.
-        batch: StateBatch,
+        batch: StateWrites,
     },
     /// See [`World::send`](crate::World::send).
     Send {

@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use serf_core::Instant;
 
-pub(crate) use crate::rng;
 use event::{Occurrence, Planned};
 use queue::Queue;
 use trace::{Entry, Trace};

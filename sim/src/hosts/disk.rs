@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serf_core::snapshot::{EventCursors, Record, Recorder, Replay, State};
-use serf_core::{ClusterState, Event, Instant, Node, NodeState, StateBatch, Status};
+use serf_core::{ClusterState, Event, Instant, Node, NodeState, StateWrites, Status};
 
 /// The interval at which the node's clocks are sampled.
 const CLOCKS: Duration = Duration::from_millis(500);
@@ -153,7 +153,7 @@ impl Disk {
         node: &mut Node,
         snapshot: &State,
         now: Instant,
-    ) -> Option<StateBatch> {
+    ) -> Option<StateWrites> {
         if let Some(cluster) = &self.cluster_state {
             node.restore_cluster_state(cluster, now);
         }
@@ -169,7 +169,7 @@ impl Disk {
         Some(
             node.own_state()?
                 .iter()
-                .fold(StateBatch::new(), |batch, (key, it)| {
+                .fold(StateWrites::new(), |batch, (key, it)| {
                     batch.set(key, it.text())
                 }),
         )

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serf_core::snapshot::State as Snapshot;
-use serf_core::{Instant, Node, StateBatch, Status};
+use serf_core::{Instant, Node, StateWrites, Status};
 
 use super::disk::Disk;
 use super::{Directory, Host, Hosts, State};
@@ -39,7 +39,7 @@ pub(crate) struct Recovered {
     /// The snapshot lists no peer to rejoin through.
     pub(crate) has_no_peers: bool,
     /// The node's own keys.
-    pub(crate) keys: Option<StateBatch>,
+    pub(crate) keys: Option<StateWrites>,
 }
 
 impl Hosts {

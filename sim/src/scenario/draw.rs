@@ -17,7 +17,7 @@ use super::settings::{Profile, Settings};
 use super::{Cluster, Expect, Group, Nodes, Part, Scenario, Share, Span, Speaks, Standard};
 use super::{Work, Workload, effect};
 use crate::check::settling_time;
-use crate::engine::rng::{Domain, below, generator};
+use crate::rng::{Domain, below, generator};
 
 impl Scenario {
     /// Generates a random scenario: the cluster size, settings, kinds of faults and their

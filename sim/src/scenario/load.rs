@@ -8,7 +8,7 @@ use serf_core::Tags;
 use super::reach::Reach;
 use super::{Standard, Trial};
 use crate::check::{Check, Observation, What, describe};
-use crate::engine::rng::{Domain, below, generator};
+use crate::rng::{Domain, below, generator};
 use crate::{Cut, Failure, World};
 
 /// Starts every payload, so that copies can be counted on the wire.

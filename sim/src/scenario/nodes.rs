@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use super::Invalid;
-use crate::engine::rng::{Domain, below, generator};
+use crate::rng::{Domain, below, generator};
 
 /// A node by its index. A negative one counts from the end: -1 is the last.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -15,8 +15,8 @@ use super::{Recorder, Scenario, Trial, fresh_work, keys};
 use crate::Failure;
 use crate::Op;
 use crate::check::{Check, Queries, settling_time};
-use crate::engine::rng::{Domain, generator};
 use crate::hosts::Usage;
+use crate::rng::{Domain, generator};
 use crate::world::hosting::Application;
 use crate::world::{Truth, World};
 

@@ -9,7 +9,7 @@ use super::plan::{return_empty, start_and_join};
 use super::value::only_one;
 use super::{Affected, Invalid, Nodes, Query, Span};
 use crate::Op;
-use crate::engine::rng::below;
+use crate::rng::below;
 use crate::world::World;
 
 /// A periodic operation, performed by a random node each time. Exactly one kind must be set.

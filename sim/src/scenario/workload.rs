@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
-use serf_core::{Params, QueryParams, StateBatch, StateScope};
+use serf_core::{Params, QueryParams, StateScope, StateWrites};
 
 use super::work::{all, is_all};
 use super::{Affected, Invalid, Nodes, Share, Span, Work, is_default};
-use crate::engine::rng::below;
+use crate::rng::below;
 use crate::{Op, World};
 
 /// The upper limit of `burst` and `state.keys`.
@@ -239,7 +239,7 @@ impl Workload {
 
 impl Writes {
     fn draw(&self, node: usize, nth: usize, rng: &mut ChaCha8Rng) -> Op {
-        let mut batch = StateBatch::new().ttl(self.ttl.map(|ttl| ttl.0));
+        let mut batch = StateWrites::new().ttl(self.ttl.map(|ttl| ttl.0));
         for _ in 0..self.batch.unwrap_or(1) {
             let key = format!("key-{}", below(rng, self.keys as u64));
             batch = if (below(rng, 1_000_000) as f64) < self.delete.0 * 1e6 {

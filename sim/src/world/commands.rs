@@ -6,7 +6,7 @@ use std::time::Duration;
 use serf_core::keyring::Keyring;
 use serf_core::{
     CommandError, CommandId, Instant, KeyOperation, LamportTime, Name, Node, QueryKey, QueryParams,
-    RespondError, StateBatch, StateScope, Tags,
+    RespondError, StateScope, StateWrites, Tags,
 };
 
 use super::World;
@@ -129,7 +129,7 @@ impl World {
         self.write_state(
             node,
             StateScope::Local,
-            &StateBatch::new().set(key, value).ttl(ttl),
+            &StateWrites::new().set(key, value).ttl(ttl),
         )
     }
 
@@ -142,7 +142,7 @@ impl World {
         &mut self,
         node: usize,
         scope: StateScope,
-        batch: &StateBatch,
+        batch: &StateWrites,
     ) -> Result<LamportTime, CommandError> {
         let version = self.call(node, |it, now| it.write_state(scope, batch, now))?;
         self.observe(node, What::Wrote { scope, batch });
@@ -159,7 +159,7 @@ impl World {
     pub fn remove_state(&mut self, node: usize, key: &str) -> Result<bool, CommandError> {
         let removed = self.call(node, |it, now| it.remove_state(key, now))?;
         if removed {
-            let (scope, batch) = (StateScope::Local, &StateBatch::new().remove(key));
+            let (scope, batch) = (StateScope::Local, &StateWrites::new().remove(key));
             self.observe(node, What::Wrote { scope, batch });
         }
         self.record_operation(node, Operation::RemoveState);

@@ -6,7 +6,7 @@ use std::ops::BitOr;
 use serf_core::snapshot::State;
 use serf_core::{
     Answer, CommandError, CommandId, Event, Instant, LamportTime, Params, QueryKey, QueryParams,
-    StateBatch, StateScope, StreamFailure,
+    StateScope, StateWrites, StreamFailure,
 };
 
 use crate::world::World;
@@ -85,7 +85,7 @@ pub enum What<'a> {
         /// Whose keys.
         scope: StateScope,
         /// The writes.
-        batch: &'a StateBatch,
+        batch: &'a StateWrites,
     },
     /// The node began to send a direct message.
     MessageSent {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_core::{Event, StateBatch, StateScope};
+use serf_core::{Event, StateScope, StateWrites};
 use serf_sim::scenario::Trial;
 use serf_sim::{Cut, Failure, Link, World};
 
@@ -191,12 +191,16 @@ fn a_snapshot_keeps_keys_but_resurrects_none() -> Result<(), Failure> {
     world.keep_snapshot(node);
     world.start(node);
     world.join(node, &[0]).unwrap();
-    let batch = StateBatch::new().set("kept", "1").set("deleted", "1");
+    let batch = StateWrites::new().set("kept", "1").set("deleted", "1");
     world.write_state(node, StateScope::Both, &batch).unwrap();
     world.run_for(5 * SECOND)?;
     world.crash(node);
     world
-        .write_state(0, StateScope::Cluster, &StateBatch::new().remove("deleted"))
+        .write_state(
+            0,
+            StateScope::Cluster,
+            &StateWrites::new().remove("deleted"),
+        )
         .unwrap();
     world.run_for(10 * MINUTE)?;
     world.restore(node);
@@ -252,7 +256,7 @@ fn deleting_an_expired_key_removes_a_copy_that_arrived_late() -> Result<(), Fail
     assert_eq!(get(&world, 0, 0, "lease"), None);
     assert!(get(&world, 1, 0, "lease").is_some());
 
-    let batch = StateBatch::new().remove("lease");
+    let batch = StateWrites::new().remove("lease");
     world.write_state(0, StateScope::Local, &batch).unwrap();
     world.run_for(SECOND / 5)?;
     assert_eq!(get(&world, 1, 0, "lease"), None);
@@ -272,7 +276,7 @@ fn a_write_that_a_small_mtu_held_back_spreads_soon_after_the_fault() -> Result<(
         let large = "x".repeat(400);
         for (text, mtu) in [("small", 1500), (&large, 300)] {
             world.set_links(Link { mtu, ..Link::lan() });
-            let batch = StateBatch::new().set("key", text);
+            let batch = StateWrites::new().set("key", text);
             assert!(world.write_state(0, StateScope::Cluster, &batch).is_ok());
             world.run_for(25 * SECOND)?;
         }

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use serf_core::{Config, Identity, Instant, Name, Node, Params, StreamFailure, Wires};
-use serf_core::{StateBatch, StateScope};
+use serf_core::{StateScope, StateWrites};
 
 fn identity(n: u8) -> Identity {
     let name = Name::new(&format!("web-{n}")).unwrap();
@@ -26,7 +26,7 @@ fn each_start_has_a_new_run_id_even_with_the_same_seed() {
 #[test]
 fn a_new_nodes_write_wins_over_earlier_ones_that_it_has_not_seen() {
     let write = |node: &mut Node, value| {
-        let batch = StateBatch::new().set("key", value);
+        let batch = StateWrites::new().set("key", value);
         let written = node.write_state(StateScope::Cluster, &batch, Instant::ZERO);
         written.unwrap();
     };

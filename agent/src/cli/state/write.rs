@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use serde_json::{Map, Value};
-use serf_core::{ClusterState, StateBatch, StateScope};
+use serf_core::{ClusterState, StateScope, StateWrites};
 use serf_tokio::files::{explain, json_text};
 
 use super::State;
@@ -104,7 +104,7 @@ impl State {
     }
 
     fn values(&self) -> Result<Values, Failure> {
-        let mut batch = StateBatch::new();
+        let mut batch = StateWrites::new();
         for text in &self.set {
             let (key, value) = pair(text, "-set", "VALUE")?;
             batch = batch.set(key, value);

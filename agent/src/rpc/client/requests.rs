@@ -323,7 +323,7 @@ impl Client {
     /// Like [`change_state`](Self::change_state), which uses [`StateScope::Both`], with a choice of scope.
     ///
     /// # Errors
-    /// See [`ClientError`]. Agents of release faf300c do not support the other scopes.
+    /// See [`ClientError`]. Agents of version 0.1.1 do not support the other scopes.
     pub async fn change_state_in(
         &self,
         scope: StateScope,

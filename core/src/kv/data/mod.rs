@@ -7,17 +7,17 @@
 //! A restarted node begins a generation above all that its peers remember.
 //!
 //! - this file: one member's state. The parent module holds those of all members and replicates them
-//! - `value`, `batch`: what the application reads and writes
+//! - `value`, `writes`: what the application reads and writes
 //! - `merge`: applying a peer's changes
 //! - `cluster`, `stamp`: the cluster's keys, and the order of their writes
 
-mod batch;
 mod cluster;
 mod merge;
 mod stamp;
 #[cfg(test)]
 mod tests;
 mod value;
+mod writes;
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -26,12 +26,12 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::batch::{StateBatch, StateScope};
 pub(crate) use self::cluster::ClusterChange;
 pub use self::cluster::{ClusterState, ClusterValue};
 pub(crate) use self::merge::{Merged, is_plausible};
 pub(crate) use self::stamp::Stamp;
 pub use self::value::StateValue;
+pub use self::writes::{StateScope, StateWrites};
 use crate::clock::LamportTime;
 use crate::message::StateChange;
 use crate::time::Instant;
@@ -103,16 +103,16 @@ impl NodeState {
         }
     }
 
-    /// Returns the state after its owner has written a batch.
+    /// Returns the state after its owner has made these writes.
     pub(crate) fn write(
         &self,
         scope: StateScope,
-        batch: &StateBatch,
+        writes: &StateWrites,
         version: LamportTime,
         now: Instant,
     ) -> Self {
         let mut next = self.clone();
-        for (key, text, ttl) in batch.iter() {
+        for (key, text, ttl) in writes.iter() {
             // A value that has expired here can still be live at a peer that received it late.
             if text.is_some() || self.entries.contains_key(key) {
                 let mut value = StateValue::new(text, version, ttl.map(|ttl| now + ttl));

@@ -76,9 +76,9 @@ proptest! {
                     let since = owner.upto();
                     version = version.after(1 + u64::from(key % 3));
                     let (key, value) = (format!("key-{key}"), format!("{nth}"));
-                    let batch = StateBatch::new().set("last", &value);
-                    let batch = if set { batch.set(key, value) } else { batch.remove(key) };
-                    owner = owner.write(StateScope::Local, &batch, version, Instant::ZERO);
+                    let writes = StateWrites::new().set("last", &value);
+                    let writes = if set { writes.set(key, value) } else { writes.remove(key) };
+                    owner = owner.write(StateScope::Local, &writes, version, Instant::ZERO);
                     let changes: Vec<_> = owner.changes(since, Instant::ZERO).collect();
                     parcels.push(Parcel::new(&owner, since, &changes));
                 }

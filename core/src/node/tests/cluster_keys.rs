@@ -4,7 +4,7 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 
 use super::*;
-use crate::{ClusterState, CommandError, LamportTime, NodeState, StateBatch, StateScope};
+use crate::{ClusterState, CommandError, LamportTime, NodeState, StateScope, StateWrites};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -34,7 +34,7 @@ impl Cluster {
     fn write_many(&mut self, n: usize, prefix: &str, count: usize, value: Option<&str>) {
         for first in (0..count).step_by(1_000) {
             let keys = (first..first + 1_000).map(|key| format!("{prefix}{key}"));
-            let batch = keys.fold(StateBatch::new(), |batch, key| match value {
+            let batch = keys.fold(StateWrites::new(), |batch, key| match value {
                 Some(value) => batch.set(key, value),
                 None => batch.remove(key),
             });
@@ -60,7 +60,7 @@ impl Cluster {
         self.run(5 * SECOND);
     }
 
-    fn try_write(&mut self, n: usize, batch: &StateBatch) -> Result<(), CommandError> {
+    fn try_write(&mut self, n: usize, batch: &StateWrites) -> Result<(), CommandError> {
         self.nodes[n]
             .write_state(StateScope::Cluster, batch, self.now)
             .map(drop)
@@ -68,7 +68,7 @@ impl Cluster {
 
     fn write_max(&mut self, n: usize, value: &str) {
         assert_eq!(
-            self.try_write(n, &StateBatch::new().set("max", value)),
+            self.try_write(n, &StateWrites::new().set("max", value)),
             Ok(())
         );
         self.run(SECOND / 10);
@@ -192,7 +192,7 @@ fn a_deletion_is_remembered_whatever_the_clocks_of_the_writers() {
         let saved = cluster.keys(0);
         cluster.write_many(0, "job/", 11_000, None);
         assert_eq!(
-            cluster.try_write(1, &StateBatch::new().remove("max")),
+            cluster.try_write(1, &StateWrites::new().remove("max")),
             Ok(())
         );
         cluster.run(SECOND);
@@ -210,7 +210,7 @@ fn a_deletion_on_a_quiet_island_outlasts_the_older_ones_of_a_busy_island() {
     cluster.write_max(0, "stale");
     cluster.write_many(0, "job/", 10_000, None);
     assert_eq!(
-        cluster.try_write(1, &StateBatch::new().remove("max")),
+        cluster.try_write(1, &StateWrites::new().remove("max")),
         Ok(())
     );
     cluster.join_first();
@@ -223,23 +223,23 @@ fn a_deletion_on_a_quiet_island_outlasts_the_older_ones_of_a_busy_island() {
 fn a_deletion_removes_every_writers_copy_but_no_local_key() {
     let mut cluster = Cluster::with_years(&[56; 3]);
     cluster.join_first();
-    let mut write = |n: usize, scope, batch: StateBatch| {
+    let mut write = |n: usize, scope, batch: StateWrites| {
         let written = cluster.nodes[n].write_state(scope, &batch, cluster.now);
         written.expect("within the limits");
         cluster.run(SECOND / 10);
     };
-    write(0, StateScope::Local, StateBatch::new().set("load", "1"));
+    write(0, StateScope::Local, StateWrites::new().set("load", "1"));
     for n in 0..3 {
         write(
             n,
             StateScope::Both,
-            StateBatch::new().set("job", "1").set("kept", "1"),
+            StateWrites::new().set("job", "1").set("kept", "1"),
         );
     }
     write(
         2,
         StateScope::Cluster,
-        StateBatch::new().remove("job").remove("load"),
+        StateWrites::new().remove("job").remove("load"),
     );
     for at in 0..3 {
         assert_eq!(cluster.local_keys(at, 0), ["kept", "load"]);
@@ -252,14 +252,14 @@ fn a_deletion_removes_every_writers_copy_but_no_local_key() {
 fn a_restore_drops_the_copies_of_deleted_keys_from_files_without_scopes() {
     let mut cluster = Cluster::with_years(&[56]);
     assert_eq!(
-        cluster.try_write(0, &StateBatch::new().remove("deleted")),
+        cluster.try_write(0, &StateWrites::new().remove("deleted")),
         Ok(())
     );
     let saved = ["deleted", "local"].map(|key| (key.into(), "1".into(), LamportTime::new(2)));
     let restored = cluster.nodes[0].restore_state(&NodeState::from_iter(saved), cluster.now);
     assert_eq!(restored, Ok(()));
     assert_eq!(
-        cluster.try_write(0, &StateBatch::new().remove("local")),
+        cluster.try_write(0, &StateWrites::new().remove("local")),
         Ok(())
     );
     assert_eq!(cluster.local_keys(0, 0), ["local"]);
@@ -270,7 +270,7 @@ fn three_full_islands_converge() {
     let mut cluster = Cluster::with_years(&[56; 3]);
     for n in 0..3 {
         for key in 0..34 {
-            let page = StateBatch::new().set(format!("{n}/{key}"), "x".repeat(60_000));
+            let page = StateWrites::new().set(format!("{n}/{key}"), "x".repeat(60_000));
             assert_eq!(cluster.try_write(n, &page), Ok(()));
         }
     }
@@ -282,7 +282,7 @@ fn three_full_islands_converge() {
 #[test]
 fn two_full_islands_merge_and_then_refuse_only_growth() {
     let mut cluster = Cluster::with_years(&[56; 2]);
-    let page = |key: usize, len| StateBatch::new().set(key.to_string(), "x".repeat(len));
+    let page = |key: usize, len| StateWrites::new().set(key.to_string(), "x".repeat(len));
     for key in 0..68 {
         assert_eq!(cluster.try_write(key % 2, &page(key, 60_000)), Ok(()));
     }

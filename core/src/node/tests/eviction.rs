@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::keyring::{Key, Keyring};
-use crate::{KeyOperation, StateBatch, StateScope, Wires};
+use crate::{KeyOperation, StateScope, StateWrites, Wires};
 
 fn key(fill: u8) -> Key {
     Key::new(&[fill; 32]).expect("a valid key")
@@ -146,7 +146,7 @@ fn a_node_that_learns_of_a_ban_late_spreads_nothing_banned() {
     for node in &mut cluster.nodes {
         node.set_wall_time(start, cluster.now);
     }
-    let write = |cluster: &mut Cluster, n: usize, batch: StateBatch| {
+    let write = |cluster: &mut Cluster, n: usize, batch: StateWrites| {
         let written = cluster.nodes[n].write_state(StateScope::Cluster, &batch, cluster.now);
         written.expect("accepted");
         cluster.run(SECOND);
@@ -154,7 +154,7 @@ fn a_node_that_learns_of_a_ban_late_spreads_nothing_banned() {
     let before = [("deleted", "ours"), ("earlier", "theirs"), ("set", "ours")];
     for (key, text) in before {
         let writer = if text == "ours" { 0 } else { 3 };
-        write(&mut cluster, writer, StateBatch::new().set(key, text));
+        write(&mut cluster, writer, StateWrites::new().set(key, text));
     }
 
     cluster.partition(&[0, 1], &[2, 3]);
@@ -163,7 +163,7 @@ fn a_node_that_learns_of_a_ban_late_spreads_nothing_banned() {
         cluster.nodes[n].set_bans_since(&bans, cluster.now);
     }
     cluster.run(SECOND);
-    let later = StateBatch::new().set("set", "late").set("new", "late");
+    let later = StateWrites::new().set("set", "late").set("new", "late");
     write(&mut cluster, 3, later.remove("deleted"));
     cluster.send(3, "late");
     cluster.run(60 * SECOND);

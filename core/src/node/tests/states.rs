@@ -4,7 +4,7 @@ use alloc::string::{String, ToString};
 
 use super::*;
 use crate::wire::native::read_packet;
-use crate::{CommandError, NodeState, StateBatch, StateScope, Wires};
+use crate::{CommandError, NodeState, StateScope, StateWrites, Wires};
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -400,7 +400,7 @@ fn states_of_departed_members_are_evicted_for_live_ones() {
 #[test]
 fn a_batch_may_remove_more_keys_than_there_are_tombstones() {
     let mut cluster = Cluster::joined(2, Config::lan());
-    let mut batch = StateBatch::new().set("ready", "yes");
+    let mut batch = StateWrites::new().set("ready", "yes");
     for key in (0..100).map(|n| n.to_string()) {
         cluster.set(0, &key, "old");
         batch = batch.remove(key);

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 
 use async_channel::{Receiver, Sender};
 
-use super::{Batch, Store};
+use super::{Store, Transaction};
 
 /// The node's event cursors at one position in its event stream.
 #[derive(Debug)]
@@ -12,16 +12,16 @@ use super::{Batch, Store};
 pub struct Checkpoint {
     /// The number of user events that precede it.
     pub(crate) position: u64,
-    pub(crate) cursors: Batch,
+    pub(crate) cursors: Transaction,
     pub(crate) store: Store,
     /// A stopping node waits until this is dropped.
     pub(crate) _pending: Sender<Infallible>,
 }
 
 impl Checkpoint {
-    /// Writes the cursors and `work` as one batch. Once that is committed, a restart does not deliver
+    /// Writes the cursors and `work` as one transaction. Once that is committed, a restart does not deliver
     /// the preceding events again.
-    pub fn commit(self, mut work: Batch) {
+    pub fn commit(self, mut work: Transaction) {
         work.extend(self.cursors);
         self.store.write(work);
     }

@@ -8,9 +8,9 @@ use std::path::Path;
 
 use tracing::warn;
 
-use super::batch::{Batch, Entries};
 use super::disk::Disk;
 use super::format::{self, Change};
+use super::transaction::{Entries, Transaction};
 use crate::files::replace::forbids_rename;
 
 /// The file is compacted when it exceeds twice its live data by this many bytes.
@@ -88,8 +88,8 @@ impl Log {
         entries.cloned().unwrap_or_default()
     }
 
-    /// Makes a batch durable. After an error, a restart finds either all of it or none.
-    pub(super) fn commit(&mut self, batch: &Batch) -> io::Result<()> {
+    /// Makes a transaction durable. After an error, a restart finds either all of it or none.
+    pub(super) fn commit(&mut self, transaction: &Transaction) -> io::Result<()> {
         if let Repair::SetAside(bytes) = &self.repair {
             let aside = self.disk.set_aside(bytes)?;
             warn_damaged(self.disk.path(), &aside);
@@ -98,17 +98,17 @@ impl Log {
         if self.repair == Repair::Rewrite || !self.disk.holds(self.end) {
             self.rewrite()?;
         }
-        if batch.is_empty() {
+        if transaction.is_empty() {
             return Ok(());
         }
-        if let Err(error) = self.append(&format::commit(changes(batch))) {
+        if let Err(error) = self.append(&format::commit(changes(transaction))) {
             // On a network file system a handle can fail for good, while a new file works.
             if !is_out_of_space(&error) {
                 let _ = self.replace();
             }
             return Err(error);
         }
-        changes(batch).for_each(|change| self.apply(change));
+        changes(transaction).for_each(|change| self.apply(change));
         Ok(())
     }
 
@@ -148,7 +148,7 @@ impl Log {
     }
 
     /// Removes deletions of keys that are not stored, which would pile up while commits fail.
-    pub(super) fn prune(&mut self, batch: &mut Batch) {
+    pub(super) fn prune(&mut self, transaction: &mut Transaction) {
         // A failed commit may have stored any of the keys.
         if self.repair == Repair::Truncate
             && (self.disk.truncate(self.end))
@@ -157,7 +157,7 @@ impl Log {
         {
             return;
         }
-        batch.changes.retain(|(table, key), value| {
+        transaction.changes.retain(|(table, key), value| {
             let entries = self.tables.get(table.as_bytes());
             value.is_some() || entries.is_some_and(|it| it.contains_key(key))
         });
@@ -241,8 +241,8 @@ impl Log {
     }
 }
 
-fn changes(batch: &Batch) -> impl Iterator<Item = Change<'_>> {
-    let changes = batch.changes.iter();
+fn changes(transaction: &Transaction) -> impl Iterator<Item = Change<'_>> {
+    let changes = transaction.changes.iter();
     changes.map(|((table, key), value)| (table.as_bytes(), &key[..], value.as_deref()))
 }
 

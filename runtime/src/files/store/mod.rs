@@ -1,12 +1,11 @@
 //! The store: tables of keys and values in one file beside the snapshot.
 //!
-//! - `batch`: changes that commit together
+//! - `transaction`: changes that commit together
 //! - `writer`: the queue of changes, its thread, and retries
 //! - `log`, `format`, `disk`: commits and compaction; their bytes; the file operations
 //! - `lock`: keeping other processes out
 //! - `checkpoint`: event cursors that an application commits with its own work
 
-mod batch;
 mod checkpoint;
 mod disk;
 mod format;
@@ -14,6 +13,7 @@ mod lock;
 mod log;
 #[cfg(test)]
 mod tests;
+mod transaction;
 mod writer;
 
 use std::path::{Path, PathBuf};
@@ -23,10 +23,10 @@ use std::{fs, io};
 use async_channel::Sender;
 use tracing::warn;
 
-pub use self::batch::{Batch, Entries};
 pub use self::checkpoint::{Checkpoint, Checkpoints};
 use self::disk::{LockedFile, damaged_name};
 use self::log::{Log, warn_damaged};
+pub use self::transaction::{Entries, Transaction};
 use self::writer::Writer;
 use super::replace::{resolve, with_suffix};
 use super::{FileError, Subject, Writing};
@@ -51,14 +51,14 @@ static OPEN: Mutex<Vec<Weak<Shared>>> = Mutex::new(Vec::new());
 /// final commit in the background.
 ///
 /// ```
-/// use serf_runtime::files::{Batch, Store};
+/// use serf_runtime::files::{Transaction, Store};
 /// # let directory = tempfile::tempdir()?;
 /// # let snapshot = directory.path().join("snapshot");
 ///
 /// let store = Store::open(&snapshot)?.expect("the snapshot is not a device");
-/// let mut batch = Batch::new();
-/// batch.put("app/jobs", "deploy", "v2");
-/// store.write(batch);
+/// let mut transaction = Transaction::new();
+/// transaction.put("app/jobs", "deploy", "v2");
+/// store.write(transaction);
 /// futures_lite::future::block_on(store.flush())?;
 /// assert_eq!(store.load("app/jobs")[&b"deploy"[..]], b"v2");
 /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -165,10 +165,10 @@ impl Store {
         self.0.writer.load(table)
     }
 
-    /// Queues a batch without blocking. Failures appear in the log and in [`status`](Self::status).
-    pub fn write(&self, batch: Batch) {
-        if !batch.is_empty() {
-            self.0.writer.push(batch);
+    /// Queues a transaction without blocking. Failures appear in the log and in [`status`](Self::status).
+    pub fn write(&self, transaction: Transaction) {
+        if !transaction.is_empty() {
+            self.0.writer.push(transaction);
             self.commit_inline();
         }
     }
@@ -192,19 +192,19 @@ impl Store {
 
     /// Moves the file `BESIDE` + `suffix` into the store, if it exists. This blocks.
     ///
-    /// `convert` returns the file's contents as a batch, or `None` to have it set aside as damaged. The
+    /// `convert` returns the file's contents as a transaction, or `None` to have it set aside as damaged. The
     /// file is removed after the commit, and is not imported twice if the process stops in between.
-    pub fn import(&self, suffix: &str, convert: impl FnOnce(&[u8]) -> Option<Batch>) {
+    pub fn import(&self, suffix: &str, convert: impl FnOnce(&[u8]) -> Option<Transaction>) {
         let path = with_suffix(&self.0.beside, suffix);
         let imported = fs::read(&path).and_then(|bytes| {
             let checksum = crc32fast::hash(&bytes).to_le_bytes().to_vec();
             if self.load(IMPORTED).get(suffix.as_bytes()) != Some(&checksum) {
-                let Some(mut batch) = convert(&bytes) else {
+                let Some(mut transaction) = convert(&bytes) else {
                     let aside = damaged_name(&path);
                     return fs::rename(&path, &aside).map(|()| warn_damaged(&path, &aside));
                 };
-                batch.put(IMPORTED, suffix, checksum);
-                self.0.writer.push(batch);
+                transaction.put(IMPORTED, suffix, checksum);
+                self.0.writer.push(transaction);
             }
             match self.0.writer.commit() {
                 true => fs::remove_file(&path),

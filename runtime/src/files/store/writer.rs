@@ -1,4 +1,4 @@
-//! Collects batches, commits them together, and retries after a failure.
+//! Collects transactions, commits them together, and retries after a failure.
 
 use std::path::PathBuf;
 use std::sync::{Condvar, Mutex, PoisonError};
@@ -8,8 +8,8 @@ use std::{io, mem};
 use async_channel::{Receiver, Sender};
 use tracing::{error, info, warn};
 
-use super::batch::{Batch, Entries};
 use super::log::Log;
+use super::transaction::{Entries, Transaction};
 use super::{StoreStatus, WHAT};
 use crate::files::{FileError, Subject};
 use crate::threads::lock;
@@ -37,7 +37,7 @@ pub(super) struct Writer {
 
 #[derive(Debug, Default)]
 struct State {
-    pending: Batch,
+    pending: Transaction,
     waiters: Vec<Sender<Result<(), FileError>>>,
     status: StoreStatus,
     /// When the thread began the commit that is in flight.
@@ -81,12 +81,12 @@ impl Writer {
         entries
     }
 
-    pub(super) fn push(&self, batch: Batch) {
+    pub(super) fn push(&self, transaction: Transaction) {
         let mut state = lock(&self.state);
         if state.pending.is_empty() {
             self.changed.notify_one();
         }
-        state.pending.extend(batch);
+        state.pending.extend(transaction);
     }
 
     /// Returns the channel that gets the outcome of the next commit.
@@ -155,7 +155,8 @@ impl Writer {
     pub(super) fn commit(&self) -> bool {
         let mut log = lock(&self.log);
         let mut state = lock(&self.state);
-        let (mut batch, waiters) = (mem::take(&mut state.pending), mem::take(&mut state.waiters));
+        let (mut transaction, waiters) =
+            (mem::take(&mut state.pending), mem::take(&mut state.waiters));
         let mut pruned = mem::take(&mut state.pruned);
         let verify = mem::take(&mut state.verify);
         drop(state);
@@ -163,19 +164,19 @@ impl Writer {
         if verify {
             log.verify();
         }
-        let outcome = log.commit(&batch);
-        if outcome.is_err() && batch.changes.len() >= PRUNE_FROM.max(2 * pruned) {
-            log.prune(&mut batch);
-            pruned = batch.changes.len();
+        let outcome = log.commit(&transaction);
+        if outcome.is_err() && transaction.changes.len() >= PRUNE_FROM.max(2 * pruned) {
+            log.prune(&mut transaction);
+            pruned = transaction.changes.len();
         }
         let trouble = outcome.as_ref().err();
         let trouble = trouble.map(|cause| self.error("write", cause).to_string());
 
         let mut state = lock(&self.state);
         if outcome.is_ok() {
-            state.status.event_clock = state.status.event_clock.max(batch.event_clock);
+            state.status.event_clock = state.status.event_clock.max(transaction.event_clock);
         } else {
-            let later = mem::replace(&mut state.pending, batch);
+            let later = mem::replace(&mut state.pending, transaction);
             state.pending.extend(later);
             state.pruned = pruned;
             state.status.failures += 1;

@@ -162,7 +162,7 @@ impl Check for ClockSkew {
 
 #[cfg(test)]
 mod tests {
-    use serf_core::StateBatch;
+    use serf_core::StateWrites;
 
     use super::*;
 
@@ -173,8 +173,8 @@ mod tests {
         world.cut(crate::Cut::one_way([0], [1]));
         let mut check = ClockSkew::default();
         let (set, delete) = (
-            |it| StateBatch::new().set("a", it),
-            StateBatch::new().remove("a"),
+            |it| StateWrites::new().set("a", it),
+            StateWrites::new().remove("a"),
         );
         for (node, batch) in &[(0, set("1")), (0, delete), (1, set("2"))] {
             let (node, scope) = (*node, StateScope::Cluster);
@@ -196,7 +196,7 @@ mod tests {
     fn a_missing_report_an_unfounded_one_and_a_write_without_effect_fail() {
         let mut world = World::builder(1).nodes(2).joined().build();
         world.set_wall_clock_offset(0, 3_600_000);
-        let (scope, batch) = (StateScope::Cluster, &StateBatch::new().set("a", "1"));
+        let (scope, batch) = (StateScope::Cluster, &StateWrites::new().set("a", "1"));
         world.write_state(0, scope, batch).expect("running");
         world.run_for(Duration::from_secs(1)).expect("no fault");
         let mut check = ClockSkew::default();
@@ -223,7 +223,7 @@ mod tests {
         assert!(observe(&mut check, 1, What::Event(&founded)).is_ok());
         assert!(observe(&mut check, 1, What::Event(&unfounded)).is_err());
 
-        let batch = &StateBatch::new().set("a", "2");
+        let batch = &StateWrites::new().set("a", "2");
         assert!(observe(&mut check, 1, What::Wrote { scope, batch }).is_err());
     }
 }

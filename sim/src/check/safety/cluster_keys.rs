@@ -140,7 +140,7 @@ impl Check for ClusterKeys {
 
 #[cfg(test)]
 mod tests {
-    use serf_core::StateBatch;
+    use serf_core::StateWrites;
 
     use super::*;
 
@@ -148,9 +148,9 @@ mod tests {
     fn a_deletion_without_effect_fails() {
         let mut world = World::builder(1).nodes(2).joined().build();
         let (mut check, scope) = (ClusterKeys::default(), StateScope::Cluster);
-        let set = StateBatch::new().set("a", "1");
+        let set = StateWrites::new().set("a", "1");
         world.write_state(0, scope, &set).expect("running");
-        for (batch, passes) in [(&set, true), (&StateBatch::new().remove("a"), false)] {
+        for (batch, passes) in [(&set, true), (&StateWrites::new().remove("a"), false)] {
             world.run_for(Duration::from_secs(1)).expect("no fault");
             let seen = Observation {
                 at: world.now(),

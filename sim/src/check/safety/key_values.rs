@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::{Event, Instant, MemberEventKind, Name, NodeState, StateBatch, StateScope};
+use serf_core::{Event, Instant, MemberEventKind, Name, NodeState, StateScope, StateWrites};
 
 use crate::check::{Check, Observation, Tally, Verdict, What};
 use crate::world::World;
@@ -73,7 +73,7 @@ fn summary(copy: &NodeState) -> String {
 }
 
 impl KeyValues {
-    fn write(&mut self, seen: &Observation<'_>, batch: &StateBatch) {
+    fn write(&mut self, seen: &Observation<'_>, batch: &StateWrites) {
         let name = seen.world.name(seen.node).clone();
         let histories = self.histories.entry(name).or_default();
         let history = histories.entry(process(seen.world, seen.node));
@@ -213,8 +213,8 @@ mod tests {
         let mut check = KeyValues::default();
         for &(key, value) in writes {
             let batch = &match value {
-                Some(value) => StateBatch::new().set(key, value).ttl(ttl),
-                None => StateBatch::new().remove(key),
+                Some(value) => StateWrites::new().set(key, value).ttl(ttl),
+                None => StateWrites::new().remove(key),
             };
             let seen = Observation {
                 at: world.now(),

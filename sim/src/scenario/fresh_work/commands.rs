@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serf_core::keyring::Keyring;
 use serf_core::{
-    Answer, Config, KeyOperation, Node, Outcome, QueryKey, QueryParams, Request, StateBatch,
-    StateScope, StreamFailure,
+    Answer, Config, KeyOperation, Node, Outcome, QueryKey, QueryParams, Request, StateScope,
+    StateWrites, StreamFailure,
 };
 
 use super::{FreshWork, PAUSE, Pending, Step, wait};
@@ -100,7 +100,7 @@ impl FreshWork<'_> {
         let (name, value) = (self.world.name(node).clone(), "x".repeat(size));
         self.add_tag(node, "fresh");
         for scope in [StateScope::Local, StateScope::Cluster] {
-            let batch = StateBatch::new().set("fresh", &value);
+            let batch = StateWrites::new().set("fresh", &value);
             self.world.apply(Op::WriteState { node, scope, batch });
         }
         let message = self.submit(peer, |it| it.send(peer, &name, value.as_bytes()))?;

@@ -1,7 +1,7 @@
 //! The steps that cause one fault, and require the cluster's exact reaction.
 
 use serf_core::snapshot::Record;
-use serf_core::{Answer, Member, Name, Node, QueryParams, StateBatch, StateScope, Status};
+use serf_core::{Answer, Member, Name, Node, QueryParams, StateScope, StateWrites, Status};
 
 use super::{FreshWork, PAUSE, Step, wait};
 use crate::check::Operation;
@@ -217,7 +217,7 @@ impl FreshWork<'_> {
     pub(super) fn keep_out(&mut self, node: usize, what: &str) -> Step {
         self.nodes.retain(|&it| it != node);
         let before: Vec<u64> = (0..self.world.len()).map(|it| self.delivered(it)).collect();
-        let batch = StateBatch::new().set("refused", "write");
+        let batch = StateWrites::new().set("refused", "write");
         let _ = self.world.user_event(node, "refused", b"");
         let _ = self.world.write_state(node, StateScope::Cluster, &batch);
         let _ = self.world.join(node, &self.nodes[..1]);

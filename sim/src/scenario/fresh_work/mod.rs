@@ -13,7 +13,7 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use serf_core::{CommandError, CommandId, Node, Outcome};
 
-use crate::engine::rng::{Domain, below, generator};
+use crate::rng::{Domain, below, generator};
 use crate::world::Truth;
 use crate::{Failure, World};
 

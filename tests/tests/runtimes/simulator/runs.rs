@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_lite::future::or;
 use serf_sim_runtime::{Event, Handle, QueryParams, Report, Result, Simulation, Status, View};
-use serf_sim_runtime::{StateBatch, StateScope, random_faults, tags};
+use serf_sim_runtime::{StateScope, StateWrites, random_faults, tags};
 
 use super::{SECOND, scenario, stateless};
 
@@ -28,7 +28,7 @@ async fn busy(node: &Handle) -> Result {
                 2 => drop(node.send(&peer, value.as_bytes()).await),
                 3 => drop(node.request(&peer, b"", SECOND).await),
                 4 => {
-                    let batch = StateBatch::new().set("key", value);
+                    let batch = StateWrites::new().set("key", value);
                     drop(node.write_state(StateScope::Both, batch).await);
                 }
                 _ => {

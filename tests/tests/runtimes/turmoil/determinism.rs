@@ -13,7 +13,7 @@ use serf_turmoil::turmoil::net::{TcpListener, TcpStream};
 use serf_turmoil::turmoil::{self, Datagram, Protocol, Result, Segment};
 use serf_turmoil::{
     Event, Events, Handle, JournalLimits, Key, KeyOperation, Keyring, Options, QueryParams,
-    StateBatch, StateScope,
+    StateScope, StateWrites,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::spawn_local;
@@ -67,7 +67,7 @@ impl Instance {
         for round in 0..=25 {
             let text = round.to_string();
             self.log("broadcast", node.user_event(&text, b"", false).await);
-            let batch = StateBatch::new().set("round", text);
+            let batch = StateWrites::new().set("round", text);
             self.log("write", node.write_state(StateScope::Both, batch).await);
             for member in node.view().await?.alive() {
                 let instance = self.clone();

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use super::super::disk::Disk;
 use super::super::log::Log;
 use super::super::writer::Writer;
-use super::super::{Batch, Entries, format};
+use super::super::{Entries, Transaction, format};
 use super::{TABLE, entries, put};
 use crate::threads::lock;
 
@@ -193,15 +193,15 @@ fn run_with_failures(failing: std::ops::Range<usize>) -> usize {
     let mut allowed = vec![Entries::new()];
     let mut round = 0_u8;
     while round < 6 || allowed.len() > 1 {
-        let mut batch = Batch::new();
+        let mut transaction = Transaction::new();
         let bulk = if round == 2 { 270_000 } else { 10 };
         let new = [
             (vec![round], vec![round]),
             (b"bulk".to_vec(), vec![round; bulk]),
         ];
-        batch.update(TABLE, &mut saved, new.into());
+        transaction.update(TABLE, &mut saved, new.into());
         allowed.push(saved.clone());
-        writer.push(batch);
+        writer.push(transaction);
         let committed = writer.commit();
         assert_eq!(writer.status().trouble.is_none(), committed);
         assert!(writer.load(TABLE) == saved);
@@ -254,7 +254,7 @@ fn damage_anywhere_is_detected_and_never_yields_an_older_state() {
         for image in [flipped, zeroed] {
             let disk = FakeDisk::holding(Some(image));
             let mut log = disk.log();
-            log.commit(&Batch::new()).unwrap();
+            log.commit(&Transaction::new()).unwrap();
             let expected = match disk.model().set_aside {
                 0 => entries(&[("key", "new")]),
                 _ => Entries::new(),
@@ -285,12 +285,12 @@ fn short_lived_keys_do_not_pile_up_while_the_disk_is_full() {
     let disk = FakeDisk::default();
     let mut log = disk.log();
     log.commit(&put("stored", "")).unwrap();
-    let mut batch = put("new", "");
-    batch.delete(TABLE, "stored");
-    batch.delete(TABLE, "never stored");
-    log.prune(&mut batch);
-    assert_eq!(batch.changes.len(), 2);
-    log.commit(&batch).unwrap();
+    let mut transaction = put("new", "");
+    transaction.delete(TABLE, "stored");
+    transaction.delete(TABLE, "never stored");
+    log.prune(&mut transaction);
+    assert_eq!(transaction.changes.len(), 2);
+    log.commit(&transaction).unwrap();
     assert_eq!(log.load(TABLE), entries(&[("new", "")]));
 }
 
@@ -309,8 +309,13 @@ fn a_copy_that_ends_early_restores_its_last_complete_commit() {
     let disk = FakeDisk::default();
     let mut log = disk.log();
     let mut states = Vec::new();
-    for batch in [Batch::new(), put("a", "1"), put("b", "2"), put("a", "3")] {
-        log.commit(&batch).unwrap();
+    for transaction in [
+        Transaction::new(),
+        put("a", "1"),
+        put("b", "2"),
+        put("a", "3"),
+    ] {
+        log.commit(&transaction).unwrap();
         let length = disk.model().current.as_ref().unwrap().len();
         states.push((length, log.load(TABLE)));
     }
@@ -330,7 +335,7 @@ fn a_copy_that_ends_early_restores_its_last_complete_commit() {
         for image in images {
             let restarted = FakeDisk::holding(image);
             let mut found = restarted.log();
-            found.commit(&Batch::new()).unwrap();
+            found.commit(&Transaction::new()).unwrap();
             assert!([before, &log.load(TABLE)].contains(&&found.load(TABLE)));
             assert_eq!(restarted.model().set_aside, 0, "{length}");
         }

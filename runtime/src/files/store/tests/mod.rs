@@ -3,14 +3,14 @@
 mod files;
 mod log;
 
-use super::{Batch, Entries};
+use super::{Entries, Transaction};
 
 const TABLE: &str = "t";
 
-fn put(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Batch {
-    let mut batch = Batch::new();
-    batch.put(TABLE, key, value);
-    batch
+fn put(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Transaction {
+    let mut transaction = Transaction::new();
+    transaction.put(TABLE, key, value);
+    transaction
 }
 
 fn entries(pairs: &[(&str, &str)]) -> Entries {

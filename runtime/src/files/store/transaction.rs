@@ -7,21 +7,21 @@ pub type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// Changes to a [`Store`](super::Store) that commit together. The last change to a key wins.
 #[derive(Debug, Clone, Default)]
-pub struct Batch {
+pub struct Transaction {
     /// `None` deletes the key.
     pub(super) changes: BTreeMap<(&'static str, Vec<u8>), Option<Vec<u8>>>,
-    /// The event clock of the cursors in this batch, or zero.
+    /// The event clock of the cursors in this transaction, or zero.
     pub(crate) event_clock: u64,
 }
 
-impl Batch {
-    /// Creates an empty batch.
+impl Transaction {
+    /// Creates an empty transaction.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Returns `true` if the batch changes nothing.
+    /// Returns `true` if the transaction changes nothing.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty()

@@ -12,7 +12,7 @@ use super::value::text_of;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum StateScope {
-    /// This node's keys. Peers see the whole batch or none of it, and batches in order.
+    /// This node's keys. Peers see all writes of one call or none, and the calls in order.
     Local,
     /// The cluster's keys. They outlive this node and have no TTL. Each key replicates independently.
     Cluster,
@@ -24,18 +24,18 @@ pub enum StateScope {
 /// Writes that are accepted or refused together. The last write to a key replaces earlier ones.
 ///
 /// ```
-/// let batch = serf_core::StateBatch::new().set("shard", "7").set_bytes("filter", &[0xff, 0]).remove("idle");
-/// assert_eq!(batch.iter().count(), 3);
+/// let writes = serf_core::StateWrites::new().set("shard", "7").set_bytes("filter", &[0xff, 0]).remove("idle");
+/// assert_eq!(writes.iter().count(), 3);
 /// ```
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[must_use]
-pub struct StateBatch {
+pub struct StateWrites {
     writes: BTreeMap<String, Option<String>>,
     ttl: Option<Duration>,
 }
 
-impl StateBatch {
-    /// Creates an empty batch.
+impl StateWrites {
+    /// Creates an empty set of writes.
     pub fn new() -> Self {
         Self::default()
     }
@@ -58,7 +58,7 @@ impl StateBatch {
         self
     }
 
-    /// Makes all values of the batch expire after `ttl`, unless they are set again.
+    /// Makes all values expire after `ttl`, unless they are set again.
     pub fn ttl(mut self, ttl: impl Into<Option<Duration>>) -> Self {
         self.ttl = ttl.into();
         self
