@@ -90,6 +90,7 @@ struct Probe {
     /// The stream ping that accompanies the indirect probes.
     stream: Option<StreamId>,
     stream_acked: bool,
+    stream_refused: bool,
     /// How many helpers were asked to dial the member.
     witnesses: u8,
     /// The helpers whose connections the member has refused.
@@ -155,6 +156,7 @@ impl Detector {
             nacks: 0,
             stream: None,
             stream_acked: false,
+            stream_refused: false,
             witnesses: 0,
             refused: Vec::new(),
         });
@@ -246,6 +248,7 @@ impl Detector {
         let Some(probe) = self.probe.as_mut().filter(|probe| probe.seq == seq) else {
             return;
         };
+        probe.stream_refused = true;
         let slot = probe.slot;
         let Some(member) = members.get(slot).map(|record| &record.profile) else {
             return;
@@ -308,8 +311,10 @@ impl Detector {
         }
         let refused = probe.refused.len() >= WITNESSES.max(probe.witnesses.into());
         cx.counters.refused_probes += u64::from(refused);
-        // A refused connection or a claim from another address shows that this is no pause.
-        if may_wait && record.state() == State::Alive && !refused && !record.is_claimed() {
+        // A refused connection or a claim from another address shows that this is no pause. The cluster
+        // also has to see all members behind a firewall, or one of them would look like an isolated crash.
+        let may_be_paused = !probe.stream_refused && !record.is_claimed();
+        if may_wait && may_be_paused && record.state() == State::Alive {
             self.await_late_ack(probe.slot, record.incarnation, probe.seq, cx);
             return None;
         }

@@ -125,3 +125,15 @@ fn pauses_of_up_to_three_seconds_cost_next_to_no_traffic() {
     let noisy = run(&format!("{cluster}fault = [{pauses}]"), 1).bytes_per_node_per_second;
     assert!(noisy < 1.05 * idle, "{noisy} B/s, and {idle} B/s without");
 }
+
+/// A member that refuses connections fails early only if no other is in trouble, so none of those may be withheld.
+#[test]
+fn a_zone_behind_a_rejecting_firewall_does_not_look_like_one_crash() {
+    let text = "lasts = '20s'
+        cluster = { nodes = 300, joined = true }
+        fault = [{ at = '5s', for = '5s', partition = { side = '0..33%', refuse = true } }]
+        expect.taken_for_failed = 0";
+    for seed in 0..20 {
+        run(text, seed);
+    }
+}
