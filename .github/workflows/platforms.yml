@@ -80,4 +80,6 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
       - run: rustup target add wasm32-unknown-unknown aarch64-unknown-linux-gnu aarch64-apple-darwin x86_64-pc-windows-msvc
-      - run: SEEDS=100 .ci/run tools wasm aarch64 macos windows
+      - run: .ci/run tools build
+      - run: apt-get install -qy --no-install-recommends nodejs qemu-user gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+      - run: for platform in wasm aarch64 macos windows loopback; do SEEDS=100 .ci/platforms "$platform"; done
