@@ -92,6 +92,8 @@ fn caught_up_within_can_fail() {
         fault = [{ at = '20s', for = '30s', crash = { nodes = 3, back = 'snapshot' } }]
         work = [{ every = '2s', event = { nodes = '0..3', payload = 8 } }]";
     missed(keys, "caught_up_within", ["'30s'", "'150ms'"]);
+    // The node has not even rejoined by then.
+    missed(keys, "caught_up_within", ["'30s'", "'10ms'"]);
 }
 
 #[test]

@@ -124,7 +124,9 @@ impl CatchUp {
                 // The events can go down with the last peer that had them, or be out of reach.
                 let mut peers = established_peers(world, node, at);
                 let is_lost = !event.accounted_for(node) && !ledger.is_masked(world, event, node);
-                let supplies = |it| event.delivered.contains(it) && world.lists_alive(node, it);
+                // An explicit deadline also covers the time to rejoin.
+                let is_in_reach = |it| self.within.is_some() || world.lists_alive(node, it);
+                let supplies = |it| event.delivered.contains(it) && is_in_reach(it);
                 if is_lost && peers.any(supplies) {
                     bail!("node {node} came back at {at:?} and silently lost {event}");
                 }
