@@ -20,15 +20,15 @@ jobs:
       # The tests use namespaces, mounts and io_uring.
       options: --privileged --init --ulimit memlock=-1
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           # The released commits are built from the history.
           fetch-depth: 0
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: ~/.cache/serf-ci
           key: serf-ci-${{ hashFiles('.ci/*') }}
@@ -40,13 +40,13 @@ jobs:
     runs-on: ubuntu-latest
     container: rust:1.89-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: cargo check --workspace --all-features --locked
 
   advisories:
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - uses: EmbarkStudios/cargo-deny-action@v2
         with:
           command: check advisories
@@ -55,7 +55,7 @@ jobs:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: cargo test --locked -p serf-test-sim --test sim -- --ignored at_full_size
       - run: .ci/run scale
       - run: .ci/run outside
@@ -69,7 +69,7 @@ jobs:
       # Each agent runs in a network namespace.
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: apt-get update -q && apt-get install -qy --no-install-recommends iproute2 python3
       - run: cargo build --locked -p serf --bin serf
       - name: Run real agents through 600 faults
@@ -77,7 +77,7 @@ jobs:
           for run in 0 1 2 3 4 5; do
             tests/faults/run.py target/debug/serf --seed "$((GITHUB_RUN_NUMBER * 10 + run))" --faults 100 --out target
           done
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: fault-run
@@ -88,7 +88,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: cargo build --locked -p serf --bin serf
       # The namespaces share the kernel's neighbour table, which fits only 32 of them by default.
       - run: sudo sysctl net.ipv4.neigh.default.gc_thresh2=4096 net.ipv4.neigh.default.gc_thresh3=8192
@@ -104,7 +104,7 @@ jobs:
       matrix:
         shard: [0, 1, 2, 3, 4, 5, 6, 7]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - name: Explore 10,000 new worlds
         run: |
           first=$((GITHUB_RUN_NUMBER * 10000))
