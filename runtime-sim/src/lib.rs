@@ -1,4 +1,4 @@
-//! Serf on its simulator: runs async code that takes a [`Handle`] on thousands of simulated nodes.
+//! Serf on its simulator: runs async code that takes a [`Handle`] on simulated nodes.
 //!
 //! A [`Simulation`] runs a service on every node of a [scenario](Trial), which comes from a file or from
 //! [`random_faults`]. [`sweep()`] runs a test with many seeds. The rest of the API is re-exported from
