@@ -59,6 +59,7 @@ jobs:
       - run: cargo test --locked -p serf-test-sim --test sim -- --ignored at_full_size
       - run: .ci/run scale
       - run: .ci/run outside
+      - run: .ci/run alone
 
   faults:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
