@@ -60,6 +60,12 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
         .ok_or_else(|| "expected KEY=VALUE, such as network.loss=0.1".to_owned())
 }
 
+/// Formats overrides for a label, or returns `None` if there are none.
+pub(crate) fn pairs_text(pairs: &[(String, String)]) -> Option<String> {
+    let pairs = pairs.iter().map(|(key, value)| format!("{key}={value}"));
+    pairs.reduce(|all, pair| format!("{all}, {pair}"))
+}
+
 /// Parses `KEY=A,B`. Commas inside brackets or quotes do not separate values.
 pub(crate) fn values(text: &str) -> Result<(String, Vec<String>), String> {
     let (key, all) = pair(text)?;

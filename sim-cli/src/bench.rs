@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::json;
 use serf_sim::scenario::{Cluster, Report, quantile};
 
-use crate::arguments::{bench_seeds, count, jobs, pair};
+use crate::arguments::{bench_seeds, count, jobs, pair, pairs_text};
 use crate::distribution::percentile;
 use crate::gate::{self, Gate, Subject};
 use crate::lifeguard;
@@ -58,8 +58,7 @@ pub(crate) struct Args {
     /// Override a scenario key, such as `network.loss=0.1`; not for lifeguard
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) set: Vec<(String, String)>,
-    /// Also measure with this key set, such as `config.gossip_burst=0`; not for lifeguard, repair
-    /// or membership
+    /// Also measure with this key set, such as `config.preset=hashicorp`; not for lifeguard
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     beside: Vec<(String, String)>,
     /// Simulations to run in parallel (default: one per core); not for membership
@@ -111,18 +110,29 @@ impl Args {
             What::Convergence | What::Detection | What::Partition => json!(self.beside),
             What::Lifeguard => json!(self.grid),
             What::Load | What::Repair => json!([self.beside, self.load]),
-            What::Membership => json!(self.cases),
+            What::Membership if self.beside.is_empty() => json!(self.cases),
+            What::Membership => json!([self.cases, self.beside]),
         };
         Subject::generated(&name, &options.to_string(), &self.set)
     }
 
     fn beside_label(&self) -> Option<String> {
-        let keys = self
-            .beside
-            .iter()
-            .map(|(key, value)| format!("{key}={value}"));
-        keys.reduce(|all, key| format!("{all}, {key}"))
+        pairs_text(&self.beside)
     }
+
+    /// Returns the label and the overrides of what is measured: none, and then those of `--beside`.
+    fn variants(&self) -> Vec<Variant<'_>> {
+        let mut variants = vec![(None, &[][..])];
+        variants.extend(self.beside_label().map(|it| (Some(it), &self.beside[..])));
+        variants
+    }
+}
+
+type Variant<'a> = (Option<String>, &'a [(String, String)]);
+
+/// Returns what follows the name of a case that is measured with `--beside`.
+fn with(beside: Option<&str>) -> String {
+    beside.map_or(String::new(), |it| format!(" with {it}"))
 }
 
 /// The results for one cluster size, in simulated seconds.
@@ -201,8 +211,7 @@ fn times(
     toml: &str,
     measurements: &[Measurement],
 ) -> Result<Verdict, BadInput> {
-    let mut variants = vec![(None, &[][..])];
-    variants.extend(args.beside_label().map(|it| (Some(it), &args.beside[..])));
+    let variants = args.variants();
     // Validate all scenarios before running any.
     let mut scenarios = Vec::new();
     for &nodes in args.nodes_or(&[100, 1_000]) {
@@ -216,9 +225,7 @@ fn times(
     }
     let (mut rows, mut findings) = (Vec::new(), Findings::default());
     for (beside, scenario) in scenarios {
-        let with = beside
-            .as_ref()
-            .map_or(String::new(), |it| format!(" with {it}"));
+        let with = with(beside.as_deref());
         let case = format!("{} nodes{with}", scenario.cluster.nodes);
         let (seeds, limits) = (
             args.seeds.unwrap_or(20) as u64,
@@ -276,10 +283,7 @@ fn percentiles(rows: &[Row]) -> String {
         "", "nodes", "samples", "50 %", "90 %", "99 %", "99.9 %", "most",
     ];
     let cells = |row: &Row| {
-        let what = match &row.beside {
-            Some(set) => format!("{} with {set}", row.what),
-            None => row.what.to_owned(),
-        };
+        let what = row.what.to_owned() + &with(row.beside.as_deref());
         let what = match row.failed {
             0 => what,
             failed => format!("{what} ({failed} seeds FAILED)"),

@@ -211,6 +211,7 @@ fn given(
         scenario: Some(name.to_owned()),
         nodes: args.nodes,
         set: set.to_vec(),
+        faults: Vec::new(),
     };
     let scenarios = source.load()?;
     scenarios.of(args.seeds.start)?;

@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use serf_sim::Faults;
+use serf_sim::FaultCounts;
 use serf_sim::scenario::Report;
 
 /// For each kind of operation: the counters of those that were judged, and those that add up to all.
@@ -63,7 +63,7 @@ impl Coverage {
             let unused = tally.iter().filter(|(_, seeds)| **seeds == 0);
             unused.map(|(name, _)| name.clone()).collect()
         };
-        let all_faults = Faults::default();
+        let all_faults = FaultCounts::default();
         Some(Self {
             operations: operations.filter(|(_, it)| it.total > 0).collect(),
             features_never_exercised: never(checks.get(Report::FEATURES)?),

@@ -87,7 +87,14 @@ fn faults_before(at: f64, trial: &Trial, report: &Report) -> Vec<String> {
         let end = fault.end(report.nodes).filter(|end| *end > fault.at.0);
         let until = end.map_or(String::new(), |end| format!(" until {:.3} s", time(end)));
         let from = time(fault.at.0);
-        format!("at {from:.3} s{until}: {kind} = {}", inline(&keys[*kind]))
+        let mut text = format!("at {from:.3} s{until}: {kind} = {}", inline(&keys[*kind]));
+        if !keys["recur"].is_null() {
+            text += &format!(", recur = {}", inline(&keys["recur"]));
+        }
+        if let Some(targets) = trial.targets(fault) {
+            text += &format!(", that is {targets}");
+        }
+        text
     });
     described.collect()
 }

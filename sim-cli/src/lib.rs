@@ -15,6 +15,7 @@ mod output;
 
 mod arguments;
 mod bench;
+mod beside;
 mod compare;
 mod conclusion;
 mod coverage;
@@ -33,6 +34,7 @@ mod merge;
 mod page;
 mod pool;
 mod postmortem;
+mod ready;
 mod replay;
 mod resources;
 mod results;
@@ -44,6 +46,7 @@ mod stored;
 mod sweep;
 mod table;
 mod trace;
+mod tune;
 
 use std::process::ExitCode;
 
@@ -74,6 +77,7 @@ enum Command {
     Explore(explore::Args),
     Merge(merge::Args),
     Sweep(sweep::Args),
+    Tune(tune::Args),
     Shrink(shrink::Args),
     Replay(replay::Args),
     Postmortem(postmortem::Args),
@@ -125,6 +129,7 @@ pub fn report_page(
         report,
         chronicle: world.find_check().unwrap_or(&empty),
         repeat,
+        beside: None,
     };
     page.html()
 }
@@ -142,6 +147,7 @@ pub fn main() -> ExitCode {
         Command::Explore(args) => explore::explore(&args),
         Command::Merge(args) => merge::merge(&args),
         Command::Sweep(args) => sweep::sweep(&args),
+        Command::Tune(args) => tune::tune(&args),
         Command::Shrink(args) => shrink::shrink(&args),
         Command::Replay(args) => replay::replay(&args),
         Command::Postmortem(args) => postmortem::postmortem(&args),

@@ -10,7 +10,8 @@ use serf_sim::check::Check;
 use serf_sim::chronicle::Chronicle;
 use serf_sim::scenario::{Report, TAIL, Trial};
 
-use crate::arguments::{count, seed};
+use crate::arguments::{count, pair, pairs_text, seed};
+use crate::beside::Beside;
 use crate::distribution::percentile;
 use crate::failure::{Failed, repeat};
 use crate::output::print_json;
@@ -29,6 +30,9 @@ pub(crate) struct Args {
     /// Override the scenario's seed
     #[arg(long, value_parser = seed, allow_negative_numbers = true)]
     seed: Option<u64>,
+    /// Also run with this key set, such as `config.preset=hashicorp`, and show both results
+    #[arg(long, value_name = "KEY=VALUE", value_parser = pair, conflicts_with = "json")]
+    beside: Vec<(String, String)>,
     /// Has no effect: a simulation runs on one thread
     #[arg(long, hide = true, value_parser = count)]
     threads: Option<usize>,
@@ -52,8 +56,14 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     let scenarios = args.source.load()?;
     let scenario = scenarios.of(args.seed.unwrap_or(0))?;
     let seed = args.seed.unwrap_or(scenario.seed);
+    let mut other_source = args.source.clone();
+    other_source.set.extend(args.beside.iter().cloned());
+    let other = match pairs_text(&args.beside) {
+        Some(label) => Some((label, other_source.load()?.of(seed)?)),
+        None => None,
+    };
     let mut checks: Vec<Box<dyn Check>> = Vec::new();
-    let trace = args.trace.create(scenario.cluster.nodes)?;
+    let trace = args.trace.create(&scenario)?;
     if let Some(trace) = &trace {
         checks.push(Box::new(trace.tracer()));
     }
@@ -66,9 +76,22 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     let (report, world) = watched(&scenario, seed, checks);
     let took = start.elapsed().as_secs_f64();
     let resources = args.resources.then(Resources::used);
+    let mut other_failure = None;
+    let beside = other.map(|(label, scenario)| {
+        let (report, _) = watched(&scenario, seed, Vec::new());
+        other_failure = Failed::of(&scenario, &report, &other_source.arguments());
+        Beside { label, report }
+    });
     let page = args.report.as_deref();
     let written = page.map_or(Ok(()), |path| {
-        write_page(path, &args.source, &scenario, &report, &world)
+        write_page(
+            path,
+            &args.source,
+            &scenario,
+            &report,
+            &world,
+            beside.as_ref(),
+        )
     });
     drop(world);
     let written = written.and(trace.map_or(Ok(()), TraceFile::finish));
@@ -76,6 +99,9 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
         print_json(&stored::Run::of(&scenario, &report, resources));
     } else {
         summarize(&scenario, &report, took);
+        if let Some(beside) = &beside {
+            out!("\n{}", beside.table(&report));
+        }
         if let Some(used) = resources {
             let cpu = seconds(used.cpu_seconds);
             let memory = optional(used.peak_memory_bytes.map(|it| (it >> 20) as f64));
@@ -88,8 +114,13 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     if let Some(failed) = Failed::of(&scenario, &report, &args.source.arguments()) {
         errln!("FAILED {failed}");
     }
+    if let Some(failed) = &other_failure {
+        errln!("the run beside it FAILED {failed}");
+    }
     written?;
-    Ok(Verdict::of(report.failure.is_none()))
+    Ok(Verdict::of(
+        report.failure.is_none() && other_failure.is_none(),
+    ))
 }
 
 /// Runs a seed again, to write its HTML report.
@@ -100,7 +131,7 @@ pub(crate) fn write_report(
     seed: u64,
 ) -> Result<(), BadInput> {
     let (report, world) = watched(scenario, seed, vec![Box::new(Chronicle::default())]);
-    write_page(path, source, scenario, &report, &world)
+    write_page(path, source, scenario, &report, &world, None)
 }
 
 fn write_page(
@@ -109,6 +140,7 @@ fn write_page(
     scenario: &Trial,
     report: &Report,
     world: &World,
+    beside: Option<&Beside>,
 ) -> Result<(), BadInput> {
     // A world that could not be built has no checks.
     let empty = Chronicle::default();
@@ -118,6 +150,7 @@ fn write_page(
         report,
         chronicle: world.find_check().unwrap_or(&empty),
         repeat: &repeat(&source.arguments(), report.seed),
+        beside,
     };
     write(path, &page.html())
 }

@@ -4,15 +4,20 @@ use std::fs::{File, OpenOptions};
 use std::io::Read;
 use std::path::Path;
 use std::sync::Once;
+use std::time::Duration;
 
 use indicatif::HumanBytes;
-use serf_sim::scenario::{Cluster, Trial, builtins};
+use serf_sim::scenario::{Cluster, Span, Trial, builtins};
 
 use crate::arguments::pair;
+use crate::ready::ReadyFault;
 use crate::{BadInput, resources};
 
 /// The cluster size from which joining takes seconds of real time.
 const MANY: usize = 300;
+
+/// How long a run goes on after its ready faults.
+const AFTER_FAULTS: Duration = Duration::from_secs(90);
 
 /// A scenario and its overrides.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -25,6 +30,10 @@ pub(crate) struct Source {
     /// Override a scenario key, such as `config.probe_interval=2s` or `fault.0.for=10s`
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) set: Vec<(String, String)>,
+    /// Add a ready fault: `lost-zone:NODES`, `rolling-restart[:NODES]` or `scale-down[:NODES]`, with
+    /// nodes such as `zone=b`, `web-*` or `last 25%`
+    #[arg(long = "fault", value_name = "KIND:NODES", value_parser = ReadyFault::parse, requires = "scenario")]
+    pub(crate) faults: Vec<ReadyFault>,
 }
 
 /// The scenario for each seed.
@@ -48,12 +57,37 @@ impl Source {
         if let Some(nodes) = self.nodes {
             overrides.push(("cluster.nodes".to_owned(), nodes.to_string()));
         }
-        let scenario = parse(&text(name)?, &overrides)
+        let scenario = self
+            .parse_with_faults(&text(name)?, &overrides)
             .map_err(|BadInput(what)| BadInput(format!("{name}: {what}")))?;
         check_memory(&scenario)?;
         hint(&scenario.cluster);
         warn_of_overrun(&scenario);
         Ok(Scenarios::One(Box::new(scenario)))
+    }
+
+    /// Appends the ready faults to those of the file. Overrides of faults and of `lasts` can change them,
+    /// so they apply last.
+    fn parse_with_faults(&self, text: &str, all: &[(String, String)]) -> Result<Trial, BadInput> {
+        if self.faults.is_empty() {
+            return parse(text, all);
+        }
+        let is_late = |it: &(String, String)| it.0 == "lasts" || it.0.starts_with("fault.");
+        let (late, mut early): (Vec<_>, Vec<_>) = all.iter().cloned().partition(is_late);
+        let lasts = parse(text, &early)?.lasts.0;
+        for fault in &self.faults {
+            let trial = parse(text, &early)?;
+            early.extend(fault.overrides(&trial));
+            // The fault has to begin within the run.
+            let longer = lasts.max(trial.calm_from() + AFTER_FAULTS);
+            early.push(("lasts".to_owned(), Span(longer).to_string()));
+        }
+        let trial = parse(text, &[&early[..], &late].concat())?;
+        let ends = trial.faults.iter();
+        let ends = ends.map(|it| it.end(trial.cluster.nodes).unwrap_or(it.at.0));
+        let longer = lasts.max(ends.max().unwrap_or_default() + AFTER_FAULTS);
+        early.push(("lasts".to_owned(), Span(longer).to_string()));
+        parse(text, &[early, late].concat())
     }
 
     fn drawn(&self, overrides: Vec<(String, String)>) -> Result<Scenarios, BadInput> {
@@ -80,6 +114,9 @@ impl Source {
         }
         if let Some(nodes) = self.nodes {
             out.push_str(&format!(" --nodes {nodes}"));
+        }
+        for fault in &self.faults {
+            out.push_str(&format!(" --fault {}", quoted(&fault.to_string())));
         }
         for (key, value) in &self.set {
             out.push_str(&format!(" --set {}", quoted(&format!("{key}={value}"))));

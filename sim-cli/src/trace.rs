@@ -9,6 +9,7 @@ use std::time::Duration;
 use serf_core::{Event, Instant};
 use serf_sim::check::{Check, Observation, Tally, Wants, What};
 use serf_sim::chronicle::Tracer;
+use serf_sim::scenario::Trial;
 
 use crate::BadInput;
 use crate::arguments::time;
@@ -21,8 +22,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FILE")]
     trace: Option<String>,
     /// Trace only what happens at or is about these nodes, such as `17` or `node-3,node-17`
-    #[arg(long, value_name = "NODES", value_delimiter = ',', value_parser = node, requires = "trace")]
-    trace_node: Vec<usize>,
+    #[arg(long, value_name = "NODES", value_delimiter = ',', requires = "trace")]
+    trace_node: Vec<String>,
     /// Trace only from this time on, counted from the start of the run
     #[arg(long, value_name = "TIME", value_parser = time, requires = "trace")]
     trace_from: Option<Duration>,
@@ -31,22 +32,29 @@ pub(crate) struct Options {
     trace_until: Option<Duration>,
 }
 
-fn node(text: &str) -> Result<usize, String> {
-    let index = text.trim().trim_start_matches("node-").parse();
-    index.map_err(|_| "expected a node, such as 17 or node-17".to_owned())
+/// Returns the index of the node that has this name, or else this index.
+fn node(text: &str, names: &[String]) -> Result<usize, BadInput> {
+    let text = text.trim();
+    let named = names.iter().position(|name| name == text);
+    let index = || text.trim_start_matches("node-").parse().ok();
+    let count = names.len();
+    let found = named.or_else(index).filter(|node| *node < count);
+    found.ok_or_else(|| {
+        BadInput(format!(
+            "--trace-node is {text}, expected less than {count}, or a name such as {}",
+            names[0]
+        ))
+    })
 }
 
 impl Options {
-    /// Creates the file for a cluster of this size, if a trace is wanted.
-    pub(crate) fn create(&self, nodes: usize) -> Result<Option<TraceFile>, BadInput> {
-        if let Some(node) = self.trace_node.iter().find(|it| **it >= nodes) {
-            return Err(BadInput(format!(
-                "--trace-node is {node}, expected less than {nodes}"
-            )));
-        }
+    /// Creates the file for a run of this scenario, if a trace is wanted.
+    pub(crate) fn create(&self, trial: &Trial) -> Result<Option<TraceFile>, BadInput> {
+        let names = trial.names();
+        let nodes = self.trace_node.iter().map(|it| node(it, &names));
         let from = self.trace_from.unwrap_or_default();
         let filter = Filter {
-            nodes: self.trace_node.clone(),
+            nodes: nodes.collect::<Result<_, _>>()?,
             times: from..=self.trace_until.unwrap_or(Duration::MAX),
         };
         if filter.times.is_empty() {

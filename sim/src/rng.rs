@@ -47,6 +47,11 @@ pub(crate) fn below(rng: &mut ChaCha8Rng, bound: u64) -> u64 {
     scale(rng.next_u64(), bound)
 }
 
+/// Returns a number between zero and one, both excluded.
+pub(crate) fn unit(rng: &mut ChaCha8Rng) -> f64 {
+    ((rng.next_u64() >> 12) as f64 + 0.5) / (1u64 << 52) as f64
+}
+
 /// Maps a uniform `u64` to `0..bound`, with a bias below `bound / 2^64`.
 pub(crate) fn scale(word: u64, bound: u64) -> u64 {
     ((u128::from(word) * u128::from(bound)) >> 64) as u64

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serf_sim::scenario::{Report, quantile};
 
 use super::plot::{Plot, Point};
-use super::{Args, Findings, check_nodes};
+use super::{Args, Findings, check_nodes, with};
 use crate::gate::Gate;
 use crate::resources::Resources;
 use crate::source::{Source, write};
@@ -46,6 +46,9 @@ pub(super) const CASES: [Case; 8] = [
 #[derive(Serialize)]
 struct Row {
     case: &'static str,
+    /// The `--beside` overrides, if this row is the comparison.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    beside: Option<String>,
     nodes: usize,
     /// Simulated seconds from the end of the fault until all views agreed, unless one never did.
     agreed_after: Option<f64>,
@@ -59,9 +62,9 @@ struct Row {
 }
 
 pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
-    if args.jobs.is_some() || !args.beside.is_empty() {
+    if args.jobs.is_some() {
         return Err(BadInput(
-            "bench membership supports neither --jobs nor --beside".to_owned(),
+            "bench membership does not support --jobs".to_owned(),
         ));
     }
     let wanted =
@@ -69,31 +72,30 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
     let mut work = Vec::new();
     for &nodes in args.nodes_or(&[100, 300, 1_000]) {
         check_nodes(nodes)?;
-        for case in CASES.iter().filter(|it| wanted(it.0)) {
-            let own = ["cluster.joined=true", "lasts=60s"].iter().chain(case.2);
-            let own = own.filter_map(|it| crate::arguments::pair(it).ok());
-            let source = Source {
-                scenario: Some("calm".to_owned()),
-                nodes: Some(nodes),
-                set: own.chain(args.set.clone()).collect(),
-            };
-            source.load()?;
-            work.push((case, nodes, source));
+        for (beside, keys) in args.variants() {
+            for case in CASES.iter().filter(|it| wanted(it.0)) {
+                let own = ["cluster.joined=true", "lasts=60s"].iter().chain(case.2);
+                let own = own.filter_map(|it| crate::arguments::pair(it).ok());
+                let source = Source {
+                    scenario: Some("calm".to_owned()),
+                    nodes: Some(nodes),
+                    set: own.chain([&args.set, keys].concat()).collect(),
+                    faults: Vec::new(),
+                };
+                source.load()?;
+                work.push((case, beside.clone(), source));
+            }
         }
     }
     interrupt::watch();
     let mut rows: Vec<Row> = Vec::new();
     let mut findings = Findings::default();
-    let ended = work.iter().try_for_each(|(case, nodes, source)| {
-        errln!(
-            "{} of {}: {}, {nodes} nodes",
-            rows.len() + 1,
-            work.len(),
-            case.0
-        );
+    let ended = work.iter().try_for_each(|(case, beside, source)| {
+        let nodes = source.nodes.unwrap_or_default();
+        let name = format!("{}, {nodes} nodes{}", case.0, with(beside.as_deref()));
+        errln!("{} of {}: {name}", rows.len() + 1, work.len());
         let runs = (0..args.seeds.unwrap_or(1)).map(|seed| run(args, source, seed));
         let runs = runs.collect::<Result<Vec<_>, _>>()?;
-        let name = format!("{}, {nodes} nodes", case.0);
         for (report, _) in &runs {
             findings.check(&name, report);
             findings.measure(format!("agreed after: {name} [s]"), report.converged_after);
@@ -103,7 +105,10 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
         let idle = rows
             .iter()
             .rfind(|it| it.case == "idle" && case.0 != "idle");
-        rows.push(Row::new(case, *nodes, &runs, idle));
+        rows.push(Row {
+            beside: beside.clone(),
+            ..Row::new(case, nodes, &runs, idle)
+        });
         Ok(())
     });
     if ended.is_err() {
@@ -189,6 +194,7 @@ impl Row {
         let extra = (rate - idle.map_or(rate, |it| it.bytes_per_node_per_second)) * seconds;
         Self {
             case: case.0,
+            beside: None,
             nodes,
             agreed_after: median(|it| it.0.converged_after),
             bytes_per_node_per_second: rate,
@@ -211,8 +217,9 @@ impl Row {
             self.peak_memory_bytes.map(|it| (it / 1_048_576.0).round()),
         ];
         let name = format!(
-            "{}{}",
+            "{}{}{}",
             self.case,
+            with(self.beside.as_deref()),
             if self.failed > 0 { " (FAILED)" } else { "" }
         );
         [name].into_iter().chain(numbers.map(optional)).collect()
@@ -221,7 +228,7 @@ impl Row {
 
 fn plot(rows: &[Row]) -> String {
     let point = |row: &Row| Point {
-        series: row.case.to_owned(),
+        series: row.case.to_owned() + &with(row.beside.as_deref()),
         x: row.nodes as f64,
         values: vec![
             row.agreed_after.map(|it| it * 1e3),

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serf_sim::scenario::{Missed, quantile};
 
 use super::load::{measure, trial};
-use super::{Args, Findings};
+use super::{Args, Findings, with};
 use crate::gate::Gate;
 use crate::table::{optional, table};
 use crate::{BadInput, Verdict};
@@ -19,10 +19,8 @@ struct Row<'a> {
 }
 
 pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
-    if args.plot.is_some() || !args.beside.is_empty() {
-        return Err(BadInput(
-            "bench repair supports neither --plot nor --beside".to_owned(),
-        ));
+    if args.plot.is_some() {
+        return Err(BadInput("bench repair does not support --plot".to_owned()));
     }
     let tags = [(
         "work.0".to_owned(),
@@ -40,7 +38,10 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
                 &tags,
             ),
         ] {
-            cases.push((what, missed, trial(args, nodes, keys)?));
+            for (beside, more) in args.variants() {
+                let what = what.to_owned() + &with(beside.as_deref());
+                cases.push((what, missed, trial(args, nodes, &[keys, more].concat())?));
+            }
         }
     }
     let mut findings = Findings::default();

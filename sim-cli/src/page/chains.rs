@@ -85,7 +85,8 @@ fn chain(out: &mut String, page: &Page<'_>, alike: &[&Incident]) {
     let [it, others @ ..] = alike else {
         return;
     };
-    let name = |node: usize| format!("node-{node}");
+    let names = page.scenario.names();
+    let name = |node: usize| escaped(names.get(node).map_or("another node", String::as_str));
     let member = escaped(it.member.as_str());
     let _ = writeln!(
         out,

@@ -115,7 +115,7 @@ fn map(
          <svg class=\"heat\" viewBox=\"0 0 {WIDE} {height}\" role=\"img\" aria-label=\"{}\" \
          data-left=\"{LEFT}\" data-right=\"{}\" data-top=\"{TOP}\" data-bottom=\"{}\" \
          data-low=\"{low}\" data-high=\"{high}\" data-nodes=\"{}\" data-what=\"{}\" \
-         data-times=\"{}\" data-cells=\"{}\">\n",
+         data-names=\"{}\" data-times=\"{}\" data-cells=\"{}\">\n",
         escaped(title),
         escaped(note),
         legend(title),
@@ -124,6 +124,7 @@ fn map(
         y.to,
         page.report.nodes,
         escaped(what),
+        escaped(&serde_json::json!(own_names(page)).to_string()),
         samples
             .iter()
             .map(|it| label(page.time(it.at)))
@@ -158,6 +159,14 @@ fn map(
     out
 }
 
+/// Returns the names of the nodes, or none if they are just numbered.
+fn own_names(page: &Page<'_>) -> Vec<String> {
+    match page.scenario.has_names() {
+        true => page.scenario.names(),
+        false => Vec::new(),
+    }
+}
+
 /// Widens an interval around its centre to the minimum visible size.
 fn widened(from: f64, to: f64) -> (f64, f64) {
     let more = ((SMALLEST - (to - from)) / 2.0).max(0.0);
@@ -183,7 +192,12 @@ fn frame(out: &mut String, page: &Page<'_>, x: Scale, y: Scale) {
     *out += &time_axis(x, y.to + 17.0, time_label(page));
     let nodes = page.report.nodes;
     let nodes_scale = Scale::new((0.0, nodes as f64), (y.from, y.to));
-    let wanted = if nodes <= 20 { nodes } else { 5 };
+    let names = own_names(page);
+    let wanted = match nodes {
+        ..=20 => nodes,
+        _ if names.is_empty() => 5,
+        _ => 20,
+    };
     for value in nodes_scale.marks(wanted, &[1.0]) {
         let node = value as usize;
         if node >= nodes {
@@ -191,6 +205,9 @@ fn frame(out: &mut String, page: &Page<'_>, x: Scale, y: Scale) {
         }
         let at = nodes_scale.place(value + if nodes <= 128 { 0.5 } else { 0.0 });
         *out += &text("tick", x.from - 8.0, at + 4.0, "end", &node.to_string());
+        if let Some(name) = names.get(node) {
+            *out += &text("tick", x.to + 8.0, at + 4.0, "start", &shortened(name));
+        }
     }
     let _ = writeln!(
         out,
@@ -198,4 +215,16 @@ fn frame(out: &mut String, page: &Page<'_>, x: Scale, y: Scale) {
          text-anchor=\"middle\">node</text>",
         (y.from + y.to) / 2.0
     );
+}
+
+/// Cuts the middle out of a name that is too long for the margin.
+fn shortened(name: &str) -> String {
+    let letters = Vec::from_iter(name.chars());
+    match letters.len() {
+        ..=16 => name.to_owned(),
+        len => {
+            let (start, end) = (&letters[..7], &letters[len - 8..]);
+            String::from_iter(start.iter().chain(&['\u{2026}']).chain(end))
+        }
+    }
 }

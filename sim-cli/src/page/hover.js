@@ -48,6 +48,8 @@
   var shares = ["none", "up to 2 %", "2 to 10 %", "10 to 25 %", "25 to 50 %", "50 to 75 %", "more than 75 %"];
   document.querySelectorAll("svg.heat").forEach(function (svg) {
     var data = svg.dataset, rows = data.cells.split(" "), times = data.times.split(" ").map(Number);
+    var names = JSON.parse(data.names);
+    function name(node) { return names[node] || "node " + node; }
     var top = +data.top, bottom = +data.bottom, nodes = +data.nodes;
     var cross = svg.querySelector(".cross");
     cross.setAttribute("y1", top);
@@ -58,7 +60,7 @@
       while (column + 1 < times.length && times[column] < x) { column += 1; }
       var first = Math.floor(row * nodes / rows.length), last = Math.floor((row + 1) * nodes / rows.length) - 1;
       var level = rows[row].charCodeAt(column) - 97;
-      return (first === last ? "node " + first : "nodes " + first + " to " + last) + " at " + number(x) + " s\n" +
+      return (first === last ? name(first) : name(first) + " to " + name(last)) + " at " + number(x) + " s\n" +
         shares[level % 7] + " " + data.what + (level > 7 ? ", though it runs" : "");
     });
   });

@@ -8,16 +8,19 @@ mod postmortem;
 mod scale;
 mod svg;
 mod timeline;
+mod tune;
 
 use serf_sim::chronicle::Chronicle;
 use serf_sim::scenario::{Report, TAIL, Trial};
 
+use crate::beside::Beside;
 use crate::distribution::percentile;
 use crate::harm;
 use crate::table::{TOO_FEW, heading, number, rank, seconds};
 
 pub(crate) use panels::Variation;
 pub(crate) use postmortem::postmortem;
+pub(crate) use tune::tune;
 
 /// The inputs of a report.
 pub(crate) struct Page<'a> {
@@ -28,6 +31,7 @@ pub(crate) struct Page<'a> {
     pub(crate) chronicle: &'a Chronicle,
     /// The command that reproduces the run.
     pub(crate) repeat: &'a str,
+    pub(crate) beside: Option<&'a Beside>,
 }
 
 pub(crate) const STYLE: &str = include_str!("style.css");
@@ -40,6 +44,7 @@ impl Page<'_> {
             self.harms(),
             self.required(),
             self.numbers(),
+            self.beside(),
             self.times(),
             timeline::faults(self),
             panels::all(self),
@@ -153,6 +158,19 @@ impl Page<'_> {
         format!("<dl class=\"tiles\">\n{tiles}</dl>\n")
     }
 
+    /// Renders the statistics of both runs, if there is a second one.
+    fn beside(&self) -> String {
+        let Some(beside) = self.beside else {
+            return String::new();
+        };
+        format!(
+            "<figure class=\"wide\"><h2>Beside {}</h2>\n<p class=\"note\">The same scenario and \
+             seed, also simulated. The rest of this page shows only the first run.</p>\n{}</figure>\n",
+            escaped(&beside.label),
+            grid(["", "this run", &beside.label], beside.rows(self.report))
+        )
+    }
+
     /// Renders the latency percentiles.
     fn times(&self) -> String {
         let times = self.report.times().into_iter();
@@ -218,6 +236,21 @@ impl Page<'_> {
 /// Renders a table row. `value` is HTML.
 fn row(name: &str, value: &str) -> String {
     format!("<tr><td>{}</td><td>{value}</td></tr>\n", escaped(name))
+}
+
+/// Renders a table of plain text.
+fn grid<'a>(
+    heads: impl IntoIterator<Item = &'a str>,
+    rows: impl IntoIterator<Item = Vec<String>>,
+) -> String {
+    let cell = |tag: &str, text: &str| format!("<{tag}>{}</{tag}>", escaped(text));
+    let heads = String::from_iter(heads.into_iter().map(|it| cell("th", it)));
+    let rows = rows.into_iter().map(|row| {
+        let cells = String::from_iter(row.iter().map(|it| cell("td", it)));
+        format!("<tr>{cells}</tr>\n")
+    });
+    let rows = String::from_iter(rows);
+    format!("<div class=\"scrolls\"><table>\n<tr>{heads}</tr>\n{rows}</table></div>\n")
 }
 
 /// Wraps `body` in an HTML document.

@@ -13,17 +13,26 @@ const ROW: f64 = 22.0;
 pub(super) fn faults(page: &Page<'_>) -> String {
     let (low, high) = page.span();
     let mut rows: Vec<(f64, f64, String, &str)> = Vec::new();
+    let with_targets = |label: String, fault| match page.scenario.targets(fault) {
+        Some(targets) => format!("{label} \u{b7} {targets}"),
+        None => label,
+    };
     for fault in &page.scenario.faults {
         let from = fault.at.0.as_secs_f64();
         let to = fault.end(page.report.nodes);
         let to = to.map_or(high, |end| end.as_secs_f64());
-        rows.push((from, to, fault.label(), "fault"));
+        rows.push((from, to, with_targets(fault.label(), fault), "fault"));
     }
     for fault in &page.scenario.host_faults {
         let from = fault.schedule.at.0.as_secs_f64();
         let lasts = fault.schedule.lasts;
         let to = lasts.map_or(high, |lasts| from + lasts.0.as_secs_f64());
-        rows.push((from, to, fault.kind().replace('_', " "), "fault"));
+        rows.push((
+            from,
+            to,
+            with_targets(fault.label(), &fault.schedule),
+            "fault",
+        ));
     }
     let plain = page.scenario.work.iter().map(|work| (work, work.kind()));
     let workloads = page.scenario.workloads.iter();

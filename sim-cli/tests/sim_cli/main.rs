@@ -9,6 +9,7 @@ mod explore;
 mod gate;
 mod limits;
 mod live;
+mod own_cluster;
 mod postmortem;
 mod released;
 mod replay;

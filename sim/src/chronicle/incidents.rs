@@ -357,7 +357,7 @@ impl Incidents {
         if host.blocked {
             return Some("was blocked".to_owned());
         }
-        if let Some(nanos) = host.cpu {
+        if let Some(nanos) = host.cpu.filter(|_| host.slowed) {
             let each = std::time::Duration::from_nanos(nanos);
             return Some(format!("was slow, {each:?} for each input"));
         }

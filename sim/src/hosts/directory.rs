@@ -25,6 +25,8 @@ pub(crate) struct Directory {
     /// addresses follow from indices.
     reassigned: HashMap<SocketAddr, usize, FixedState>,
     owners: HashMap<Name, usize, FixedState>,
+    /// The names that replace the default ones, if there are any.
+    given: Vec<Name>,
     /// Whether any node has changed its name. Until then, names follow from indices.
     renamed: bool,
     /// Whether two nodes have ever had the same name.
@@ -42,6 +44,17 @@ impl Directory {
         let name = Name::new(&format!("node-{node}")).expect("short enough");
         self.owners.insert(name.clone(), node);
         Identity::new(name, initial_address(node))
+    }
+
+    /// Replaces the default names of hosts that have never run. The names must differ.
+    pub(crate) fn name_all(&mut self, hosts: &mut [Host], names: Vec<Name>) {
+        self.renamed = true;
+        self.owners.clear();
+        self.given.clone_from(&names);
+        for (node, name) in names.into_iter().enumerate() {
+            self.owners.insert(name.clone(), node);
+            hosts[node].identity.name = name;
+        }
     }
 
     /// Returns a node's address. For an index without a node, it is one that no host listens on.
@@ -121,14 +134,21 @@ impl Directory {
 
     /// Gives a node an unused name. Returns `false` if it has not run since its last renaming.
     pub(crate) fn rename(&mut self, hosts: &mut [Host], node: usize) -> bool {
-        let name = format!("node-{node}-b{}", hosts[node].starts);
-        let name = Name::new(&name).expect("short enough");
+        let extended = |base| Name::new(&format!("{base}-b{}", hosts[node].starts));
+        let name = extended(self.first_name(node)).or_else(|_| extended(format!("node-{node}")));
+        let name = name.expect("short enough");
         if hosts[node].identity.name == name {
             return false;
         }
         self.owners.insert(name.clone(), node);
         self.replace_name(hosts, node, name);
         true
+    }
+
+    /// Returns the name that a node started with.
+    pub(crate) fn first_name(&self, node: usize) -> String {
+        let given = self.given.get(node);
+        given.map_or_else(|| format!("node-{node}"), Name::to_string)
     }
 
     /// Gives `node` the name of `with`.

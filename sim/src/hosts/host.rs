@@ -17,7 +17,7 @@ use super::seeds::SeedList;
 use super::sockets::Held;
 use crate::engine::Engine;
 use crate::engine::event::Occurrence;
-use crate::network::stream::{ConnectionId, Side};
+use crate::network::stream::{ConnectionId, Segment, Side, Streams};
 
 /// The state of a node's process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +30,13 @@ pub enum State {
     Paused,
     /// Stopped after leaving the cluster.
     Left,
+}
+
+/// The nanoseconds that a healthy host needs for an input.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Processing {
+    pub(crate) per_input: u64,
+    pub(crate) per_kilobyte: u64,
 }
 
 /// A machine and its node. The fields that every event touches come first in memory.
@@ -49,8 +56,10 @@ pub(crate) struct Host {
     pub(crate) blocked: bool,
     /// Whether its application waits for the end of each drain.
     pub(crate) watched: bool,
+    /// Whether a fault has made its processor slow.
+    pub(crate) slowed: bool,
     inputs_since_tick: usize,
-    /// The nanoseconds that each input takes, if the processor is slow.
+    /// The nanoseconds that each input takes, unless inputs take no time.
     pub(crate) cpu: Option<u64>,
     /// The journal since the last start, if the node is recording.
     pub(crate) journal: Option<Vec<u8>>,
@@ -64,6 +73,7 @@ pub(crate) struct Host {
     /// The source address of its datagrams, if it is behind a NAT.
     pub(crate) translated: Option<SocketAddr>,
     pub(crate) params: Params,
+    processing: Processing,
     /// Identifies the cluster that the node is meant to be in.
     pub(crate) apart: u32,
     /// The keyring for the next start.
@@ -160,6 +170,8 @@ impl Host {
             usage: Usage::default(),
             clock: Clock::default(),
             cpu: None,
+            slowed: false,
+            processing: Processing::default(),
             working: false,
             tick_due: false,
             inputs_since_tick: 0,
@@ -190,8 +202,21 @@ impl Host {
             && !self.blocked
             && !self.leaving
             && !self.refused
-            && self.cpu.is_none()
+            && !self.slowed
             && self.clock.error() <= Self::TOLERATED_PPM
+    }
+
+    /// Sets the time that inputs take while the host is healthy.
+    pub(crate) fn set_processing(&mut self, processing: Processing) {
+        self.processing = processing;
+        self.slow_down(None);
+    }
+
+    /// Makes each input take this many nanoseconds, or with `None` the usual time.
+    pub(crate) fn slow_down(&mut self, per_input: Option<u64>) {
+        let takes_time = self.processing != Processing::default();
+        self.cpu = per_input.or(takes_time.then_some(self.processing.per_input));
+        self.slowed = per_input.is_some();
     }
 
     pub(crate) fn is_queue_full(&self) -> bool {
@@ -260,20 +285,26 @@ impl Host {
         }
     }
 
-    /// Adds an input to the backlog. `index` is the index of this host.
-    pub(super) fn defer(&mut self, input: Occurrence, index: usize, engine: &mut Engine) {
-        self.backlog.push_back(input);
-        self.start_work(index, engine);
-    }
-
-    /// Lets an idle slow processor start on the next input. `index` is the index of this host.
-    pub(crate) fn start_work(&mut self, index: usize, engine: &mut Engine) {
-        let ready = self.is_reading() && !self.working && !self.backlog.is_empty();
-        if let Some(cost) = self.cpu.filter(|_| ready) {
-            self.working = true;
-            let node = index as u32;
-            engine.push_after(cost, Occurrence::Work { node });
+    /// Lets an idle processor start on the next input of the backlog. `index` is the index of this host.
+    pub(crate) fn start_work(&mut self, index: usize, engine: &mut Engine, streams: &Streams) {
+        let (Some(per_input), Some(input)) = (self.cpu, self.backlog.front()) else {
+            return;
+        };
+        if !self.is_reading() || self.working {
+            return;
         }
+        let bytes = match input {
+            Occurrence::Datagram { payload, .. } => payload.len(),
+            Occurrence::Segment { connection, to } => match streams.head(*connection, *to) {
+                Some((_, Segment::Data(data))) => data.len(),
+                _ => 0,
+            },
+            _ => 0,
+        };
+        let reading = self.processing.per_kilobyte.saturating_mul(bytes as u64) / 1_000;
+        self.working = true;
+        let node = index as u32;
+        engine.push_after(per_input + reading, Occurrence::Work { node });
     }
 
     /// Takes the next input for a slow processor.

@@ -26,8 +26,8 @@ use serf_core::{Identity, Instant, Node, Params, ProfilePool, Request};
 
 pub(crate) use clusters::Clusters;
 pub(crate) use directory::Directory;
-pub(crate) use host::Host;
 pub use host::State;
+pub(crate) use host::{Host, Processing};
 pub(crate) use process::Memory;
 pub(crate) use seeds::SeedList;
 pub(crate) use sockets::Sockets;

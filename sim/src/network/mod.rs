@@ -3,6 +3,7 @@
 //! - `link`, `links`: the properties of a link, and which link connects two nodes
 //! - `cut`: partitions
 //! - `medium`: regions, uplinks, bursts of loss and replayed datagrams
+//! - `places`, `interfaces`: latencies from network coordinates; the bandwidth of every host
 //! - `transit`: what happens to one datagram or segment
 //! - `stream`: connections, and their segments in flight
 //! - `buffers`, `forge`: reusable payload buffers; forged datagrams
@@ -10,9 +11,11 @@
 mod buffers;
 mod cut;
 mod forge;
+mod interfaces;
 pub(crate) mod link;
 mod links;
 mod medium;
+pub(crate) mod places;
 pub(crate) mod stream;
 #[cfg(test)]
 mod tests;
@@ -26,12 +29,14 @@ use serf_core::{Instant, Params};
 use buffers::Buffers;
 pub use cut::{Cut, CutId, Traffic};
 pub use forge::Forgery;
+use interfaces::Interfaces;
 use link::Plain;
 pub use link::{Burst, Latency, Link, Ratio};
 use links::Links;
 pub use links::{Route, RouteId};
 use medium::{Bursts, Replays, Uplinks};
 pub use medium::{Regions, Uplink};
+use places::Places;
 use stream::Streams;
 
 use crate::faults::FaultCounts;
@@ -54,6 +59,8 @@ pub(crate) struct Network {
     cuts: Vec<(CutId, Cut)>,
     next_cut: u32,
     regions: Option<Regions>,
+    places: Option<Places>,
+    interfaces: Option<Interfaces>,
     uplinks: Uplinks,
     bursts: Bursts,
     replays: Replays,
@@ -89,6 +96,8 @@ impl Network {
             cuts: Vec::new(),
             next_cut: 0,
             regions: None,
+            places: None,
+            interfaces: None,
             uplinks: Uplinks::default(),
             bursts: Bursts::default(),
             replays: Replays::default(),
@@ -104,6 +113,28 @@ impl Network {
     pub(crate) fn set_regions(&mut self, regions: Option<Regions>) {
         self.regions = regions;
         self.changed();
+    }
+
+    pub(crate) fn set_places(&mut self, places: Places) {
+        self.places = Some(places);
+        self.changed();
+    }
+
+    /// Gives every host this outgoing bandwidth.
+    pub(crate) fn set_bandwidth(&mut self, bytes_per_second: u64) {
+        self.interfaces = Some(Interfaces::new(bytes_per_second));
+        self.changed();
+    }
+
+    /// Returns the most nanoseconds that regions and places add to the latency of a link.
+    fn farthest(&self) -> u64 {
+        let regions = self.regions.as_ref().map_or(0, Regions::farthest);
+        regions + self.places.as_ref().map_or(0, Places::farthest)
+    }
+
+    /// Returns the nanoseconds that the places of two nodes add to the latency of their link.
+    fn between_places(&self, from: usize, to: usize) -> u64 {
+        self.places.as_ref().map_or(0, |it| it.one_way(from, to))
     }
 
     pub(crate) fn has_regions(&self) -> bool {
@@ -148,7 +179,7 @@ impl Network {
     }
 
     fn is_within(&self, params: &Params, round_trip: Duration) -> bool {
-        let far = self.regions.as_ref().map_or(0, Regions::farthest);
+        let far = self.farthest();
         let within = |link: &Link| link.is_within(far, params, round_trip);
         self.cuts.is_empty() && self.uplinks.is_empty() && self.links.iter().all(within)
     }
@@ -157,6 +188,7 @@ impl Network {
     pub(crate) fn usual_round_trip(&self, one: usize, other: usize) -> Duration {
         let one_way = |from, to| {
             let far = self.regions.as_ref().map_or(0, |it| it.shortest(from, to));
+            let far = far + self.between_places(from, to);
             self.links.of(from, to).latency.usual() + Duration::from_nanos(far)
         };
         one_way(one, other) + one_way(other, one)
@@ -171,7 +203,7 @@ impl Network {
     /// Returns the longest usual one-way latency.
     pub(crate) fn longest_latency(&self) -> Duration {
         let longest = self.links.iter().map(|it| it.latency.typical_max()).max();
-        let far = self.regions.as_ref().map_or(0, Regions::farthest);
+        let far = self.farthest();
         Duration::from_nanos(longest.unwrap_or(0) + far)
     }
 
@@ -180,6 +212,7 @@ impl Network {
         let mut copy = Self::new(self.seed, Link::lan());
         copy.links = self.links.clone();
         copy.cuts.clone_from(&self.cuts);
+        copy.places.clone_from(&self.places);
         copy.set_regions(self.regions.clone());
         copy
     }
@@ -187,7 +220,7 @@ impl Network {
     /// Returns `true` if datagrams pass promptly and without loss, apart from the sender's uplink.
     pub(crate) fn is_reliable(&self, from: usize, to: usize, params: &Params) -> bool {
         let link = self.links.of(from, to);
-        let far = self.regions.as_ref().map_or(0, Regions::farthest);
+        let far = self.farthest();
         self.passes(from, to, Traffic::Datagrams)
             && link.is_fair(far, params)
             && link.plain().is_some()
@@ -246,6 +279,8 @@ impl Network {
         let same_for_all = self.links.are_alike()
             && self.cuts.is_empty()
             && self.regions.is_none()
+            && self.places.is_none()
+            && self.interfaces.is_none()
             && self.uplinks.is_empty();
         self.plain = self.links.default.plain().filter(|_| same_for_all);
         let latencies = self.links.iter().map(|link| link.latency.least());

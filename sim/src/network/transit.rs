@@ -36,6 +36,7 @@ impl Network {
             self.faults.uplink_overflows += 1;
             return [None, None];
         };
+        let sending = self.sending(from, payload.len(), now);
         if !self.passes(from, to, Traffic::Datagrams) {
             self.faults.cut_datagrams += 1;
             return [None, None];
@@ -51,17 +52,24 @@ impl Network {
         }
         let mut times = link.datagram(payload.len(), draws, &mut self.faults);
         link.damage(payload, draws, &mut self.faults);
-        if wait > 0 || self.regions.is_some() {
-            self.faults.uplink_waits += u64::from(wait > 0);
-            let far = self
-                .regions
-                .as_ref()
-                .map_or(0, |it| it.distance(from, to, draws));
-            for time in times.iter_mut().flatten() {
-                *time = time.saturating_add(wait).saturating_add(far);
-            }
+        self.faults.uplink_waits += u64::from(wait > 0);
+        let far = self.distance(from, to, draws);
+        for time in times.iter_mut().flatten() {
+            *time = time.saturating_add(wait.max(sending)).saturating_add(far);
         }
         times
+    }
+
+    /// Queues a packet at its host's interface, and returns the delay until it has been sent.
+    fn sending(&mut self, from: usize, len: usize, now: u64) -> u64 {
+        let interfaces = self.interfaces.as_mut();
+        interfaces.map_or(0, |it| it.send(from, len, now))
+    }
+
+    /// Samples the delay that regions and places add to that of a link.
+    fn distance(&self, from: usize, to: usize, draws: &mut Draws) -> u64 {
+        let regions = self.regions.as_ref();
+        regions.map_or(0, |it| it.distance(from, to, draws)) + self.between_places(from, to)
     }
 
     /// Returns an old datagram that is replayed along with this one, and its delay.
@@ -101,17 +109,16 @@ impl Network {
         now: u64,
         nth: u32,
     ) -> (u64, bool) {
+        let sending = self.sending(from, len, now);
         let link = self.links.of(from, to);
         let draws = &mut Draws::new(self.seed, from as u32, to as u32, now, nth);
         let time = link.segment(draws, &mut self.faults);
         let wait = self.uplinks.segment(from, len, now);
-        let far = self
-            .regions
-            .as_ref()
-            .map_or(0, |it| it.distance(from, to, draws));
+        let far = self.distance(from, to, draws);
         self.faults.uplink_waits += u64::from(wait > 0);
         let severed = len > 0 && link.sever.hits(draws);
         self.faults.severed_streams += u64::from(severed);
-        (time.saturating_add(wait).saturating_add(far), severed)
+        let time = time.saturating_add(wait.max(sending));
+        (time.saturating_add(far), severed)
     }
 }

@@ -37,7 +37,7 @@ impl Rule {
 
     /// Configures a world whose nodes have not started.
     pub(super) fn apply(&self, world: &mut World, seed: u64) {
-        let (count, rng) = (world.len(), &mut super::run::draws(seed, self));
+        let (count, rng) = (world.len(), &mut super::plan::draws(seed, self));
         for node in self.nodes.pick(count, rng) {
             world.set_admission_rule(node);
         }

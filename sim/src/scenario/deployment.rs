@@ -31,7 +31,7 @@ impl Deployment {
 
     /// Configures a world whose nodes have not started.
     pub(super) fn apply(&self, world: &mut World, seed: u64) {
-        let (count, rng) = (world.len(), &mut super::run::draws(seed, self));
+        let (count, rng) = (world.len(), &mut super::plan::draws(seed, self));
         for node in self.snapshots.iter().flat_map(|it| it.pick(count, rng)) {
             world.keep_snapshot(node);
         }
@@ -40,7 +40,7 @@ impl Deployment {
     /// Gives every node its seeds, through which the running ones join. A cluster that is set apart
     /// and has none of them uses its first node.
     pub(super) fn set_seeds(&self, world: &mut World, seeds: &Nodes) {
-        let all = seeds.pick(world.len(), &mut super::run::draws(world.seed(), self));
+        let all = seeds.pick(world.len(), &mut super::plan::draws(world.seed(), self));
         for node in 0..world.len() {
             let mut own = all.clone();
             own.retain(|&seed| world.is_together(node, seed));

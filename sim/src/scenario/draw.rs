@@ -12,8 +12,9 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 
 use super::fault::Fault;
-use super::network::{BurstLoss, Distances, Network, Times};
+use super::network::{BurstLoss, Distances, Network};
 use super::settings::{Profile, Settings};
+use super::times::Times;
 use super::{Cluster, Expect, Group, Nodes, Part, Scenario, Share, Span, Speaks, Standard};
 use super::{Work, Workload, effect};
 use crate::check::settling_time;

@@ -1,17 +1,24 @@
-//! `[[fault]]` entries that [`Fault`] has no field for: wrong wall clocks, full queues and full disks.
+//! `[[fault]]` entries that [`Fault`] has no field for: wrong wall clocks, full queues, full disks, and
+//! any fault that recurs.
+
+use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use super::plan::Plan;
+use super::recurrence::Recurrence;
 use super::{Affected, Fault, Invalid, Network, Nodes, Span};
 use crate::{Op, World};
 
-/// A `[[fault]]` entry with `wall_clock`, `full_queue` or `full_disk`. None affects membership.
+/// The time that a recurring fault without `for` leaves at the end of a run.
+const CALM_END: Duration = Duration::from_secs(30);
+
+/// A `[[fault]]` entry with `wall_clock`, `full_queue`, `full_disk` or `recur`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct HostFault {
-    /// The start and duration. None of its own kinds is set.
+    /// The start and duration. Its own kinds are set only in a fault that recurs.
     #[serde(flatten)]
     pub schedule: Fault,
     #[serde(flatten)]
@@ -23,10 +30,12 @@ pub(super) struct HostFaultKind {
     pub(super) wall_clock: Option<WallClock>,
     pub(super) full_queue: Option<Affected>,
     pub(super) full_disk: Option<Affected>,
+    pub(super) recur: Option<Recurrence>,
 }
 
 impl HostFaultKind {
-    pub(super) const KEYS: &[&str] = &["wall_clock", "full_queue", "full_disk"];
+    pub(super) const KINDS: &[&str] = &["wall_clock", "full_queue", "full_disk"];
+    pub(super) const KEYS: &[&str] = &["wall_clock", "full_queue", "full_disk", "recur"];
 }
 
 /// Sets wall clocks forward or back.
@@ -42,7 +51,25 @@ impl HostFault {
     /// Returns the kind, as a scenario file names it.
     #[must_use]
     pub fn kind(&self) -> &'static str {
-        self.kinds().next().map_or("full_queue", |it| it.0)
+        self.kinds().next().map_or(self.schedule.kind(), |it| it.0)
+    }
+
+    /// Returns a readable label.
+    #[must_use]
+    pub fn label(&self) -> String {
+        let kind = self.kind().replace('_', " ");
+        match &self.kind.recur {
+            Some(recur) => format!("{kind}, at each node about every {}", recur.every),
+            None => kind,
+        }
+    }
+
+    /// Gives a recurring fault without `for` an end, so that the cluster can settle within `lasts`.
+    pub(super) fn end_within(&mut self, lasts: Duration) {
+        let left = lasts.saturating_sub(self.schedule.at.0);
+        if self.kind.recur.is_some() && self.schedule.lasts.is_none() && !left.is_zero() {
+            self.schedule.lasts = Some(Span(left - CALM_END.min(left / 2)));
+        }
     }
 
     /// Returns the keys that are set, with their nodes.
@@ -52,7 +79,7 @@ impl HostFault {
             self.kind.full_queue.as_ref().map(|it| &it.nodes),
             self.kind.full_disk.as_ref().map(|it| &it.nodes),
         ];
-        let named = HostFaultKind::KEYS.iter().zip(all);
+        let named = HostFaultKind::KINDS.iter().zip(all);
         named.filter_map(|(key, nodes)| Some((*key, nodes?)))
     }
 
@@ -71,10 +98,13 @@ impl HostFault {
 
     /// Validates the keys that [`plain`](Self::plain) leaves out.
     pub(super) fn validate(&self, key: &str, count: usize) -> Result<(), Invalid> {
+        let kind = self.kind();
+        if let Some(recur) = self.kind.recur.as_ref().filter(|_| !kind.is_empty()) {
+            recur.validate(&format!("{key}.recur"), kind)?;
+        }
         let Some(nodes) = self.nodes() else {
             return Ok(());
         };
-        let kind = self.kind();
         if self.kinds().count() > 1 || !self.schedule.kind().is_empty() {
             return Err(Invalid(format!(
                 "{key}: `{kind}` needs a [[fault]] entry of its own"
@@ -91,20 +121,43 @@ impl HostFault {
         }
     }
 
+    /// Returns the nodes that it strikes. Those of a partition are its `side`.
+    pub(super) fn targets(&self) -> Nodes {
+        let first = self.plain().nodes_mut().first().map(|it| (**it).clone());
+        first.unwrap_or(Nodes::All)
+    }
+
     pub(super) fn plan(&self, world: &mut World, base: &Network, rng: &mut ChaCha8Rng) {
         let plan = &mut Plan::of(&self.schedule, world, base, rng);
-        for node in self.nodes().map(|it| plan.pick(it)).unwrap_or_default() {
-            if let Some(WallClock { ahead, behind, .. }) = self.kind.wall_clock {
-                let millis = |span: Option<Span>| span.unwrap_or_default().0.as_millis() as i64;
-                let offset = |millis| Op::SetWallClockOffset { node, millis };
-                plan.during(offset(millis(ahead) - millis(behind)), offset(0));
-            } else if self.kind.full_disk.is_some() {
-                let full = |full| Op::SetDiskFull { node, full };
-                plan.during(full(true), full(false));
-            } else {
-                let full = |full| Op::SetQueueFull { node, full };
-                plan.during(full(true), full(false));
+        for node in plan.pick(&self.targets()) {
+            let mut own = self.schedule.clone();
+            if let Some(nodes) = own.nodes_mut().into_iter().next() {
+                *nodes = Nodes::these(&[node]);
             }
+            let strike = |plan: &mut Plan<'_>| {
+                own.plan(plan);
+                self.kind.plan(plan, node);
+            };
+            match &self.kind.recur {
+                Some(recur) => recur.repeat(plan, strike),
+                None => strike(plan),
+            }
+        }
+    }
+}
+
+impl HostFaultKind {
+    fn plan(&self, plan: &mut Plan<'_>, node: usize) {
+        if let Some(WallClock { ahead, behind, .. }) = self.wall_clock {
+            let millis = |span: Option<Span>| span.unwrap_or_default().0.as_millis() as i64;
+            let offset = |millis| Op::SetWallClockOffset { node, millis };
+            plan.during(offset(millis(ahead) - millis(behind)), offset(0));
+        } else if self.full_disk.is_some() {
+            let full = |full| Op::SetDiskFull { node, full };
+            plan.during(full(true), full(false));
+        } else if self.full_queue.is_some() {
+            let full = |full| Op::SetQueueFull { node, full };
+            plan.during(full(true), full(false));
         }
     }
 }

@@ -32,9 +32,10 @@ impl Trial {
         let connects = |one, other| one != other && network.connects(one, other);
         groups.retain(|it| firsts.iter().any(|&other| connects(other, it[0])));
         let summary = |nodes: &Vec<usize>| {
-            let named: Vec<String> = nodes.iter().take(5).map(usize::to_string).collect();
+            let first = nodes.iter().take(5);
+            let named = Vec::from_iter(first.map(|&node| world.name(node).as_str()));
             let more = if nodes.len() > 5 { ", ..." } else { "" };
-            format!("{} of node {}{more}", nodes.len(), named.join(", "))
+            format!("{} of {}{more}", nodes.len(), named.join(", "))
         };
         let count = groups.len();
         let listed = Vec::from_iter(groups.iter().take(5).map(summary)).join("; ");

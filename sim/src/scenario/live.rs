@@ -5,7 +5,8 @@ use std::time::Duration;
 use serde::Serialize;
 use serf_core::Params;
 
-use super::run::{draws, joining_time};
+use super::plan::draws;
+use super::run::joining_time;
 use super::{
     Crash, Event, Fault, Join, Network, Nodes, Partition, Scenario, Share, Span, Standard, Times,
     Traffic, Trial, Work,

@@ -33,8 +33,12 @@ const TERMS: [(&str, &str); 16] = [
 
 /// The keys that are read before the rest of their table, so that the parser does not list them. Each
 /// table is identified by a key that the parser does list.
-const UNLISTED: [(&str, &[&str]); 6] = [
-    ("cluster", &["admission", "deployment", "variant"]),
+const UNLISTED: [(&str, &[&str]); 7] = [
+    (
+        "cluster",
+        &["admission", "deployment", "variant", "member", "hosts"],
+    ),
+    ("distances", &["names"]),
     ("late", &["region_tags"]),
     ("probe_interval", MoreSettings::KEYS),
     ("power_off", HostFaultKind::KEYS),
@@ -75,7 +79,7 @@ fn completed(message: &str) -> String {
 /// Completes the list of kinds in the refusal of an entry that has none, or two.
 pub(super) fn with_all_kinds(Invalid(message): Invalid) -> Invalid {
     let more = match message.split_once("expected one of ") {
-        Some((_, kinds)) if kinds.contains("power_off") => HostFaultKind::KEYS,
+        Some((_, kinds)) if kinds.contains("power_off") => HostFaultKind::KINDS,
         Some((_, kinds)) if kinds.contains("churn") => &["state", "message"],
         _ => return Invalid(message),
     };
@@ -96,16 +100,19 @@ impl Form {
     fn at(path: &[String]) -> Option<Self> {
         let path = Vec::from_iter(path.iter().map(String::as_str));
         match path[..] {
-            ["fault" | "work" | "group" | "variant"] => Some(Self::Entries),
+            ["fault" | "work" | "group" | "variant" | "member"] => Some(Self::Entries),
             ["cluster" | "config" | "network" | "expect" | "deployment" | "admission"]
-            | ["fault" | "work" | "group" | "variant", _]
+            | ["hosts"]
+            | ["fault" | "work" | "group" | "variant" | "member", _]
+            | ["member", _, "coordinate"]
             | ["variant", _, "config"]
             | ["network", "burst" | "regions"]
             | ["fault", _, "network" | "link", "burst" | "regions" | "flap"]
             | ["work", _, "event" | "tags" | "query" | "join" | "leave"]
             | ["work", _, "churn" | "state" | "message"] => Some(Self::Table),
             ["fault", _, kind] if kind != "at" && kind != "for" => Some(Self::Table),
-            ["config", "profile" | "wires"]
+            ["config", "profile" | "wires" | "preset"]
+            | ["variant" | "member", _, "preset"]
             | ["group", _, "wires"]
             | ["variant", _, "config", "profile"]
             | ["fault", _, _, "back" | "traffic"]

@@ -41,6 +41,7 @@ mod expect;
 mod fault;
 mod fresh_work;
 mod group;
+mod hardware;
 mod heal;
 mod host_fault;
 mod judge;
@@ -49,21 +50,30 @@ mod live;
 mod load;
 mod marked;
 mod mistakes;
+mod naming;
 mod network;
 mod nodes;
 mod overrides;
 mod payload;
 mod plan;
+mod preset;
 mod query;
 mod reach;
 mod recorder;
+mod recurrence;
 mod report;
 mod required;
+mod roster;
 mod run;
+mod selector;
 mod settings;
+mod setup;
 mod shrink;
 mod size;
+mod times;
 mod trial;
+#[doc(hidden)]
+pub mod tune;
 mod value;
 mod variant;
 mod work;
@@ -86,7 +96,7 @@ pub use group::{Group, Speaks};
 pub use host_fault::HostFault;
 pub use live::{Frame, Live};
 pub use load::{Load, LoadResult, Missed};
-pub use network::{BurstLoss, Distances, Network, Times};
+pub use network::{BurstLoss, Distances, Network};
 pub use nodes::{End, Node, Nodes, Part};
 pub use query::Query;
 pub use recorder::Recorder;
@@ -95,6 +105,7 @@ pub use required::Required;
 pub use run::Progress;
 pub use settings::{Profile, Settings};
 pub use shrink::{Shrunk, shrink};
+pub use times::Times;
 pub use trial::Trial;
 pub use value::{Share, Span};
 pub use work::{Churn, Event, Work};
@@ -180,6 +191,9 @@ impl Scenario {
             || !trial.host_faults.is_empty()
             || trial.admission.is_some()
             || !is_default(&trial.settings)
+            || !is_default(&trial.hardware)
+            || !trial.variants.is_empty()
+            || trial.has_names()
         {
             let problem = "some keys of this file do not fit in a `Scenario`";
             return Err(Invalid(format!("{problem}: use `Trial::parse`")));

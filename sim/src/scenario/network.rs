@@ -1,67 +1,10 @@
 //! The network of a scenario.
 
-use std::fmt;
+use serde::{Deserialize, Serialize};
 
-use serde::de::value::{MapAccessDeserializer, StrDeserializer};
-use serde::de::{Error, IntoDeserializer, MapAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize};
-
-use super::{Invalid, Part, Share, Span};
+use super::{Invalid, Part, Share, Span, Times};
 use crate::network::Regions;
 use crate::network::{Burst, Latency, Link};
-
-/// A latency distribution: constant (`"1ms"`), uniform (`{ from = "1ms", to = "5ms" }`) or
-/// log-normal (`{ median = "5ms", sigma = 0.5 }`).
-#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-#[serde(untagged)]
-#[allow(missing_docs, reason = "the type's documentation covers its variants")]
-pub enum Times {
-    Constant(Span),
-    Uniform { from: Span, to: Span },
-    LogNormal { median: Span, sigma: f64 },
-}
-
-impl<'de> Deserialize<'de> for Times {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        const ACCEPTED: &str = "a time such as \"1ms\", { from = \"1ms\", to = \"5ms\" }, or \
-                                { median = \"5ms\", sigma = 0.5 }";
-
-        #[derive(Deserialize)]
-        #[serde(deny_unknown_fields)]
-        struct Fields {
-            from: Option<Span>,
-            to: Option<Span>,
-            median: Option<Span>,
-            sigma: Option<f64>,
-        }
-
-        struct Read;
-        impl<'de> Visitor<'de> for Read {
-            type Value = Times;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(ACCEPTED)
-            }
-
-            fn visit_str<E: Error>(self, text: &str) -> Result<Times, E> {
-                let text: StrDeserializer<'_, E> = text.into_deserializer();
-                Span::deserialize(text).map(Times::Constant)
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Times, A::Error> {
-                let it = Fields::deserialize(MapAccessDeserializer::new(map))?;
-                match (it.from, it.to, it.median, it.sigma) {
-                    (Some(from), Some(to), None, None) => Ok(Times::Uniform { from, to }),
-                    (None, None, Some(median), Some(sigma)) => {
-                        Ok(Times::LogNormal { median, sigma })
-                    }
-                    _ => Err(Error::custom(format_args!("expected {ACCEPTED}"))),
-                }
-            }
-        }
-        deserializer.deserialize_any(Read)
-    }
-}
 
 /// Burst loss; see [`Burst`].
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -197,19 +140,8 @@ impl Network {
         if self.stream_chunk == Some(0) {
             return wrong("stream_chunk", "0".to_owned(), "1 or more");
         }
-        match self.latency {
-            Some(Times::Uniform { from, to }) if from > to => {
-                let (key, value) = (format!("{key}.latency"), format!("from {from} to {to}"));
-                return Err(Invalid::new(&key, value, "the shorter time first"));
-            }
-            Some(Times::LogNormal { sigma, .. }) if !(0.0..=3.0).contains(&sigma) => {
-                return Err(Invalid::new(
-                    &format!("{key}.latency.sigma"),
-                    sigma,
-                    "0 to 3",
-                ));
-            }
-            _ => {}
+        if let Some(latency) = self.latency {
+            latency.validate(&format!("{key}.latency"))?;
         }
         if let Some(places) = &self.regions {
             let count = places.distances.len();

@@ -1,6 +1,6 @@
 //! Node selections, which adapt to the cluster size.
 
-mod text;
+pub(super) mod text;
 
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};

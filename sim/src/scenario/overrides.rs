@@ -8,11 +8,13 @@ use toml::de::{DeArray, DeTable, DeValue, Error, ValueDeserializer};
 
 use super::admission::Rule;
 use super::deployment::Deployment;
+use super::hardware::Hardware;
 use super::host_fault::{HostFault, HostFaultKind};
 use super::mistakes::{check_forms, in_words};
+use super::roster::Roster;
 use super::settings::MoreSettings;
 use super::workload::Options;
-use super::{Invalid, Scenario, Trial, Workload};
+use super::{Invalid, Scenario, Trial, Workload, selector};
 
 /// A key of the `expect` table that [`Expect`](super::Expect) has no field for.
 const TAKEN_FOR_FAILED: &str = "taken_for_failed";
@@ -31,7 +33,14 @@ pub(super) fn parse(text: &str, overrides: &[(&str, &str)]) -> Result<Trial, Inv
     for (key, value) in overrides {
         set(root.get_mut(), key, value)?;
     }
+    let resolved = selector::resolve(root.get_ref());
+    // The new binding can borrow from `resolved`.
+    let mut root = root;
+    for (key, value) in resolved.iter().flatten() {
+        set(root.get_mut(), key, value)?;
+    }
     check_forms(&root, read)?;
+    resolved.as_ref().map_err(Invalid::clone)?;
     read(root).map_err(|mut error| {
         // Show the source location only for errors that also occur without the overrides.
         match overrides.is_empty() {
@@ -62,7 +71,19 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
     let (mut settings, mut options) = (MoreSettings::default(), Vec::new());
     let (mut admission, mut kinds) = (None, Vec::new());
     let mut variants = Vec::new();
+    let mut roster = Roster::default();
+    let mut hardware = Hardware::default();
+    let mut region_names = Vec::new();
     if let DeValue::Table(table) = root.get_mut() {
+        if let Some(value) = table.remove("member") {
+            roster = Roster::deserialize(ValueDeserializer::from(value))?;
+        }
+        if let Some(value) = table.remove("hosts") {
+            hardware = Hardware::deserialize(ValueDeserializer::from(value))?;
+        }
+        if let Some(DeValue::Table(network)) = table.get_mut("network").map(Spanned::get_mut) {
+            region_names = take(network, "regions", "names")?.unwrap_or_default();
+        }
         if let Some(value) = table.remove("variant") {
             variants = Vec::deserialize(ValueDeserializer::from(value))?;
         }
@@ -110,6 +131,9 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
             .collect(),
         settings,
         variants,
+        roster,
+        hardware,
+        region_names,
     })
 }
 

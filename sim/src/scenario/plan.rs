@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
+use serde::Serialize;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Fault, Network, Node, Nodes};
 use crate::Op;
 use crate::engine::lasting::LastingId;
+use crate::rng::{Domain, generator};
 use crate::world::World;
 
 /// The context for scheduling one fault. Times are relative to the world's current time.
@@ -108,4 +111,10 @@ pub(super) fn start_and_join(
     };
     world.schedule(at, Op::Start(node));
     world.schedule(at, Op::join(node, vec![through], replay));
+}
+
+/// Returns a generator that depends only on the seed and on one part of a scenario.
+pub(super) fn draws(seed: u64, part: &impl Serialize) -> ChaCha8Rng {
+    let text = toml::to_string(part).expect("every part is representable in TOML");
+    generator(seed, Domain::Scenario, xxh3_64(text.as_bytes()))
 }

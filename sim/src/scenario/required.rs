@@ -5,7 +5,7 @@ use std::fmt::Display;
 use super::judge::ONE_CLUSTER;
 use super::report::quantile;
 use super::run::{INTERVENTIONS, WRONG_AGAIN, WRONG_VIEWS};
-use super::{Report, Standard, Trial};
+use super::{Fault, Report, Standard, Trial};
 use crate::check::Freshness;
 
 /// A requirement of a run and its result.
@@ -37,13 +37,15 @@ impl Trial {
     pub fn missed(&self, report: &Report) -> Vec<String> {
         let happened = |name: &&str| report.faults.contains_key(*name);
         let faults = self.scenario.faults.iter().enumerate();
-        let missed = faults.filter(|(_, fault)| {
+        let is_missed = |fault: &Fault| {
             let counted = fault.counted();
             !counted.is_empty() && !counted.iter().any(happened)
-        });
-        missed
-            .map(|(nth, fault)| format!("fault.{nth}, {}", fault.label()))
-            .collect()
+        };
+        let single = faults.filter(|(_, fault)| is_missed(fault));
+        let single = single.map(|(nth, fault)| format!("fault.{nth}, {}", fault.label()));
+        let recurring = self.recurring().filter(|fault| is_missed(fault));
+        let recurring = recurring.map(|fault| format!("the recurring {}", fault.label()));
+        single.chain(recurring).collect()
     }
 
     /// Returns each requirement of a successful run, with its result.

@@ -2,21 +2,15 @@
 
 use std::time::Duration;
 
-use rand_chacha::ChaCha8Rng;
-use serde::Serialize;
 use serf_core::Instant;
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::heal::heal;
-use super::plan::Plan;
 use super::reach::Reach;
 use super::report::Report;
-use super::{Recorder, Scenario, Trial, fresh_work, keys};
+use super::{Recorder, Scenario, Trial, fresh_work};
 use crate::Failure;
-use crate::Op;
 use crate::check::{Check, Queries, settling_time};
 use crate::hosts::Usage;
-use crate::rng::{Domain, generator};
 use crate::world::hosting::Application;
 use crate::world::{Truth, World};
 
@@ -118,108 +112,10 @@ impl Trial {
             ended = self.judge(&world, &report);
         }
         report.failure = ended.err().map(Into::into);
+        if let Some(wrong) = &mut report.failure {
+            wrong.found = self.with_names(&wrong.found);
+        }
         (report, world)
-    }
-
-    /// Creates the scenario's world, at time zero.
-    pub(super) fn world(&self, seed: u64, checks: Vec<Box<dyn Check>>) -> Result<World, Failure> {
-        self.world_with(seed, checks, None)
-    }
-
-    fn world_with(
-        &self,
-        seed: u64,
-        checks: Vec<Box<dyn Check>>,
-        application: Option<Application>,
-    ) -> Result<World, Failure> {
-        let wrong = |world: &World, found: String| world.failure("the scenario is valid", found);
-        let empty = World::builder(seed).build();
-        let params = self
-            .params()
-            .map_err(|error| wrong(&empty, error.to_string()))?;
-        let mut builder = World::builder(seed)
-            .params(params.clone())
-            .link(self.network.link())
-            .stream_chunk(self.network.stream_chunk())
-            .check(Recorder::default())
-            .check(Reach::default());
-        builder = self.with_checks(builder);
-        for check in checks {
-            builder = builder.boxed_check(check);
-        }
-        let mut world = builder.build();
-        for node in 0..self.cluster.nodes {
-            world.add();
-            if let Some(ring) = keys::ring(&self.cluster.keys) {
-                world.set_keyring(node, ring);
-            }
-        }
-        for group in &self.groups {
-            let nodes = group.nodes.pick(world.len(), &mut draws(seed, group));
-            group.apply(&mut world, &params, nodes);
-        }
-        for variant in &self.variants {
-            variant
-                .apply(&mut world, seed)
-                .map_err(|error| wrong(&empty, error.to_string()))?;
-        }
-        for fault in &self.faults {
-            // These are the nodes that will crash, because the fault draws them first.
-            if let Some(snapshot_nodes) = fault.snapshot_nodes() {
-                for node in snapshot_nodes.pick(world.len(), &mut draws(seed, fault)) {
-                    world.keep_snapshot(node);
-                }
-            }
-        }
-        world.hosts.attended = self.recovers;
-        self.deployment.apply(&mut world, seed);
-        if let Some(rule) = &self.admission {
-            rule.apply(&mut world, seed);
-        }
-        if self.has_queries() {
-            world.answer_queries();
-        }
-        let regions = self.network.regions(self.cluster.nodes);
-        if let Some(regions) = regions.as_ref().filter(|_| self.region_tags) {
-            for node in 0..world.len() {
-                let tag = ("region".to_owned(), regions.of(node).to_string());
-                world.configure_tags(node, [tag].into());
-            }
-        }
-        if let Some(application) = application {
-            world.host(application);
-        }
-        self.start(&mut world);
-        world.set_regions(regions);
-        Ok(world)
-    }
-
-    /// Starts all nodes but those that are late.
-    fn start(&self, world: &mut World) {
-        let nodes = self.cluster.nodes - self.cluster.late.min(self.cluster.nodes);
-        match self.cluster.knows_itself() {
-            true => world.start_joined(nodes),
-            false => (0..nodes).for_each(|node| world.start(node)),
-        }
-    }
-
-    /// Schedules a join of each running node through the first of its cluster, one per millisecond.
-    pub(super) fn join(&self, world: &mut World) {
-        if let Some(seeds) = &self.deployment.seeds {
-            return self.deployment.set_seeds(world, seeds);
-        }
-        if self.cluster.knows_itself() {
-            return;
-        }
-        let joining = Vec::from_iter(
-            world
-                .running()
-                .filter(|&it| world.hosts.first_peer(it) < it),
-        );
-        for (nth, node) in (1..).zip(joining) {
-            let join = Op::join(node, vec![world.hosts.first_peer(node)], false);
-            world.schedule(Duration::from_millis(nth), join);
-        }
     }
 
     /// Runs all phases. `joining` receives the traffic until all nodes have joined.
@@ -324,24 +220,6 @@ impl Trial {
             .max()
             .unwrap_or_default()
     }
-
-    /// Schedules all faults and all work. Each entry has its own generator, seeded by its content
-    /// and not by its position, so that removing one changes no other.
-    pub(super) fn plan(&self, world: &mut World, seed: u64) {
-        for fault in &self.faults {
-            let rng = &mut draws(seed, fault);
-            fault.plan(&mut Plan::of(fault, world, &self.network, rng));
-        }
-        for fault in &self.host_faults {
-            fault.plan(world, &self.network, &mut draws(seed, fault));
-        }
-        for work in &self.work {
-            work.plan(world, self.lasts.0, &mut draws(seed, work));
-        }
-        for workload in &self.workloads {
-            workload.plan(world, self.lasts.0, &mut draws(seed, workload));
-        }
-    }
 }
 
 /// A run in progress. Once `watch` has stopped it, no more time passes.
@@ -431,12 +309,6 @@ impl Scenario {
 /// Returns how long the nodes may take to join.
 pub(super) fn joining_time(world: &World) -> Duration {
     JOINING + settling_time(&world.params, world.len()).unwrap_or_default()
-}
-
-/// Returns a generator that depends only on the seed and on one part of a scenario.
-pub(super) fn draws(seed: u64, part: &impl Serialize) -> ChaCha8Rng {
-    let text = toml::to_string(part).expect("every part is representable in TOML");
-    generator(seed, Domain::Scenario, xxh3_64(text.as_bytes()))
 }
 
 /// Records the mean traffic since all nodes had joined.

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serf_core::{Config, Lifeguard, Params};
 
+use super::preset::Preset;
 use super::{Invalid, Span, Speaks};
 use crate::MAX_COORDINATES;
 
@@ -57,14 +58,15 @@ macro_rules! settings {
                 }
             }
 
-            fn config(&self) -> Config {
+            /// Returns the profile's settings, without the overrides.
+            fn defaults(&self) -> Config {
                 let mut config = match self.profile {
                     Profile::Lan => Config::lan(),
                     Profile::Wan => Config::wan(),
                     Profile::Local => Config::local(),
                 };
                 config.max_coordinates = MAX_COORDINATES;
-                self.replace_in(config)
+                config
             }
 
             /// Returns `config` with these overrides. The profile is not one.
@@ -118,14 +120,17 @@ macro_rules! more_settings {
         pub(super) struct MoreSettings {
             /// See [`Config::with_detection_time`]. It is applied last, as in the agent.
             pub(super) detection_time: Option<Span>,
+            /// It is applied to the profile, before all other keys.
+            pub(super) preset: Option<Preset>,
             $($key: Option<$type>,)*
         }
 
         impl MoreSettings {
-            pub(super) const KEYS: &[&str] = &["detection_time", $(stringify!($key)),*];
+            pub(super) const KEYS: &[&str] = &["detection_time", "preset", $(stringify!($key)),*];
 
             pub(super) fn params(&self, base: &Settings) -> Result<Params, Invalid> {
-                let mut config = base.config();
+                let preset = self.preset.unwrap_or(Preset::Default);
+                let mut config = base.replace_in(preset.apply(base.defaults()));
                 $(config.$key = self.$key$(.map($convert))?.unwrap_or(config.$key);)*
                 let invalid = |error| Invalid(format!("config.{error}"));
                 if let Some(Span(time)) = self.detection_time {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::workload::Options;
-use super::{Fault, Invalid, Trial, Work};
+use super::{Fault, HostFault, Invalid, Trial, Work};
 
 /// The approximate bytes of a scheduled operation, without its payload.
 const OPERATION: f64 = 256.0;
@@ -28,6 +28,7 @@ impl Entry {
 
 impl Trial {
     /// Estimates the bytes of memory that the scheduled faults and work take, besides the nodes.
+    #[doc(hidden)]
     #[must_use]
     pub fn schedule_bytes(&self) -> u64 {
         entries(self).iter().map(Entry::bytes).sum::<f64>() as u64
@@ -36,9 +37,11 @@ impl Trial {
 
 fn entries(trial: &Trial) -> Vec<Entry> {
     let plain = Options::default();
-    let schedules = trial.host_faults.iter().map(|it| &it.schedule);
-    let faults = trial.faults.iter().chain(schedules).enumerate();
-    let faults = faults.map(|(nth, it)| fault(nth, it, trial.cluster.nodes));
+    let count = trial.cluster.nodes;
+    let faults = trial.faults.iter().enumerate();
+    let faults = faults.map(|(nth, it)| fault(nth, it, count));
+    let others = (trial.faults.len()..).zip(&trial.host_faults);
+    let faults = faults.chain(others.map(|(nth, it)| host_fault(nth, it, count)));
     let workloads = trial.workloads.iter().map(|it| (&it.work, &it.options));
     let all = trial.work.iter().map(|it| (it, &plain)).chain(workloads);
     let all = all
@@ -87,6 +90,17 @@ fn fault(nth: usize, fault: &Fault, count: usize) -> Entry {
         payload: 0,
         advice: "shorten its `for`, or repeat it less often or on fewer nodes",
     }
+}
+
+fn host_fault(nth: usize, it: &HostFault, count: usize) -> Entry {
+    let mut entry = fault(nth, &it.schedule, count);
+    if let Some(recur) = &it.kind.recur {
+        let lasts = it.schedule.lasts.unwrap_or_default().0.as_secs_f64();
+        entry.operations = 2.0 * it.targets().len(count) as f64 * lasts * recur.rate();
+        // A partition lists all nodes.
+        entry.payload = it.schedule.partition.as_ref().map_or(0, |_| count / 4);
+    }
+    entry
 }
 
 fn work(nth: usize, work: &Work, options: &Options, trial: &Trial) -> Entry {

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
+use std::time::Duration;
 
 use serf_core::Params;
 
 use super::admission::Rule;
 use super::deployment::Deployment;
+use super::hardware::Hardware;
 use super::mistakes::with_all_kinds;
+use super::roster::Roster;
 use super::settings::MoreSettings;
 use super::variant::Variant;
 use super::{
@@ -39,7 +42,7 @@ pub struct Trial {
     pub recovers: bool,
     /// The `[[work]]` entries that [`Scenario::work`] cannot express.
     pub workloads: Vec<Workload>,
-    /// `cluster.region_tags`: whether nodes start with a `region` tag that numbers their region.
+    /// `cluster.region_tags`: whether nodes start with a `region` tag that names or numbers their region.
     pub region_tags: bool,
     /// The `[[fault]]` entries that [`Scenario::faults`] cannot express.
     pub host_faults: Vec<HostFault>,
@@ -47,6 +50,10 @@ pub struct Trial {
     pub(super) deployment: Deployment,
     pub(super) settings: MoreSettings,
     pub(super) variants: Vec<Variant>,
+    pub(super) roster: Roster,
+    pub(super) hardware: Hardware,
+    /// `network.regions.names`.
+    pub(super) region_names: Vec<String>,
 }
 
 impl From<Scenario> for Trial {
@@ -64,6 +71,9 @@ impl From<Scenario> for Trial {
             admission: None,
             settings: MoreSettings::default(),
             variants: Vec::new(),
+            roster: Roster::default(),
+            hardware: Hardware::default(),
+            region_names: Vec::new(),
         }
     }
 }
@@ -92,10 +102,11 @@ impl Trial {
     pub fn parse_with(text: &str, overrides: &[(&str, &str)]) -> Result<Self, Invalid> {
         let mut trial = overrides::parse(text, overrides)?;
         trial.cluster.validate()?;
-        if trial.region_tags && trial.network.regions.is_none() {
-            return Err(Invalid(
-                "cluster.region_tags requires network.regions".to_owned(),
-            ));
+        trial.roster.validate(trial.cluster.nodes)?;
+        trial.hardware.validate()?;
+        trial.validate_regions()?;
+        for fault in &mut trial.host_faults {
+            fault.end_within(trial.scenario.lasts.0);
         }
         let (params, nodes) = (trial.params()?, trial.cluster.nodes);
         let in_file_order = trial.clone();
@@ -124,6 +135,38 @@ impl Trial {
             }
         }
         Ok(trial)
+    }
+
+    fn validate_regions(&self) -> Result<(), Invalid> {
+        let regions = self.network.regions.as_ref();
+        if self.region_tags && regions.is_none() {
+            return Err(Invalid(
+                "cluster.region_tags requires network.regions".to_owned(),
+            ));
+        }
+        let count = regions.map_or(0, |it| it.distances.len());
+        match self.region_names.len() {
+            named if named == 0 || named == count => Ok(()),
+            named => Err(Invalid::new(
+                "network.regions.names",
+                format!("{named} names"),
+                &format!("one for each of the {count} regions"),
+            )),
+        }
+    }
+
+    /// Returns the schedules of the faults that recur.
+    pub(super) fn recurring(&self) -> impl Iterator<Item = &Fault> {
+        let recurring = self.host_faults.iter().filter(|it| it.kind.recur.is_some());
+        recurring.map(|it| &it.schedule)
+    }
+
+    /// Returns when the last fault ends, including those that recur.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn calm_from(&self) -> Duration {
+        let ends = self.recurring().filter_map(|it| it.end(self.cluster.nodes));
+        ends.fold(self.scenario.calm_from(), Ord::max)
     }
 
     /// Validates the faults, which are all in `host_faults` after parsing, and moves those that
@@ -155,6 +198,7 @@ impl Trial {
 
     /// Returns the top-level keys in which two scenarios differ, such as `cluster` or `config`. The
     /// description and the default seed do not count, and `variant` counts as `config`.
+    #[doc(hidden)]
     #[must_use]
     pub fn differences(&self, other: &Self) -> Vec<&'static str> {
         macro_rules! differ {
@@ -163,11 +207,13 @@ impl Trial {
         let keys = [
             ("lasts", differ!(lasts)),
             ("cluster", differ!(cluster, region_tags)),
+            ("member", differ!(roster)),
+            ("hosts", differ!(hardware)),
             ("group", differ!(groups)),
             ("deployment", differ!(deployment)),
             ("admission", differ!(admission)),
             ("config", differ!(config, settings, variants)),
-            ("network", differ!(network)),
+            ("network", differ!(network, region_names)),
             ("fault", differ!(faults, host_faults)),
             ("work", differ!(work, workloads)),
             (
@@ -181,6 +227,7 @@ impl Trial {
     }
 
     /// Describes the fault or work that makes a run longer than `lasts`, if there is one.
+    #[doc(hidden)]
     #[must_use]
     pub fn overrun(&self) -> Option<String> {
         let (end, lasts) = (self.calm_from(), self.lasts);
@@ -188,7 +235,7 @@ impl Trial {
             return None;
         }
         let ends_last = |it: &&Fault| it.end(self.cluster.nodes).unwrap_or(it.at.0) == end;
-        let cause = match self.faults.iter().find(ends_last) {
+        let cause = match self.faults.iter().chain(self.recurring()).find(ends_last) {
             Some(fault) => format!("the fault `{}` at {}", fault.kind(), fault.at),
             None => "the work that stops and starts nodes".to_owned(),
         };
@@ -236,6 +283,14 @@ impl Trial {
         let (failed, visible) = (self.taken_for_failed, self.state_visible_within);
         insert_key(&mut text, "expect", "taken_for_failed", failed);
         insert_key(&mut text, "expect", "state_visible_within", visible);
+        insert(&mut text, "hosts", &self.hardware);
+        let names = Some(&self.region_names).filter(|it| !it.is_empty());
+        insert_key(&mut text, "network.regions", "names", names);
+        // Tags can contain any text, so nothing is inserted after them.
+        if !self.roster.is_empty() {
+            text.push('\n');
+            text += &toml::to_string(&BTreeMap::from([("member", &self.roster)])).expect(valid);
+        }
         text
     }
 

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serf_core::{Config, Params};
 
+use super::preset::Preset;
 use super::settings::Profile;
 use super::{Cluster, Invalid, Nodes, Settings, Span};
 use crate::World;
@@ -14,6 +15,7 @@ pub(super) struct Variant {
     pub(super) nodes: Nodes,
     /// See [`Config::with_detection_time`].
     pub(super) detection_time: Option<Span>,
+    pub(super) preset: Option<Preset>,
     /// Whether they have the tree but no batches, like version 0.1.2.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub(super) without_batches: bool,
@@ -26,6 +28,7 @@ impl Variant {
         Self {
             nodes,
             detection_time: None,
+            preset: None,
             without_batches: false,
             config: Settings::default(),
         }
@@ -40,7 +43,7 @@ impl Variant {
         self.nodes
             .validate(&format!("{key}.nodes"), cluster.nodes)?;
         if *self == Self::new(self.nodes.clone()) {
-            let accepted = "at least one of config, detection_time, without_batches";
+            let accepted = "at least one of config, detection_time, preset, without_batches";
             return Err(Invalid::new(key, "only a list of nodes", accepted));
         }
         if self.config.profile != Profile::default() {
@@ -63,7 +66,8 @@ impl Variant {
     }
 
     fn params(&self, base: &Config) -> Result<Params, serf_core::ConfigError> {
-        let mut config = self.config.replace_in(base.clone());
+        let preset = self.preset.unwrap_or(Preset::Default);
+        let mut config = self.config.replace_in(preset.apply(base.clone()));
         if let Some(Span(time)) = self.detection_time {
             config = config.with_detection_time(time)?;
         }
@@ -74,7 +78,7 @@ impl Variant {
     pub(super) fn apply(&self, world: &mut World, seed: u64) -> Result<(), Invalid> {
         for node in self
             .nodes
-            .pick(world.len(), &mut super::run::draws(seed, self))
+            .pick(world.len(), &mut super::plan::draws(seed, self))
         {
             let params = self.params(&world.hosts[node].params);
             let params =

@@ -196,7 +196,7 @@ impl Workload {
         for _ in 1..nodes {
             world.add();
         }
-        let params = self.query_params(&world, &mut super::run::draws(0, self));
+        let params = self.query_params(&world, &mut super::plan::draws(0, self));
         let sent = world.query(0, "query-9999999999", &vec![b'x'; query.payload], &params);
         sent.map(drop)
             .map_err(|error| Invalid(format!("{key}.query: {error}")))

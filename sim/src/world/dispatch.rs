@@ -96,13 +96,13 @@ impl World {
             return;
         }
         if let Some(input) = host.pop_backlog() {
-            self.network.faults.slow_inputs += 1;
+            self.network.faults.slow_inputs += u64::from(host.slowed);
             self.deliver(input, true);
         }
         if self.hosts[node].take_due_tick() {
             self.tick(node);
         }
-        self.hosts[node].start_work(node, &mut self.engine);
+        self.hosts[node].start_work(node, &mut self.engine, &self.network.streams);
     }
 
     /// Delivers the backlog of a node that can read again, in batches with a tick between them.
@@ -110,7 +110,7 @@ impl World {
         let host = &mut self.hosts[node];
         if host.cpu.is_some() && !host.backlog.is_empty() {
             host.tick_due = host.alarm.deadline() <= self.engine.now();
-            return host.start_work(node, &mut self.engine);
+            return host.start_work(node, &mut self.engine, &self.network.streams);
         }
         let mut backlog = host.take_backlog();
         self.network.faults.late_inputs += backlog.len() as u64;

@@ -304,7 +304,7 @@ impl World {
     pub fn set_cpu(&mut self, node: usize, per_input: Option<Duration>) {
         self.record_operation(node, Operation::SetCpu);
         self.network.faults.slow_downs += u64::from(per_input.is_some());
-        self.hosts[node].cpu = per_input.map(nanos);
+        self.hosts[node].slow_down(per_input.map(nanos));
         if per_input.is_none() && self.hosts[node].is_reading() {
             self.read_backlog(node);
         }

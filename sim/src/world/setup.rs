@@ -1,7 +1,7 @@
 //! Adding hosts, and configuring them for their next start.
 
 use serf_core::wire::label::Label;
-use serf_core::{Node, Params, Tags, Versions};
+use serf_core::{Name, Node, Params, Tags, Versions};
 
 use super::World;
 use crate::hosts::Memory;
@@ -14,6 +14,11 @@ impl World {
         let identity = self.directory.register(node);
         self.hosts.push(identity, self.params.clone());
         node
+    }
+
+    /// Replaces the default names of all nodes, none of which has started.
+    pub(crate) fn name_all(&mut self, names: Vec<Name>) {
+        self.directory.name_all(&mut self.hosts, names);
     }
 
     /// Starts the first `count` nodes as converged clusters.

@@ -93,7 +93,7 @@ impl Sockets<'_> {
                 host.backlog_datagrams += 1;
                 let (from, to) = (from as u32, to as u32);
                 let datagram = Occurrence::Datagram { from, to, payload };
-                host.defer(datagram, to as usize, self.engine);
+                self.defer(datagram, to as usize);
             } else {
                 host.usage.datagrams_dropped += 1;
                 self.network.faults.socket_overflows += 1;
@@ -114,6 +114,13 @@ impl Sockets<'_> {
         }
         self.network.buffers.give(payload);
         Some(to)
+    }
+
+    /// Adds an input to a node's backlog.
+    fn defer(&mut self, input: Occurrence, node: usize) {
+        let host = &mut self.hosts[node];
+        host.backlog.push_back(input);
+        host.start_work(node, self.engine, &self.network.streams);
     }
 
     /// Accounts for a datagram of `len` bytes that a node has received.

@@ -122,7 +122,7 @@ impl Sockets<'_> {
         let sender = self.network.streams.node(connection, to.other())?;
         if self.hosts[receiver].defers_input(queued) {
             let segment = Occurrence::Segment { connection, to };
-            self.hosts[receiver].defer(segment, receiver, self.engine);
+            self.defer(segment, receiver);
             return None;
         }
         let way = self.network.stream(sender, receiver);

@@ -37,9 +37,10 @@ impl Kind for ForceLeave {
             return;
         };
         for member in plan.pick(&self.nodes) {
+            let member = plan.world.directory.first_name(member);
             plan.once(Op::ForceLeave {
                 node,
-                member: format!("node-{member}"),
+                member,
                 prune: self.prune,
             });
         }

@@ -1,4 +1,4 @@
-//! `stutter`: pauses and resumes nodes repeatedly.
+//! `stutter`: pauses and resumes nodes repeatedly, in unison.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +7,8 @@ use crate::Op;
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes, Span};
 
-/// Pauses and resumes nodes repeatedly.
+/// Pauses and resumes nodes repeatedly, all in the same instants. A `pause` with `recur` is independent
+/// per node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Stutter {

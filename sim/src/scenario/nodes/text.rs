@@ -8,10 +8,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{End, Node, Nodes, Part};
 
-const ACCEPTED: &str = "a node such as 7 or -1 (the last one), nodes such as [1, 2], \"5..10\", \
+pub(in crate::scenario) const ACCEPTED: &str = "a node such as 7 or -1 (the last one), nodes such as [1, 2], \"5..10\", \
                         \"-3..\", \"50%..\", \"10%\", \"any 3\", or \"all\"";
 
-fn percent(text: &str) -> Option<f64> {
+pub(in crate::scenario) fn percent(text: &str) -> Option<f64> {
     let percent: f64 = text.strip_suffix('%')?.trim().parse().ok()?;
     (0.0..=100.0).contains(&percent).then_some(percent)
 }
@@ -21,7 +21,7 @@ fn end(text: &str) -> Option<End> {
     percent(text).map(End::Percent).or_else(at)
 }
 
-pub(super) fn parse(text: &str) -> Option<Nodes> {
+pub(in crate::scenario) fn parse(text: &str) -> Option<Nodes> {
     let text = text.trim();
     if text == "all" {
         return Some(Nodes::All);

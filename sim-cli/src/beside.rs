@@ -1,0 +1,51 @@
+//! `run --beside`: the same seed with other settings, such as the model of HashiCorp's agent.
+
+use serf_sim::scenario::Report;
+
+use crate::table::{heading, optional, rank, table};
+
+/// The run with the overrides of `--beside`.
+pub(crate) struct Beside {
+    /// The overrides, as they were given.
+    pub(crate) label: String,
+    pub(crate) report: Report,
+}
+
+impl Beside {
+    /// Returns the name of each statistic with its value in both runs, harms first.
+    pub(crate) fn rows(&self, main: &Report) -> Vec<Vec<String>> {
+        let both = [main.totals(), self.report.totals()];
+        let mut names = Vec::new();
+        for (name, _) in both.iter().flatten() {
+            if !names.contains(name) {
+                names.push(*name);
+            }
+        }
+        names.sort_by_key(|name| rank(name));
+        let row = |name: &str| {
+            let values = both.iter().map(|all| all.iter().find(|it| it.0 == name));
+            let values = values.map(|found| optional(found.map(|it| it.1)));
+            std::iter::once(heading(name)).chain(values).collect()
+        };
+        let result = vec![
+            "result".to_owned(),
+            outcome(main).to_owned(),
+            outcome(&self.report).to_owned(),
+        ];
+        std::iter::once(result)
+            .chain(names.into_iter().map(row))
+            .collect()
+    }
+
+    pub(crate) fn table(&self, main: &Report) -> String {
+        table(["", "this run", &self.label], self.rows(main))
+    }
+}
+
+fn outcome(report: &Report) -> &'static str {
+    match (&report.failure, report.stopped) {
+        (Some(_), _) => "FAILED, cut short",
+        (None, true) => "stopped",
+        (None, false) => "passed",
+    }
+}

@@ -1,0 +1,190 @@
+//! `serf-sim tune`: the fastest failure detection that keeps false failures rare.
+//!
+//! `serf_sim::scenario::tune` assesses one setting. This module chooses the settings, and `advice`
+//! says what follows from them.
+
+pub(crate) mod advice;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use serf_sim::scenario::tune::{self, Goal};
+use serf_sim::scenario::{Span, Trial};
+
+use self::advice::{Advice, Setting};
+use crate::arguments::{jobs, seed, time};
+use crate::output::print_json;
+use crate::pool::{Limits, spread};
+use crate::source::{Source, check_writable, write};
+use crate::{BadInput, Verdict, interrupt, page};
+
+/// The values of `detection_time` that are tried in turn, in seconds.
+const LADDER: [u64; 18] = [
+    2, 3, 4, 5, 6, 7, 8, 10, 12, 15, 20, 30, 45, 60, 90, 120, 300, 600,
+];
+
+/// The climb ends after this many safe settings, so that the chart shows one beyond the first.
+const SAFE_SETTINGS: usize = 2;
+
+/// The most work for one setting with an effort of 1. It takes about a CPU-minute.
+const WORK: f64 = 30e6;
+
+/// Finds the fastest `detection_time` that keeps false failures below a weekly rate
+///
+/// Exit code 1 means that no setting could be shown to be safe.
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    source: Source,
+    /// Let every node pause independently, for up to this long, as in a garbage collection
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pauses: Option<Duration>,
+    /// The mean time between a node's pauses
+    #[arg(long, value_name = "TIME", value_parser = time, default_value = "10m", requires = "pauses")]
+    every: Duration,
+    /// The tolerable false failures per week, in the whole cluster
+    #[arg(long, value_name = "RATE", value_parser = positive, default_value = "1")]
+    per_week: f64,
+    /// The values of `detection_time` to try (default: from 2s up, until two are safe)
+    #[arg(long, value_name = "TIMES", value_delimiter = ',', value_parser = time)]
+    detection_times: Vec<Duration>,
+    /// Multiply the simulated work; more gives narrower bounds
+    #[arg(long, value_name = "FACTOR", value_parser = positive, default_value = "1")]
+    effort: f64,
+    /// Override the scenario's seed
+    #[arg(long, value_parser = seed, allow_negative_numbers = true)]
+    seed: Option<u64>,
+    /// Settings to assess in parallel (default: one per core)
+    #[arg(long, value_parser = jobs)]
+    jobs: Option<usize>,
+    /// Print the results as JSON
+    #[arg(long)]
+    json: bool,
+    /// Write an HTML report with the chart to this file
+    #[arg(long, value_name = "FILE.html")]
+    report: Option<String>,
+}
+
+fn positive(text: &str) -> Result<f64, String> {
+    let number = text.parse().ok().filter(|it| (1e-9..=1e9).contains(it));
+    number.ok_or_else(|| "expected a positive number, such as 0.1 or 10".to_owned())
+}
+
+impl Args {
+    /// Returns the scenario's source, with the pauses that the options add.
+    fn source(&self) -> Result<Source, BadInput> {
+        if self.source.scenario.is_none() {
+            let how = "`serf scenario` writes one from an agent, and `calm` is an idle cluster";
+            return Err(BadInput(format!("tune needs a scenario: {how}")));
+        }
+        let mut source = self.source.clone();
+        source.replace("cluster.joined", "true".to_owned());
+        if let Some(longest) = self.pauses {
+            let trial = source.load()?.of(0)?;
+            let key = format!("fault.{}", trial.faults.len() + trial.host_faults.len());
+            let lasts = format!(r#"{{ from = "0s", to = "{}" }}"#, Span(longest));
+            let recur = format!(r#"{{ every = "{}", lasts = {lasts} }}"#, Span(self.every));
+            source.replace(
+                &key,
+                format!(r#"{{ pause.nodes = "all", recur = {recur} }}"#),
+            );
+        }
+        Ok(source)
+    }
+
+    /// Returns the command that repeats this one.
+    fn command(&self, seed: u64) -> String {
+        let word = |time: Duration| Span(time).to_string().replace(' ', "");
+        let mut command = format!("serf-sim tune{} --seed {seed}", self.source.arguments());
+        if let Some(pauses) = self.pauses {
+            command += &format!(" --pauses {} --every {}", word(pauses), word(self.every));
+        }
+        if !self.detection_times.is_empty() {
+            let times = Vec::from_iter(self.detection_times.iter().copied().map(word));
+            command += &format!(" --detection-times {}", times.join(","));
+        }
+        command + &format!(" --per-week {} --effort {}", self.per_week, self.effort)
+    }
+}
+
+pub(crate) fn tune(args: &Args) -> Result<Verdict, BadInput> {
+    let source = args.source()?;
+    let trial = source.load()?.of(0)?;
+    if trial.cluster.nodes < 2 {
+        return Err(BadInput("tune needs 2 nodes or more".to_owned()));
+    }
+    if let Some(path) = &args.report {
+        check_writable(path)?;
+    }
+    let seed = args.seed.unwrap_or(trial.seed);
+    let settings = assess(args, &candidates(args, &source)?, seed)?;
+    let advice = Advice::new(&trial, settings, args.per_week, !interrupt::requested());
+    match args.json {
+        true => print_json(&advice),
+        false => out!("{}", advice.text()),
+    }
+    if let Some(path) = &args.report {
+        write(path, &page::tune(&advice, &trial, &args.command(seed)))?;
+    }
+    Ok(Verdict::of(
+        advice.recommended.is_some() || interrupt::requested(),
+    ))
+}
+
+/// A scenario, and the `detection_time` that replaces its own.
+type Candidate = (Option<Duration>, Trial);
+
+/// Returns the scenario as it is, and then with each `detection_time` in ascending order.
+fn candidates(args: &Args, source: &Source) -> Result<Vec<Candidate>, BadInput> {
+    let mut times = args.detection_times.clone();
+    if times.is_empty() {
+        times.extend(LADDER.map(Duration::from_secs));
+    }
+    times.sort();
+    times.dedup();
+    let mut all = vec![(None, source.load()?.of(0)?)];
+    for time in times {
+        let mut source = source.clone();
+        source.replace("config.detection_time", Span(time).to_string());
+        all.push((Some(time), source.load()?.of(0)?));
+    }
+    Ok(all)
+}
+
+/// Assesses the candidates in order. The result does not depend on the number of jobs.
+fn assess(args: &Args, candidates: &[Candidate], seed: u64) -> Result<Vec<Setting>, BadInput> {
+    let goal = Goal {
+        per_week: args.per_week,
+        work: (WORK * args.effort) as u64,
+    };
+    let has_enough = AtomicBool::new(false);
+    let mut settings: Vec<Setting> = Vec::new();
+    let mut error = None;
+    errln!("assessing the current settings, then one `detection_time` after the other");
+    spread(
+        candidates.len() as u64,
+        Limits::new(args.jobs, None),
+        |nth, stop| {
+            let goes_on = &mut || !stop() && !has_enough.load(Ordering::Relaxed);
+            tune::assess(&candidates[nth as usize].1, goal, seed, goes_on).transpose()
+        },
+        |bar, nth, result| {
+            if has_enough.load(Ordering::Relaxed) {
+                return;
+            }
+            match result {
+                Ok(found) => {
+                    let setting = Setting::new(candidates[nth as usize].0, found, args.per_week);
+                    bar.suspend(|| errln!("  {}", setting.summary()));
+                    settings.push(setting);
+                }
+                Err(failure) => error = Some(BadInput(failure.to_string())),
+            }
+            let tried = settings.iter().filter(|it| it.detection_time.is_some());
+            let is_at_top = tried.filter(|it| it.is_safe()).count() >= SAFE_SETTINGS;
+            let is_done = error.is_some() || is_at_top && args.detection_times.is_empty();
+            has_enough.store(is_done, Ordering::Relaxed);
+        },
+    );
+    error.map_or(Ok(settings), Err)
+}

@@ -1,0 +1,137 @@
+//! An operator's questions about their own cluster: ready faults, `--beside` and `tune`.
+
+use serde_json::Value;
+
+use crate::support::{directory, serf_sim, text, write};
+
+const CLUSTER: &str = r#"
+lasts = "1m"
+cluster.joined = true
+member = [
+    { name = "web", count = 5, tags.zone = "a" },
+    { name = "<db>", count = 3, tags.zone = "b" },
+]
+"#;
+
+/// Runs a command on the cluster, and returns its exit code, its output, and the page that it wrote.
+fn ask(command: &str, args: &[&str]) -> (Option<i32>, String, String) {
+    let directory = directory();
+    write(directory.path(), "cluster.toml", CLUSTER);
+    let args = [&[command, "cluster.toml", "--report", "page.html"], args].concat();
+    let output = serf_sim(directory.path(), &args);
+    let page = std::fs::read_to_string(directory.path().join("page.html"));
+    let said = match output.stdout.is_empty() {
+        true => text(&output.stderr),
+        false => text(&output.stdout),
+    };
+    (output.status.code(), said, page.unwrap_or_default())
+}
+
+fn json(command: &str, args: &[&str]) -> (Option<i32>, Value) {
+    let (code, said, _) = ask(command, &[args, &["--json"]].concat());
+    (code, serde_json::from_str(&said).expect(&said))
+}
+
+#[test]
+fn the_report_of_a_lost_zone_names_the_zone_and_its_members_as_text() {
+    let (code, said, page) = ask("run", &["--fault", "lost-zone:zone=b"]);
+    assert_eq!(code, Some(0), "{said}");
+    assert!(said.contains("running nodes marked as failed: 8"), "{said}");
+    assert!(page.contains("zone=b (3 nodes)") && page.contains("--fault lost-zone:zone=b"));
+    assert!(page.contains("&lt;db&gt;-1") && !page.contains("<db>") && !page.contains("node-1"));
+}
+
+#[test]
+fn ready_faults_follow_each_other_and_can_be_changed() {
+    let faults = ["--fault", "rolling-restart:web-*", "--fault", "scale-down"];
+    let expect = ["--set", "expect.down_at_end=2"];
+    let (code, run) = json("run", &[&faults[..], &expect].concat());
+    assert_eq!(
+        (code, &run["faults"]["restarts"]),
+        (Some(0), &5.into()),
+        "{run}"
+    );
+
+    let longer = ["--fault", "lost-zone:zone=a", "--set", "fault.0.for=5m"];
+    let (_, run) = json("run", &longer);
+    assert!(run["simulated"].as_f64() > Some(390.0), "{run}");
+}
+
+#[test]
+fn a_ready_fault_without_its_nodes_is_refused() {
+    for (fault, wanted) in [
+        ("lost-zone", "lost-zone:NODES"),
+        ("lost-zone:zone=c", r#""a", "b""#),
+    ] {
+        let (code, said, _) = ask("run", &["--fault", fault]);
+        assert!(code == Some(2) && said.contains(wanted), "{said}");
+    }
+}
+
+#[test]
+fn a_run_is_shown_beside_the_model_of_hashicorps_agent() {
+    let crash = "fault.0.crash.nodes=web-2";
+    let (code, said, page) = ask(
+        "run",
+        &["--set", crash, "--beside", "config.preset=hashicorp"],
+    );
+    assert_eq!(code, Some(0), "{said}");
+    let row = said
+        .lines()
+        .rfind(|it| it.starts_with("typical detection time"));
+    let times = row
+        .unwrap()
+        .split_whitespace()
+        .filter_map(|it| it.parse::<f64>().ok());
+    assert!(
+        matches!(Vec::from_iter(times)[..], [ours, theirs] if ours < theirs),
+        "{said}"
+    );
+    assert!(page.contains("Beside config.preset=hashicorp"));
+}
+
+#[test]
+fn tune_recommends_the_fastest_safe_setting_whatever_the_number_of_jobs() {
+    let args = [
+        "--pauses",
+        "3s",
+        "--effort",
+        "0.01",
+        "--detection-times",
+        "2s,8s,12s",
+    ];
+    let (code, advice) = json("tune", &[&args[..], &["--jobs", "1"]].concat());
+    assert_eq!(code, Some(0), "{advice}");
+    assert_eq!(advice["settings"][1]["verdict"], "unsafe", "{advice}");
+    assert_eq!(advice["settings"][1]["basis"], "counted");
+    assert_eq!(
+        advice["agent_configuration"]["detection_time"], "8s",
+        "{advice}"
+    );
+    assert_eq!(
+        json("tune", &[&args[..], &["--jobs", "3"]].concat()).1,
+        advice
+    );
+}
+
+#[test]
+fn tune_fails_and_recommends_nothing_if_no_setting_is_safe() {
+    let (code, said, page) = ask(
+        "tune",
+        &[
+            "--pauses",
+            "2m",
+            "--effort",
+            "0.01",
+            "--detection-times",
+            "4s",
+        ],
+    );
+    assert_eq!(code, Some(1), "{said}");
+    for text in [said, page] {
+        assert!(
+            text.contains("No setting was shown") && !text.contains("Add this to"),
+            "{text}"
+        );
+    }
+}

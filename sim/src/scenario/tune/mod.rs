@@ -1,0 +1,198 @@
+//! Estimates how often a cluster marks a running node as failed, for `serf-sim tune`.
+//!
+//! A week of a large cluster has millions of pauses, too many to simulate. Pauses at different nodes
+//! hardly interact, so the long ones are injected more often than they occur, and the count is scaled.
+//! Where nothing fails, the near misses give an estimate.
+//!
+//! - `strata`: the pauses of a scenario by duration, and their rates
+//! - `bench`: the experiments, with silent hosts, pauses and provoked suspicions
+//! - `watch`: records each suspicion and its outcome
+//! - `estimate`: probabilities and their confidence bounds
+
+mod bench;
+mod estimate;
+mod strata;
+mod watch;
+
+use std::time::Duration;
+
+use serde::Serialize;
+use serf_core::wire::Wires;
+
+use self::bench::Bench;
+pub use self::estimate::{Basis, Bounds};
+use self::estimate::{Sample, WEEK};
+use self::strata::Stratum;
+use super::Trial;
+use crate::Failure;
+
+/// The simulated time of the first round of pauses. Each further round may be twice as long.
+const FIRST_ROUND: Duration = Duration::from_secs(20);
+const LONGEST_ROUND: Duration = Duration::from_secs(1_200);
+
+/// What to find out about a setting.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Goal {
+    /// The tolerable false failures per week.
+    pub per_week: f64,
+    /// The most [occurrences](crate::World::occurrences) and member events to spend on pauses.
+    pub work: u64,
+}
+
+/// One cause of false failures.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Cause {
+    /// Its description, such as `pauses of 2.7 to 3 s`.
+    pub what: String,
+    /// How often it occurs in the cluster per week.
+    pub occurs_per_week: f64,
+    /// How many were simulated.
+    pub tried: u64,
+    /// How many of those ended with a running node marked as failed.
+    pub failed: u64,
+    /// The false failures per week that it causes.
+    pub failures_per_week: Bounds,
+    /// What that figure rests on.
+    pub basis: Basis,
+}
+
+/// What one setting costs and risks.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Assessment {
+    /// The seconds until all nodes had marked a silent host as failed, for each host that was tried.
+    pub detections: Vec<f64>,
+    /// The sum over all causes.
+    pub failures_per_week: Bounds,
+    /// The causes.
+    pub causes: Vec<Cause>,
+    /// The fewest seconds that were left when a refutation arrived, if any node was suspected in vain.
+    pub smallest_margin: Option<f64>,
+    /// The simulated seconds with pauses.
+    pub simulated: f64,
+}
+
+/// Returns the faults of a scenario that have no weekly rate, which an assessment leaves out.
+#[must_use]
+pub fn left_out(trial: &Trial) -> Vec<String> {
+    let once = trial
+        .host_faults
+        .iter()
+        .filter(|it| it.kind.recur.is_none());
+    let faults = trial.faults.iter().map(super::Fault::label);
+    faults.chain(once.map(super::HostFault::label)).collect()
+}
+
+/// Returns `true` if any fault of a scenario recurs.
+#[must_use]
+pub fn has_recurring_faults(trial: &Trial) -> bool {
+    trial.recurring().next().is_some()
+}
+
+/// Returns `true` if some nodes have only the wire format of HashiCorp's agent, as its model does.
+#[must_use]
+pub fn models_hashicorp(trial: &Trial) -> bool {
+    let world = trial.world(0, Vec::new());
+    world.is_ok_and(|it| {
+        it.hosts
+            .iter()
+            .any(|it| it.params.wires == Wires::Memberlist)
+    })
+}
+
+/// Assesses the settings of a scenario with at least two nodes. It stops, and returns `None`, once
+/// `goes_on` returns `false`.
+///
+/// # Errors
+/// Fails if the scenario is invalid, or a silent host is not detected.
+pub fn assess(
+    trial: &Trial,
+    goal: Goal,
+    seed: u64,
+    goes_on: &mut dyn FnMut() -> bool,
+) -> Result<Option<Assessment>, Failure> {
+    let mut bench = Bench::new(trial, seed, goes_on);
+    let silence = bench.silence_hosts()?;
+    let mut strata = Stratum::all(trial, seed, silence.surely_fatal());
+    let mut others = Others::default();
+    let mut length = FIRST_ROUND;
+    let mut is_provoked = false;
+    while !bench.is_stopped() {
+        let before = bench.work();
+        bench.run_round(length, &silence, &mut strata, &mut others.seen)?;
+        others.seconds += length.as_secs_f64();
+        let assessment = summary(&silence, &strata, &others);
+        let rate = assessment.failures_per_week;
+        // Other recurring faults make suspicions that are harder to refute than the provoked ones.
+        if !is_provoked && rate.low <= goal.per_week && !bench.has_other_faults() {
+            others.provoked = bench.provoke_suspicions(&silence)?;
+            is_provoked = true;
+            continue;
+        }
+        let left = budget(goal, rate).saturating_sub(bench.work());
+        let affordable = length.mul_f64(left as f64 / (bench.work() - before).max(1) as f64);
+        if affordable < FIRST_ROUND {
+            return Ok(Some(assessment).filter(|_| !bench.is_stopped()));
+        }
+        length = (length * 2).min(LONGEST_ROUND).min(affordable);
+    }
+    Ok(None)
+}
+
+/// Returns the work that a setting deserves, which is less when its result is already clear.
+fn budget(goal: Goal, rate: Bounds) -> u64 {
+    let is_unsafe = rate.low > goal.per_week;
+    if is_unsafe && rate.high <= 2.0 * rate.low {
+        0
+    } else if is_unsafe || rate.high < goal.per_week / 1e6 {
+        goal.work / 2
+    } else {
+        goal.work
+    }
+}
+
+/// The suspicions of nodes that had not paused, which packet loss and other faults cause.
+#[derive(Debug, Default)]
+struct Others {
+    /// Those that arose by themselves, at their true rate.
+    seen: Sample,
+    /// The simulated time in which they did.
+    seconds: f64,
+    provoked: Sample,
+}
+
+impl Others {
+    fn cause(&self) -> Cause {
+        let weeks = self.seconds / WEEK;
+        let suspicions = Bounds::of_count(self.seen.tried).scaled(1.0 / weeks);
+        let counted = Bounds::of_count(self.seen.failed).scaled(1.0 / weeks);
+        let all = self.seen.merged(&self.provoked);
+        let (failures_per_week, basis) = match self.seen.failed {
+            0 => {
+                let (chance, basis) = all.chance();
+                (suspicions.times(chance).at_most(counted.high), basis)
+            }
+            _ => (counted, Basis::Counted),
+        };
+        Cause {
+            what: "suspicions of nodes that had not paused".to_owned(),
+            occurs_per_week: suspicions.estimate,
+            tried: all.tried,
+            failed: all.failed,
+            failures_per_week,
+            basis,
+        }
+    }
+}
+
+fn summary(silence: &bench::Silence, strata: &[Stratum], others: &Others) -> Assessment {
+    let causes = Vec::from_iter(strata.iter().map(Stratum::cause).chain([others.cause()]));
+    let samples = strata.iter().map(|it| &it.sample).chain([&others.seen]);
+    let refuted = samples.filter_map(|it| it.smallest_refutation);
+    Assessment {
+        detections: silence.detections.clone(),
+        failures_per_week: causes.iter().map(|it| it.failures_per_week).sum(),
+        causes,
+        smallest_margin: refuted.min_by(f64::total_cmp),
+        simulated: others.seconds,
+    }
+}

@@ -1,0 +1,123 @@
+//! Divides the recurring pauses of a scenario by duration, so that the rare, long ones can be tried more
+//! often than they occur.
+
+use std::time::Duration;
+
+use rand_chacha::ChaCha8Rng;
+
+use super::Cause;
+use super::estimate::{Sample, WEEK};
+use crate::rng::unit;
+use crate::scenario::plan::draws;
+use crate::scenario::{Times, Trial};
+
+/// Durations that differ by less than this factor stay in one stratum.
+const ALIKE: f64 = 1.02;
+
+/// The last stratum has at most this many pauses per week, unless its durations are alike.
+const NEGLIGIBLE: f64 = 0.01;
+
+/// A stratum with this many failures is known well enough, and returns to its true rate.
+const ENOUGH_FAILURES: u64 = 30;
+
+/// Limits on the added pauses, so that they stay independent: the mean number at a time, the share of
+/// a node's time, and the seconds in which a node's health score recovers.
+const MOST_AT_ONCE: f64 = 16.0;
+const MOST_OF_THE_TIME: f64 = 0.025;
+const LEAST_GAP: f64 = 120.0;
+
+/// The pauses of one `[[fault]]` within a range of durations.
+#[derive(Debug, Clone)]
+pub(super) struct Stratum {
+    pub(super) nodes: Vec<usize>,
+    pub(super) sample: Sample,
+    lasts: Times,
+    /// The shares of all pauses that are longer than its shortest and its longest.
+    from_share: f64,
+    to_share: f64,
+    /// Its pauses per node and second.
+    rate: f64,
+    /// Longer pauses are cut to this, because they fail anyway.
+    limit: Duration,
+}
+
+impl Stratum {
+    /// Returns the strata of all recurring pauses. Each has a tenth of the pauses of the one before.
+    pub(super) fn all(trial: &Trial, seed: u64, limit: Duration) -> Vec<Self> {
+        let mut all = Vec::new();
+        for fault in &trial.host_faults {
+            let (Some(recur), Some(pause)) = (&fault.kind.recur, &fault.schedule.pause) else {
+                continue;
+            };
+            let count = trial.cluster.nodes;
+            let nodes = pause.nodes.pick(count, &mut draws(seed, fault));
+            let per_week = recur.rate() * nodes.len() as f64 * WEEK;
+            let duration = |share| recur.lasts.exceeded_by(share).min(limit);
+            let mut from_share = 1.0;
+            while from_share > 0.0 {
+                let is_alike = duration(0.0) <= duration(from_share).mul_f64(ALIKE);
+                let is_last = is_alike || per_week * from_share <= NEGLIGIBLE;
+                let to_share = if is_last { 0.0 } else { from_share / 10.0 };
+                all.push(Self {
+                    nodes: nodes.clone(),
+                    sample: Sample::default(),
+                    lasts: recur.lasts,
+                    from_share,
+                    to_share,
+                    rate: recur.rate() * (from_share - to_share),
+                    limit,
+                });
+                from_share = to_share;
+            }
+        }
+        all
+    }
+
+    pub(super) fn needs_trials(&self) -> bool {
+        self.sample.failed < ENOUGH_FAILURES
+    }
+
+    /// Returns the pauses per node and second to inject, when `needy` strata share the limits.
+    pub(super) fn injected_rate(&self, needy: usize) -> f64 {
+        if !self.needs_trials() {
+            return self.rate;
+        }
+        let seconds = self.duration(0.5).as_secs_f64();
+        let of_the_time = MOST_OF_THE_TIME.min(MOST_AT_ONCE / self.nodes.len() as f64);
+        let most = (of_the_time / seconds).min(1.0 / LEAST_GAP);
+        self.rate.max(most / needy as f64)
+    }
+
+    pub(super) fn draw_duration(&self, rng: &mut ChaCha8Rng) -> Duration {
+        self.duration(unit(rng))
+    }
+
+    /// Returns the duration at a position between its shortest, 0, and its longest, 1.
+    fn duration(&self, position: f64) -> Duration {
+        let share = self.from_share + (self.to_share - self.from_share) * position;
+        self.lasts.exceeded_by(share).min(self.limit)
+    }
+
+    pub(super) fn cause(&self) -> Cause {
+        let seconds = |share| self.lasts.exceeded_by(share).as_secs_f64();
+        let (shortest, longest) = (seconds(self.from_share), seconds(self.to_share));
+        let is_open = self.to_share == 0.0 && matches!(self.lasts, Times::LogNormal { .. });
+        let what = if shortest == longest {
+            format!("pauses of {shortest:.2} s")
+        } else if is_open {
+            format!("pauses of over {shortest:.2} s")
+        } else {
+            format!("pauses of {shortest:.2} to {longest:.2} s")
+        };
+        let occurs_per_week = self.rate * self.nodes.len() as f64 * WEEK;
+        let (chance, basis) = self.sample.chance();
+        Cause {
+            what,
+            occurs_per_week,
+            tried: self.sample.tried,
+            failed: self.sample.failed,
+            failures_per_week: chance.scaled(occurs_per_week),
+            basis,
+        }
+    }
+}
