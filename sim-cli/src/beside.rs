@@ -1,6 +1,6 @@
 //! `run --beside`: the same seed with other settings, such as the model of HashiCorp's agent.
 
-use serf_sim::scenario::Report;
+use serf_sim::scenario::{Report, Trial};
 
 use crate::table::{heading, optional, rank, table};
 
@@ -8,7 +8,18 @@ use crate::table::{heading, optional, rank, table};
 pub(crate) struct Beside {
     /// The overrides, as they were given.
     pub(crate) label: String,
+    pub(crate) scenario: Trial,
     pub(crate) report: Report,
+}
+
+/// Returns the limits of the model of HashiCorp's agent, if one of the runs uses it.
+pub(crate) fn caveat(main: &Trial, beside: Option<&Beside>) -> Option<&'static str> {
+    let is_used =
+        main.models_hashicorp() || beside.is_some_and(|it| it.scenario.models_hashicorp());
+    is_used.then_some(
+        "The preset `hashicorp` is a model. Real agents have more false failures, and take longer to \
+         heal a partition.",
+    )
 }
 
 impl Beside {

@@ -11,7 +11,7 @@ use serf_sim::chronicle::Chronicle;
 use serf_sim::scenario::{Report, TAIL, Trial};
 
 use crate::arguments::{count, pair, pairs_text, seed};
-use crate::beside::Beside;
+use crate::beside::{Beside, caveat};
 use crate::distribution::percentile;
 use crate::failure::{Failed, repeat};
 use crate::output::print_json;
@@ -80,7 +80,11 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     let beside = other.map(|(label, scenario)| {
         let (report, _) = watched(&scenario, seed, Vec::new());
         other_failure = Failed::of(&scenario, &report, &other_source.arguments());
-        Beside { label, report }
+        Beside {
+            label,
+            scenario,
+            report,
+        }
     });
     let page = args.report.as_deref();
     let written = page.map_or(Ok(()), |path| {
@@ -101,6 +105,9 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
         summarize(&scenario, &report, took);
         if let Some(beside) = &beside {
             out!("\n{}", beside.table(&report));
+        }
+        if let Some(caveat) = caveat(&scenario, beside.as_ref()) {
+            outln!("\n{caveat}");
         }
         if let Some(used) = resources {
             let cpu = seconds(used.cpu_seconds);

@@ -6,6 +6,7 @@ mod heat;
 mod panels;
 mod postmortem;
 mod scale;
+mod story;
 mod svg;
 mod timeline;
 mod tune;
@@ -13,7 +14,7 @@ mod tune;
 use serf_sim::chronicle::Chronicle;
 use serf_sim::scenario::{Report, TAIL, Trial};
 
-use crate::beside::Beside;
+use crate::beside::{Beside, caveat};
 use crate::distribution::percentile;
 use crate::harm;
 use crate::table::{TOO_FEW, heading, number, rank, seconds};
@@ -108,7 +109,8 @@ impl Page<'_> {
         let mut missed = self.scenario.missed(self.report);
         missed.retain(|_| self.report.held());
         let missed = missed.iter().map(|it| format!("{it} did not happen"));
-        let remarks = Vec::from_iter(self.scenario.overrun().into_iter().chain(missed));
+        let mut remarks = Vec::from_iter(self.scenario.overrun().into_iter().chain(missed));
+        remarks.extend(caveat(self.scenario, self.beside).map(str::to_owned));
         let list = |title: &str, lines: &[String]| {
             let items =
                 String::from_iter(lines.iter().map(|it| format!("<li>{}</li>", escaped(it))));
@@ -119,7 +121,9 @@ impl Page<'_> {
                 }
             }
         };
-        list("Users would have noticed", &harm::of_run(self.report)) + &list("Remarks", &remarks)
+        list("Users would have noticed", &harm::of_run(self.report))
+            + &list("What happened", &story::sentences(self))
+            + &list("Remarks", &remarks)
     }
 
     /// Renders the requirements of a successful run.

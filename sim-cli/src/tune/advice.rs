@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use serf_sim::scenario::tune::{
-    Assessment, Basis, Bounds, has_recurring_faults, left_out, models_hashicorp,
-};
+use serf_sim::scenario::tune::{Assessment, Basis, Bounds, has_recurring_faults, left_out};
 use serf_sim::scenario::{Trial, quantile};
 
 use crate::table::table;
@@ -251,7 +249,7 @@ fn caveats(trial: &Trial) -> Vec<String> {
                     expect, such as --pauses 3s.";
         all.push(note.to_owned());
     }
-    if models_hashicorp(trial) {
+    if trial.models_hashicorp() {
         let note = "These figures do not hold for HashiCorp's agents. Those have no detection_time, and \
                     more false failures than their model, because they do not verify a suspect.";
         all.push(note.to_owned());

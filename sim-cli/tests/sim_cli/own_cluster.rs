@@ -38,6 +38,7 @@ fn the_report_of_a_lost_zone_names_the_zone_and_its_members_as_text() {
     assert_eq!(code, Some(0), "{said}");
     assert!(said.contains("running nodes marked as failed: 8"), "{said}");
     assert!(page.contains("zone=b (3 nodes)") && page.contains("--fault lost-zone:zone=b"));
+    assert!(page.contains("each side was a cluster of its own"));
     assert!(page.contains("&lt;db&gt;-1") && !page.contains("<db>") && !page.contains("node-1"));
 }
 
@@ -87,7 +88,7 @@ fn a_run_is_shown_beside_the_model_of_hashicorps_agent() {
         matches!(Vec::from_iter(times)[..], [ours, theirs] if ours < theirs),
         "{said}"
     );
-    assert!(page.contains("Beside config.preset=hashicorp"));
+    assert!(page.contains("Beside config.preset=hashicorp") && page.contains("is a model"));
 }
 
 #[test]
@@ -100,6 +101,7 @@ fn tune_recommends_the_fastest_safe_setting_whatever_the_number_of_jobs() {
         "--detection-times",
         "2s,8s,12s",
     ];
+    let args = [&args[..], &["--set", "config.suspicion_mult=12"]].concat();
     let (code, advice) = json("tune", &[&args[..], &["--jobs", "1"]].concat());
     assert_eq!(code, Some(0), "{advice}");
     assert_eq!(advice["settings"][1]["verdict"], "unsafe", "{advice}");

@@ -78,6 +78,10 @@ impl Roster {
         self.0.iter().any(|it| it.coordinate.is_some())
     }
 
+    pub(super) fn presets(&self) -> impl Iterator<Item = Option<Preset>> {
+        self.0.iter().map(|it| it.preset)
+    }
+
     /// Returns the number of entries without a `count`.
     fn singles(&self) -> usize {
         self.0.iter().filter(|it| it.count.is_none()).count()

@@ -10,6 +10,7 @@ use super::admission::Rule;
 use super::deployment::Deployment;
 use super::hardware::Hardware;
 use super::mistakes::with_all_kinds;
+use super::preset::Preset;
 use super::roster::Roster;
 use super::settings::MoreSettings;
 use super::variant::Variant;
@@ -153,6 +154,17 @@ impl Trial {
                 &format!("one for each of the {count} regions"),
             )),
         }
+    }
+
+    /// Returns `true` if any node has the preset `hashicorp`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn models_hashicorp(&self) -> bool {
+        let variants = self.variants.iter().map(|it| it.preset);
+        let mut presets = variants
+            .chain([self.settings.preset])
+            .chain(self.roster.presets());
+        presets.any(|it| it == Some(Preset::Hashicorp))
     }
 
     /// Returns the schedules of the faults that recur.

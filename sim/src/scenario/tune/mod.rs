@@ -17,7 +17,6 @@ mod watch;
 use std::time::Duration;
 
 use serde::Serialize;
-use serf_core::wire::Wires;
 
 use self::bench::Bench;
 pub use self::estimate::{Basis, Bounds};
@@ -86,17 +85,6 @@ pub fn left_out(trial: &Trial) -> Vec<String> {
 #[must_use]
 pub fn has_recurring_faults(trial: &Trial) -> bool {
     trial.recurring().next().is_some()
-}
-
-/// Returns `true` if some nodes have only the wire format of HashiCorp's agent, as its model does.
-#[must_use]
-pub fn models_hashicorp(trial: &Trial) -> bool {
-    let world = trial.world(0, Vec::new());
-    world.is_ok_and(|it| {
-        it.hosts
-            .iter()
-            .any(|it| it.params.wires == Wires::Memberlist)
-    })
 }
 
 /// Assesses the settings of a scenario with at least two nodes. It stops, and returns `None`, once
