@@ -93,8 +93,10 @@ async fn follow(agent: &Agent, found: &Receiver<ServiceEvent>, replay: bool) {
         tokio::select! {
             event = found.recv_async() => match event {
                 Ok(ServiceEvent::ServiceResolved(service)) => {
-                    let addr = address(&service).filter(|_| seen.len() < MAX_FOUND);
-                    if let Some(addr) = addr.filter(|addr| seen.insert(*addr)) {
+                    if let Some(addr) = address(&service)
+                        && seen.len() < MAX_FOUND
+                        && seen.insert(addr)
+                    {
                         waiting.push(addr.to_string());
                     }
                 }

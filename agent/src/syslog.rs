@@ -32,7 +32,10 @@ impl FromStr for Facility {
         let number = match text.strip_prefix("LOCAL") {
             Some(n) => {
                 let n: u8 = n.parse().map_err(|_| ())?;
-                (n < 8).then_some(16 + n).ok_or(())?
+                if n >= 8 {
+                    return Err(());
+                }
+                16 + n
             }
             None => {
                 let position = NAMES.iter().position(|name| *name == text).ok_or(())?;

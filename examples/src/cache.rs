@@ -41,7 +41,8 @@ impl Cache {
 
     /// Stores a value on its owners, and returns those that took it.
     async fn put(&self, key: &str, value: &str) -> Vec<String> {
-        let (entry, mut holders) = (format!("{key} {value}"), Vec::new());
+        let entry = format!("{key} {value}");
+        let mut holders = Vec::new();
         for owner in self.view.owners(key, COPIES) {
             match self
                 .node
@@ -97,7 +98,8 @@ impl Cache {
                 }
                 ["get", key] => self.get(key).await,
                 ["stats"] => {
-                    let (members, values) = (self.view.alive().len(), self.values.borrow().len());
+                    let members = self.view.alive().len();
+                    let values = self.values.borrow().len();
                     format!("{members} members, {values} values here")
                 }
                 _ => "expected: put KEY VALUE, get KEY, or stats".to_owned(),
@@ -114,7 +116,8 @@ impl Cache {
 /// Fails if the cluster cannot be joined, or the node stops unexpectedly.
 pub async fn run(args: Args, node: Handle) -> Result {
     let requests = node.subscribe([EventFilter::Requests]);
-    let (view, values) = (node.view().await?, RefCell::default());
+    let view = node.view().await?;
+    let values = RefCell::default();
     let cache = Cache { node, view, values };
     let background = or(cache.serve(requests), cache.rebalance());
     or(cache.execute_commands(&args.seeds), background).await

@@ -77,11 +77,14 @@ impl Bridge {
         if self.now.swap(now.as_nanos(), Relaxed) != now.as_nanos() {
             self.progress.reset();
         }
-        while let Some(&Reverse((at, node))) = self.timers.peek().filter(|it| it.0.0 <= now) {
+        while let Some(&Reverse((at, node))) = self.timers.peek()
+            && at <= now
+        {
             self.timers.pop();
             if let Some(instance) = self.instances.get_mut(&node)
-                && instance.deadline.take_if(|it| *it == at).is_some()
+                && instance.deadline == Some(at)
             {
+                instance.deadline = None;
                 instance.wakeup.wake_by_ref();
             }
         }
@@ -113,7 +116,8 @@ impl Bridge {
             && let Some(instance) = self.instances.get_mut(&node)
         {
             if instance.hosted.is_some() && world.state(node) == State::Paused {
-                return instance.parked.push(id);
+                instance.parked.push(id);
+                return;
             }
             instance.clocks.sync(&world.process(node));
         }

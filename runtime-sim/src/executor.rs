@@ -159,7 +159,11 @@ impl Executor {
     /// Removes a random entry from the queue.
     pub(crate) fn next(&mut self) -> Option<Ready> {
         let mut ready = self.queue.lock();
-        let index = self.order.next_u64().checked_rem(ready.len() as u64)?;
+        let draw = self.order.next_u64();
+        if ready.is_empty() {
+            return None;
+        }
+        let index = draw % ready.len() as u64;
         Some(ready.swap_remove(index as usize))
     }
 
@@ -232,7 +236,9 @@ impl Executor {
     }
 
     pub(crate) fn reset_polls(&mut self) {
-        self.tasks.values_mut().for_each(|task| task.polls = 0);
+        for task in self.tasks.values_mut() {
+            task.polls = 0;
+        }
     }
 }
 

@@ -73,7 +73,8 @@ impl Owner for Reporter<'_> {
 
     fn has_joined(&mut self, seeds: &[SocketAddr]) -> bool {
         self.process.record_own_join();
-        std::mem::take(&mut self.history.skips_join)
+        let is_first_join = std::mem::take(&mut self.history.skips_join);
+        is_first_join
             && !seeds.is_empty()
             && seeds.iter().all(|seed| self.process.has_joined(*seed))
     }
@@ -120,8 +121,11 @@ impl Owner for Reporter<'_> {
                 process.observe(What::MessageSent { id, to, payload });
                 self.submitted(payload.len(), false, Operation::Send);
             }
-            Accepted::WriteState { scope, batch } => {
-                process.observe(What::Wrote { scope, batch });
+            Accepted::WriteState { scope, writes } => {
+                process.observe(What::Wrote {
+                    scope,
+                    batch: writes,
+                });
                 process.record(Operation::SetState);
             }
             Accepted::Exchange { bytes } => self.submitted(bytes, false, Operation::Send),

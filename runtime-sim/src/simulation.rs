@@ -281,8 +281,12 @@ impl<S: 'static> Test<S> {
 
 impl<S: 'static> Program for Test<S> {
     fn configure(&mut self, world: &mut World) {
-        self.configure.drain(..).for_each(|it| it(world));
-        (0..world.len()).for_each(|node| self.bridge.register(node, world));
+        for configure in self.configure.drain(..) {
+            configure(world);
+        }
+        for node in 0..world.len() {
+            self.bridge.register(node, world);
+        }
     }
 
     fn run(&mut self, world: &mut World) -> Instant {

@@ -110,8 +110,10 @@ impl RandomFaults {
         sim: &mut Sim<'a>,
         mut step: impl FnMut(&mut Sim<'a>) -> turmoil::Result,
     ) -> turmoil::Result {
-        let (hosts, end) = (self.hosts.clone(), sim.elapsed() + self.duration);
-        let (mut side, mut down) = (Vec::new(), Vec::new());
+        let hosts = self.hosts.clone();
+        let end = sim.elapsed() + self.duration;
+        let mut side = Vec::new();
+        let mut down = Vec::new();
         while sim.elapsed() < end && !hosts.is_empty() {
             let host = hosts[self.below(hosts.len())].as_str();
             // On average, a partition lasts 10 s and a crash at least 8 s.
@@ -145,7 +147,9 @@ impl RandomFaults {
         }
         partition(sim, &hosts, &[]);
         set_loss(sim, &hosts, 0.0);
-        down.into_iter().for_each(|host| restart(sim, host));
+        for host in down {
+            restart(sim, host);
+        }
         run_for(sim, self.settle)
     }
 
@@ -175,7 +179,9 @@ fn partition(sim: &Sim<'_>, hosts: &[String], side: &[&String]) {
 
 fn set_loss(sim: &mut Sim<'_>, hosts: &[String], rate: f64) {
     println!("{:>7.1?} loss {rate}", sim.elapsed());
-    pairs(hosts).for_each(|(a, b)| sim.set_link_fail_rate(&**a, &**b, rate));
+    for (a, b) in pairs(hosts) {
+        sim.set_link_fail_rate(&**a, &**b, rate);
+    }
 }
 
 fn restart(sim: &mut Sim<'_>, host: &str) {

@@ -58,7 +58,7 @@ pub(crate) fn wall_time() -> Duration {
     turmoil::since_epoch().expect("nodes run only on hosts")
 }
 
-/// Returns the wall time at which the simulation began, which tells it from others.
+/// Returns the wall time at which the simulation began, which distinguishes it from others.
 pub(crate) fn epoch() -> Duration {
     wall_time() - turmoil::sim_elapsed().expect("nodes run only on hosts")
 }

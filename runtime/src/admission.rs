@@ -67,9 +67,15 @@ impl Rejections {
 
     /// Returns why a seed that answered a join was refused.
     pub(crate) fn of_seed(&self, seed: SocketAddr, node: &Node) -> Option<String> {
+        if let Some(reason) = self.0.get(&seed) {
+            return Some(reason.clone());
+        }
         // A seed may advertise another address than the one dialled.
         let still_alone = node.alive_count() == 1 && seed != node.local().addr();
-        let any = self.0.values().next().filter(|_| still_alone);
-        self.0.get(&seed).or(any).cloned()
+        if still_alone {
+            self.0.values().next().cloned()
+        } else {
+            None
+        }
     }
 }

@@ -115,7 +115,8 @@ mod tests {
 
     #[test]
     fn deadlines_stay_exact_after_years_of_uptime() {
-        let (clock, uptime) = (Clock::new(), Duration::from_secs(10 * 365 * 24 * 3600));
+        let clock = Clock::new();
+        let uptime = Duration::from_secs(10 * 365 * 24 * 3600);
         assert_eq!(
             clock.to_system(Instant::ZERO + uptime) - clock.start,
             uptime

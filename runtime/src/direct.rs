@@ -93,7 +93,8 @@ impl Handle {
     /// or the node has stopped.
     pub async fn reply(&self, request: &Request, payload: &[u8]) -> Result<(), CallError> {
         let bytes = payload.len();
-        let (request, payload) = (request.clone(), payload.to_owned());
+        let request = request.clone();
+        let payload = payload.to_owned();
         let reply = move |node: &mut Node, now| node.reply(&request, Some(&payload), now);
         let sent = self.submit(Accepted::Exchange { bytes }, reply);
         Ok(sent.await?.map(drop)?)
@@ -105,7 +106,8 @@ impl Handle {
         payload: &[u8],
         timeout: Option<Duration>,
     ) -> Result<Outcome, CallError> {
-        let (member, payload) = (member.to_owned(), payload.to_owned());
+        let member = member.to_owned();
+        let payload = payload.to_owned();
         self.call(Call::Send(Message {
             member,
             payload,

@@ -23,10 +23,10 @@ use crate::streams::{Input, Streams, Task};
 use crate::tasks::Counted;
 
 /// Datagrams read per wake-up, so that a flood does not starve callers and timers.
-const BATCH: usize = 64;
+const READS_PER_WAKE: usize = 64;
 
 /// Datagrams read before a due tick: about the capacity of the socket buffer.
-const BATCH_WHEN_DUE: usize = 4096;
+const READS_WHEN_DUE: usize = 4096;
 
 /// Stream inputs, and commands, handled per wake-up.
 const TURNS: usize = 64;
@@ -214,10 +214,12 @@ impl<R: Runtime> EventLoop<R> {
             datagrams,
             ..
         } = self;
-        let mut taken = take(driver, received, BATCH, |buf| datagrams.try_receive(buf));
+        let mut taken = take(driver, received, READS_PER_WAKE, |buf| {
+            datagrams.try_receive(buf)
+        });
         if driver.due() {
             // Bypass cached readiness before a timer fires.
-            taken += take(driver, received, BATCH_WHEN_DUE, |buf| {
+            taken += take(driver, received, READS_WHEN_DUE, |buf| {
                 datagrams.receive_now(buf)
             });
         }

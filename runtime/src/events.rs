@@ -21,7 +21,7 @@ use crate::threads::lock;
 /// [`Handle::subscribe`](crate::Handle::subscribe).
 ///
 /// A subscriber receives every event since it subscribed, in order. If it falls behind by more than
-/// the event capacity, it receives [`Lagged`] and resumes at the oldest retained event. A batch of
+/// the event capacity, it receives [`Lagged`] and resumes at the oldest retained event. A burst of
 /// simultaneous events, such as the joins of a large cluster, counts as one against the capacity.
 ///
 /// State notices do not count against the capacity, and are omitted while an equal one is unread.
@@ -146,7 +146,7 @@ impl Subscriptions {
 pub(crate) struct Publisher {
     shared: Shared,
     capacity: usize,
-    /// The capacity, plus the events of the current batch.
+    /// The capacity, plus the events of the current burst.
     limit: usize,
     /// Woken without the lock, since waking can drop a task that owns a subscription.
     wakers: Vec<Waker>,
@@ -155,7 +155,7 @@ pub(crate) struct Publisher {
 impl Publisher {
     /// Queues an event for every subscriber that selects it.
     ///
-    /// Further events until the next [`end_batch`](Self::end_batch) extend the capacity, since a subscriber may
+    /// Further events until the next [`end_burst`](Self::end_burst) extend the capacity, since a subscriber may
     /// have no chance to read between them.
     pub(crate) fn publish(&mut self, event: Event) {
         let mut queues = lock(&self.shared);
@@ -184,8 +184,8 @@ impl Publisher {
         is_full(&queues.unclaimed) || queues.by_subscriber.values().any(is_full)
     }
 
-    /// Ends a batch of simultaneous events.
-    pub(crate) fn end_batch(&mut self) {
+    /// Ends a burst of simultaneous events.
+    pub(crate) fn end_burst(&mut self) {
         self.limit = self.capacity;
     }
 
@@ -229,13 +229,13 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_exceeds_the_capacity_is_kept_whole() {
+    fn a_burst_that_exceeds_the_capacity_is_kept_whole() {
         let (mut publisher, subscriptions) = channel(3);
         let mut events = subscriptions.subscribe();
         // Two are unread already.
         for score in 0..2 {
             publisher.publish(event(score));
-            publisher.end_batch();
+            publisher.end_burst();
         }
         for score in 2..100 {
             publisher.publish(event(score));
@@ -252,7 +252,7 @@ mod tests {
         block_on(async {
             for score in 0..5 {
                 publisher.publish(event(score));
-                publisher.end_batch();
+                publisher.end_burst();
                 assert_eq!(fast.next().await, Some(Ok(event(score))));
             }
             assert_eq!(slow.next().await, Some(Err(Lagged { missed: 2 })));
@@ -267,7 +267,7 @@ mod tests {
         let user = Event::User(UserEvent::new("deploy", b""));
         for next in [user.clone(), Event::ClusterStateChanged, event(0), user] {
             publisher.publish(next);
-            publisher.end_batch();
+            publisher.end_burst();
         }
         // The lag report, the notice, the other event and the second user event.
         for position in [1, 1, 1, 2] {
@@ -287,7 +287,7 @@ mod tests {
         drop(subscriptions.subscribe());
         let mut events = subscriptions.subscribe();
         for next in [event(1), event(2), message(0)] {
-            publisher.end_batch();
+            publisher.end_burst();
             publisher.publish(next);
         }
         assert!(publisher.is_full());
@@ -321,7 +321,7 @@ mod tests {
         expected.extend(notices);
         for event in expected.iter().chain(&expected[1..]) {
             publisher.publish(event.clone());
-            publisher.end_batch();
+            publisher.end_burst();
         }
         for event in expected {
             assert_eq!(block_on(events.next()), Some(Ok(event)));
@@ -349,7 +349,7 @@ mod tests {
         let all = [user("a"), query("b"), missed, query("a"), event(1), message];
         for event in all.iter().cloned().chain((0..10).map(|_| user("b"))) {
             publisher.publish(event);
-            publisher.end_batch();
+            publisher.end_burst();
         }
         drop(publisher);
         assert_eq!(drain(by_name), all[..3]);

@@ -95,7 +95,8 @@ impl Handle {
         replay: bool,
         mut again: impl FnMut(&JoinError) -> Option<Duration>,
     ) -> Result<Joined, JoinError> {
-        let (list, sender) = (self.seed_list(seeds, replay), &self.shared.sender);
+        let list = self.seed_list(seeds, replay);
+        let sender = &self.shared.sender;
         let retrying = |caller| Kind::SetSeeds(list.clone(), Some(caller));
         let _retrying = sender.submit(retrying).await;
         loop {
@@ -143,7 +144,9 @@ impl Handle {
     }
 
     fn seed_list(&self, seeds: &[impl AsRef<str>], replay: bool) -> SeedList {
-        let (mut addrs, mut names, reach) = (Vec::new(), Vec::new(), self.reach());
+        let mut addrs = Vec::new();
+        let mut names = Vec::new();
+        let reach = self.reach();
         for seed in seeds.iter().flat_map(|it| Address::parse_seed(it.as_ref())) {
             let port = seed.port.unwrap_or(self.shared.bind_addr.port());
             match seed.host {
@@ -256,7 +259,8 @@ impl Handle {
 
     /// Removes the targets that are beyond the node's [`Reach`].
     fn out_of_reach(&self, targets: &mut Vec<(SocketAddr, String)>) -> Vec<SeedFailure> {
-        let (announced, reach) = (self.shared.advertise_addr.ip(), self.reach());
+        let announced = self.shared.advertise_addr.ip();
+        let reach = self.reach();
         let taken = targets.extract_if(.., |(addr, _)| !reach.includes(addr));
         let failure = |(addr, seed)| SeedFailure {
             seed,
@@ -285,7 +289,8 @@ impl Handle {
                 })
             })
             .collect();
-        let (mut targets, mut failed) = (Vec::new(), Vec::new());
+        let mut targets = Vec::new();
+        let mut failed = Vec::new();
         for (seed, lookup) in seeds.iter().zip(lookups) {
             let found = match lookup {
                 Ok(Lookup::Done(addr)) => Ok(vec![addr]),

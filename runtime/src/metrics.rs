@@ -33,6 +33,7 @@ impl Reporter {
         ] {
             gauge!(name, &labels).set(value as f64);
         }
-        (self.reported, self.due) = (stats.counters, now + INTERVAL);
+        self.reported = stats.counters;
+        self.due = now + INTERVAL;
     }
 }

@@ -68,7 +68,7 @@ pub struct Options {
     /// members; see [`Versions::speaking`](serf_core::Versions::speaking).
     pub protocol: u8,
     /// The number of events buffered for the slowest subscriber, from 1 to 1,048,576. Defaults to
-    /// 1024. The buffer grows to fit a larger batch.
+    /// 1024. The buffer grows to fit a larger burst of simultaneous events.
     pub event_capacity: usize,
     /// This node's admission rule. By default all nodes are admitted. See [`admit`](Self::admit).
     pub admission: Option<Admission>,

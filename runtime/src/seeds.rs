@@ -81,9 +81,11 @@ impl SeedConfig {
     }
 
     fn apply(&self, node: &mut Node) {
-        let (list, mut seeds) = (self.merged(), Seeds::default());
+        let list = self.merged();
+        let mut seeds = Seeds::default();
         seeds.has_names = !list.names.is_empty();
-        (seeds.addrs, seeds.replay) = (list.addrs, list.replay);
+        seeds.addrs = list.addrs;
+        seeds.replay = list.replay;
         node.set_seeds(seeds);
     }
 }

@@ -187,8 +187,9 @@ impl StateViews {
                 cluster: node.cluster_state().unwrap_or_default(),
                 ..StateSnapshot::default()
             };
-            node.states()
-                .for_each(|(member, _)| snapshot.refresh(&member, node));
+            for (member, _) in node.states() {
+                snapshot.refresh(&member, node);
+            }
             watch::Sender::new(snapshot)
         });
         States(sender.subscribe())

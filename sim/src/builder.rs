@@ -143,7 +143,9 @@ impl Builder {
         if self.joined {
             world.start_joined(self.nodes);
         } else {
-            (0..self.nodes).for_each(|node| world.start(node));
+            for node in 0..self.nodes {
+                world.start(node);
+            }
         }
         world
     }

@@ -28,7 +28,7 @@ use crate::telemetry::Reading;
 const BROADCAST_WAIT: Duration = Duration::from_secs(2);
 
 /// Check results that follow each other within this time are published together.
-const CHECK_BATCH: Duration = Duration::from_millis(250);
+const CHECK_WINDOW: Duration = Duration::from_millis(250);
 
 /// The operator's tags.
 #[derive(Debug, Clone)]
@@ -84,7 +84,7 @@ impl Announcer {
         tokio::spawn(async move {
             while changes.changed().await.is_ok() {
                 self.sync_or_log().await;
-                sleep(CHECK_BATCH).await;
+                sleep(CHECK_WINDOW).await;
             }
         });
     }

@@ -199,7 +199,9 @@ async fn catch_up(agent: &Agent, query: &Query) -> Option<()> {
         let member = members.find(|it| Some(it.name()) == query.source_name.as_ref())?;
         let known = Version::of(&member, &agent.handle).await.ok()?;
         if known.incarnation >= wanted.incarnation
-            && known.records.is_none_or(|it| Some(it) >= wanted.records)
+            && known
+                .records
+                .is_none_or(|it| wanted.records.is_none_or(|wanted| it >= wanted))
         {
             return agent.catalogue.applied().await.ok();
         }

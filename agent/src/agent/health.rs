@@ -186,7 +186,8 @@ mod tests {
 
     #[test]
     fn only_repeated_loss_of_datagrams_degrades_health() {
-        let (signs, now) = (Signs::default(), Instant::now());
+        let signs = Signs::default();
+        let now = Instant::now();
         for (member, unreached) in [("a", 0), ("b", 0), ("a", 2)] {
             signs.record(Name::new(member).unwrap(), now);
             assert_eq!(signs.unreached(now), unreached);

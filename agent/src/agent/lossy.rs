@@ -88,7 +88,8 @@ mod tests {
             ..Config::lan()
         };
         let local = Name::new("local").unwrap();
-        let (mut monitor, stories) = (LossMonitor::new(local.clone(), &config), Stories::default());
+        let mut monitor = LossMonitor::new(local.clone(), &config);
+        let stories = Stories::default();
         for (incarnation, accuser) in (2..).zip(["a", "b", "a", "b"]) {
             assert!(monitor.members().is_empty() && stories.of("").is_empty());
             monitor.started -= Duration::from_secs(2);

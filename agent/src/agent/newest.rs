@@ -82,7 +82,8 @@ mod tests {
     }
 
     fn restored(store: &Store) -> UserCoalescer {
-        let (mut users, mut transaction) = (UserCoalescer::new(Periods::OFF), Transaction::new());
+        let mut users = UserCoalescer::new(Periods::OFF);
+        let mut transaction = Transaction::new();
         NewestEvents::default().restore(store, &mut users, &mut transaction);
         store.write(transaction);
         users
@@ -92,7 +93,8 @@ mod tests {
     fn every_name_keeps_its_newest_event_and_only_the_oldest_name_is_evicted() {
         let directory = tempfile::tempdir().unwrap();
         let store = Store::open(&directory.path().join("s")).unwrap().unwrap();
-        let (mut newest, mut transaction) = (NewestEvents::default(), Transaction::new());
+        let mut newest = NewestEvents::default();
+        let mut transaction = Transaction::new();
         for n in 0..=MAX_WAITING as u64 {
             newest.save(&event(&n.to_string(), n + 2), &mut transaction);
         }

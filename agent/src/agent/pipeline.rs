@@ -64,9 +64,9 @@ impl Pipeline {
         self.newest
             .restore(&store, &mut self.users, &mut self.transaction);
         let saved = store.load(TABLE);
-        saved
-            .keys()
-            .for_each(|key| self.transaction.delete(TABLE, key.as_slice()));
+        for key in saved.keys() {
+            self.transaction.delete(TABLE, key.as_slice());
+        }
         let mut ready = Vec::new();
         for bytes in saved.values() {
             let event = serde_json::from_slice::<AgentEvent>(bytes).ok();

@@ -59,7 +59,7 @@ impl Wanted {
     }
 }
 
-/// Deletes and sets keys in one batch. A key that is in both is set.
+/// Deletes and sets keys in one write. A key that is in both is set.
 pub(crate) async fn change_state(
     node: &Handle,
     scope: StateScope,
@@ -67,13 +67,13 @@ pub(crate) async fn change_state(
     delete: Vec<String>,
     ttl: Option<Duration>,
 ) -> Result<(), String> {
-    let batch = delete
+    let writes = delete
         .into_iter()
         .fold(StateWrites::new().ttl(ttl), StateWrites::remove);
-    let batch = set
+    let writes = set
         .into_iter()
-        .fold(batch, |batch, (key, value)| batch.set(key, value));
-    let written = node.write_state(scope, batch).await;
+        .fold(writes, |writes, (key, value)| writes.set(key, value));
+    let written = node.write_state(scope, writes).await;
     written.map(drop).map_err(|error| refusal::of_call(&error))
 }
 

@@ -59,10 +59,8 @@ fn describe(error: &clap::Error) -> String {
         Some(ContextValue::String(text)) => Some(text.as_str()),
         _ => None,
     };
-    let (flag, value) = (
-        context(ContextKind::InvalidArg),
-        context(ContextKind::InvalidValue),
-    );
+    let flag = context(ContextKind::InvalidArg);
+    let value = context(ContextKind::InvalidValue);
     let (Some(flag), Some(value), Some(source)) = (flag, value, error.source()) else {
         let text = error.to_string();
         let first = text.lines().next().unwrap_or_default();
@@ -110,9 +108,11 @@ fn normalise(command: &Command, anywhere: bool, args: &[String]) -> Result<Vec<S
             })
             .ok_or_else(|| FlagError::Unknown(name.to_owned()))?;
         let is_on = || {
-            let (flag, text) = (name.to_owned(), value.unwrap_or("true"));
-            let value = text.to_owned();
-            boolean(text).ok_or(FlagError::NotBoolean { flag, value })
+            let text = value.unwrap_or("true");
+            boolean(text).ok_or_else(|| FlagError::NotBoolean {
+                flag: name.to_owned(),
+                value: text.to_owned(),
+            })
         };
         if matches!(known.get_action(), ArgAction::SetTrue) {
             let long = format!("--{name}");

@@ -48,7 +48,8 @@ fn check_size(file: &str, template: &str) -> Result<(), String> {
     };
     let mut encoded = Vec::new();
     request.encode(&mut encoded);
-    let (size, limit) = (encoded.len(), Limits::REQUEST.bytes);
+    let size = encoded.len();
+    let limit = Limits::REQUEST.bytes;
     if size > limit {
         return Err(format!(
             "Error: {file} needs a request of {size} bytes, which exceeds the limit of {limit}"

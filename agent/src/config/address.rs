@@ -151,8 +151,10 @@ pub(crate) fn check_listener(key: &str, text: &str) -> Result<(), String> {
         let closed = !host.contains(':') || (host.starts_with('[') && host.ends_with(']'));
         closed && port.parse::<u16>().is_ok()
     });
-    let error = || format!("Invalid {key}: '{text}' (expected address:port)");
-    complete.then_some(()).ok_or_else(error)
+    if !complete {
+        return Err(format!("Invalid {key}: '{text}' (expected address:port)"));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -56,7 +56,9 @@ config! {
 impl Extensions {
     /// Takes its keys out of a configuration. An error names the key.
     pub(super) fn take_from(given: &mut Map<String, Value>) -> serde_json::Result<Self> {
-        given.get_mut("templates").into_iter().for_each(tidy_within);
+        if let Some(templates) = given.get_mut("templates") {
+            tidy_within(templates);
+        }
         let mut found = Self::default();
         for key in keys(&found).keys() {
             if let Some(value) = given.remove(key) {

@@ -111,10 +111,8 @@ pub enum InvalidConfig {
 
 impl InvalidConfig {
     pub(super) fn protocol(version: i64) -> Self {
-        let (min, max) = (
-            Versions::CURRENT.delegate_min,
-            Versions::CURRENT.delegate_max,
-        );
+        let min = Versions::CURRENT.delegate_min;
+        let max = Versions::CURRENT.delegate_max;
         let how = if version < i64::from(min) {
             "low"
         } else {

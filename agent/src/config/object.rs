@@ -88,9 +88,8 @@ pub(super) fn tidy_within(value: &mut Value) {
             tidy(map);
             map.values_mut().for_each(tidy_within);
         }
-        Value::Number(number) => {
-            let whole = number.as_f64().filter(|it| it.fract() == 0.0);
-            if let Some(whole) = whole.filter(|_| number.is_f64()) {
+        Value::Number(number) if number.is_f64() => {
+            if let Some(whole) = number.as_f64().filter(|it| it.fract() == 0.0) {
                 *value = Value::from(whole as i64);
             }
         }

@@ -149,8 +149,10 @@ impl Stop {
     async fn await_handlers(&mut self) {
         let handlers = &self.started.agent.handlers;
         let left = self.deadline.saturating_duration_since(Instant::now());
-        for command in handlers.running().iter().filter(|_| !left.is_zero()) {
-            tracing::info!(target: "agent", "Waiting up to {left:.0?} for script '{command}'");
+        if !left.is_zero() {
+            for command in handlers.running() {
+                tracing::info!(target: "agent", "Waiting up to {left:.0?} for script '{command}'");
+            }
         }
         tokio::select! {
             biased;

@@ -176,7 +176,8 @@ fn instances_are_selected_by_tag_or_id_and_no_record_repeats() {
 fn without_a_usable_instance_only_the_names_of_rfc_2782_disappear() {
     let mut host = host("a", "10.0.0.1", Alive, &[]);
     let mut instance = Instance::new("web", 80).with_state(State::Out, "");
-    (instance.id, instance.tags) = ("blue".to_owned(), vec!["v1".to_owned()]);
+    instance.id = "blue".to_owned();
+    instance.tags = vec!["v1".to_owned()];
     host.instances.push(Arc::new(instance));
     let zone = zone_of(vec![host], &[]);
     let find = |name| lookup(&zone, &format!("{name}.service.serf"), TYPE::SRV);

@@ -241,8 +241,12 @@ impl Zone {
         let domain = &self.domain;
         let node = self.names.get(&node_name(&host.name));
         let resolves = matches!(node, Some(Entry::Address(it)) if *it == ip);
-        let target = encode_name(&format!("{}.node.{domain}", host.name))
-            .filter(|_| resolves && instance.id == instance.service)
+        let by_node = if resolves && instance.id == instance.service {
+            encode_name(&format!("{}.node.{domain}", host.name))
+        } else {
+            None
+        };
+        let target = by_node
             .or_else(|| encode_name(&format!("{}.{domain}", address_name(endpoint.addr()))))
             .expect("the domain leaves room for an address name");
         let fields = [1, instance.weight, instance.port].map(u16::to_be_bytes);

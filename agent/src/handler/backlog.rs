@@ -306,7 +306,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_flapping_member_waits_once_for_each_kind_and_ends_with_its_status() {
-        let (mut backlog, a) = (Backlog::default(), member("a", &[]).await);
+        let mut backlog = Backlog::default();
+        let a = member("a", &[]).await;
         push_members(&mut backlog, Join, &["a", "b"]).await;
         for kind in [Failed, Join].repeat(3) {
             push(&mut backlog, member_event(kind, vec![a.clone()]));
@@ -317,7 +318,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_member_that_fails_at_two_addresses_waits_for_both() {
-        let (mut backlog, old) = (Backlog::default(), member("a", &[]).await);
+        let mut backlog = Backlog::default();
+        let old = member("a", &[]).await;
         let mut new = old.clone();
         while new.addr() == old.addr() {
             new = member("a", &[]).await;
@@ -338,7 +340,8 @@ mod tests {
             let history = serf_core::Config::lan().event_buffer as usize * 4096 / (payload + 97);
             let limit = MAX_BYTES / (1 + payload + JOB_OVERHEAD);
             assert!(limit >= 6 * history);
-            let (mut backlog, event) = (Backlog::default(), user_event("x", &"y".repeat(payload)));
+            let mut backlog = Backlog::default();
+            let event = user_event("x", &"y".repeat(payload));
             for _ in 0..limit {
                 assert!(push(&mut backlog, event.clone()));
             }

@@ -220,7 +220,8 @@ mod tests {
         payload: &str,
     ) -> (ExitStatus, String) {
         let mut output = Tail::default();
-        let (local, event) = (Local::default(), user_event("deploy", payload));
+        let local = Local::default();
+        let event = user_event("deploy", payload);
         let status = execute(command, limit, &local, &event, &mut output).await;
         (status.unwrap(), output.text())
     }

@@ -141,12 +141,12 @@ impl Queue {
     /// Gives the jobs of removed commands to added ones, so that editing a handler loses no event.
     fn reassign(&mut self, before: &BTreeSet<String>, transaction: &mut Transaction) {
         let commands: BTreeSet<_> = self.scripts.iter().map(|it| it.command.as_str()).collect();
-        before
-            .iter()
-            .for_each(|it| transaction.delete(COMMANDS, it.as_str()));
-        commands
-            .iter()
-            .for_each(|it| transaction.put(COMMANDS, *it, []));
+        for command in before {
+            transaction.delete(COMMANDS, command.as_str());
+        }
+        for command in &commands {
+            transaction.put(COMMANDS, *command, []);
+        }
         let mut orphans = self.schedule.remove_except(&commands);
         orphans.sort_by_key(|job| job.order);
         for jobs in orphans.chunk_by(|a, b| a.order.0 == b.order.0) {
@@ -241,7 +241,8 @@ mod tests {
     async fn a_restart_keeps_user_events_and_departures_and_reports_a_started_job() {
         let directory = tempfile::tempdir().unwrap();
         let store = Store::open(&directory.path().join("s")).unwrap().unwrap();
-        let (mut queue, mut transaction) = (restored(&store, &["a", "user=b"]), Transaction::new());
+        let mut queue = restored(&store, &["a", "user=b"]);
+        let mut transaction = Transaction::new();
         for event in [
             user_event("1", ""),
             member_event(Leave, vec![member("local", &[]).await]),
@@ -273,10 +274,8 @@ mod tests {
     fn a_payload_survives_a_restart_and_takes_its_own_size_in_the_store() {
         let directory = tempfile::tempdir().unwrap();
         let store = Store::open(&directory.path().join("s")).unwrap().unwrap();
-        let (event, mut transaction) = (
-            Arc::new(user_event("x", &"a\n".repeat(4000))),
-            Transaction::new(),
-        );
+        let event = Arc::new(user_event("x", &"a\n".repeat(4000)));
+        let mut transaction = Transaction::new();
         restored(&store, &["a"]).push(&event, &mut transaction);
         store.write(transaction);
         let saved = store.load(backlog::TABLE).pop_first().unwrap().1;
@@ -289,10 +288,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_full_queue_or_a_removed_handler_costs_only_that_handler_its_events() {
-        let (mut queue, transaction) = (
-            Queue::new(scripts(&["user:x=a", "user:y=b"])),
-            &mut Transaction::new(),
-        );
+        let mut queue = Queue::new(scripts(&["user:x=a", "user:y=b"]));
+        let transaction = &mut Transaction::new();
         let event = Arc::new(user_event("x", &"y".repeat(10 << 20)));
         (0..6).for_each(|_| queue.push(&event, transaction));
         queue.push(&Arc::new(user_event("y", "")), transaction);

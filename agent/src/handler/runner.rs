@@ -332,7 +332,9 @@ impl Handlers {
             }
             return self.complete(job, false);
         }
-        if let Some(store) = self.store.as_ref().filter(|_| job.durable) {
+        if job.durable
+            && let Some(store) = &self.store
+        {
             // This keeps a crash from running it twice. The store reports its own failures.
             let _ = store::flush(store).await;
         }

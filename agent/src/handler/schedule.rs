@@ -184,7 +184,8 @@ mod tests {
 
     /// Queues (command, event name, run time in ms) at once, and returns each start as `name@ms`.
     fn simulate(jobs: &[(&str, &str, u64)]) -> Vec<String> {
-        let (mut schedule, zero) = (Schedule::default(), Instant::now());
+        let mut schedule = Schedule::default();
+        let zero = Instant::now();
         for (number, &(command, name, _)) in (0..).zip(jobs) {
             let event = if name == "query" { query } else { user_event };
             let job = Job {
@@ -196,7 +197,9 @@ mod tests {
             };
             assert!(schedule.push(job, &mut Transaction::new()));
         }
-        let (mut now, mut ends, mut starts) = (zero, BTreeSet::new(), Vec::new());
+        let mut now = zero;
+        let mut ends = BTreeSet::new();
+        let mut starts = Vec::new();
         loop {
             match schedule.start(WAIT, now) {
                 Ok(job) => {

@@ -80,7 +80,10 @@ impl Access {
         if self.token.is_empty() {
             return Err(Denied::ReadOnly);
         }
-        self.knows_token(headers).then_some(()).ok_or(Denied::Token)
+        if !self.knows_token(headers) {
+            return Err(Denied::Token);
+        }
+        Ok(())
     }
 
     fn knows_token(&self, headers: &HeaderMap) -> bool {

@@ -42,11 +42,11 @@ impl Heartbeats {
     }
 
     pub(super) fn remove(&self, id: impl Into<Vec<u8>>) {
-        let mut transaction = Transaction::new();
-        transaction.delete(TABLE, id);
-        self.0
-            .iter()
-            .for_each(|store| store.write(transaction.clone()));
+        if let Some(store) = &self.0 {
+            let mut transaction = Transaction::new();
+            transaction.delete(TABLE, id);
+            store.write(transaction);
+        }
     }
 
     /// Restores the TTL checks of `entries`, and removes the heartbeats of other instances. This blocks.

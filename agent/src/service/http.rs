@@ -91,7 +91,8 @@ impl Url {
 
     /// Resolves the target of a redirect.
     fn join(&self, location: &str) -> Option<Self> {
-        let (Self { origin, path, .. }, scheme) = (self, self.origin.split_once("//")?.0);
+        let Self { origin, path, .. } = self;
+        let scheme = self.origin.split_once("//")?.0;
         let first_segment = location.split(['/', '?', '#']).next()?;
         let mut url = Self::parse(&match location.as_bytes() {
             _ if first_segment.contains(':') => location.to_owned(),

@@ -160,7 +160,7 @@ impl ServerCertVerifier for Verifier {
         verify_server_cert_signed_by_trust_anchor(&parsed, &roots.store, chain, now, algorithms)
             .or_else(|error| {
                 let trusted = is_untrusted(&error) && roots.certificates.contains(certificate);
-                trusted.then_some(()).ok_or(error)
+                if trusted { Ok(()) } else { Err(error) }
             })?;
         match verify_server_name(&parsed, name) {
             Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext {

@@ -356,7 +356,8 @@ mod tests {
     #[test]
     fn writing_in_place_keeps_the_inode() {
         let scratch = Scratch::new("in-place");
-        let (mut file, link) = (scratch.destination(), scratch.0.join("link"));
+        let mut file = scratch.destination();
+        let link = scratch.0.join("link");
         file.in_place = true;
         file.put(b"one", false).unwrap();
         fs::hard_link(&file.path, &link).unwrap();

@@ -115,7 +115,8 @@ fn from_json(state: &State, text: String) -> Result<Value, Error> {
 
 fn dict2items(state: &mut State, map: Value) -> Result<Value, Error> {
     let item = |pair: Value| {
-        let (key, value) = (pair.get_item_by_index(0)?, pair.get_item_by_index(1)?);
+        let key = pair.get_item_by_index(0)?;
+        let value = pair.get_item_by_index(1)?;
         Ok(context! { key, value })
     };
     state

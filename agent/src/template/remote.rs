@@ -21,8 +21,10 @@ fn unmasked(c: char) -> Option<char> {
 }
 
 pub(super) fn mask(text: &str) -> String {
-    let masked = |c| char::from_u32(u32::from(c) + MASK_OFFSET).filter(|_| is_special(c));
-    text.chars().map(|c| masked(c).unwrap_or(c)).collect()
+    let masked = |c| char::from_u32(u32::from(c) + MASK_OFFSET).unwrap_or(c);
+    text.chars()
+        .map(|c| if is_special(c) { masked(c) } else { c })
+        .collect()
 }
 
 pub(super) fn unmask(text: &str) -> String {

@@ -237,9 +237,9 @@ impl Task {
         work: impl FnOnce(&mut Destination) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Error> {
         let mut destination = std::mem::take(&mut self.destination);
-        let result;
-        (result, self.destination) =
+        let (result, destination) =
             spawn_blocking(move || (work(&mut destination), destination)).await?;
+        self.destination = destination;
         result.map_err(Error::file(action, &self.destination.path))
     }
 }

@@ -1,9 +1,9 @@
-//! A fourth adapter: `serf-core` on plain `std` sockets and threads, to show how little one is.
+//! A minimal adapter: `serf-core` on the standard library's sockets and threads.
 //!
-//! A thread reads datagrams, one accepts, one reads each stream, and all send what they read to
-//! the main thread, which has the node. It prints what happens and leaves at the end of its input.
-//! What a real adapter would do better: write to streams without holding up the node, and pause
-//! when there are no file descriptors left to accept with.
+//! One thread reads datagrams, one accepts connections, and one reads each stream. All of them send
+//! their input to the main thread, which owns the node. It prints events, and leaves when standard
+//! input ends. A real adapter would also write to streams without blocking the node, and back off when
+//! it runs out of file descriptors.
 
 use std::collections::HashMap;
 use std::io::{self, Read as _, Write as _};
@@ -45,14 +45,17 @@ fn accept(listener: TcpListener, inputs: Sender<Input>) {
 
 /// Reads on a thread of its own, and gives the stream back for writing.
 fn read(id: StreamId, stream: TcpStream, inputs: &Sender<Input>) -> io::Result<TcpStream> {
-    let (mut reader, inputs) = (stream.try_clone()?, inputs.clone());
+    let mut reader = stream.try_clone()?;
+    let inputs = inputs.clone();
     spawn(move || {
         let mut buf = [0; 16 * 1024];
-        let mut more = true;
-        while more {
+        loop {
             let read = reader.read(&mut buf);
-            more = matches!(read, Ok(1..));
+            let has_ended = matches!(read, Ok(0) | Err(_));
             let _ = inputs.send(Input::Read(id, read.map(|len| buf[..len].to_vec())));
+            if has_ended {
+                break;
+            }
         }
     });
     Ok(stream)
@@ -63,8 +66,10 @@ fn main() -> Result {
     let addr: SocketAddr = args.bind.parse()?;
     let seeds = args.seeds.iter().map(|seed| seed.parse::<SocketAddr>());
     let seeds = seeds.collect::<std::result::Result<Vec<_>, _>>()?;
-    let (udp, tcp) = (UdpSocket::bind(addr)?, TcpListener::bind(addr)?);
-    let (socket, (sender, inputs)) = (udp.try_clone()?, channel());
+    let udp = UdpSocket::bind(addr)?;
+    let tcp = TcpListener::bind(addr)?;
+    let socket = udp.try_clone()?;
+    let (sender, inputs) = channel();
     let [datagrams, accepted, typed] = [&sender; 3].map(Sender::clone);
     spawn(|| receive(socket, datagrams));
     spawn(|| accept(tcp, accepted));
@@ -90,8 +95,9 @@ fn main() -> Result {
             match node.poll_action(&mut buf) {
                 Action::SendDatagram { to } => drop(udp.send_to(&buf, to)),
                 Action::OpenStream { id, to } => {
-                    let (sender, patience) = (sender.clone(), node.params().stream_timeout);
-                    let dial = move || TcpStream::connect_timeout(&to, patience);
+                    let sender = sender.clone();
+                    let timeout = node.params().stream_timeout;
+                    let dial = move || TcpStream::connect_timeout(&to, timeout);
                     spawn(move || sender.send(Input::Dialled(id, dial())));
                 }
                 Action::WriteStream { id } => {

@@ -19,7 +19,8 @@ struct Terminal {
 }
 
 fn add_instance(sim: &mut Sim<'_>, name: &'static str) -> Terminal {
-    let ((commands, input), (print, output)) = (unbounded(), unbounded());
+    let (commands, input) = unbounded();
+    let (print, output) = unbounded();
     sim.host(name, move || {
         let (input, print) = (input.clone(), print.clone());
         async move {

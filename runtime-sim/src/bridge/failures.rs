@@ -54,7 +54,8 @@ impl Bridge {
                 // A service cannot help that its calls fail when the scenario stops its node.
                 let is_leaving = node.is_some_and(|it| world.process(it).is_leaving());
                 let has_asked = instance.is_some_and(|it| it.history.has_asked_to_stop);
-                if has_asked || !(has_stopped || is_leaving) {
+                let is_excused = (has_stopped || is_leaving) && !has_asked;
+                if !is_excused {
                     world.fail(NO_ERROR, format!("{task} failed: {error}"));
                 }
             }

@@ -39,7 +39,8 @@ impl Bridge {
         let mut process = world.process(node);
         let now = process.now();
         if let (Some(hosted), Some(running)) = (&mut instance.hosted, process.node()) {
-            if !std::mem::replace(&mut instance.needs_drain, true) {
+            if !instance.needs_drain {
+                instance.needs_drain = true;
                 hosted.wake(running, now);
                 instance.wakeup.wake_by_ref();
             }
@@ -57,8 +58,10 @@ impl Bridge {
         };
         // The last exchange has seen whatever woke the node during its turn.
         instance.wakeup.rearm();
-        let is_running = world.state(node) == State::Running;
-        let Some(hosted) = instance.hosted.as_mut().filter(|_| is_running) else {
+        if world.state(node) != State::Running {
+            return;
+        }
+        let Some(hosted) = &mut instance.hosted else {
             return;
         };
         if hosted.is_stopping() {
@@ -71,8 +74,11 @@ impl Bridge {
         let deadline = process.node().and_then(|running| hosted.settle(running));
         let deadline = deadline.map(|local| process.world_time(local));
         process.watch(hosted.needs_every_turn());
-        if std::mem::replace(&mut instance.deadline, deadline) != deadline {
-            self.timers.extend(deadline.map(|at| Reverse((at, node))));
+        if instance.deadline != deadline {
+            instance.deadline = deadline;
+            if let Some(at) = deadline {
+                self.timers.push(Reverse((at, node)));
+            }
         }
     }
 
@@ -81,8 +87,10 @@ impl Bridge {
         let Some(instance) = self.instances.get_mut(&node) else {
             return false;
         };
-        let is_running = world.state(node) == State::Running;
-        let Some(hosted) = instance.hosted.as_mut().filter(|_| is_running) else {
+        if world.state(node) != State::Running {
+            return false;
+        }
+        let Some(hosted) = &mut instance.hosted else {
             return false;
         };
         if std::mem::take(&mut instance.needs_drain) {

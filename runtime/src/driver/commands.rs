@@ -34,10 +34,10 @@ impl Dispatcher {
 
             Kind::Stats(reply) => reply.send(self.stats(node, sockets)),
             Kind::View(reply) => reply.send(self.views.open(node)),
-            Kind::WriteState(scope, batch, reply) => match node.write_state(scope, &batch, now) {
+            Kind::WriteState(scope, writes, reply) => match node.write_state(scope, &writes, now) {
                 Ok(version) => {
-                    let batch = &batch;
-                    owner.accepted(Accepted::WriteState { scope, batch });
+                    let writes = &writes;
+                    owner.accepted(Accepted::WriteState { scope, writes });
                     // The reply follows the node's events, so the caller's views already show its write.
                     self.backpressure.push(Held::Written(version), reply);
                 }
@@ -57,8 +57,8 @@ impl Dispatcher {
                 self.states.publish_own(node);
                 if removed == Ok(true) {
                     let scope = StateScope::Local;
-                    let batch = &StateWrites::new().remove(key);
-                    owner.accepted(Accepted::WriteState { scope, batch });
+                    let writes = &StateWrites::new().remove(key);
+                    owner.accepted(Accepted::WriteState { scope, writes });
                 }
                 reply.send(removed.map_err(CallError::Refused));
             }
@@ -107,7 +107,8 @@ impl Dispatcher {
         let begun = match call {
             Call::Send(message) => return self.sends.start(message, reply, owner, now),
             Call::Join { seeds, .. } if owner.has_joined(&seeds) => {
-                let (contacted, failed) = (seeds, Vec::new());
+                let contacted = seeds;
+                let failed = Vec::new();
                 return reply.send(Ok(Outcome::Join { contacted, failed }));
             }
             Call::Join { seeds, replay, any } => {
@@ -156,7 +157,8 @@ impl Dispatcher {
     }
 
     pub(super) fn stats(&self, node: &Node, sockets: &SocketCounters) -> Stats {
-        let (mut failed, mut left) = (0, 0);
+        let mut failed = 0;
+        let mut left = 0;
         for member in node.members() {
             match member.status() {
                 Status::Alive => {}

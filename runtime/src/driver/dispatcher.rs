@@ -217,7 +217,7 @@ impl Dispatcher {
 
     /// Ends a wake-up, for a drained node. Returns when to wake up again at the latest.
     pub(crate) fn settle(&mut self, node: &mut Node) -> Option<Instant> {
-        self.publisher.end_batch();
+        self.publisher.end_burst();
         self.views.share();
         let save = self.persistence.settled(node, self.now);
         self.recorder.settled(node, self.now);

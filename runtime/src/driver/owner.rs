@@ -69,7 +69,7 @@ pub enum Accepted<'a> {
     },
     WriteState {
         scope: StateScope,
-        batch: &'a StateWrites,
+        writes: &'a StateWrites,
     },
     StateDefaults {
         bytes: usize,

@@ -31,7 +31,7 @@ pub(super) struct Queue {
     /// The subjects of `notices`.
     noticed: BTreeSet<Option<Name>>,
     others: Lane,
-    /// The bound on `others`: the capacity plus the largest batch.
+    /// The bound on `others`: the capacity plus the largest burst.
     limit: usize,
     missed: u64,
     /// The number of user events that were read or dropped.

@@ -140,14 +140,18 @@ struct Files {
 
 impl Files {
     fn write(&mut self, piece: Piece) -> Result<(), Lost> {
-        let written = match piece {
-            Piece::Append(bytes) => self.current.write_all(&bytes),
-            Piece::Next => begin(&self.path, self.kept).map(|next| self.current = next),
-        };
-        written.map_err(|error| {
+        self.try_write(piece).map_err(|error| {
             self.report(&error);
             Lost::Failed
         })
+    }
+
+    fn try_write(&mut self, piece: Piece) -> io::Result<()> {
+        match piece {
+            Piece::Append(bytes) => self.current.write_all(&bytes)?,
+            Piece::Next => self.current = begin(&self.path, self.kept)?,
+        }
+        Ok(())
     }
 
     fn close(self) {

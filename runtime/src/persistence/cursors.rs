@@ -149,10 +149,8 @@ fn encode(cursors: Option<&EventCursors>, clock: u64) -> Entries {
 fn decode(entries: &Entries) -> Option<(Option<EventCursors>, u64)> {
     let mut fields = Map::new();
     for (key, value) in entries {
-        let (key, value) = (
-            str::from_utf8(key).ok()?,
-            serde_json::from_slice(value).ok()?,
-        );
+        let key = str::from_utf8(key).ok()?;
+        let value = serde_json::from_slice(value).ok()?;
         let (map, key) = match key.split_once('/') {
             Some((field, key)) => (fields.get_mut(field)?.as_object_mut()?, key),
             None => (&mut fields, key),

@@ -50,7 +50,8 @@ impl KeyringFile {
             return None;
         }
         *lock(&self.latest) = Some((keys.clone(), node.keyring_changes()));
-        let (latest, stored) = (Arc::clone(&self.latest), Arc::clone(&self.stored));
+        let latest = Arc::clone(&self.latest);
+        let stored = Arc::clone(&self.stored);
         let running = self.threads.0.clone();
         let save = move || {
             let mut stored = lock(&stored);

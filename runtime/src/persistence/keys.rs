@@ -84,9 +84,8 @@ impl Keys {
             self.local = Some(local);
         }
         // A node with a limit of zero has not restored the keys, and must not erase them.
-        if let Some(cluster) = node
-            .cluster_state()
-            .filter(|_| node.params().state_size_limit > 0)
+        if node.params().state_size_limit > 0
+            && let Some(cluster) = node.cluster_state()
         {
             save_cluster(&cluster, &self.cluster, transaction);
             self.cluster = cluster;
@@ -135,7 +134,8 @@ mod tests {
 
     #[test]
     fn a_write_saves_only_its_own_entries_in_a_stable_format() {
-        let (mut node, mut keys) = (node(), Keys::default());
+        let mut node = node();
+        let mut keys = Keys::default();
         let many = (0..100).fold(StateWrites::new(), |it, n| it.set(n.to_string(), "x"));
         write(&mut node, StateScope::Both, &many);
         saved(&mut keys, &node);
@@ -178,7 +178,8 @@ mod tests {
         store.write(saved(&mut Keys::default(), &first));
         futures_lite::future::block_on(store.flush()).unwrap();
 
-        let (mut node, mut keys) = (node(), Keys::default());
+        let mut node = node();
+        let mut keys = Keys::default();
         keys.restore_cluster(&store, &mut node, Instant::ZERO);
         keys.restore_local(&store, &mut node, Instant::ZERO);
         assert_eq!(node.cluster_state(), first.cluster_state());

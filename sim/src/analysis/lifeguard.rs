@@ -141,7 +141,8 @@ impl Experiment {
             .check(Failures::default())
             .build();
         world.run_for(QUIET)?;
-        let (start, before) = (world.now(), world.total_usage());
+        let start = world.now();
+        let before = world.total_usage();
         let anomalous = self.choose(seed);
         let lasts = self.plan(&mut world, &anomalous);
         world.run_for(lasts)?;

@@ -60,8 +60,11 @@ impl Absences {
             let periods = self.periods.entry(member).or_default();
             let is_new = periods.last().is_none_or(|it| it.until.is_some());
             if is_new && periods.len() < PERIODS && self.views.has(seen.node, member) {
-                let (by, until) = (seen.node, None);
-                periods.push(Forgotten { at, by, until });
+                periods.push(Forgotten {
+                    at,
+                    by: seen.node,
+                    until: None,
+                });
             }
             return;
         }

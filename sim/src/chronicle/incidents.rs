@@ -266,7 +266,8 @@ impl Incidents {
 
     /// Describes a verdict on a running member, with the first suspicion and the faults at that time.
     pub(super) fn explain(&self, seen: &Observation<'_>, change: &MemberEvent) -> String {
-        let (world, name) = (seen.world, change.member.name());
+        let world = seen.world;
+        let name = change.member.name();
         let verdict = format!("{} marked {name} as failed", world.name(seen.node));
         let Some(member) = world.index_of(name) else {
             return verdict;

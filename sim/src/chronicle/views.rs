@@ -48,7 +48,9 @@ impl FailureViews {
             if self.of(observer) == 0 {
                 return;
             } else if self.rows.get(observer, word) != 0 {
-                (0..16).for_each(|bit| self.set(observer, word * 16 + bit, false));
+                for bit in 0..16 {
+                    self.set(observer, word * 16 + bit, false);
+                }
             }
         }
     }

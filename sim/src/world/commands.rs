@@ -133,7 +133,7 @@ impl World {
         )
     }
 
-    /// Writes a batch to a node's keys or the cluster's, and returns its version.
+    /// Writes to a node's keys or the cluster's, and returns the version of the write.
     ///
     /// # Errors
     /// Returns [`CommandError::NotRunning`] if the node is not running, or any error of
@@ -159,7 +159,8 @@ impl World {
     pub fn remove_state(&mut self, node: usize, key: &str) -> Result<bool, CommandError> {
         let removed = self.call(node, |it, now| it.remove_state(key, now))?;
         if removed {
-            let (scope, batch) = (StateScope::Local, &StateWrites::new().remove(key));
+            let scope = StateScope::Local;
+            let batch = &StateWrites::new().remove(key);
             self.observe(node, What::Wrote { scope, batch });
         }
         self.record_operation(node, Operation::RemoveState);

@@ -272,9 +272,10 @@ impl World {
             }
             _ => {}
         }
-        let (now, answering) = (self.now(), self.hosts.answering);
+        let now = self.now();
+        let answering = self.hosts.answering;
         let host = &mut self.hosts[node];
-        if let (true, Event::Query(query)) = (answering, event) {
+        if answering && let Event::Query(query) = event {
             host.respond_with_name(query.key, now);
         }
         if let Some(disk) = &mut host.disk {

@@ -40,11 +40,13 @@ impl World {
     /// present name and address.
     pub(crate) fn can_find(&self, node: usize, peer: usize) -> bool {
         // A failed member is not redialled once it is reaped, or another group knows that it has left.
-        let is_retained = self.settling_time() < Some(self.params.reconnect_timeout);
-        self.lists_alive(node, peer)
-            || is_retained
-                && self.holders(peer, Status::Left) == 0
-                && !self.looks_foreign(node, peer)
+        let is_retained = self
+            .settling_time()
+            .is_none_or(|time| time < self.params.reconnect_timeout);
+        if self.lists_alive(node, peer) {
+            return true;
+        }
+        is_retained && self.holders(peer, Status::Left) == 0 && !self.looks_foreign(node, peer)
     }
 
     /// Returns `true` if an operator who compares the two member lists would take `peer` for a namesake in
@@ -76,7 +78,7 @@ impl World {
     pub(crate) fn is_up_since(&self, node: usize, at: Instant) -> bool {
         let host = &self.hosts[node];
         // A restart within the same instant may have come later.
-        host.is_up() && (host.started < at || host.started == at && host.starts == 1)
+        host.is_up() && (host.started < at || (host.started == at && host.starts == 1))
     }
 
     /// Returns `true` if the node advertises the native wire format, which needs a protocol with tags.

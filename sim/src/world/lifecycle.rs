@@ -28,12 +28,17 @@ impl World {
         }
         self.set_translated(node, self.hosts[node].translated.is_some());
         self.directory.claim_name(&self.hosts, node);
-        let (is_first, now) = (self.hosts[node].starts == 0, self.now());
-        self.network.faults.restarts += u64::from(!is_first);
-        self.network.faults.late_starts += u64::from(is_first && now > Instant::ZERO);
+        let is_first = self.hosts[node].starts == 0;
+        let now = self.now();
+        if !is_first {
+            self.network.faults.restarts += 1;
+        } else if now > Instant::ZERO {
+            self.network.faults.late_starts += 1;
+        }
         let recovered = self.hosts.start(node, memory, self.seed, now);
         self.record_operation(node, Operation::Start);
-        let (params, snapshot) = (&self.hosts[node].params.clone(), memory.snapshot());
+        let params = &self.hosts[node].params.clone();
+        let snapshot = memory.snapshot();
         self.observe(node, What::Started { params, snapshot });
         if let Some(batch) = &recovered.keys {
             let scope = StateScope::Local;
@@ -203,7 +208,8 @@ impl World {
         if has_peers {
             // The peers in the snapshot may all be gone.
             let rejoin = &mut self.hosts[node].rejoin;
-            (rejoin.seeds, rejoin.any_peer) = (seeds, true);
+            rejoin.seeds = seeds;
+            rejoin.any_peer = true;
             // If none of their addresses exists any more, the join has already failed.
             if self.hosts[node].outcomes.len() > outcomes {
                 self.retry_join(node);
@@ -315,14 +321,16 @@ impl World {
     pub fn set_wall_clock_offset(&mut self, node: usize, millis: i64) {
         self.network.faults.wrong_wall_clocks += u64::from(millis != 0);
         let host = &mut self.hosts[node];
-        (host.wall_offset, host.wall_jumped) = (millis, true);
+        host.wall_offset = millis;
+        host.wall_jumped = true;
         host.sync_wall_clock(self.engine.now());
     }
 
     /// Sets whether a node's queue of direct messages is full. This persists across restarts.
     /// Senders retry, and then fail with [`QueueFull`](serf_core::StreamFailure::QueueFull).
     pub fn set_queue_full(&mut self, node: usize, full: bool) {
-        let (now, host) = (self.engine.now(), &mut self.hosts[node]);
+        let now = self.engine.now();
+        let host = &mut self.hosts[node];
         if full == host.is_queue_full() {
             return;
         }

@@ -173,7 +173,8 @@ impl World {
     /// Records a command or fault at a node, in the trace and for the checks.
     fn record_operation(&mut self, node: usize, operation: Operation) {
         self.observers.views_changed = true;
-        let (host, now) = (&mut self.hosts[node], self.engine.now());
+        let host = &mut self.hosts[node];
+        let now = self.engine.now();
         if is_disruptive(operation) {
             host.disturbed = now;
         }
@@ -254,7 +255,8 @@ impl World {
         const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
         self.observers.views_changed = true;
         let start = self.engine.now();
-        let (mut compared, mut truth) = (start, Truth::of(self));
+        let mut compared = start;
+        let mut truth = Truth::of(self);
         self.observers.truth_changed = false;
         loop {
             let changed = std::mem::take(&mut self.observers.views_changed);

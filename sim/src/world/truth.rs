@@ -23,7 +23,8 @@ impl Truth {
     /// Divides the nodes by the network's partitions.
     pub(crate) fn of(world: &World) -> Self {
         // No partition separates the nodes of a group, so its first node represents it.
-        let (groups, mut sets) = (world.network.groups(world.len()), Sets::new(world.len()));
+        let groups = world.network.groups(world.len());
+        let mut sets = Sets::new(world.len());
         let mut firsts = BTreeMap::new();
         for (node, &group) in groups.iter().enumerate() {
             firsts
@@ -44,7 +45,8 @@ impl Truth {
     /// running member of its list. A configured seed is always found. Takes quadratic time if
     /// connected nodes cannot find each other.
     pub(crate) fn by_knowledge(world: &World, finds: fn(&World, usize, usize) -> bool) -> Self {
-        let (reachable, mut sets) = (Self::of(world), Sets::new(world.len()));
+        let reachable = Self::of(world);
+        let mut sets = Sets::new(world.len());
         let label = |node: usize| &world.hosts[node].identity.label;
         // By part of the network: the number of sets among its nodes that are up.
         let mut separate = vec![0; world.len()];
@@ -63,7 +65,10 @@ impl Truth {
             for other in known.filter(|&it| finds(world, index, it)).chain(seeds) {
                 let connected = reachable.parts[index] == reachable.parts[other];
                 if connected && world.hosts[other].is_up() && label(index) == label(other) {
-                    *separate -= usize::from(sets.join(index, other));
+                    let were_separate = sets.join(index, other);
+                    if were_separate {
+                        *separate -= 1;
+                    }
                 }
             }
         }
@@ -72,11 +77,18 @@ impl Truth {
 
     fn with_parts(world: &World, mut sets: Sets) -> Self {
         let parts: Vec<usize> = (0..world.len()).map(|node| sets.first(node)).collect();
-        let (mut sizes, mut alive) = (vec![0; parts.len()], Vec::new());
+        let mut sizes = vec![0; parts.len()];
+        let mut alive = Vec::new();
         for (host, &part) in world.hosts.iter().zip(&parts) {
             let listed = host.is_reading() && !host.leaving && !host.refused;
-            sizes[part] += usize::from(listed);
-            alive.push((listed || !host.is_up()).then_some(listed));
+            if listed {
+                sizes[part] += 1;
+                alive.push(Some(true));
+            } else if host.is_up() {
+                alive.push(None);
+            } else {
+                alive.push(Some(false));
+            }
         }
         Self {
             parts,
@@ -92,8 +104,9 @@ impl Truth {
     /// Returns the nodes of each part, largest part first.
     pub(crate) fn clusters(&self) -> Vec<Vec<usize>> {
         let mut clusters = vec![Vec::new(); self.parts.len()];
-        self.listed()
-            .for_each(|it| clusters[self.parts[it]].push(it));
+        for node in self.listed() {
+            clusters[self.parts[node]].push(node);
+        }
         clusters.retain(|it| !it.is_empty());
         clusters.sort_by_key(|it| std::cmp::Reverse(it.len()));
         clusters
@@ -152,16 +165,25 @@ impl Truth {
 
     fn judge_node(&self, world: &World, node: usize) -> Option<Wrong> {
         let peers = self.listed().filter(|&it| self.connects(node, it));
-        let (mut missing, mut surplus) = (peers.collect::<BTreeSet<_>>(), Vec::new());
+        let mut missing = peers.collect::<BTreeSet<_>>();
+        let mut surplus = Vec::new();
         let members = world.node(node)?.members();
         for member in members.filter(|it| it.status() == Status::Alive) {
-            let host = world.host_of(&member);
-            if !host.is_some_and(|it| self.alive[it].is_none() || missing.remove(&it)) {
+            let belongs = match world.host_of(&member) {
+                // It may have any status.
+                Some(host) if self.alive[host].is_none() => true,
+                Some(host) => missing.remove(&host),
+                None => false,
+            };
+            if !belongs {
                 surplus.push(member);
             }
         }
         surplus.sort_by(|one, other| one.name().cmp(other.name()));
-        (!missing.is_empty() || !surplus.is_empty()).then_some(Wrong {
+        if missing.is_empty() && surplus.is_empty() {
+            return None;
+        }
+        Some(Wrong {
             node,
             missing,
             surplus,

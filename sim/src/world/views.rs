@@ -51,7 +51,8 @@ impl Views {
 
 impl fmt::Display for Views {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (wrong, all) = (self.wrong.len(), self.looked_at);
+        let wrong = self.wrong.len();
+        let all = self.looked_at;
         if self.agree() {
             return write!(f, "all {all} running nodes hold the true view");
         }

@@ -20,13 +20,13 @@ use crate::service::ENTRY_OVERHEAD_BYTES;
 /// The largest input. An export of the largest cluster fits.
 const MAX_INPUT: u64 = 256 << 20;
 
-/// The size at which a bulk write starts a new batch: half of the default `state_size_limit`.
-const BATCH_SIZE: usize = 32 << 10;
+/// The size at which a bulk write starts a new request: half of the default `state_size_limit`.
+const REQUEST_SIZE: usize = 32 << 10;
 
 type Values = BTreeMap<String, String>;
 
 impl State {
-    /// Handles `-set`, `-set-file` and `-delete`, as one batch.
+    /// Handles `-set`, `-set-file` and `-delete`, in one request.
     pub(super) async fn change(self) -> Result<ExitCode, Failure> {
         let ttl = match self.ttl.as_deref().map(str::parse::<GoDuration>) {
             None => None,
@@ -104,20 +104,23 @@ impl State {
     }
 
     fn values(&self) -> Result<Values, Failure> {
-        let mut batch = StateWrites::new();
+        let mut writes = StateWrites::new();
         for text in &self.set {
             let (key, value) = pair(text, "-set", "VALUE")?;
-            batch = batch.set(key, value);
+            writes = writes.set(key, value);
         }
         let mut stdin_is_read = false;
         for text in &self.set_file {
             let (key, path) = pair(text, "-set-file", "FILE")?;
-            if path == "-" && std::mem::replace(&mut stdin_is_read, true) {
-                Err("Error: Only one -set-file can read standard input".to_owned())?;
+            if path == "-" {
+                if stdin_is_read {
+                    Err("Error: Only one -set-file can read standard input".to_owned())?;
+                }
+                stdin_is_read = true;
             }
-            batch = batch.set_bytes(key, &read(path)?);
+            writes = writes.set_bytes(key, &read(path)?);
         }
-        let values = batch
+        let values = writes
             .iter()
             .map(|(key, text, _)| (key, text.unwrap_or_default()));
         let values: Values = values.map(|it| (it.0.into(), it.1.into())).collect();
@@ -217,7 +220,8 @@ async fn missing(
 /// Returns the size of the cluster's keys before and after the agent writes `values`.
 async fn size_after(client: &Client, values: &Values) -> Result<(usize, usize), ClientError> {
     let writer = own_name(client).await?.len();
-    let (mut before, mut after) = (0, values.iter().map(|it| writer + size(it.0, it.1)).sum());
+    let mut before = 0;
+    let mut after = values.iter().map(|it| writer + size(it.0, it.1)).sum();
     for entry in client.cluster_state(&request("")).await? {
         let size = entry.node.len() + size(&entry.key, &entry.value.unwrap_or_default());
         before += size;
@@ -228,7 +232,7 @@ async fn size_after(client: &Client, values: &Values) -> Result<(usize, usize), 
     Ok((before, after))
 }
 
-/// Writes any number of keys in batches, and reports how many. `None` deletes a key.
+/// Writes any number of keys in several requests, and reports how many. `None` deletes a key.
 async fn write_all(
     client: &Client,
     scope: StateScope,
@@ -236,7 +240,7 @@ async fn write_all(
     verb: &str,
 ) -> Result<ExitCode, Failure> {
     let mut done = 0;
-    let mut batch_size = BATCH_SIZE;
+    let mut request_size = REQUEST_SIZE;
     let total = writes.len();
     while done < total {
         let mut set = Values::new();
@@ -244,8 +248,10 @@ async fn write_all(
         let mut bytes = 0;
         for (index, (key, value)) in writes[done..].iter().enumerate() {
             bytes += size(key, value.as_deref().unwrap_or_default());
+            if index > 0 && bytes > request_size {
+                break;
+            }
             match value {
-                _ if index > 0 && bytes > batch_size => break,
                 Some(value) => set.extend([(key.clone(), value.clone())]),
                 None => delete.push(key.clone()),
             }
@@ -253,8 +259,8 @@ async fn write_all(
         let count = set.len() + delete.len();
         match client.change_state_in(scope, set, delete, None).await {
             Ok(()) => done += count,
-            // The agent's `state_size_limit` may be lower. A refused batch changes nothing.
-            Err(ClientError::Server(_)) if count > 1 => batch_size /= 2,
+            // The agent's `state_size_limit` may be lower. A refused request changes nothing.
+            Err(ClientError::Server(_)) if count > 1 => request_size /= 2,
             Err(error) => Err(format!(
                 "{verb} {done} of {total} keys, then failed at '{}': {error}",
                 writes[done].0

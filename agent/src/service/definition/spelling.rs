@@ -160,9 +160,11 @@ impl Translator {
         match (&*folded, &mut value) {
             // The keys of `meta` and `header` are data.
             ("meta", _) => {}
-            ("header" | "headers", Value::Object(headers)) => headers
-                .values_mut()
-                .for_each(|it| *it = list(it.take()).into()),
+            ("header" | "headers", Value::Object(headers)) => {
+                for values in headers.values_mut() {
+                    *values = list(values.take()).into();
+                }
+            }
             ("disableredirects", Value::Bool(flag)) => *flag = !*flag,
             ("failuresbeforecritical", count) if *count == 0 => *count = 1.into(),
             ("status", status) if *status == "warning" => *status = "passing".into(),
@@ -171,9 +173,9 @@ impl Translator {
         }
         if let ("weights", Value::Object(weights)) = (&*key, &mut value) {
             let passing = weights.remove("passing");
-            weights
-                .keys()
-                .for_each(|key| self.ignore(&format!("weights.{key}")));
+            for key in weights.keys() {
+                self.ignore(&format!("weights.{key}"));
+            }
             return Some(("weight".to_owned(), passing?));
         }
         Some((key, value))

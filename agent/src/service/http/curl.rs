@@ -32,7 +32,8 @@ pub(super) async fn send(
     let Ok(mut curl) = curl else {
         return Err(error.into());
     };
-    let (mut stdin, stdout) = (curl.stdin.take().zip(curl.stdout.take())).expect("both are piped");
+    let mut stdin = curl.stdin.take().expect("it is piped");
+    let stdout = curl.stdout.take().expect("it is piped");
     stdin.write_all(options(probe, peer).as_bytes()).await?;
     drop(stdin);
     let head = exchange(join(stdout, sink()), String::new()).await;

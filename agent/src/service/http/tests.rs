@@ -30,7 +30,8 @@ async fn serve(responses: &[&str]) -> (String, JoinHandle<Vec<String>>) {
     let task = tokio::spawn(async move {
         let mut requests = Vec::new();
         for response in responses {
-            let (mut stream, mut request) = (listener.accept().await.unwrap().0, String::new());
+            let mut stream = listener.accept().await.unwrap().0;
+            let mut request = String::new();
             stream.write_all(response.as_bytes()).await.unwrap();
             stream.shutdown().await.unwrap();
             stream.read_to_string(&mut request).await.unwrap();
@@ -258,10 +259,8 @@ async fn old_certificates_and_ciphers_pass_and_are_still_verified() {
     for options in ["-www", "-www -tls1_2 -cipher AES128-SHA"] {
         let directory = tempfile::tempdir().unwrap();
         let (_server, addr) = openssl_server(directory.path(), "*.web.test", options).await;
-        let (url, file) = (
-            format!("https://{addr}/"),
-            directory.path().join("cert.pem"),
-        );
+        let url = format!("https://{addr}/");
+        let file = directory.path().join("cert.pem");
         let trusted = json!({ "tls_ca_file": file, "tls_server_name": "a.web.test" });
         for check in [trusted, json!({ "tls_skip_verify": true })] {
             assert_eq!(probe(url.clone(), check).await, Ok(()), "{options}");
@@ -282,7 +281,8 @@ async fn a_server_with_an_old_cipher_gets_the_request_as_it_is_written() {
     let directory = tempfile::tempdir().unwrap();
     let options = "-tls1_2 -cipher AES128-SHA";
     let (mut server, addr) = openssl_server(directory.path(), "web.test", options).await;
-    let (body, header) = ("@a \"b\"\\\r\nurl = c\tend", "\" \\");
+    let body = "@a \"b\"\\\r\nurl = c\tend";
+    let header = "\" \\";
     let check = json!({ "tls_skip_verify": true, "method": "PUT", "body": body, "header": { "X-A": [header] } });
     // The server prints what it receives, and sends its input.
     let respond = async {

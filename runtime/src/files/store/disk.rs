@@ -182,7 +182,8 @@ impl Disk for LockedFile {
 
 /// Returns the first free name of `PATH.damaged`, `PATH.damaged.1` and so on.
 pub(super) fn damaged_name(path: &Path) -> PathBuf {
-    let (mut aside, mut number) = (with_suffix(path, ".damaged"), 0);
+    let mut aside = with_suffix(path, ".damaged");
+    let mut number = 0;
     while aside.symlink_metadata().is_ok() {
         number += 1;
         aside = with_suffix(path, &format!(".damaged.{number}"));

@@ -81,7 +81,8 @@ pub(super) fn file<'a>(values: impl Iterator<Item = Change<'a>>) -> Vec<u8> {
 pub(super) fn parse(file: &[u8]) -> Option<Contents<'_>> {
     let (head, mut rest) = file.strip_prefix(MAGIC)?.split_at_checked(PREFIX_LEN)?;
     // This field is overwritten in place, so a power loss can tear it.
-    let durable = Some(u64::from_le_bytes(*head.first_chunk()?)).filter(|it| synced(*it) == head);
+    let stated = u64::from_le_bytes(*head.first_chunk()?);
+    let durable = (synced(stated) == head).then_some(stated);
     let mut values = Values::new();
     while let Some(mut body) = next_commit(&mut rest) {
         while !body.is_empty() {
@@ -92,13 +93,15 @@ pub(super) fn parse(file: &[u8]) -> Option<Contents<'_>> {
             };
         }
     }
-    let (length, end) = (file.len() as u64, (file.len() - rest.len()) as u64);
+    let length = file.len() as u64;
+    let end = (file.len() - rest.len()) as u64;
     // Without a synced length, only a file that is valid to its end can be trusted.
     let required = durable.unwrap_or(length);
     let is_cut_short = length < required && is_incomplete(rest);
     // A file is created with a commit, which holds all that earlier files did.
     let has_commit = end > SYNCED_AT + PREFIX_LEN as u64;
-    (has_commit && (end >= required || is_cut_short)).then_some(Contents {
+    let is_usable = has_commit && (end >= required || is_cut_short);
+    is_usable.then_some(Contents {
         values,
         end,
         is_cut_short,
@@ -111,17 +114,18 @@ fn is_incomplete(bytes: &[u8]) -> bool {
         return true;
     };
     let length = head.first_chunk().map(|it| u64::from_le_bytes(*it));
-    length > Some(body.len() as u64)
+    length.is_some_and(|length| length > body.len() as u64)
 }
 
 fn next_commit<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (head, rest) = bytes.split_at_checked(PREFIX_LEN)?;
     let length = u64::from_le_bytes(*head.first_chunk()?);
     let (body, rest) = rest.split_at_checked(length.try_into().ok()?)?;
-    (prefix(length, body) == head).then(|| {
-        *bytes = rest;
-        body
-    })
+    if prefix(length, body) != head {
+        return None;
+    }
+    *bytes = rest;
+    Some(body)
 }
 
 /// Returns `Some(None)` for a deletion.

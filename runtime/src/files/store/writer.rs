@@ -155,8 +155,8 @@ impl Writer {
     pub(super) fn commit(&self) -> bool {
         let mut log = lock(&self.log);
         let mut state = lock(&self.state);
-        let (mut transaction, waiters) =
-            (mem::take(&mut state.pending), mem::take(&mut state.waiters));
+        let mut transaction = mem::take(&mut state.pending);
+        let waiters = mem::take(&mut state.waiters);
         let mut pruned = mem::take(&mut state.pruned);
         let verify = mem::take(&mut state.verify);
         drop(state);
@@ -203,7 +203,8 @@ impl Writer {
     }
 
     fn error(&self, action: &'static str, cause: &io::Error) -> FileError {
-        let (what, path) = (WHAT, &self.path);
+        let what = WHAT;
+        let path = &self.path;
         Subject { what, path }.error(action, io::Error::new(cause.kind(), cause.to_string()))
     }
 }

@@ -207,7 +207,8 @@ impl CaseBuilder<'_> {
         open.by.insert(by.clone());
         open.holders.insert(by);
         if open.holders.len() > open.most {
-            (open.most, open.most_at) = (open.holders.len(), entry.at);
+            open.most = open.holders.len();
+            open.most_at = entry.at;
         }
     }
 
@@ -270,7 +271,8 @@ impl CaseBuilder<'_> {
         (failed, over): (Nanos, Option<Nanos>),
         by: &BTreeSet<Name>,
     ) -> Condition {
-        let (mut recorded, mut ended) = (false, Nanos::MIN);
+        let mut recorded = false;
+        let mut ended = Nanos::MIN;
         let mut logged = Condition::Unknown;
         let mut isolated = None;
         for (nth, it) in self.witnesses.iter().enumerate() {

@@ -210,7 +210,8 @@ impl Evidence {
 
     /// Adds the datagrams that a witness received and the connections that it attempted.
     fn add_journal(&mut self, source: &Source<'_>) {
-        let (witness, node) = (source.witness, source.node);
+        let witness = source.witness;
+        let node = source.node;
         let (began, ended) = (source.seconds(witness.began), source.seconds(witness.ended));
         self.journals.push((node, began, ended));
         let names = witness.names.iter();

@@ -25,7 +25,11 @@ pub(super) fn partition(evidence: &Evidence, sides: &Sides) -> Option<Outage> {
         (false, false) => (2 * sides.far.len() <= evidence.names.len(), false),
     };
     let blocked = |it: &Contact| crosses(it) && (!one_way || is_far(it.from) == side_is_far);
-    let open = open_streams(evidence, sides).filter(|_| !one_way);
+    let open = if one_way {
+        None
+    } else {
+        open_streams(evidence, sides)
+    };
     let passed = |it: &Contact| match it.result {
         Outcome::Received => blocked(it),
         Outcome::Connected => crosses(it) && open.is_none(),

@@ -37,7 +37,8 @@ impl Witness {
         config: Config,
         messages: impl IntoIterator<Item = (Duration, &'a str)>,
     ) -> Option<Self> {
-        let (mut log, mut events) = (Log::default(), Vec::new());
+        let mut log = Log::default();
+        let mut events = Vec::new();
         let mut reader = Reader {
             name,
             declared: None,

@@ -149,7 +149,10 @@ pub(super) fn mark_partitioned(cases: &mut [Case], outages: &[Outage], evidence:
             Condition::StoodStill(..) => recorded(evidence, case).is_none(),
             _ => false,
         };
-        let Some(member) = evidence.node(&case.member).filter(|_| healthy) else {
+        if !healthy {
+            continue;
+        }
+        let Some(member) = evidence.node(&case.member) else {
             continue;
         };
         let cause = outages.iter().find(|it| {
@@ -174,7 +177,10 @@ fn recorded(evidence: &Evidence, case: &Case) -> Option<Outage> {
             let overlap = until.min(case.failed_at) - from.max(case.accused_at);
             let long =
                 2.0 * overlap >= case.failed_at - case.accused_at || until - from >= TOGETHER;
-            long.then_some((Kind::Pause, from, Some(until)))?
+            if !long {
+                return None;
+            }
+            (Kind::Pause, from, Some(until))
         }
         Condition::Ended(at) => {
             let restarts = evidence
@@ -264,10 +270,8 @@ fn unreachable(
             .iter()
             .filter_map(|it| it.until)
             .fold(f64::MAX, f64::min);
-        let (from, until) = (
-            end - evidence.probe,
-            returned + DELAY_PROBES * evidence.probe,
-        );
+        let from = end - evidence.probe;
+        let until = returned + DELAY_PROBES * evidence.probe;
         // A witness that returns from a fault of its own also refutes.
         let returns = |node| {
             known

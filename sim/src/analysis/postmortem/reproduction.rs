@@ -102,7 +102,8 @@ impl Postmortem {
             seeds: 1,
             failures: self.compare(self.simulate(&trial, seed)),
         };
-        let (mut best, mut seeds) = (run(0), 1);
+        let mut best = run(0);
+        let mut seeds = 1;
         while best.differences() > 0 && seeds < SEEDS {
             best = std::cmp::min_by_key(best, run(seeds), Reproduction::differences);
             seeds += 1;
@@ -242,8 +243,10 @@ impl Check for Observer {
         let What::Event(Event::Member(change)) = seen.what else {
             return Ok(());
         };
-        let member = seen.world.index_of(change.member.name());
-        let Some(member) = member.filter(|_| self.witnesses.contains(&seen.node)) else {
+        if !self.witnesses.contains(&seen.node) {
+            return Ok(());
+        }
+        let Some(member) = seen.world.index_of(change.member.name()) else {
             return Ok(());
         };
         let at = seen.at.as_nanos() as f64 / 1e9;

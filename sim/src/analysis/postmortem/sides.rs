@@ -47,7 +47,8 @@ impl Sides {
                 .collect();
             verdicts.retain(|it| !reached.contains(&it.member));
         }
-        let (from, certain) = (first.suspected, first.failed - evidence.probe);
+        let from = first.suspected;
+        let certain = first.failed - evidence.probe;
         // The outage lasted at least until the last failure before any recovery.
         let recovered = verdicts
             .iter()

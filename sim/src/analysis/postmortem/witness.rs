@@ -96,11 +96,14 @@ impl Witness {
     }
 
     fn of_replay(mut replay: Replay<'_>) -> (Self, Option<Stop>) {
-        let (local, began) = (replay.node().local(), nanos(replay.began()));
+        let local = replay.node().local();
+        let began = nanos(replay.began());
         let config = Config::clone(replay.node().params());
         let mut it = Self::new(local.name().clone(), local.addr(), config, began);
         it.add_members(&replay);
-        let (mut wakes, mut last_received, mut ticked) = (None, began, false);
+        let mut wakes = None;
+        let mut last_received = began;
+        let mut ticked = false;
         // The index in `dials` of each stream that is still connecting.
         let mut dialling = BTreeMap::<u64, usize>::new();
         let stop = loop {

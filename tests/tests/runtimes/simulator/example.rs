@@ -15,7 +15,8 @@ struct Service {
 
 impl Service {
     async fn start(node: Handle) -> Result<Self> {
-        let (server, mut requests) = (node.clone(), node.subscribe([EventFilter::Requests]));
+        let server = node.clone();
+        let mut requests = node.subscribe([EventFilter::Requests]);
         node.spawn(async move {
             while let Some(Ok(Event::Request(request))) = requests.next().await {
                 let _ = server.reply(&request, b"pong").await;
@@ -23,7 +24,8 @@ impl Service {
         });
         let seeds = ["node-0", "node-1", "node-2"];
         node.join_retrying(&seeds, Duration::from_secs(1)).await?;
-        let (view, replies) = (node.view().await?, Cell::new(0));
+        let view = node.view().await?;
+        let replies = Cell::new(0);
         Ok(Self {
             node,
             view,

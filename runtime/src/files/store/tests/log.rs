@@ -229,7 +229,7 @@ fn run_with_failures(failing: std::ops::Range<usize>) -> usize {
 }
 
 #[test]
-fn no_failure_or_power_loss_loses_a_commit_or_splits_a_batch() {
+fn no_failure_or_power_loss_loses_a_commit_or_splits_a_transaction() {
     let operations = run_with_failures(0..0);
     assert_eq!(operations, 6 * 3 + 2, "six commits, creation, compaction");
     for first in 1..=operations {
