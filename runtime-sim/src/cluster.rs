@@ -47,8 +47,8 @@ impl<S: 'static> Cluster<S> {
         self.elapsed
     }
 
-    /// Returns for how long there had then been no fault, or `None` during one. A node that stays down is
-    /// no fault.
+    /// Returns the time from the end of the last fault to the start of this check, or `None` during a
+    /// fault. A node that stays down does not count as a fault.
     #[must_use]
     pub fn healed_for(&self) -> Option<Duration> {
         self.healed_for

@@ -22,7 +22,8 @@ const MOST_NODES: u64 = 50;
 ///
 /// The faults are partitions, packet loss, pauses, crashes, power loss, leaves and rolling restarts. They
 /// overlap, and all of them end. A node that crashes comes back with or without its snapshot.
-/// [`Trial::to_toml`] shows them, as a file to keep or to edit.
+/// [`Trial::to_toml`] shows them, as a file to keep or to edit. Another version of this crate may draw
+/// other faults from the same seed.
 ///
 /// # Panics
 /// Panics unless there are 1 to 100,000 nodes, and `duration` is at least a second.

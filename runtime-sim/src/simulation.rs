@@ -128,7 +128,8 @@ impl<S: 'static> Simulation<S> {
         self
     }
 
-    /// Runs the scenario with this seed. At the end every node stops, and every task must then end.
+    /// Runs the scenario with this seed, which replaces the scenario's own. At the end every node stops, and every
+    /// task must then end.
     ///
     /// # Errors
     /// Fails, with the name of the node, if:
@@ -137,7 +138,8 @@ impl<S: 'static> Simulation<S> {
     /// - the service returns an error, unless the simulator has stopped its node or makes it leave;
     /// - a task can never finish, or keeps running without letting time pass.
     ///
-    /// Also fails if a check of the test or of the protocol does, or an expectation of the scenario.
+    /// Also fails if a check of the test or of the protocol does, or an expectation of the scenario. A scenario
+    /// with `expect.recovers` is refused.
     pub fn run(self, scenario: &Trial, seed: u64) -> Result<Report, Failure> {
         if scenario.recovers {
             let found = "`expect.recovers` ends a run with traffic that a service cannot tell from \

@@ -291,8 +291,8 @@ impl Handle {
             .await
     }
 
-    /// Returns whether a member that this node does not know has left, or was forced to leave, within the
-    /// last five minutes.
+    /// Returns whether this node has learned, within the last five minutes, that a member which it does not
+    /// list has left or was forced to leave. It is `false` for a member that the node lists.
     ///
     /// # Errors
     /// Fails if the node has stopped.

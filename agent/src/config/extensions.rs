@@ -9,10 +9,10 @@ use serde::de::Error as _;
 use serde_json::{Map, Value};
 use serf_core::tags::FORGET_AFTER;
 
-use super::discovery::RawTemplate;
 use super::effective::HIDDEN;
 use super::merge::config;
 use super::object::{alone, keys, tidy_within};
+use super::template::RawTemplate;
 use crate::duration::GoDuration;
 use crate::handler::Timeouts;
 use crate::service::Definition;

@@ -16,6 +16,7 @@ mod runtime;
 mod settings;
 mod signing;
 mod state;
+mod template;
 
 pub use crate::handler::{EventScript, InvalidScript};
 pub(crate) use address::check_listener;

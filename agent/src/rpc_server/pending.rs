@@ -51,23 +51,12 @@ impl Pending {
 mod tests {
     use std::time::Duration;
 
-    use serf_core::{LamportTime, QueryFlags, message};
-
     use super::*;
 
     fn query(timeout: Duration) -> Query {
-        Query::from(&message::Query {
-            ltime: LamportTime::new(1),
-            id: 1,
-            source: ([127, 0, 0, 1], 7946).into(),
-            source_name: "b".into(),
-            filters: message::Filters::Native(&[]),
-            flags: QueryFlags::default(),
-            relay_factor: 0,
-            timeout,
-            name: "load",
-            payload: &[],
-        })
+        let mut query = Query::new("load", &[]);
+        query.timeout = timeout;
+        query
     }
 
     #[test]

@@ -1,15 +1,13 @@
 //! Health checks.
 
-use std::borrow::Cow;
-use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
+use super::failure::within;
 use super::http::HttpProbe;
-use super::tls;
 use crate::shell;
 
 const RESOLVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -127,58 +125,4 @@ pub(super) async fn resolve(hostname: &str, limit: Duration) -> Result<Vec<IpAdd
         addresses.retain(|ip| !ip.is_loopback());
     }
     Ok(addresses)
-}
-
-/// Why a network probe failed.
-#[derive(Debug)]
-pub(super) struct Failure {
-    cause: Cow<'static, str>,
-    /// Names the setting that would change the result; may be empty.
-    remedy: &'static str,
-}
-
-impl Failure {
-    pub(super) const fn new(cause: &'static str, remedy: &'static str) -> Self {
-        let cause = Cow::Borrowed(cause);
-        Self { cause, remedy }
-    }
-
-    pub(super) fn formatted(cause: &str, remedy: &'static str) -> Self {
-        let cause = cause.to_owned().into();
-        Self { cause, remedy }
-    }
-
-    /// Returns the reason. A long `target` is shortened, so that the remedy is not cut off.
-    pub(super) fn at(&self, target: &str) -> String {
-        let Self { cause, remedy } = self;
-        let separator = if remedy.is_empty() { "" } else { "; " };
-        format!("{cause} at {target:.68}{separator}{remedy}")
-    }
-}
-
-impl From<io::Error> for Failure {
-    fn from(error: io::Error) -> Self {
-        match error.get_ref().and_then(|it| it.downcast_ref()) {
-            Some(error) => tls::explain(error),
-            None if error.kind() == io::ErrorKind::UnexpectedEof => {
-                Self::new("the connection closed without a response", "")
-            }
-            None => Self::formatted(
-                error.to_string().split(" (os error").next().unwrap_or(""),
-                "",
-            ),
-        }
-    }
-}
-
-/// Runs a network probe for at most `limit`.
-pub(super) async fn within<T>(
-    limit: Duration,
-    probe: impl Future<Output = Result<T, impl Into<Failure>>>,
-) -> Result<T, Failure> {
-    let late = |_| Failure::formatted(&format!("no answer within {limit:?}"), "raise timeout");
-    timeout(limit, probe)
-        .await
-        .map_err(late)?
-        .map_err(Into::into)
 }

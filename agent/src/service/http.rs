@@ -13,7 +13,7 @@ use tokio::io::{self as async_io, AsyncRead, AsyncReadExt as _, AsyncWrite, Asyn
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::check::{Failure, within};
+use super::failure::{Failure, within};
 use super::tls::{self, Tls};
 
 const MAX_REDIRECTS: usize = 10;

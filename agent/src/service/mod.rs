@@ -1,7 +1,7 @@
 //! The service instances of this agent.
 //!
 //! - `definition`: what operators write
-//! - `check`, `http`, `tls`: probes; `health`, `entry`: what their results mean
+//! - `check`, `http`, `tls`: probes; `failure`: why one failed; `health`, `entry`: what their results mean
 //! - `registry`: all instances, the tasks that check them, and the services file; `drains`: those that
 //!   are out of service
 //! - `heartbeats`: the results of TTL checks, in the store
@@ -13,6 +13,7 @@ mod definition;
 mod drains;
 mod entry;
 mod error;
+mod failure;
 mod health;
 mod heartbeats;
 mod http;

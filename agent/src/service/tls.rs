@@ -16,36 +16,16 @@ use tokio_rustls::rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorith
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{
-    AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore,
-    SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
 };
 
-use super::check::Failure;
+use super::failure::is_untrusted;
 
 static SYSTEM_ROOTS: LazyLock<Arc<Roots>> =
     LazyLock::new(|| Roots::new(rustls_native_certs::load_native_certs().certs));
 
 /// The DER encoding of the attribute type `commonName`.
 const COMMON_NAME: [u8; 5] = [6, 3, 0x55, 4, 3];
-
-pub(super) const UNTRUSTED: Failure = Failure::new(
-    "the certificate is not trusted",
-    "add it or its issuer to tls_ca_file",
-);
-pub(super) const WRONG_NAME: Failure =
-    Failure::new("the certificate is for another name", "set tls_server_name");
-pub(super) const EXPIRED: Failure = Failure::new(
-    "the certificate has expired or is not valid yet",
-    "renew it or set tls_skip_verify",
-);
-pub(super) const WEAK: Failure = Failure::new(
-    "the certificate is weak, or not for a server",
-    "reissue it or set tls_skip_verify",
-);
-pub(super) const REFUSED: Failure = Failure::new(
-    "the server needs a client certificate or an old cipher",
-    "use a command check",
-);
 
 /// How a server is authenticated.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -201,16 +181,6 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-/// Returns whether the only known fault of a certificate is that no trusted authority issued it.
-fn is_untrusted(error: &Error) -> bool {
-    match error {
-        Error::InvalidCertificate(CertificateError::Other(other)) => {
-            other.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity)
-        }
-        error => *error == CertificateError::UnknownIssuer.into(),
-    }
-}
-
 fn has_common_name(certificate: &CertificateDer<'_>, name: &str) -> bool {
     // The type of an attribute is followed by the tag, length and text of its value.
     let is_match = |attribute: &[u8]| match attribute.strip_prefix(&COMMON_NAME) {
@@ -232,25 +202,5 @@ pub(super) fn may_be_unsupported(error: &io::Error) -> bool {
         Some(Error::InvalidMessage(_)) => false,
         Some(_) => true,
         None => matches!(error.kind(), ConnectionReset | UnexpectedEof),
-    }
-}
-
-/// Describes an error of TLS.
-pub(super) fn explain(error: &Error) -> Failure {
-    use CertificateError::{ExpiredContext, NotValidForNameContext, NotValidYetContext};
-    match error {
-        _ if is_untrusted(error) => UNTRUSTED,
-        Error::InvalidCertificate(NotValidForNameContext { .. }) => WRONG_NAME,
-        Error::InvalidCertificate(ExpiredContext { .. } | NotValidYetContext { .. }) => EXPIRED,
-        Error::InvalidCertificate(_) => Failure::new(
-            "the certificate is unusual or not X.509 v3",
-            "install curl or set tls_skip_verify",
-        ),
-        Error::AlertReceived(AlertDescription::CertificateRequired) => REFUSED,
-        Error::InvalidMessage(_) => Failure::new("the server does not speak TLS", "use http://"),
-        _ => Failure::new(
-            "no TLS version or cipher in common",
-            "install curl, or enable ECDHE with AES-GCM",
-        ),
     }
 }

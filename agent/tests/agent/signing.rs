@@ -21,23 +21,9 @@ impl Site {
         let files = Scratch::new(name);
         let alice = files.path("alice");
         let site = Self { files, alice };
-        let public = site.keygen("alice", "ed25519");
+        let public = site.files.keygen("alice", "ed25519");
         site.files.write("signers", &format!("alice {public}"));
         site
-    }
-
-    /// Creates a key pair and returns its public half.
-    fn keygen(&self, name: &str, algorithm: &str) -> String {
-        let path = self.files.path(name);
-        let args = ["-q", "-t", algorithm, "-N", "", "-f", &path];
-        assert!(
-            Command::new("ssh-keygen")
-                .args(args)
-                .status()
-                .unwrap()
-                .success()
-        );
-        self.read(&format!("{name}.pub"))
     }
 
     fn read(&self, file: &str) -> String {
@@ -334,7 +320,7 @@ fn sighup_applies_the_signers_file_and_an_unreadable_one_refuses_everything() {
     let site = Site::new("signing-reload");
     let agent = site.agent(&json!({}));
     let reload = |text| logs(&agent, text, || agent.process.signal("HUP"));
-    let (public, bob) = (site.keygen("bob", "ed25519"), site.files.path("bob"));
+    let (public, bob) = (site.files.keygen("bob", "ed25519"), site.files.path("bob"));
     let by_bob = ["-sign", &bob, AT_ONCE, "deploy", "v1"];
     refused(&agent, "not in allowed_signers", "event", &by_bob);
     let line = format!("\u{feff}bob namespaces=\"serf:user:deploy\" {public}");
@@ -390,8 +376,8 @@ fn ssh_agent_signs_and_unusable_keys_are_explained() {
         let added = run("ssh-add", &[&site.alice]);
         added.status.success().then_some(()).ok_or(stderr(&added))
     });
-    site.keygen("bob", "ed25519");
-    site.keygen("ecdsa", "ecdsa");
+    site.files.keygen("bob", "ed25519");
+    site.files.keygen("ecdsa", "ecdsa");
     for private in ["alice", "bob"] {
         fs::remove_file(site.files.path(private)).unwrap();
     }

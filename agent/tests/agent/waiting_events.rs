@@ -1,7 +1,6 @@
 //! Events that wait for a handler: checking them again, listing and purging them, and stopping.
 
 use std::fs;
-use std::process::Command;
 
 use serde_json::{Value, json};
 
@@ -94,20 +93,8 @@ fn a_ban_stops_waiting_events_even_if_it_was_issued_while_the_agent_was_stopped(
 fn a_revoked_key_or_a_newly_protected_name_stops_waiting_events() {
     let site = Site::new();
     let [old, new] = ["old", "new"].map(|name| site.0.path(name));
-    let [old_line, new_line] = [&old, &new].map(|path| {
-        let args = ["-q", "-t", "ed25519", "-N", "", "-f", path];
-        assert!(
-            Command::new("ssh-keygen")
-                .args(args)
-                .status()
-                .unwrap()
-                .success()
-        );
-        format!(
-            "alice {}",
-            fs::read_to_string(format!("{path}.pub")).unwrap()
-        )
-    });
+    let old_line = format!("alice {}", site.0.keygen("old", "ed25519"));
+    let new_line = format!("alice {}", site.0.keygen("new", "ed25519"));
     let config = |protected: &str| {
         json!({
             "allowed_signers": site.0.path("signers"),

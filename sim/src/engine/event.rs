@@ -5,13 +5,16 @@ use std::time::Duration;
 use serf_core::keyring::Keyring;
 use serf_core::{KeyOperation, QueryParams, StateScope, StateWrites, Tags};
 
-use crate::engine::lasting::LastingId;
 use crate::network::Forgery;
 use crate::network::Link;
 use crate::network::stream::{ConnectionId, Side};
 use crate::network::{Cut, CutId};
 use crate::network::{Regions, Uplink};
 use crate::network::{Route, RouteId};
+
+/// Identifies a fault that has a duration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LastingId(pub(super) u32);
 
 /// One entry of the event queue.
 #[derive(Debug, Clone)]

@@ -2,6 +2,7 @@
 
 use std::mem::{Discriminant, discriminant};
 
+pub(crate) use super::event::LastingId;
 use super::event::Op;
 
 /// The faults that have begun and not ended, oldest first.
@@ -10,10 +11,6 @@ pub(crate) struct Lasting {
     last_id: u32,
     active: Vec<(LastingId, Op)>,
 }
-
-/// Identifies a fault that has a duration.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct LastingId(u32);
 
 impl Lasting {
     pub(crate) fn next_id(&mut self) -> LastingId {

@@ -29,6 +29,7 @@ records! {
     }
 
     /// Response to `rotate-key`.
+    #[non_exhaustive]
     pub struct RotateKeyResponse {
         /// The number of members that use the new key.
         "Members" => members: u64,

@@ -42,7 +42,7 @@ records! {
         "From" => from: String,
         /// The signer; empty if the event has no verified signature.
         "Signer" => signer: String,
-        /// How long the run has waited since the agent started.
+        /// How long the run has waited, in milliseconds. Time before a restart does not count.
         "WaitedMillis" => waited_ms: u64,
     }
 }

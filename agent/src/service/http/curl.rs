@@ -10,8 +10,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::{BODY_TIMEOUT, Head, HttpProbe, Url, exchange};
-use crate::service::check::Failure;
-use crate::service::tls;
+use crate::service::failure::{self, Failure};
 
 const FLAGS: &str = "silent\nshow-error\ninclude\nno-buffer\nhttp1.1\ngloboff\npath-as-is\n";
 
@@ -47,11 +46,11 @@ pub(super) async fn send(
     let message = message.lines().next().unwrap_or_default();
     // The exit codes are in curl(1).
     Err(match output.status.code() {
-        Some(60) if message.contains("subject name") => tls::WRONG_NAME,
-        Some(60) if message.contains("expired") || message.contains("not yet") => tls::EXPIRED,
-        Some(60) if message.contains("weak") || message.contains("purpose") => tls::WEAK,
-        Some(60) => tls::UNTRUSTED,
-        Some(35 | 56) if error.kind() == io::ErrorKind::InvalidData => tls::REFUSED,
+        Some(60) if message.contains("subject name") => failure::WRONG_NAME,
+        Some(60) if message.contains("expired") || message.contains("not yet") => failure::EXPIRED,
+        Some(60) if message.contains("weak") || message.contains("purpose") => failure::WEAK,
+        Some(60) => failure::UNTRUSTED,
+        Some(35 | 56) if error.kind() == io::ErrorKind::InvalidData => failure::REFUSED,
         Some(0 | 52) => return head,
         _ => error.into(),
     })

@@ -13,7 +13,7 @@ use tokio_rustls::rustls::ServerConfig;
 
 use super::*;
 use crate::service::check::Kind;
-use crate::service::{Origin, validate};
+use crate::service::{Origin, failure, validate};
 
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
 
@@ -266,8 +266,11 @@ async fn old_certificates_and_ciphers_pass_and_are_still_verified() {
             assert_eq!(probe(url.clone(), check).await, Ok(()), "{options}");
         }
         for (check, failure) in [
-            (json!({ "tls_ca_file": file }), tls::WRONG_NAME),
-            (json!({ "tls_server_name": "a.web.test" }), tls::UNTRUSTED),
+            (json!({ "tls_ca_file": file }), failure::WRONG_NAME),
+            (
+                json!({ "tls_server_name": "a.web.test" }),
+                failure::UNTRUSTED,
+            ),
         ] {
             let result = probe(url.clone(), check).await;
             assert_eq!(result, Err(failure.at(&url)), "{options}");

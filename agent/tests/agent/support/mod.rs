@@ -116,6 +116,15 @@ impl Scratch {
         std::fs::write(&path, content).unwrap();
         path
     }
+
+    /// Creates an OpenSSH key pair in the directory, and returns its public half.
+    pub fn keygen(&self, file: &str, algorithm: &str) -> String {
+        let path = self.path(file);
+        let args = ["-q", "-t", algorithm, "-N", "", "-f", &path];
+        let status = Command::new("ssh-keygen").args(args).status().unwrap();
+        assert!(status.success());
+        std::fs::read_to_string(format!("{path}.pub")).unwrap()
+    }
 }
 
 impl Drop for Scratch {

@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serf_core::{Cause, Event, MemberEvent, MemberEventKind, Name};
 
 use super::clocks::Clocks;
-use super::log::Log;
-use super::witness::{Nanos, Witness};
+use super::witness::{Log, Nanos, Witness};
 
 /// A suspicion expires after this long without a follow-up.
 const FORGOTTEN: Nanos = 60_000_000_000;

@@ -7,26 +7,10 @@ use std::time::Duration;
 
 use serf_core::{Cause, Config, Event, Member, MemberEvent, MemberEventKind, Name};
 
-use super::witness::{Nanos, Witness};
+use super::witness::{Log, Nanos, Witness};
 
 /// The message that an agent logs at startup.
 const STARTING: &str = "Serf agent starting";
-
-/// A log's evidence that the node was running.
-#[derive(Debug, Default)]
-pub(super) struct Log {
-    /// The time of each line, and whether it is the startup message.
-    lines: Vec<(Nanos, bool)>,
-}
-
-impl Log {
-    /// Returns the time of the first line after `from`, or `None` if there is none or it is a
-    /// restart.
-    pub(super) fn next_line(&self, from: Nanos) -> Option<Nanos> {
-        let next = self.lines.iter().find(|line| line.0 >= from);
-        next.filter(|(_, starts)| !starts).map(|line| line.0)
-    }
-}
 
 impl Witness {
     /// Reads the log of the agent `name`: its messages in order, with wall-clock times, and without

@@ -7,7 +7,7 @@
 //! - `clocks`, `failures`: estimate clock offsets and latency
 //! - `case`: build a timeline for each failure
 //! - `evidence`: merge all observations on the common clock
-//! - `outage`, `sides`: infer the faults, and the sides of a partition
+//! - `inference`, `sides`, `fit`: infer each `outage`, the sides of a partition, and its times
 //! - `loss`: estimate the packet loss outside those faults
 //! - `scenario`, `reproduction`: build the scenario, run it and compare the failures
 
@@ -16,6 +16,7 @@ mod clocks;
 mod evidence;
 mod failures;
 mod fit;
+mod inference;
 mod log;
 mod loss;
 mod outage;
@@ -56,8 +57,8 @@ impl Postmortem {
         let clocks = Clocks::of(&witnesses);
         let mut cases = case::all(&witnesses, &clocks);
         let evidence = Evidence::of(&witnesses, &clocks);
-        let outages = outage::infer(&evidence, &cases);
-        outage::mark_partitioned(&mut cases, &outages, &evidence);
+        let outages = inference::infer(&evidence, &cases);
+        inference::mark_partitioned(&mut cases, &outages, &evidence);
         Self {
             witnesses,
             clocks,

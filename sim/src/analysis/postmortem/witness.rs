@@ -7,7 +7,6 @@ use serf_core::journal::Input;
 use serf_core::keyring::Key;
 use serf_core::{Action, Config, Event, Instant, Member, Name, StreamFailure};
 
-use super::log::Log;
 use crate::replay::{Replay, Step, Stop, mark};
 
 /// Nanoseconds on a node's own clock, or on the common clock.
@@ -54,6 +53,22 @@ pub struct Witness {
     pub(super) late_acks: Vec<(Nanos, SocketAddr)>,
     /// Set if the source is a log.
     pub(super) log: Option<Log>,
+}
+
+/// A log's evidence that the node was running.
+#[derive(Debug, Default)]
+pub(super) struct Log {
+    /// The time of each line, and whether it is the startup message.
+    pub(super) lines: Vec<(Nanos, bool)>,
+}
+
+impl Log {
+    /// Returns the time of the first line after `from`, or `None` if there is none or it is a
+    /// restart.
+    pub(super) fn next_line(&self, from: Nanos) -> Option<Nanos> {
+        let next = self.lines.iter().find(|line| line.0 >= from);
+        next.filter(|(_, starts)| !starts).map(|line| line.0)
+    }
 }
 
 /// The result of a connection attempt.
