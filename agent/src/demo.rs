@@ -24,7 +24,7 @@ const NODES: [(&str, &[(&str, &str)]); 8] = [
 pub(crate) struct Demo {
     /// The token that authorises stopping and starting nodes.
     pub(crate) token: String,
-    /// Where the agent is that shows them.
+    /// The address of the agent that shows them.
     agent: SocketAddr,
     nodes: Mutex<BTreeMap<&'static str, Node>>,
 }

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_can_be_read_again() {
+    fn a_formatted_duration_parses_again() {
         for text in ["300ms", "1.5s", "2m30s", "24h0m0s"] {
             assert_eq!(text.parse::<GoDuration>().unwrap().to_string(), text);
         }

@@ -41,7 +41,7 @@ pub enum Format {
 pub struct Line {
     /// Its level.
     pub level: Level,
-    /// All of it, time and level included.
+    /// The whole line, including its time and level.
     pub text: Arc<str>,
     /// The printed form, if it differs from `text`.
     printed: Option<Arc<str>>,
@@ -96,7 +96,7 @@ struct State {
 }
 
 impl Log {
-    /// A log that prints lines from this level on, once [`Log::release`] has been called, and
+    /// Creates a log that prints lines at or above this level, once [`Log::release`] has been called, and
     /// passes them to the system's logger at once.
     #[must_use]
     pub fn new(printed_from: Level, format: Format, syslog: Option<Syslog>) -> Self {
@@ -126,7 +126,7 @@ impl Log {
         let _ = tracing::subscriber::set_global_default(Collector(self.clone()));
     }
 
-    /// Makes this the log of what runs on this thread.
+    /// Makes this the log of the current thread.
     #[cfg(test)]
     pub(crate) fn install_here(&self) -> tracing::subscriber::DefaultGuard {
         tracing::subscriber::set_default(Collector(self.clone()))
@@ -139,7 +139,7 @@ impl Log {
         }
     }
 
-    /// Changes from which level on lines are printed.
+    /// Sets the lowest level that is printed.
     pub fn set_level(&self, level: Level) {
         self.state().printed_from = level;
     }
@@ -227,7 +227,7 @@ impl State {
     }
 }
 
-/// The message with its fields behind it.
+/// The message, followed by its fields.
 fn one_line(message: &str, fields: &[StoredField]) -> String {
     let mut line = text::line(message.trim_end()).into_owned();
     for (name, value) in fields {

@@ -14,7 +14,7 @@ use rustix::io::{Errno, write};
 /// Bytes that may wait to be printed: the log of joining tens of thousands of members.
 pub(crate) const WAITING: usize = 4 << 20;
 
-/// How long an output that takes nothing for the moment is left alone.
+/// The pause before a write is retried, if the output would block.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Standard output.
@@ -25,7 +25,7 @@ pub(crate) static STDERR: Printer = Printer::new(|text| write(io::stderr(), text
 
 /// An output and what waits for it.
 pub(crate) struct Printer {
-    /// Writes some of it, and answers how much.
+    /// Writes a part of the bytes, and returns its length.
     write: fn(&[u8]) -> Result<usize, Errno>,
     state: Mutex<State>,
     changed: Condvar,
@@ -38,9 +38,9 @@ type Gap = Box<dyn Fn(u64, Errno) -> String + Send + Sync>;
 #[derive(Debug)]
 struct State {
     waiting: String,
-    /// Something that was taken out is being written.
+    /// Whether text that has left the queue is being written.
     writing: bool,
-    /// The thread is there. It starts with the first text.
+    /// Whether the thread has started, which it does with the first text.
     started: bool,
 }
 
@@ -74,7 +74,7 @@ impl Printer {
         let _ = self.gap.set(Box::new(gap));
     }
 
-    /// Prints whole lines after all that came before. False if so much waits that these are lost.
+    /// Queues whole lines. Returns `false` if the queue is full, and they are dropped.
     pub(crate) fn print(&'static self, lines: &str) -> bool {
         let mut state = self.state();
         if state.waiting.len() >= WAITING {
@@ -160,7 +160,7 @@ impl Printer {
     }
 }
 
-/// Waits until everything is printed, for at most this long in all.
+/// Waits until everything is printed, for at most this long in total.
 pub(crate) fn finish(limit: Duration) {
     let deadline = Instant::now() + limit;
     STDOUT.finish(deadline);

@@ -99,7 +99,7 @@ impl Syslog {
             .to_string();
         let pid = std::process::id();
         let line = format!("<{priority}>{time} serf[{pid}]: {component}: {text}");
-        // A connection cannot be left half done.
+        // A panic cannot leave the connection in an invalid state, so poisoning is ignored.
         let connection = self.connection.lock();
         let mut connection = connection.unwrap_or_else(PoisonError::into_inner);
         if connection.send(&line).is_err()

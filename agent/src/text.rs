@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-/// The text on one line: characters that do something are written as in `\n` or `\u{1b}`.
+/// Returns the text on one line, with control characters escaped as in `\n` or `\u{1b}`.
 pub(crate) fn line(text: &str) -> Cow<'_, str> {
     if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
         return Cow::Borrowed(text);
@@ -31,7 +31,7 @@ pub(crate) fn block(bytes: &[u8]) -> String {
     text
 }
 
-/// JSON that means the same, without characters that do something. Line ends are kept: inside of
+/// Returns equivalent JSON with control characters escaped. Line ends are kept: inside of
 /// texts JSON has none.
 pub(crate) fn json(text: &str) -> Cow<'_, str> {
     if !text.contains(|c| acts(c) && c != '\n') {

@@ -1,4 +1,4 @@
-//! A key that the agent was given is nowhere in its memory any more, once it is forgotten.
+//! A removed key does not remain anywhere in the agent's memory.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 

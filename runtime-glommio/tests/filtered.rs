@@ -42,7 +42,7 @@ fn switched_off() -> bool {
 }
 
 #[test]
-fn a_filter_that_refuses_is_named_with_what_to_allow() {
+fn the_error_of_a_refusing_filter_names_what_to_allow() {
     let error = unavailable(Errno::PERM);
     let words = error.to_string();
     if switched_off() {

@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
-    fn single_addresses_may_be_taken_beside_every_address_but_each_only_once() {
+    fn a_specific_address_can_be_bound_beside_a_wildcard_but_only_once() {
         // Only the wildcard finds a port that is free on every address.
         let every = Sockets::bind(([0, 0, 0, 0], 0).into()).unwrap();
         let at = |ip: [u8; 4]| SocketAddr::from((ip, every.addr.port()));
@@ -227,7 +227,7 @@ mod tests {
     /// With 128 ports taken, the chance that none of 3,000 binds collides is below 1 in 100,000.
     #[test]
     #[cfg(target_os = "linux")]
-    fn every_address_has_those_of_ipv6_also_if_the_first_port_is_taken_there() {
+    fn a_wildcard_includes_ipv6_even_if_the_first_port_is_in_use_there() {
         let _taken: Vec<_> = (0..128)
             .map(|_| TcpListener::bind("[::1]:0").unwrap())
             .collect();

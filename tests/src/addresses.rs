@@ -52,7 +52,7 @@ pub async fn an_unreachable_seed_is_named_with_the_reason<R: Runtime>() {
     assert!(matches!(error, JoinError::Call(CallError::Refused(_))));
 }
 
-pub async fn seeds_that_fail_do_not_spoil_those_that_work<R: Runtime>() {
+pub async fn a_join_succeeds_although_some_seeds_fail<R: Runtime>() {
     let (a, b) = (start::<R>("a").await, start::<R>("b").await);
     let addr = a.advertise_addr();
     let seeds = [

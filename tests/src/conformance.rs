@@ -19,7 +19,7 @@ macro_rules! conformance {
             $crate::conformance!(@each $runtime, $needs, operating_system:
                 s_49_a_peer_that_does_not_read_is_dropped
                 s_48_a_node_starts_and_joins_under_a_flood_of_datagrams
-                s_48_a_handler_that_blocks_holds_up_nobody_and_misses_nothing
+                s_48_a_handler_that_blocks_delays_no_node_and_misses_nothing
                 s_38_refusals_that_the_socket_reports_are_counted_and_the_node_goes_on
                 a_name_is_resolved_to_all_its_addresses
                 a_cluster_runs_over_ipv6
@@ -38,7 +38,7 @@ macro_rules! conformance {
             a_stream_that_stalls_is_given_up_by_both_sides
             a_stream_that_is_cut_fails_at_once_and_the_next_works
             a_large_state_is_exchanged_both_ways
-            a_subscriber_hears_of_each_member_of_a_large_cluster
+            a_subscriber_gets_an_event_for_each_member_of_a_large_cluster
             s_49_a_peer_that_drips_is_dropped
             s_38_datagrams_that_cannot_be_sent_are_counted
             garbage_is_counted_and_does_no_harm
@@ -54,11 +54,11 @@ macro_rules! conformance {
         $crate::conformance!(@each $runtime, $needs, membership:
             a_lone_node_knows_itself
             two_nodes_see_each_other
-            news_of_a_third_node_spreads_by_gossip
-            joins_and_leaves_are_told_as_events
+            the_join_of_a_third_node_spreads_by_gossip
+            joins_and_leaves_are_reported_as_events
             a_killed_node_is_seen_to_fail
             a_restarted_node_comes_back
-            a_node_that_left_stays_left_and_is_not_taken_for_failed
+            a_node_that_left_stays_left_and_is_not_marked_as_failed
             force_leave_turns_failed_into_left
             force_leave_with_prune_forgets
             changed_tags_reach_the_others
@@ -68,22 +68,22 @@ macro_rules! conformance {
         $crate::conformance!(@each $runtime, $needs, handles:
             a_user_event_reaches_every_node_once
             a_user_event_that_is_too_large_is_refused_with_size_and_limit
-            a_replaying_join_is_told_old_user_events_and_a_plain_one_is_not
-            a_slow_subscriber_is_told_what_it_missed_and_holds_nobody_up
+            only_a_join_with_replay_delivers_old_user_events
+            a_slow_subscriber_learns_of_its_loss_and_blocks_no_other
             events_end_when_the_node_stops
             a_stopped_node_answers_that_it_has_stopped
             a_second_leave_is_refused_and_the_first_goes_on
             shutdown_closes_the_sockets
             dropping_the_last_handle_stops_the_node
             calls_from_many_tasks_are_all_answered
-            a_node_at_rest_sleeps
+            an_idle_node_sleeps
         );
         $crate::conformance!(@each $runtime, $needs, embedding:
             a_node_that_loses_its_name_ends_with_the_reason
             a_join_goes_on_until_a_seed_is_there
             a_join_with_other_keys_names_them
             all_events_of_a_burst_arrive
-            who_is_refused_cannot_join_and_hears_the_reason
+            a_refused_node_cannot_join_and_receives_the_reason
             a_message_of_any_size_reaches_one_member_or_ends_with_the_reason
             tasks_that_change_tags_do_not_undo_each_others_changes
             a_view_follows_the_members
@@ -91,7 +91,7 @@ macro_rules! conformance {
             every_source_is_a_stream_that_ends_with_the_node
         );
         $crate::conformance!(@each $runtime, $needs, state:
-            what_a_node_says_is_read_and_watched_by_the_others
+            peers_read_and_watch_the_state_of_a_node
             a_restarted_node_has_its_state_again
             a_join_brings_the_state_and_its_clock
             cluster_keys_outlive_their_writer_and_a_restart
@@ -114,21 +114,21 @@ macro_rules! conformance {
             a_port_in_use_is_named
             an_unresolvable_bind_address_is_named
             an_unreachable_seed_is_named_with_the_reason
-            seeds_that_fail_do_not_spoil_those_that_work
+            a_join_succeeds_although_some_seeds_fail
             an_advertised_address_is_what_others_see
         );
         $crate::conformance!(@each $runtime, $needs, layer:
             a_query_is_asked_of_those_that_pass_and_answers_come_as_they_are_sent
-            s_24_a_query_whose_answers_nobody_takes_holds_up_no_other
+            s_24_a_query_with_unread_answers_blocks_no_other
             an_answer_that_cannot_be_sent_is_refused_with_the_reason
             a_query_that_cannot_be_asked_is_refused_with_the_reason
             members_learn_how_far_apart_they_are
             keys_are_rotated_everywhere_and_kept_in_the_file
             s_32_a_wrong_key_keeps_out_and_is_kept_nowhere
             a_keyring_file_that_cannot_be_used_is_named
-            s_27_a_node_with_a_snapshot_finds_back_and_hears_what_it_missed
+            s_27_a_node_with_a_snapshot_rejoins_and_receives_what_it_missed
             s_33_a_damaged_snapshot_starts_and_a_full_disk_is_reported
-            s_14_a_node_whose_name_is_taken_is_told_and_stops
+            s_14_a_node_whose_name_is_taken_reports_it_and_stops
         );
     };
     (@each $runtime:ty, $needs:tt, $part:ident: $($(#[$meta:meta])* $test:ident)*) => {

@@ -111,7 +111,7 @@ pub async fn all_events_of_a_burst_arrive<R: Runtime>() {
     within::<R, _>("all should arrive", future::zip(sending, listening)).await;
 }
 
-pub async fn who_is_refused_cannot_join_and_hears_the_reason<R: Runtime>() {
+pub async fn a_refused_node_cannot_join_and_receives_the_reason<R: Runtime>() {
     let picky = options("a").admit(|newcomer| match newcomer.tag("env") {
         Some(env) if env == "test" => Ok(()),
         _ => Err("this is the test cluster".to_owned()),

@@ -75,7 +75,7 @@ pub async fn a_user_event_that_is_too_large_is_refused_with_size_and_limit<R: Ru
     );
 }
 
-pub async fn a_replaying_join_is_told_old_user_events_and_a_plain_one_is_not<R: Runtime>() {
+pub async fn only_a_join_with_replay_delivers_old_user_events<R: Runtime>() {
     let [old, other] = cluster::<R, 2>(["old", "other"]).await;
     old.user_event("past", b"", false).await.unwrap();
     let (plain, replaying) = (start::<R>("plain").await, start::<R>("replaying").await);
@@ -101,7 +101,7 @@ pub async fn a_replaying_join_is_told_old_user_events_and_a_plain_one_is_not<R: 
     }
 }
 
-pub async fn a_slow_subscriber_is_told_what_it_missed_and_holds_nobody_up<R: Runtime>() {
+pub async fn a_slow_subscriber_learns_of_its_loss_and_blocks_no_other<R: Runtime>() {
     let a = R::bind(options("a").event_capacity(1)).await.unwrap();
     let mut slow = a.events();
     for name in ["b", "c", "d"] {
@@ -230,7 +230,7 @@ pub async fn calls_from_many_tasks_are_all_answered<R: Runtime>() {
     }
 }
 
-pub async fn a_node_at_rest_sleeps<R: Runtime>() {
+pub async fn an_idle_node_sleeps<R: Runtime>() {
     let a = R::bind(Options::new("a").bind(format!("{}:0", loopback()))).await;
     let a = a.unwrap();
     let before = a.stats().await.unwrap().sockets.wakes;

@@ -99,7 +99,7 @@ pub async fn a_query_is_asked_of_those_that_pass_and_answers_come_as_they_are_se
     assert_eq!(nodes[0].stats().await.unwrap().counters.queries, 0);
 }
 
-pub async fn s_24_a_query_whose_answers_nobody_takes_holds_up_no_other<R: Runtime>() {
+pub async fn s_24_a_query_with_unread_answers_blocks_no_other<R: Runtime>() {
     let nodes = cluster::<R, 2>(["a", "b"]).await;
     let mut events = nodes[1].events();
     let mut unread = Vec::new();
@@ -236,7 +236,7 @@ pub async fn a_keyring_file_that_cannot_be_used_is_named<R: Runtime>() {
     }
 }
 
-pub async fn s_27_a_node_with_a_snapshot_finds_back_and_hears_what_it_missed<R: Runtime>() {
+pub async fn s_27_a_node_with_a_snapshot_rejoins_and_receives_what_it_missed<R: Runtime>() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("snapshot");
     let [a, _other] = cluster::<R, 2>(["a", "other"]).await;
@@ -298,7 +298,7 @@ pub async fn s_33_a_damaged_snapshot_starts_and_a_full_disk_is_reported<R: Runti
     }
 }
 
-pub async fn s_14_a_node_whose_name_is_taken_is_told_and_stops<R: Runtime>() {
+pub async fn s_14_a_node_whose_name_is_taken_reports_it_and_stops<R: Runtime>() {
     let [a, b, _c] = cluster::<R, 3>(["a", "b", "c"]).await;
     let twin = R::bind(unhurried("b")).await.unwrap();
     let mut events = twin.events();

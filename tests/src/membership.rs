@@ -38,7 +38,7 @@ pub async fn two_nodes_see_each_other<R: Runtime>() {
     sees::<R>(&a, "b", Status::Alive).await;
 }
 
-pub async fn news_of_a_third_node_spreads_by_gossip<R: Runtime>() {
+pub async fn the_join_of_a_third_node_spreads_by_gossip<R: Runtime>() {
     let [a, b] = cluster::<R, 2>(["a", "b"]).await;
     let c = start::<R>("c").await;
     let mut events = a.events();
@@ -51,7 +51,7 @@ pub async fn news_of_a_third_node_spreads_by_gossip<R: Runtime>() {
     }
 }
 
-pub async fn joins_and_leaves_are_told_as_events<R: Runtime>() {
+pub async fn joins_and_leaves_are_reported_as_events<R: Runtime>() {
     let (a, b) = (start::<R>("a").await, start::<R>("b").await);
     let mut events = a.events();
     join::<R>(&b, &a).await;
@@ -88,7 +88,7 @@ pub async fn a_restarted_node_comes_back<R: Runtime>() {
     sees::<R>(&b, "a", Status::Alive).await;
 }
 
-pub async fn a_node_that_left_stays_left_and_is_not_taken_for_failed<R: Runtime>() {
+pub async fn a_node_that_left_stays_left_and_is_not_marked_as_failed<R: Runtime>() {
     let [a, b, c] = cluster::<R, 3>(["a", "b", "c"]).await;
     let mut events = b.events();
     within::<R, _>("leaving", c.leave()).await.unwrap();

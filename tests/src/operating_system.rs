@@ -117,7 +117,7 @@ pub async fn s_48_a_node_starts_and_joins_under_a_flood_of_datagrams<R: Runtime>
     assert!(gone.unwrap().complete);
 }
 
-pub async fn s_48_a_handler_that_blocks_holds_up_nobody_and_misses_nothing<R: Runtime>() {
+pub async fn s_48_a_handler_that_blocks_delays_no_node_and_misses_nothing<R: Runtime>() {
     let [a, b] = cluster::<R, 2>(["a", "b"]).await;
     let (mut slow, mut quick) = (a.events(), a.events());
     let (release, released) = std::sync::mpsc::channel::<()>();

@@ -19,7 +19,7 @@ fn change(member: &str, key: &str, value: Option<&str>) -> (String, String, Opti
     (member.into(), key.into(), value.map(Into::into))
 }
 
-pub async fn what_a_node_says_is_read_and_watched_by_the_others<R: Runtime>() {
+pub async fn peers_read_and_watch_the_state_of_a_node<R: Runtime>() {
     let [a, b] = cluster::<R, 2>(["a", "b"]).await;
     b.set_state("config/max", "10").await.unwrap();
     b.set_state("load", "0.4").await.unwrap();

@@ -104,7 +104,7 @@ pub async fn a_large_state_is_exchanged_both_ways<R: Runtime>() {
     assert!(received > 480 * MEMBERS as u64, "{received}");
 }
 
-pub async fn a_subscriber_hears_of_each_member_of_a_large_cluster<R: Runtime>() {
+pub async fn a_subscriber_gets_an_event_for_each_member_of_a_large_cluster<R: Runtime>() {
     let options = options("a").event_capacity(MEMBERS / 4);
     let a = R::bind(options).await.unwrap();
     let (mut events, to) = (a.events(), a.bind_addr());

@@ -21,11 +21,11 @@ const LIMIT: f64 = 4_294_967_296.0;
 /// The messages that an idle node sends per probe interval: a ping and an ack.
 const PER_PROBE: f64 = 2.0;
 
-/// How often to look, and how often to remind of it.
+/// How often the key's age is checked, and how often the warning is repeated.
 const EVERY: Duration = Duration::from_secs(60);
 const REMIND: Duration = Duration::from_secs(24 * 3600);
 
-/// Since when the key has been in use.
+/// When the key came into use.
 #[derive(Debug)]
 pub(super) struct KeyAge {
     /// The messages that an idle node sends per second.
@@ -35,7 +35,7 @@ pub(super) struct KeyAge {
 
 #[derive(Debug, Clone, Copy)]
 enum Since {
-    /// So long before the start of this agent.
+    /// The age of the key when this agent started.
     Before(Duration),
     /// The key has changed since the last reading.
     Now,

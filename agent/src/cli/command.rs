@@ -12,10 +12,10 @@ pub(super) trait Run: CommandFactory + FromArgMatches {
     /// Whether the command ignores its arguments.
     const IGNORES_ARGUMENTS: bool = false;
 
-    /// Whether flags may also stand behind other arguments.
+    /// Whether flags may follow positional arguments.
     const FLAGS_ANYWHERE: bool = false;
 
-    /// Carries it out. `Err` is printed and means exit code 1.
+    /// Runs the command. An `Err` is printed, and gives exit code 1.
     fn run(self) -> impl Future<Output = Result<ExitCode, Failure>>;
 }
 

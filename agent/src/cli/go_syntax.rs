@@ -27,7 +27,7 @@ impl fmt::Display for Inside<'_> {
             Value::Nil => f.write_str("interface {}(nil)"),
             Value::String(text) => write_quoted(text.as_bytes(), f),
             Value::Binary(bytes) => write_bytes("[]uint8", bytes, f),
-            // Small numbers come as signed ones, which are written in decimal.
+            // Small numbers are decoded as signed, and Go writes those in decimal.
             Value::Integer(number) => match number.as_u64() {
                 Some(number @ 128..) => write!(f, "{number:#x}"),
                 _ => write!(f, "{number}"),
@@ -92,7 +92,7 @@ fn write_quoted(text: &[u8], f: &mut Formatter<'_>) -> fmt::Result {
 }
 
 fn is_printable(c: char) -> bool {
-    // Behind another character, as marks that belong to one are escaped when there is none.
+    // A character goes first, because a leading combining mark would be escaped.
     c.is_ascii_graphic() || c == ' ' || format!("x{c}").escape_debug().count() == 2
 }
 

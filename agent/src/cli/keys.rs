@@ -206,7 +206,7 @@ fn show(operation: &Operation, response: &KeyResponse, error: &str) {
         let row = |(key, count): (&String, &i64)| vec![key.clone(), format!("[{count}/{of}]")];
         say_table(&keys.iter().map(row).collect::<Vec<_>>());
     }
-    // Not among the keys, which scripts read.
+    // Kept apart from the list of keys, which scripts parse.
     for (node, message) in &response.messages {
         complain(format_args!("{node}: {message}"));
     }

@@ -60,7 +60,7 @@ pub(super) struct Members {
 
 #[derive(Serialize)]
 struct Listing {
-    /// Null rather than an empty list: scripts know it so.
+    /// Scripts expect null rather than an empty list.
     members: Option<Vec<Entry>>,
 }
 

@@ -116,11 +116,11 @@ pub(crate) fn say_json(value: &impl Serialize) {
     print(&mut stdout().lock(), &json(value), text::json);
 }
 
-/// JSON as scripts know it: two spaces, and no characters that mean something in HTML.
+/// Prints JSON as HashiCorp's does: indented by two spaces, with HTML's special characters escaped.
 fn json(value: &impl Serialize) -> String {
     serde_json::to_string_pretty(value)
         .expect("plain data has a JSON form")
-        // Outside strings JSON has none of these.
+        // In JSON, these characters occur only inside strings.
         .replace('&', "\\u0026")
         .replace('<', "\\u003c")
         .replace('>', "\\u003e")
@@ -141,7 +141,7 @@ pub(crate) fn say_table(rows: &[Vec<String>]) {
     let _ = writeln!(output, "{table}");
 }
 
-/// Aligned columns, two spaces apart. A `|` in a cell begins a new one: scripts of old rely on
+/// Aligns columns, two spaces apart. A `|` in a cell begins a new one: existing scripts rely on
 /// that, and so does the width of what follows.
 fn table(rows: &[Vec<String>]) -> String {
     let cells = |row| <[String]>::iter(row).flat_map(|cell| cell.split('|').map(str::trim));

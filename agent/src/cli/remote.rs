@@ -10,10 +10,10 @@ use crate::rpc::{Client, ClientError};
 use super::command::Failure;
 use super::output::complain;
 
-/// The agent's address if it is nowhere else.
+/// The default address of the agent.
 const ADDRESS: &str = "127.0.0.1:7373";
 
-/// The socket of the agent that is a service of this machine.
+/// The socket of the packaged service.
 const SOCKET: &str = "/run/serf/rpc.sock";
 
 /// Where the agent is.

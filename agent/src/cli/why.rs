@@ -60,7 +60,7 @@ impl Entry {
         }
     }
 
-    /// The cells of a row; the name only where it is not the same in all.
+    /// Returns the cells of a row. The name is included only if the rows are about several members.
     fn row(self, named: bool) -> Vec<String> {
         let cause = match self.count {
             1 => self.cause,
@@ -79,7 +79,7 @@ fn timestamp(milliseconds: i64) -> Timestamp {
     Timestamp::from_millisecond(milliseconds).unwrap_or_default()
 }
 
-/// The minute of a time, without its date if that of the other is the same.
+/// Formats a time to the minute, and omits its date if the other time has the same.
 fn since<'a>(time: &'a str, other: &str) -> &'a str {
     const DATE: usize = "2026-01-31".len();
     const MINUTE: usize = "2026-01-31T12:00".len();

@@ -141,7 +141,7 @@ fn with_port(what: &'static str, given: &str) -> Result<String, InvalidConfig> {
     Ok(format!("{host}:{port}"))
 }
 
-/// Checks where something is to listen: an address or a name, or nothing for every address, and a port.
+/// Checks a listen address: an IP address, a name or nothing (a wildcard), and a port.
 ///
 /// # Errors
 /// Returns a message for the operator.

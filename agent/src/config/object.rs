@@ -80,7 +80,7 @@ pub(super) fn tidy(map: &mut Map<String, Value>) {
         .collect();
 }
 
-/// The same for all objects in a value. `80.0` is 80.
+/// Applies [`tidy`] to all objects in a value, and turns `80.0` into 80.
 pub(super) fn tidy_within(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(tidy_within),

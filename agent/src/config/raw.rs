@@ -46,7 +46,7 @@ config! {
         rpc_auth: String,
         /// Scripts to run on events.
         event_handlers: Vec<String>,
-        /// Addresses to join at the start, or fail.
+        /// Addresses to join at startup. The agent exits if all of them fail.
         start_join: Vec<String>,
         /// Replay past user events on joins.
         replay_on_join: bool,
@@ -70,7 +70,7 @@ config! {
         syslog_facility: String,
         /// Addresses to join in the background, with retries.
         retry_join: Vec<String>,
-        /// How often to try again; 0 or less means for ever.
+        /// The number of retries; 0 or less means no limit.
         retry_max_attempts: i64,
         /// Time between two attempts.
         retry_interval: GoDuration,
@@ -224,7 +224,7 @@ pub(super) fn files(path: &Path) -> Result<Vec<PathBuf>, ConfigFileError> {
     Ok(files)
 }
 
-/// The text of a file, which may have secrets.
+/// The text of a file, which may contain secrets.
 pub(super) fn read(path: &Path) -> Result<Zeroizing<String>, ConfigFileError> {
     let bytes = std::fs::read(path).map_err(|source| ConfigFileError::Read {
         path: path.to_owned(),

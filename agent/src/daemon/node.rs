@@ -1,4 +1,4 @@
-//! Starting the node on the runtime of the operator's choice.
+//! Starts the node on the runtime that the operator has chosen.
 //!
 //! The handle crosses threads, so that the rest of the agent does not know which one it is.
 
@@ -35,7 +35,7 @@ mod glommio {
 
     use super::said;
 
-    /// Memory for operations on files, of which there are none here: as little as there can be.
+    /// The smallest possible memory for file I/O, which this executor does not perform.
     const IO_MEMORY: usize = 64 * 1024;
 
     /// Starts the node on a thread that ends with it.

@@ -33,7 +33,7 @@ pub(super) async fn run() -> io::Result<()> {
     }
 }
 
-/// A process, which another one of the same number is not.
+/// Identifies a process, even if its id is reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Process {
     id: i32,
@@ -46,7 +46,7 @@ fn zombies(parent: u32) -> impl Iterator<Item = Process> {
     entries.filter_map(move |entry| {
         let id = entry.file_name().to_str()?.parse().ok()?;
         let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
-        // The name comes before, in parentheses, and may have anything in it.
+        // The fields follow the name, which is in parentheses and may contain any character.
         let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
         let started = fields.get(19)?.parse().ok()?;
         let child = fields[0] == "Z" && fields[1].parse() == Ok(parent);

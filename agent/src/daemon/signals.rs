@@ -5,7 +5,7 @@ use std::io;
 use rustix::process::Signal as ProcessSignal;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// A signal that means something to the agent.
+/// A signal that the agent handles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Caught {
     Interrupt,
@@ -41,7 +41,7 @@ pub(super) struct Signals {
 
 impl Signals {
     pub(super) fn new() -> io::Result<Self> {
-        // Writing to a file that has reached the limit for its size: that fails, and is enough.
+        // A write beyond the file size limit also returns an error, so its signal need not end the agent.
         let file_size = SignalKind::from_raw(ProcessSignal::XFSZ.as_raw());
         // By default these would kill the agent. They are caught, not ignored, because child processes
         // inherit ignored signals.

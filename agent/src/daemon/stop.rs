@@ -11,7 +11,7 @@ use super::start::Started;
 use super::{network, supervisor};
 use crate::printer;
 
-/// How long a leave may take that a signal asked for.
+/// The timeout of a leave that a signal has requested.
 const LEAVE_LIMIT: Duration = Duration::from_secs(3);
 
 /// How long handlers may still start after the node has stopped.

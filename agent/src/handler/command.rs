@@ -172,7 +172,7 @@ async fn execute(
             }
             () = &mut ending => {}
             () = timeout => {
-                // What runs on in the background shall neither block nor break on printing.
+                // A background process must be able to print without blocking or getting an error.
                 tokio::spawn(async move { tokio::io::copy(&mut read, &mut tokio::io::sink()).await });
                 break;
             }

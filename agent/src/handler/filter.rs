@@ -11,7 +11,7 @@ use crate::event::AgentEvent;
 pub(crate) enum EventFilter {
     All,
     Member(MemberEventKind),
-    /// Of this name; of any if it is empty.
+    /// With this name, or with any if it is empty.
     User(String),
     /// As for user events.
     Query(String),

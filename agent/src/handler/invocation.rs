@@ -23,7 +23,7 @@ pub(super) fn variables(local: &Local, event: &AgentEvent) -> Vec<(String, Strin
         rpc_addr,
     } = local;
     let role = tags.get("role").map_or("", String::as_str);
-    // The tags come first: should one be named like another variable, that one counts.
+    // The tags come first, so that another variable of the same name overrides them.
     let mut variables: Vec<(String, String)> = tags
         .iter()
         .map(|(key, value)| (format!("SERF_TAG_{}", variable_name(key)), value.clone()))

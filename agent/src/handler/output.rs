@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 /// The bytes of a handler's output that are kept.
 const KEPT: usize = 8 * 1024;
 
-/// The last [`KEPT`] bytes of an output, and how long all of it was.
+/// The last [`KEPT`] bytes of an output, and its total length.
 #[derive(Debug, Default)]
 pub(super) struct Tail {
     kept: VecDeque<u8>,
@@ -21,7 +21,7 @@ impl Tail {
         self.kept.extend(bytes);
     }
 
-    /// The length of all of it, if more was written than is kept.
+    /// Returns the total and the kept length, if the output was truncated.
     pub(super) fn truncated(&self) -> Option<(u64, usize)> {
         (self.written > KEPT as u64).then_some((self.written, KEPT))
     }

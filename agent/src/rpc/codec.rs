@@ -127,13 +127,13 @@ impl Decode for String {
             Value::Binary(bytes) => bytes,
             other => return Err(Malformed::unexpected("a string", &other)),
         };
-        // Names of other systems' members may be any bytes; show them as far as they are text.
+        // HashiCorp's members can have any bytes as names, so invalid UTF-8 is replaced.
         Ok(Self::from_utf8(bytes)
             .unwrap_or_else(|error| Self::from_utf8_lossy(error.as_bytes()).into_owned()))
     }
 }
 
-/// A text that is a secret: it is moved from one to the next, never copied.
+/// A secret string. It is moved, and never copied.
 impl Encode for Zeroizing<String> {
     fn encode(&self, out: &mut Vec<u8>) {
         self.as_str().encode(out);
@@ -289,7 +289,7 @@ fn length(len: usize) -> u32 {
     u32::try_from(len).expect("a message never holds four billion elements")
 }
 
-/// The fields of a record on their way in. Unknown keys are skipped, missing ones are zero, the
+/// The fields of a record that is being decoded. Unknown keys are skipped, missing ones are zero, the
 /// last of duplicate keys wins.
 pub(crate) struct Fields(BTreeMap<String, Value>);
 

@@ -32,7 +32,7 @@ impl Limits {
         elements: 1 << 16,
         depth: 16,
     };
-    /// For requests of clients that have yet to show who they are.
+    /// For the requests of unauthenticated clients.
     pub const STRANGER: Self = Self {
         bytes: 16 << 10,
         elements: 1 << 10,
@@ -167,7 +167,7 @@ impl Framer {
         Ok(())
     }
 
-    /// One element is complete; true if with it the whole value is.
+    /// Completes one element. Returns `true` if that completes the whole value.
     fn ascend(&mut self) -> bool {
         while let Some(left) = self.open.last_mut() {
             *left -= 1;
@@ -282,7 +282,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.framer.is_partial()
     }
 
-    /// Whether a whole value is at hand without reading.
+    /// Whether a whole value is already buffered.
     ///
     /// # Errors
     /// As [`Framer::next_value`].

@@ -1,4 +1,4 @@
-//! The two ways to an agent: TCP, and a socket in the file system.
+//! The two transports to an agent: TCP, and a Unix socket.
 
 use std::fmt::Debug;
 use std::path::Path;
@@ -26,7 +26,7 @@ pub(crate) enum Stream {
 }
 
 impl Stream {
-    /// Its halves. It is closed when both are dropped.
+    /// Splits the connection. It is closed when both halves are dropped.
     pub(crate) fn split(self) -> (Source, Sink) {
         match self {
             Self::Tcp(stream) => {

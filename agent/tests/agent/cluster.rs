@@ -238,7 +238,7 @@ fn joining_is_retried_until_it_works_or_the_attempts_are_used_up() {
 #[serf_test_macros::needs(namespaces)]
 #[test]
 fn a_name_to_join_is_resolved_again_each_time() {
-    // Names of the test's own: /etc/hosts is another file for what runs in here.
+    // The test defines its own names: /etc/hosts is replaced in this namespace.
     let scratch = Scratch::new("names");
     let hosts = scratch.write("hosts", "");
     let named = |program: &str| {

@@ -184,7 +184,7 @@ fn an_agent_that_cannot_start_prints_the_cause_and_exits_1() {
             "==> Failed to start the Serf agent: ",
         ),
     ] {
-        // Of the same flag the last one counts.
+        // If a flag is repeated, the last value applies.
         let bind = format!("-bind={}", crate::support::fresh_ip());
         let args = [&["agent", &bind], args].concat();
         let output = run(Which::Ours, &args);
@@ -220,7 +220,7 @@ fn without_an_agent_commands_fail_like_those_of_the_reference() {
         assert_eq!(stdout(&ours), stdout(&reference), "{args:?}");
         assert_eq!(ours.status.code(), reference.status.code(), "{args:?}");
     }
-    // The texts of help are our own; where they go and the exit codes are not.
+    // The help texts may differ, but their output stream and the exit codes must match.
     for args in [
         &[][..],
         &["bogus"],

@@ -184,7 +184,7 @@ fn a_follower_receives_suspicions_failures_and_events() {
     following.wait_for(r#""node":"web1""#);
     agent.run(Which::Ours, "event", &["deploy", "<v2>"]);
     following.wait_for(r#""name":"deploy","payload":"<v2>""#);
-    // What acts on a terminal is spelt out.
+    // Control characters are escaped.
     agent.run(Which::Ours, "event", &["odd", "\u{9b}1m"]);
     following.wait_for(r#""payload":"\u009b1m""#);
     other.process.kill();

@@ -88,7 +88,7 @@ fn holds_together(places: &[Place; 3], round: &str) {
             })
         });
     });
-    // Our agents show which wire they speak to whom.
+    // Our agents show the wire format of each member.
     for place in places.iter().filter(|place| place.which() == Which::Ours) {
         for other in places.iter().filter(|other| other.name != place.name) {
             let wire = match other.which() {

@@ -29,7 +29,7 @@ fn an_unread_standard_output_does_not_block_the_agent() {
     let (_nobody_reads, full) = pipe().unwrap();
     let scratch = Scratch::new("outputs");
     let config = scratch.write("large.json", r#"{"user_event_size_limit": 9000}"#);
-    // Of the shell's outputs only the agent's is full.
+    // Only the agent's output is full, not the shell's.
     let mut agent = agent(|command| {
         let args: Vec<_> = command.get_args().map(ToOwned::to_owned).collect();
         let program = command.get_program().to_owned();
@@ -70,7 +70,7 @@ fn a_metrics_dump_to_a_closed_output_does_no_harm() {
     agent.process.signal("USR1");
     agent.process.wait_for("user defined signal 1");
     agent.process.signal("TERM");
-    // Signals come one after another, and this is the code of an orderly end.
+    // Signals are handled in order, and this is the exit code of an orderly stop.
     assert_eq!(agent.process.exit_code(), Some(1));
     agent.process.wait_for("shutdown complete");
 }

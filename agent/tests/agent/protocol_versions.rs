@@ -72,7 +72,7 @@ fn an_unknown_protocol_version_is_refused_with_the_supported_ones() {
 }
 
 #[test]
-fn agents_of_all_versions_are_members_of_one_cluster_and_ours_speak_their_own_wire_from_3_on() {
+fn all_protocol_versions_form_one_cluster_and_ours_use_the_native_format_from_version_3() {
     let newest = Agent::start(Which::Ours, "v5", &["-profile=local"]);
     let join = newest.ip.to_string();
     let file = crate::support::Scratch::new("versions");

@@ -10,7 +10,7 @@ fn asking(agent: &Agent, which: Which, args: &[&str]) -> Process {
 }
 
 #[test]
-fn a_query_is_answered_by_the_handlers_of_all_who_are_asked() {
+fn a_query_is_answered_by_the_handlers_of_all_addressed_members() {
     let handler =
         "query:load=echo $SERF_EVENT $SERF_QUERY_NAME $SERF_QUERY_LTIME $SERF_SELF_NAME; cat";
     let args = ["-event-handler", handler];

@@ -84,7 +84,7 @@ fn files_of_a_journal_are_as_large_and_as_many_as_the_operator_wants() {
     let limits = ["-record-size=1048576", "-record-files=2"];
     let args = ["-profile=local", "-record", &journals[0]];
     let mut agent = Agent::start(Which::Ours, "one", &[&args[..], &limits].concat());
-    // What makes no sense is in the journal, too.
+    // Invalid input is recorded too.
     let noise = UdpSocket::bind((fresh_ip(), 0)).unwrap();
     let flood_until_another_is = |than: Option<u64>| {
         eventually("a full file", || {

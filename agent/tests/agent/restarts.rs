@@ -132,7 +132,7 @@ fn either_agent_takes_over_the_data_directory_of_the_other() {
                 "alpha",
                 &[&args[..], &["-join", &join]].concat(),
             ),
-            // The snapshot knows whom to join, the files which keys and tags there are.
+            // The snapshot has the peers, and the files have the keys and tags.
             _ => Agent::start_at(which, ips[0], "alpha", &args),
         };
         alpha.wait_for_members(&both);
@@ -144,7 +144,7 @@ fn either_agent_takes_over_the_data_directory_of_the_other() {
         let tag = format!("t{n}=x");
         assert!(alpha.run(which, "tags", &["-set", &tag]).status.success());
         wait_for_content(&snapshot, &format!("alive: beta {}:7946\n", ips[1]));
-        // It crashes: both are killed when they go.
+        // Dropping them kills both, like a crash.
     }
 }
 

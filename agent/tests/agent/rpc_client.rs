@@ -75,11 +75,11 @@ async fn requests_subscriptions_and_errors_work_with_both() {
         let error = client.members_filtered(&filter("(")).await.unwrap_err();
         match which {
             Which::Ours => assert!(error.to_string().contains("unclosed group"), "{error}"),
-            // It closes the connection without a word.
+            // It closes the connection without a response.
             Which::Reference => assert_eq!(error, ClientError::Closed),
         }
 
-        // With the agent, all that waits for it ends.
+        // When the agent exits, all pending calls end.
         connect(&agent).await.leave().await.unwrap();
         while log.next().await.is_some() {}
         assert!(client.is_closed());

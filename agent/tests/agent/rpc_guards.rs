@@ -56,7 +56,7 @@ fn idle_half_sent_and_unread_connections_do_not_hold_up_others() {
     for _ in 0..20 {
         assert!(agent.run(Which::Ours, "members", &[]).status.success());
     }
-    // Half a message does not stay for ever.
+    // A partial message times out.
     assert!(stalled[1].is_closed());
     let resident = agent.process.resident();
     assert!(resident < 10 * 1024, "{resident} KiB");
@@ -246,7 +246,7 @@ fn a_socket_is_for_its_owner_and_goes_with_its_agent() {
     agent.process.exit_code();
     assert!(!std::fs::exists(&path).unwrap());
 
-    // Who else may use it is a matter of the umask.
+    // The umask decides which other users can connect.
     for (umask, expected) in [("022", 0o600), ("007", 0o660), ("000", 0o660)] {
         let script = format!("umask {umask}; exec \"$@\"");
         let (serf, bind) = (Which::Ours.program(), fresh_ip().to_string());

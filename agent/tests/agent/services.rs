@@ -71,7 +71,7 @@ fn the_state_of_a_service_reaches_all_members_and_other_tags_stay() {
     status.store(204, Ordering::Relaxed);
     wait_for_services(&other, &[&db("up"), &plain("up"), &web("up")]);
 
-    // Neither do other tags disappear, nor can they hide the truth.
+    // Other tags are kept, and cannot override those of services.
     let set = ["-set", "new=1", "-set", "svc:web=1", "-delete", "svc:db"];
     let output = agent.run(Which::Ours, "tags", &set);
     assert!(output.status.success(), "{}", stdout(&output));

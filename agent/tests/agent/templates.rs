@@ -18,7 +18,7 @@ fn wait_for_content(path: &str, expected: &str) {
     });
 }
 
-/// An agent with this template, beside what else it has.
+/// Starts an agent with this template and further settings.
 fn follower(scratch: &Scratch, template: &serde_json::Value, args: &[&str]) -> Agent {
     let mut template = template.clone();
     template["source"] = scratch.write("list.j2", SOURCE).into();

@@ -27,7 +27,7 @@ impl Client {
         Ok(answered.await?.decode::<msg::MembersResponse>()?.members)
     }
 
-    /// Joins the cluster that the addresses belong to; answers how many were reached.
+    /// Joins the cluster at these addresses, and returns how many were reached.
     ///
     /// # Errors
     /// As [`ClientError`], in particular if none was reached.
@@ -135,7 +135,7 @@ impl Client {
         self.execute(command::TAGS, &request).await
     }
 
-    /// Numbers about the agent: section to key to value.
+    /// Returns the agent's statistics, by section and key.
     ///
     /// # Errors
     /// As [`ClientError`].
@@ -182,7 +182,7 @@ impl Client {
         self.execute(command::RESPOND, &request).await
     }
 
-    /// Has every member install a key, given in base64, so that it can decrypt with it.
+    /// Installs a key, given in base64, on every member, which can then decrypt with it.
     ///
     /// # Errors
     /// As [`KeyFailure`]; likewise for the other key operations.
@@ -190,7 +190,7 @@ impl Client {
         self.keys(command::INSTALL_KEY, Some(key)).await
     }
 
-    /// Has every member encrypt with an installed key.
+    /// Makes every member encrypt with an installed key.
     ///
     /// # Errors
     /// As [`KeyFailure`].
@@ -198,7 +198,7 @@ impl Client {
         self.keys(command::USE_KEY, Some(key)).await
     }
 
-    /// Has every member forget a key, which must not be the one that encrypts.
+    /// Removes a key from every member. It must not be the primary key.
     ///
     /// # Errors
     /// As [`KeyFailure`].

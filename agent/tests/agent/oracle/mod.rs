@@ -308,12 +308,12 @@ fn tokens_are_asked_for_and_checked_alike() {
     std::fs::remove_file(file).unwrap();
 }
 
-/// What both commands make of it at the same time, for those that take a while.
+/// Runs both command lines concurrently, for commands that take a while.
 fn both<T: Send>(run: impl Fn(Which) -> T + Sync) -> [T; 2] {
     concurrently(Which::BOTH, run)
 }
 
-/// Until they do: what comes back of a query depends on when.
+/// Repeats until they agree, because the result of a query depends on timing.
 fn eventually_same(agent: &Agent, command: &str, args: &[&str], part: &str) {
     let what = format!("{command} {args:?} that agree on {part:?}");
     eventually(&what, || {

@@ -1,4 +1,4 @@
-//! Questions: queries and tests of reachability.
+//! Queries and tests of reachability.
 
 use super::{both, cluster_with, eventually_same, same};
 use crate::support::{Agent, Process, Scratch, Which, eventually, stdout};
@@ -97,7 +97,7 @@ fn queries_agree_on_reference_agents() {
 #[serf_test_macros::needs(reference)]
 #[test]
 fn an_unreachable_member_is_named_by_both() {
-    // With the timing of a wide area it takes a while until it counts as failed.
+    // With the `wan` profile, it takes a while to be marked as failed.
     let [alpha, mut beta] = cluster_with(Which::Ours, &["-profile=wan"]);
     beta.process.kill();
     let [ours, reference] = both(|which| {

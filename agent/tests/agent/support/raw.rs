@@ -1,4 +1,4 @@
-//! A client of RPC that can do what no client should.
+//! An RPC client that can send invalid requests.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
