@@ -42,6 +42,8 @@ pub struct Simulation<S> {
 struct Invariant<S> {
     interval: Duration,
     due: Instant,
+    /// Whether it has checked a service. If it never does, it proves nothing.
+    has_seen_service: bool,
     check: Box<CheckFn<S>>,
 }
 
@@ -86,7 +88,8 @@ impl<S: 'static> Simulation<S> {
         self
     }
 
-    /// Calls `check` at this interval, also during faults. An error or a panic fails the run.
+    /// Calls `check` at this interval, also during faults. An error or a panic fails the run, and so does
+    /// a check that never sees a started service.
     ///
     /// It can also submit work, with [`Handle::spawn`].
     ///
@@ -101,6 +104,7 @@ impl<S: 'static> Simulation<S> {
         self.invariants.push(Invariant {
             interval,
             due: Instant::ZERO + interval,
+            has_seen_service: false,
             check: Box::new(check),
         });
         self
@@ -236,11 +240,17 @@ fn conclude<S: 'static>(
     }
     world.run_for(Duration::ZERO)?;
     let mut test = test.borrow_mut();
+    let has_idle_invariant = test.invariants.iter().any(|it| !it.has_seen_service);
     // The checks may hold handles or channels that a task waits for.
     test.invariants.clear();
     test.bridge.finish(world);
     drop(test);
-    world.run_for(Duration::ZERO)
+    world.run_for(Duration::ZERO)?;
+    if has_idle_invariant {
+        let found = "its interval is longer than the run, or no service has started";
+        return Err(world.failure("each invariant is checked", found.to_owned()));
+    }
+    Ok(())
 }
 
 /// A running simulation.
@@ -259,6 +269,7 @@ impl<S: 'static> Test<S> {
         };
         invariant.due = now + invariant.interval;
         let cluster = Cluster::new(self.bridge.services(world), world);
+        invariant.has_seen_service |= cluster.iter().next().is_some();
         let trouble = match self.bridge.executor.guard(|| (invariant.check)(&cluster)) {
             Ok(Ok(())) => return true,
             Ok(Err(error)) => Trouble::Error(error.to_string()),

@@ -136,6 +136,20 @@ fn an_invariant_fails_the_run_at_its_time() {
 }
 
 #[test]
+fn an_invariant_that_never_sees_a_service_fails_the_run() {
+    let run = |service: Simulation<Handle>, interval| {
+        let checked = service.every(interval, |_| Ok(()));
+        checked.run(&scenario(3, ""), 1).unwrap_err().to_string()
+    };
+    let idle = stateless(async |_| Ok(()));
+    assert_mentions(&run(idle, 3600 * SECOND), &["longer than the run"]);
+
+    let start = async |node: Handle| node.ended().await.map(|()| node);
+    let stuck = Simulation::new(start, async |_: &Handle| -> Result { Ok(()) });
+    assert_mentions(&run(stuck, SECOND), &["no service has started"]);
+}
+
+#[test]
 fn the_check_after_healing_is_never_skipped() {
     let run = |service: Simulation<Handle>, keys| {
         let checked = service.after_healing(async |_| Err("it has run".into()));
