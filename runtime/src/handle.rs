@@ -293,9 +293,11 @@ impl Handle {
 
     /// Returns whether this node has learned, within the last five minutes, that a member which it does not
     /// list has left or was forced to leave. It is `false` for a member that the node lists.
+    /// The agent uses this to forget failures that it has saved.
     ///
     /// # Errors
     /// Fails if the node has stopped.
+    #[doc(hidden)]
     pub async fn has_pending_leave(&self, member: &str) -> Result<bool, Stopped> {
         let member = member.to_owned();
         self.with_node(move |node, _| node.has_pending_leave(&member))

@@ -3,6 +3,8 @@
 //! This is the interface of `serf-sim-runtime`. In each turn of a node, it calls [`Hosted::wake`], passes the
 //! node's actions to [`Hosted::deliver`], and calls [`Hosted::poll`]. It repeats the last two with a drain in
 //! between, until neither has anything to do, and then calls [`Hosted::settle`].
+//!
+//! It is not meant for applications.
 
 use std::net::SocketAddr;
 use std::pin::Pin;

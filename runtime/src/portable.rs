@@ -141,6 +141,7 @@ impl<T> Future for Spawned<T> {
 }
 
 /// A future that the application has spawned.
+#[non_exhaustive]
 pub struct ApplicationTask {
     /// The future.
     pub future: Pin<Box<dyn Future<Output = ()> + Send>>,

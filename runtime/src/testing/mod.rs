@@ -1,4 +1,6 @@
 //! What the simulators for services share: `serf-turmoil` and `serf-sim-runtime`.
+//!
+//! Applications use what those crates re-export.
 
 pub mod panics;
 mod sweep;

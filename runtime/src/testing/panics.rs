@@ -17,6 +17,7 @@ thread_local! {
 
 /// A panic, and where it happened.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct Panic {
     /// Its message.
     pub text: String,

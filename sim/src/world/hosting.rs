@@ -2,6 +2,8 @@
 //!
 //! The world leaves a [`Notice`] whenever something concerns an application, and calls
 //! [`Application::run`] before any more time passes. That reaches a node through its [`Process`].
+//!
+//! It is not meant for other users.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
