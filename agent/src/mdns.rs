@@ -78,7 +78,7 @@ fn announcement(
     Ok(info)
 }
 
-/// Joins discovered agents in batches.
+/// Joins discovered agents in groups.
 async fn follow(agent: &Agent, found: &Receiver<ServiceEvent>, replay: bool) {
     let own = agent.handle.advertise_addr();
     let mut seen = BTreeSet::from([own]);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serf_core::Status;
 use serf_sim::{
-    Burst, Failure, Faults, Forgery, Latency, Link, Op, Ratio, Regions, State, Uplink, World,
+    Burst, Failure, FaultCounts, Forgery, Latency, Link, Op, Ratio, Regions, State, Uplink, World,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -17,7 +17,7 @@ fn converged(seed: u64, nodes: usize, link: Link) -> Result<World, Failure> {
 }
 
 /// Runs 20 nodes on this link for a minute, after which all must be alive.
-fn a_minute_with(seed: u64, link: Link) -> Result<(World, Faults), Failure> {
+fn a_minute_with(seed: u64, link: Link) -> Result<(World, FaultCounts), Failure> {
     let mut world = converged(seed, 20, Link::lan())?;
     world.set_links(link);
     world.run_for(60 * SECOND)?;
