@@ -9,10 +9,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::What;
 use super::World;
 use super::hosting::Notice;
-use crate::State;
 use crate::engine::event::{Occurrence, Planned};
 use crate::engine::trace::Entry;
-use crate::hosts::Host;
+use crate::hosts::{Host, State};
 
 impl World {
     /// Processes all entries that are due by `stop`.

@@ -43,10 +43,10 @@ impl World {
         let is_retained = self
             .settling_time()
             .is_none_or(|time| time < self.params.reconnect_timeout);
-        if self.lists_alive(node, peer) {
-            return true;
-        }
-        is_retained && self.holders(peer, Status::Left) == 0 && !self.looks_foreign(node, peer)
+        self.lists_alive(node, peer)
+            || is_retained
+                && self.holders(peer, Status::Left) == 0
+                && !self.looks_foreign(node, peer)
     }
 
     /// Returns `true` if an operator who compares the two member lists would take `peer` for a namesake in

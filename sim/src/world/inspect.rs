@@ -6,9 +6,10 @@ use serf_core::{Answer, CommandId, Instant, Name, Node, Outcome, QueryKey, Query
 
 use super::Views;
 use super::{Logged, World};
-use crate::hosts::Directory;
+use crate::engine::trace::TraceHash;
+use crate::faults::FaultCounts;
+use crate::hosts::{Directory, State, Usage};
 use crate::network::Traffic;
-use crate::{FaultCounts, State, TraceHash, Usage};
 
 impl World {
     /// Returns the seed.

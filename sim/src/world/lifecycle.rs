@@ -8,10 +8,9 @@ use serf_core::{Instant, StateScope};
 use super::World;
 use super::hosting::Notice;
 use super::{Operation, What};
-use crate::engine::event::Occurrence;
-use crate::hosts::{Memory, SeedList};
+use crate::engine::event::{Occurrence, Op};
+use crate::hosts::{Memory, SeedList, State};
 use crate::network::link::nanos;
-use crate::{Op, State};
 
 impl World {
     /// Starts a stopped node with the same name and address, no state and a new seed.

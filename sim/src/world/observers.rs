@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serf_core::{Event, Instant};
 
+use super::Failure;
 use super::{Checks, What};
-use crate::Failure;
 
 /// How often checks [sample](crate::check::Check::sample) the whole world.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);

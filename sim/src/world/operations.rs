@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::NetworkChange;
 use super::World;
-use crate::engine::event::Planned;
+use crate::engine::event::{Op, Planned};
 use crate::engine::lasting::LastingId;
+use crate::hosts::State;
 use crate::network::{Cut, CutId, Forgery, Link, Regions, Route, RouteId, Uplink};
-use crate::{Op, State};
 
 impl World {
     /// Limits a node's outgoing bandwidth. `None` removes the limit.
