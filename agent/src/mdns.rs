@@ -78,7 +78,7 @@ fn announcement(
     Ok(info)
 }
 
-/// Joins discovered agents in batches.
+/// Joins discovered agents in groups.
 async fn follow(agent: &Agent, found: &Receiver<ServiceEvent>, replay: bool) {
     let own = agent.handle.advertise_addr();
     let mut seen = BTreeSet::from([own]);
@@ -93,8 +93,10 @@ async fn follow(agent: &Agent, found: &Receiver<ServiceEvent>, replay: bool) {
         tokio::select! {
             event = found.recv_async() => match event {
                 Ok(ServiceEvent::ServiceResolved(service)) => {
-                    let addr = address(&service).filter(|_| seen.len() < MAX_FOUND);
-                    if let Some(addr) = addr.filter(|addr| seen.insert(*addr)) {
+                    if let Some(addr) = address(&service)
+                        && seen.len() < MAX_FOUND
+                        && seen.insert(addr)
+                    {
                         waiting.push(addr.to_string());
                     }
                 }

@@ -32,7 +32,10 @@ impl FromStr for Facility {
         let number = match text.strip_prefix("LOCAL") {
             Some(n) => {
                 let n: u8 = n.parse().map_err(|_| ())?;
-                (n < 8).then_some(16 + n).ok_or(())?
+                if n >= 8 {
+                    return Err(());
+                }
+                16 + n
             }
             None => {
                 let position = NAMES.iter().position(|name| *name == text).ok_or(())?;
@@ -96,7 +99,7 @@ impl Syslog {
             .to_string();
         let pid = std::process::id();
         let line = format!("<{priority}>{time} serf[{pid}]: {component}: {text}");
-        // A connection cannot be left half done.
+        // A panic cannot leave the connection in an invalid state, so poisoning is ignored.
         let connection = self.connection.lock();
         let mut connection = connection.unwrap_or_else(PoisonError::into_inner);
         if connection.send(&line).is_err()

@@ -42,6 +42,8 @@ pub struct Simulation<S> {
 struct Invariant<S> {
     interval: Duration,
     due: Instant,
+    /// Whether it has checked a service. If it never does, it proves nothing.
+    has_seen_service: bool,
     check: Box<CheckFn<S>>,
 }
 
@@ -86,7 +88,8 @@ impl<S: 'static> Simulation<S> {
         self
     }
 
-    /// Calls `check` at this interval, also during faults. An error or a panic fails the run.
+    /// Calls `check` at this interval, also during faults. An error or a panic fails the run, and so does
+    /// a check that never sees a started service.
     ///
     /// It can also submit work, with [`Handle::spawn`].
     ///
@@ -101,6 +104,7 @@ impl<S: 'static> Simulation<S> {
         self.invariants.push(Invariant {
             interval,
             due: Instant::ZERO + interval,
+            has_seen_service: false,
             check: Box::new(check),
         });
         self
@@ -128,7 +132,8 @@ impl<S: 'static> Simulation<S> {
         self
     }
 
-    /// Runs the scenario with this seed. At the end every node stops, and every task must then end.
+    /// Runs the scenario with this seed, which replaces the scenario's own. At the end every node stops, and every
+    /// task must then end.
     ///
     /// # Errors
     /// Fails, with the name of the node, if:
@@ -137,7 +142,8 @@ impl<S: 'static> Simulation<S> {
     /// - the service returns an error, unless the simulator has stopped its node or makes it leave;
     /// - a task can never finish, or keeps running without letting time pass.
     ///
-    /// Also fails if a check of the test or of the protocol does, or an expectation of the scenario.
+    /// Also fails if a check of the test or of the protocol does, or an expectation of the scenario. A scenario
+    /// with `expect.recovers` is refused.
     pub fn run(self, scenario: &Trial, seed: u64) -> Result<Report, Failure> {
         if scenario.recovers {
             let found = "`expect.recovers` ends a run with traffic that a service cannot tell from \
@@ -234,11 +240,17 @@ fn conclude<S: 'static>(
     }
     world.run_for(Duration::ZERO)?;
     let mut test = test.borrow_mut();
+    let has_idle_invariant = test.invariants.iter().any(|it| !it.has_seen_service);
     // The checks may hold handles or channels that a task waits for.
     test.invariants.clear();
     test.bridge.finish(world);
     drop(test);
-    world.run_for(Duration::ZERO)
+    world.run_for(Duration::ZERO)?;
+    if has_idle_invariant {
+        let found = "its interval is longer than the run, or no service has started";
+        return Err(world.failure("each invariant is checked", found.to_owned()));
+    }
+    Ok(())
 }
 
 /// A running simulation.
@@ -257,6 +269,7 @@ impl<S: 'static> Test<S> {
         };
         invariant.due = now + invariant.interval;
         let cluster = Cluster::new(self.bridge.services(world), world);
+        invariant.has_seen_service |= cluster.iter().next().is_some();
         let trouble = match self.bridge.executor.guard(|| (invariant.check)(&cluster)) {
             Ok(Ok(())) => return true,
             Ok(Err(error)) => Trouble::Error(error.to_string()),
@@ -281,8 +294,12 @@ impl<S: 'static> Test<S> {
 
 impl<S: 'static> Program for Test<S> {
     fn configure(&mut self, world: &mut World) {
-        self.configure.drain(..).for_each(|it| it(world));
-        (0..world.len()).for_each(|node| self.bridge.register(node, world));
+        for configure in self.configure.drain(..) {
+            configure(world);
+        }
+        for node in 0..world.len() {
+            self.bridge.register(node, world);
+        }
     }
 
     fn run(&mut self, world: &mut World) -> Instant {

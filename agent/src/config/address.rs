@@ -141,7 +141,7 @@ fn with_port(what: &'static str, given: &str) -> Result<String, InvalidConfig> {
     Ok(format!("{host}:{port}"))
 }
 
-/// Checks where something is to listen: an address or a name, or nothing for every address, and a port.
+/// Checks a listen address: an IP address, a name or nothing (a wildcard), and a port.
 ///
 /// # Errors
 /// Returns a message for the operator.
@@ -151,8 +151,10 @@ pub(crate) fn check_listener(key: &str, text: &str) -> Result<(), String> {
         let closed = !host.contains(':') || (host.starts_with('[') && host.ends_with(']'));
         closed && port.parse::<u16>().is_ok()
     });
-    let error = || format!("Invalid {key}: '{text}' (expected address:port)");
-    complete.then_some(()).ok_or_else(error)
+    if !complete {
+        return Err(format!("Invalid {key}: '{text}' (expected address:port)"));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -9,10 +9,10 @@ use serde::de::Error as _;
 use serde_json::{Map, Value};
 use serf_core::tags::FORGET_AFTER;
 
-use super::discovery::RawTemplate;
 use super::effective::HIDDEN;
 use super::merge::config;
 use super::object::{alone, keys, tidy_within};
+use super::template::RawTemplate;
 use crate::duration::GoDuration;
 use crate::handler::Timeouts;
 use crate::service::Definition;
@@ -56,7 +56,9 @@ config! {
 impl Extensions {
     /// Takes its keys out of a configuration. An error names the key.
     pub(super) fn take_from(given: &mut Map<String, Value>) -> serde_json::Result<Self> {
-        given.get_mut("templates").into_iter().for_each(tidy_within);
+        if let Some(templates) = given.get_mut("templates") {
+            tidy_within(templates);
+        }
         let mut found = Self::default();
         for key in keys(&found).keys() {
             if let Some(value) = given.remove(key) {

@@ -11,7 +11,7 @@ use super::start::Started;
 use super::{network, supervisor};
 use crate::printer;
 
-/// How long a leave may take that a signal asked for.
+/// The timeout of a leave that a signal has requested.
 const LEAVE_LIMIT: Duration = Duration::from_secs(3);
 
 /// How long handlers may still start after the node has stopped.
@@ -149,8 +149,10 @@ impl Stop {
     async fn await_handlers(&mut self) {
         let handlers = &self.started.agent.handlers;
         let left = self.deadline.saturating_duration_since(Instant::now());
-        for command in handlers.running().iter().filter(|_| !left.is_zero()) {
-            tracing::info!(target: "agent", "Waiting up to {left:.0?} for script '{command}'");
+        if !left.is_zero() {
+            for command in handlers.running() {
+                tracing::info!(target: "agent", "Waiting up to {left:.0?} for script '{command}'");
+            }
         }
         tokio::select! {
             biased;

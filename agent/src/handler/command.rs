@@ -172,7 +172,7 @@ async fn execute(
             }
             () = &mut ending => {}
             () = timeout => {
-                // What runs on in the background shall neither block nor break on printing.
+                // A background process must be able to print without blocking or getting an error.
                 tokio::spawn(async move { tokio::io::copy(&mut read, &mut tokio::io::sink()).await });
                 break;
             }
@@ -220,7 +220,8 @@ mod tests {
         payload: &str,
     ) -> (ExitStatus, String) {
         let mut output = Tail::default();
-        let (local, event) = (Local::default(), user_event("deploy", payload));
+        let local = Local::default();
+        let event = user_event("deploy", payload);
         let status = execute(command, limit, &local, &event, &mut output).await;
         (status.unwrap(), output.text())
     }

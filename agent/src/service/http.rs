@@ -13,7 +13,7 @@ use tokio::io::{self as async_io, AsyncRead, AsyncReadExt as _, AsyncWrite, Asyn
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::check::{Failure, within};
+use super::failure::{Failure, within};
 use super::tls::{self, Tls};
 
 const MAX_REDIRECTS: usize = 10;
@@ -91,7 +91,8 @@ impl Url {
 
     /// Resolves the target of a redirect.
     fn join(&self, location: &str) -> Option<Self> {
-        let (Self { origin, path, .. }, scheme) = (self, self.origin.split_once("//")?.0);
+        let Self { origin, path, .. } = self;
+        let scheme = self.origin.split_once("//")?.0;
         let first_segment = location.split(['/', '?', '#']).next()?;
         let mut url = Self::parse(&match location.as_bytes() {
             _ if first_segment.contains(':') => location.to_owned(),

@@ -9,10 +9,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::What;
 use super::World;
 use super::hosting::Notice;
-use crate::State;
 use crate::engine::event::{Occurrence, Planned};
 use crate::engine::trace::Entry;
-use crate::hosts::Host;
+use crate::hosts::{Host, State};
 
 impl World {
     /// Processes all entries that are due by `stop`.
@@ -272,9 +271,10 @@ impl World {
             }
             _ => {}
         }
-        let (now, answering) = (self.now(), self.hosts.answering);
+        let now = self.now();
+        let answering = self.hosts.answering;
         let host = &mut self.hosts[node];
-        if let (true, Event::Query(query)) = (answering, event) {
+        if answering && let Event::Query(query) = event {
             host.respond_with_name(query.key, now);
         }
         if let Some(disk) = &mut host.disk {

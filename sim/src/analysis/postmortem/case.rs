@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serf_core::{Cause, Event, MemberEvent, MemberEventKind, Name};
 
 use super::clocks::Clocks;
-use super::log::Log;
-use super::witness::{Nanos, Witness};
+use super::witness::{Log, Nanos, Witness};
 
 /// A suspicion expires after this long without a follow-up.
 const FORGOTTEN: Nanos = 60_000_000_000;
@@ -207,7 +206,8 @@ impl CaseBuilder<'_> {
         open.by.insert(by.clone());
         open.holders.insert(by);
         if open.holders.len() > open.most {
-            (open.most, open.most_at) = (open.holders.len(), entry.at);
+            open.most = open.holders.len();
+            open.most_at = entry.at;
         }
     }
 
@@ -270,7 +270,8 @@ impl CaseBuilder<'_> {
         (failed, over): (Nanos, Option<Nanos>),
         by: &BTreeSet<Name>,
     ) -> Condition {
-        let (mut recorded, mut ended) = (false, Nanos::MIN);
+        let mut recorded = false;
+        let mut ended = Nanos::MIN;
         let mut logged = Condition::Unknown;
         let mut isolated = None;
         for (nth, it) in self.witnesses.iter().enumerate() {

@@ -7,7 +7,6 @@ use serf_core::journal::Input;
 use serf_core::keyring::Key;
 use serf_core::{Action, Config, Event, Instant, Member, Name, StreamFailure};
 
-use super::log::Log;
 use crate::replay::{Replay, Step, Stop, mark};
 
 /// Nanoseconds on a node's own clock, or on the common clock.
@@ -56,6 +55,22 @@ pub struct Witness {
     pub(super) log: Option<Log>,
 }
 
+/// A log's evidence that the node was running.
+#[derive(Debug, Default)]
+pub(super) struct Log {
+    /// The time of each line, and whether it is the startup message.
+    pub(super) lines: Vec<(Nanos, bool)>,
+}
+
+impl Log {
+    /// Returns the time of the first line after `from`, or `None` if there is none or it is a
+    /// restart.
+    pub(super) fn next_line(&self, from: Nanos) -> Option<Nanos> {
+        let next = self.lines.iter().find(|line| line.0 >= from);
+        next.filter(|(_, starts)| !starts).map(|line| line.0)
+    }
+}
+
 /// The result of a connection attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Dial {
@@ -96,11 +111,14 @@ impl Witness {
     }
 
     fn of_replay(mut replay: Replay<'_>) -> (Self, Option<Stop>) {
-        let (local, began) = (replay.node().local(), nanos(replay.began()));
+        let local = replay.node().local();
+        let began = nanos(replay.began());
         let config = Config::clone(replay.node().params());
         let mut it = Self::new(local.name().clone(), local.addr(), config, began);
         it.add_members(&replay);
-        let (mut wakes, mut last_received, mut ticked) = (None, began, false);
+        let mut wakes = None;
+        let mut last_received = began;
+        let mut ticked = false;
         // The index in `dials` of each stream that is still connecting.
         let mut dialling = BTreeMap::<u64, usize>::new();
         let stop = loop {
