@@ -35,8 +35,9 @@ fn course(page: &Page<'_>, fault: &Fault) -> String {
     text.push('.');
     let until = end.unwrap_or(f64::MAX);
     let is_during = |at: f64| from < page.time(at) && page.time(at) < until;
-    let incidents = page.chronicle.incidents().iter();
+    let incidents = page.chronicle.incidents();
     let declared = incidents
+        .iter()
         .map(|it| it.declared_at)
         .filter(|at| is_during(*at));
     if let Some(first) = declared.min_by(f64::total_cmp) {

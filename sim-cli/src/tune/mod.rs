@@ -26,8 +26,8 @@ const LADDER: [u64; 18] = [
 /// The climb ends after this many safe settings, so that the chart shows one beyond the first.
 const SAFE_SETTINGS: usize = 2;
 
-/// The most work for one setting with an effort of 1. It takes about a CPU-minute.
-const WORK: f64 = 30e6;
+/// The most work for one setting with an effort of 1. It takes up to a CPU-minute.
+const WORK: f64 = 12e6;
 
 /// Finds the fastest `detection_time` that keeps false failures below a weekly rate
 ///

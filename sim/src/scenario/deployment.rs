@@ -37,9 +37,9 @@ impl Deployment {
         }
     }
 
-    /// Gives every node its seeds, through which the running ones join. A cluster that is set apart
-    /// and has none of them uses its first node.
-    pub(super) fn set_seeds(&self, world: &mut World, seeds: &Nodes) {
+    /// Gives every node its seeds, through which the running ones join unless they `have_joined`. A
+    /// cluster that is set apart and has none of them uses its first node.
+    pub(super) fn set_seeds(&self, world: &mut World, seeds: &Nodes, have_joined: bool) {
         let all = seeds.pick(world.len(), &mut super::plan::draws(world.seed(), self));
         for node in 0..world.len() {
             let mut own = all.clone();
@@ -48,7 +48,10 @@ impl Deployment {
                 own.is_empty()
                     .then(|| world.hosts.first_peer(node).min(node)),
             );
-            world.set_seeds(node, &own, self.by_name);
+            match have_joined {
+                true => world.configure_seeds(node, &own, self.by_name),
+                false => world.set_seeds(node, &own, self.by_name),
+            }
         }
     }
 }

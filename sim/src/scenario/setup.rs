@@ -118,7 +118,9 @@ impl Trial {
     /// Schedules a join of each running node through the first of its cluster, one per millisecond.
     pub(super) fn join(&self, world: &mut World) {
         if let Some(seeds) = &self.deployment.seeds {
-            return self.deployment.set_seeds(world, seeds);
+            // Named members describe a running cluster. Others join again, as released scenarios expect.
+            let have_joined = self.has_names() && self.cluster.knows_itself();
+            return self.deployment.set_seeds(world, seeds, have_joined);
         }
         if self.cluster.knows_itself() {
             return;

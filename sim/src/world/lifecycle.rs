@@ -142,6 +142,12 @@ impl World {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn set_seeds(&mut self, node: usize, seeds: &[usize], by_name: bool) {
+        self.configure_seeds(node, seeds, by_name);
+        self.join_seeds(node, false);
+    }
+
+    /// Like [`World::set_seeds`], for a node that has already joined.
+    pub(crate) fn configure_seeds(&mut self, node: usize, seeds: &[usize], by_name: bool) {
         let list = match by_name {
             true => SeedList::Names(seeds.to_vec()),
             false => SeedList::Addresses(seeds.iter().map(|it| self.address_of(*it)).collect()),
@@ -150,7 +156,6 @@ impl World {
             running.set_seeds(list.config(false));
         }
         self.hosts[node].seeds = (!seeds.is_empty()).then(|| Box::new(list));
-        self.join_seeds(node, false);
     }
 
     /// Joins through a node's configured seeds. Returns `false` if it has none and needs help.

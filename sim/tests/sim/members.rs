@@ -131,6 +131,21 @@ fn nodes_run_under_their_names_and_tags_and_a_failure_names_them() {
     );
 }
 
+#[test]
+fn a_running_cluster_does_not_join_its_seeds_again_but_a_restarted_member_does() {
+    let keys = [("cluster.nodes", "200"), ("lasts", "20s")];
+    let seeds = [("deployment.seeds", "db")];
+    let traffic = |keys: &[(&str, &str)]| with(keys).unwrap().run(1).bytes_per_node_per_second;
+    assert!(traffic(&[&keys[..], &seeds].concat()) < 1.1 * traffic(&keys));
+
+    let restart = "{ for = '20s', crash = { nodes = 'web-1', back = 'empty' } }";
+    let expect = ("expect.converged_within", "30s");
+    let report = with(&[seeds[0], ("fault.0", restart), expect])
+        .unwrap()
+        .run(1);
+    assert!(report.held(), "{report}");
+}
+
 /// Returns the median seconds in which an event reaches all nodes.
 fn latency(keys: &str) -> f64 {
     let work = "lasts = '1m'\nwork = [{ from = '20s', every = '1s', event.payload = 400 }]";

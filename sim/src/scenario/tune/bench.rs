@@ -1,6 +1,5 @@
 //! The experiments on one setting. Each runs in a new world, with a seed of its own.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
@@ -8,26 +7,21 @@ use rand_chacha::rand_core::Rng;
 use serf_core::{Instant, Status};
 
 use super::estimate::{Outcome, Sample};
-use super::strata::Stratum;
 use super::watch::{Suspicion, Watch};
 use crate::rng::{Domain, below, generator, unit};
-use crate::scenario::recurrence::gap;
-use crate::scenario::{Expect, Nodes, Recorder, Span, Standard, Trial};
+use crate::scenario::{Expect, Nodes, Recorder, Standard, Trial};
 use crate::{Failure, Op, World};
 
-const SECOND: Duration = Duration::from_secs(1);
+pub(super) const SECOND: Duration = Duration::from_secs(1);
 
 /// The time in which a new cluster measures its round trips and builds its tree.
 const WARM_UP: Duration = Duration::from_secs(10);
 
 /// A suspicion that begins this long after a pause is still attributed to it.
-const AFTERMATH: Duration = Duration::from_secs(5);
+pub(super) const AFTERMATH: Duration = Duration::from_secs(5);
 
 /// The longest wait for a suspicion or a failure. It exceeds the longest `detection_time`.
 const PATIENCE: Duration = Duration::from_secs(3_600);
-
-/// A number of seconds that is far beyond the end of any round.
-const NEVER: f64 = 1e9;
 
 const SILENT_HOSTS: usize = 30;
 const PROVOKED_SUSPICIONS: u64 = 100;
@@ -38,7 +32,7 @@ pub(super) struct Silence {
     /// The time until the last node had marked each as failed.
     pub(super) detections: Vec<f64>,
     /// The least time until the first node had.
-    quickest: f64,
+    pub(super) quickest: f64,
     /// The least time from the first suspicion until then.
     shortest_suspicion: f64,
 }
@@ -51,7 +45,7 @@ impl Silence {
     }
 
     /// Returns the outcome of a suspicion of a running node, if that is known.
-    fn outcome(&self, suspicion: &Suspicion) -> Option<Outcome> {
+    pub(super) fn outcome(&self, suspicion: &Suspicion) -> Option<Outcome> {
         if suspicion.failed.is_some() {
             return suspicion.is_false.then_some(Outcome::Failed);
         }
@@ -60,24 +54,13 @@ impl Silence {
     }
 }
 
-/// An injected pause.
-struct Pause {
-    stratum: usize,
-    lasts: Duration,
-    /// The worst outcome of its suspicions.
-    outcome: Option<Outcome>,
-}
-
-/// The pauses of a round, by node and start.
-type Pauses = BTreeMap<(usize, Instant), Pause>;
-
 /// A cluster to experiment on. Once it is stopped, no more time passes and its results mean nothing.
 pub(super) struct Bench<'a> {
     /// The scenario without checks, and with only the recurring faults that are not pauses.
-    trial: Trial,
-    rng: ChaCha8Rng,
+    pub(super) trial: Trial,
+    pub(super) rng: ChaCha8Rng,
     /// The work of the rounds that have ended.
-    work: u64,
+    pub(super) work: u64,
     goes_on: &'a mut dyn FnMut() -> bool,
     is_stopped: bool,
 }
@@ -119,7 +102,7 @@ impl<'a> Bench<'a> {
         !self.trial.host_faults.is_empty()
     }
 
-    fn world(&mut self) -> Result<World, Failure> {
+    pub(super) fn world(&mut self) -> Result<World, Failure> {
         let watch = Box::new(Watch::default());
         let mut world = self.trial.world(self.rng.next_u64(), vec![watch])?;
         self.trial.join(&mut world);
@@ -130,7 +113,7 @@ impl<'a> Bench<'a> {
     }
 
     /// Runs in steps until `done` returns `true`, or for [`PATIENCE`]. Returns `false` in the latter case.
-    fn run_until(
+    pub(super) fn run_until(
         &mut self,
         world: &mut World,
         step: Duration,
@@ -217,7 +200,7 @@ impl<'a> Bench<'a> {
     }
 
     /// Runs until the suspicions that began by `end` have had their outcome.
-    fn settle(
+    pub(super) fn settle(
         &mut self,
         world: &mut World,
         end: Instant,
@@ -229,107 +212,5 @@ impl<'a> Bench<'a> {
             world.now() >= latest || world.now() >= soonest && !Watch::of(world).has_timers()
         };
         self.run_until(world, SECOND, is_settled).map(drop)
-    }
-
-    /// Runs the cluster with its work and its recurring faults. Adds the outcome of each pause to its
-    /// stratum, and that of all other suspicions to `others`.
-    pub(super) fn run_round(
-        &mut self,
-        length: Duration,
-        silence: &Silence,
-        strata: &mut [Stratum],
-        others: &mut Sample,
-    ) -> Result<(), Failure> {
-        let mut world = self.world()?;
-        let round = world.now()..world.now() + length;
-        self.plan_the_rest(&mut world, length);
-        let mut pauses = self.plan_pauses(&mut world, length, strata);
-        let ends = pauses.iter().map(|((_, start), it)| *start + it.lasts);
-        self.settle(&mut world, ends.fold(round.end, Ord::max), silence)?;
-        let watch = Watch::of(&world);
-        self.work += world.occurrences() + watch.events;
-
-        for suspicion in &watch.suspicions {
-            let Some(outcome) = silence.outcome(suspicion) else {
-                continue;
-            };
-            match cause_of(suspicion, &mut pauses) {
-                Some(pause) => pause.outcome = Some(worse(pause.outcome, outcome)),
-                None if round.contains(&suspicion.began) => others.add(outcome),
-                None => {}
-            }
-        }
-        for pause in pauses.values() {
-            let unsuspected = Outcome::Unsuspected(silence.quickest - pause.lasts.as_secs_f64());
-            let sample = &mut strata[pause.stratum].sample;
-            sample.add(pause.outcome.unwrap_or(unsuspected));
-        }
-        Ok(())
-    }
-
-    /// Schedules the work and the recurring faults other than pauses, for the whole round.
-    fn plan_the_rest(&mut self, world: &mut World, length: Duration) {
-        let trial = &mut self.trial;
-        trial.scenario.lasts = Span(length);
-        for fault in &mut trial.host_faults {
-            fault.schedule.at = Span::default();
-            fault.schedule.lasts = Some(Span(length));
-        }
-        let workloads = trial.workloads.iter_mut().map(|it| &mut it.work);
-        for work in trial.scenario.work.iter_mut().chain(workloads) {
-            work.from = Span::default();
-            work.until = Some(Span(length));
-        }
-        let seed = world.seed();
-        trial.plan(world, seed);
-    }
-
-    fn plan_pauses(&mut self, world: &mut World, length: Duration, strata: &[Stratum]) -> Pauses {
-        let needy = strata.iter().filter(|it| it.needs_trials()).count();
-        let mut drawn = Vec::new();
-        for (index, stratum) in strata.iter().enumerate() {
-            let rate = stratum.injected_rate(needy) * stratum.nodes.len() as f64;
-            let mean_gap = Duration::from_secs_f64((1.0 / rate).min(NEVER));
-            let mut at = gap(mean_gap, &mut self.rng);
-            while at < length {
-                let node = stratum.nodes[below(&mut self.rng, stratum.nodes.len() as u64) as usize];
-                let pause = Pause {
-                    stratum: index,
-                    lasts: stratum.draw_duration(&mut self.rng),
-                    outcome: None,
-                };
-                drawn.push((node, at, pause));
-                at += gap(mean_gap, &mut self.rng);
-            }
-        }
-        drawn.sort_by_key(|(node, at, _)| (*node, *at));
-        let mut pauses = Pauses::new();
-        let mut previous = None;
-        for (node, at, pause) in drawn {
-            // A node that is paused cannot pause again.
-            if previous.is_some_and(|(other, end)| other == node && at <= end) {
-                continue;
-            }
-            previous = Some((node, at + pause.lasts));
-            world.schedule(at, Op::Pause(node));
-            world.schedule(at + pause.lasts, Op::Resume(node));
-            pauses.insert((node, world.now() + at), pause);
-        }
-        pauses
-    }
-}
-
-/// Returns the pause of the suspect during which a suspicion began, or just after which.
-fn cause_of<'a>(suspicion: &Suspicion, pauses: &'a mut Pauses) -> Option<&'a mut Pause> {
-    let earlier = (suspicion.member, Instant::ZERO)..=(suspicion.member, suspicion.began);
-    let ((_, start), pause) = pauses.range_mut(earlier).next_back()?;
-    (suspicion.began <= *start + pause.lasts + AFTERMATH).then_some(pause)
-}
-
-fn worse(one: Option<Outcome>, other: Outcome) -> Outcome {
-    match (one, other) {
-        (Some(Outcome::Failed), _) => Outcome::Failed,
-        (Some(Outcome::Refuted(one)), Outcome::Refuted(other)) => Outcome::Refuted(one.min(other)),
-        _ => other,
     }
 }

@@ -5,12 +5,13 @@
 //! Where nothing fails, the near misses give an estimate.
 //!
 //! - `strata`: the pauses of a scenario by duration, and their rates
-//! - `bench`: the experiments, with silent hosts, pauses and provoked suspicions
+//! - `bench`, `round`: the experiments with silent hosts and provoked suspicions; those with pauses
 //! - `watch`: records each suspicion and its outcome
 //! - `estimate`: probabilities and their confidence bounds
 
 mod bench;
 mod estimate;
+mod round;
 mod strata;
 mod watch;
 
@@ -21,11 +22,13 @@ use serde::Serialize;
 use self::bench::Bench;
 pub use self::estimate::{Basis, Bounds};
 use self::estimate::{Sample, WEEK};
+use self::round::Round;
 use self::strata::Stratum;
 use super::Trial;
 use crate::Failure;
 
-/// The simulated time of the first round of pauses. Each further round may be twice as long.
+/// The simulated time of the first round, in which pauses occur at their true rate. Each further round
+/// may be three times as long.
 const FIRST_ROUND: Duration = Duration::from_secs(20);
 const LONGEST_ROUND: Duration = Duration::from_secs(1_200);
 
@@ -34,7 +37,7 @@ const LONGEST_ROUND: Duration = Duration::from_secs(1_200);
 pub struct Goal {
     /// The tolerable false failures per week.
     pub per_week: f64,
-    /// The most [occurrences](crate::World::occurrences) and member events to spend on pauses.
+    /// The work to spend on pauses, in units of one [occurrence](crate::World::occurrences).
     pub work: u64,
 }
 
@@ -102,26 +105,31 @@ pub fn assess(
     let silence = bench.silence_hosts()?;
     let mut strata = Stratum::all(trial, seed, silence.surely_fatal());
     let mut others = Others::default();
-    let mut length = FIRST_ROUND;
-    let mut is_provoked = false;
+    let mut round = Round {
+        length: FIRST_ROUND,
+        work: goal.work,
+    };
+    let mut rounds = 0;
     while !bench.is_stopped() {
-        let before = bench.work();
-        bench.run_round(length, &silence, &mut strata, &mut others.seen)?;
-        others.seconds += length.as_secs_f64();
-        let assessment = summary(&silence, &strata, &others);
-        let rate = assessment.failures_per_week;
+        others.seconds += bench.run_round(round, &silence, &mut strata, &mut others.seen)?;
+        rounds += 1;
+        let certain = summary(&silence, &strata, &others).failures_per_week.low;
         // Other recurring faults make suspicions that are harder to refute than the provoked ones.
-        if !is_provoked && rate.low <= goal.per_week && !bench.has_other_faults() {
+        if rounds == 2 && certain <= goal.per_week && !bench.has_other_faults() {
             others.provoked = bench.provoke_suspicions(&silence)?;
-            is_provoked = true;
-            continue;
         }
-        let left = budget(goal, rate).saturating_sub(bench.work());
-        let affordable = length.mul_f64(left as f64 / (bench.work() - before).max(1) as f64);
-        if affordable < FIRST_ROUND {
+        let assessment = summary(&silence, &strata, &others);
+        let budget = budget(goal, assessment.failures_per_week);
+        if bench.work() >= budget && (rounds >= 2 || certain > goal.per_week) {
             return Ok(Some(assessment).filter(|_| !bench.is_stopped()));
         }
-        length = (length * 2).min(LONGEST_ROUND).min(affordable);
+        for stratum in &mut strata {
+            stratum.review(certain, goal.per_week);
+        }
+        round = Round {
+            length: LONGEST_ROUND.min(round.length * 3),
+            work: budget.saturating_sub(bench.work()),
+        };
     }
     Ok(None)
 }
@@ -129,8 +137,10 @@ pub fn assess(
 /// Returns the work that a setting deserves, which is less when its result is already clear.
 fn budget(goal: Goal, rate: Bounds) -> u64 {
     let is_unsafe = rate.low > goal.per_week;
-    if is_unsafe && rate.high <= 2.0 * rate.low {
+    if is_unsafe && rate.high <= 1.5 * rate.low {
         0
+    } else if is_unsafe && rate.high <= 4.0 * rate.low {
+        goal.work / 10
     } else if is_unsafe || rate.high < goal.per_week / 1e6 {
         goal.work / 2
     } else {

@@ -17,8 +17,8 @@ const ALIKE: f64 = 1.02;
 /// The last stratum has at most this many pauses per week, unless its durations are alike.
 const NEGLIGIBLE: f64 = 0.01;
 
-/// A stratum with this many failures is known well enough, and returns to its true rate.
-const ENOUGH_FAILURES: u64 = 30;
+/// A stratum whose uncertainty is below this share of the result occurs only at its true rate.
+const INSIGNIFICANT: f64 = 0.1;
 
 /// Limits on the added pauses, so that they stay independent: the mean number at a time, the share of
 /// a node's time, and the seconds in which a node's health score recovers.
@@ -31,6 +31,8 @@ const LEAST_GAP: f64 = 120.0;
 pub(super) struct Stratum {
     pub(super) nodes: Vec<usize>,
     pub(super) sample: Sample,
+    /// Whether it is injected more often than it occurs.
+    pub(super) needs_trials: bool,
     lasts: Times,
     /// The shares of all pauses that are longer than its shortest and its longest.
     from_share: f64,
@@ -61,6 +63,7 @@ impl Stratum {
                 all.push(Self {
                     nodes: nodes.clone(),
                     sample: Sample::default(),
+                    needs_trials: false,
                     lasts: recur.lasts,
                     from_share,
                     to_share,
@@ -73,13 +76,20 @@ impl Stratum {
         all
     }
 
-    pub(super) fn needs_trials(&self) -> bool {
-        self.sample.failed < ENOUGH_FAILURES
+    /// Decides whether more trials can still change the result. `certain` is the lower bound of the
+    /// false failures per week from all causes.
+    pub(super) fn review(&mut self, certain: f64, tolerable: f64) {
+        let own = self.cause().failures_per_week;
+        let matters = match self.sample.failed {
+            0 => certain,
+            _ => certain.max(tolerable),
+        };
+        self.needs_trials = own.high - own.low >= INSIGNIFICANT * matters;
     }
 
     /// Returns the pauses per node and second to inject, when `needy` strata share the limits.
     pub(super) fn injected_rate(&self, needy: usize) -> f64 {
-        if !self.needs_trials() {
+        if !self.needs_trials {
             return self.rate;
         }
         let seconds = self.duration(0.5).as_secs_f64();
