@@ -11,8 +11,10 @@
 //! The caller passes the members to [`Doubt::observe`], connects to [`Doubt::targets`] and passes the
 //! results to [`Doubt::record`]. Times count from any epoch that is the same after a restart.
 
+mod dials;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +23,7 @@ use serf_core::Status;
 
 use super::instance::{Instance, State};
 use super::snapshot::{Host, Trust};
+pub(super) use dials::Dialled;
 
 /// How long a failure counts towards doubt. An isolated node detects failures one by one, so the window
 /// grows with the cluster.
@@ -55,15 +58,6 @@ pub(crate) struct Policy {
     pub(crate) restored_peers: bool,
 }
 
-/// The result of a TCP connection attempt.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Dialled {
-    Accepted,
-    Refused,
-    /// Timed out or unreachable.
-    Silent,
-}
-
 /// A member that this node saw fail, or has not met since its restart.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Missing {
@@ -76,6 +70,9 @@ pub(super) struct Missing {
     /// It was alive when this node stopped.
     #[serde(default)]
     pub(super) remembered: bool,
+    /// None of its instances accepted the last connection, so it is dialled only in its turn.
+    #[serde(skip)]
+    awaits_retry: bool,
 }
 
 impl Missing {
@@ -86,6 +83,7 @@ impl Missing {
             failed_at: now,
             last_evidence: now,
             remembered: false,
+            awaits_retry: false,
         }
     }
 
@@ -134,6 +132,8 @@ pub(super) struct Doubt {
     until: Option<Duration>,
     /// The services that have accepted a connection during this doubt.
     tcp_services: BTreeSet<String>,
+    /// The name after which the next round's retries begin.
+    last_retried: String,
 }
 
 impl Doubt {
@@ -150,6 +150,7 @@ impl Doubt {
             missing: saved.map(|it| (it.host.name.clone(), it)).collect(),
             until: Some(now + RECOVERY_GRACE),
             tcp_services: BTreeSet::new(),
+            last_retried: String::new(),
         }
     }
 
@@ -161,11 +162,13 @@ impl Doubt {
             last_evidence: Duration::ZERO,
             kept: None,
             remembered: true,
+            awaits_retry: false,
         };
         let round = |it: &Missing| Missing {
             last_evidence: Duration::from_secs(
                 it.last_evidence.as_secs().next_multiple_of(SAVED_SECONDS),
             ),
+            awaits_retry: false,
             ..it.clone()
         };
         let missing = self.missing.values().filter(|_| self.until.is_some());
@@ -325,71 +328,6 @@ impl Doubt {
             Trust::Doubt { missing, of }
         } else {
             Trust::Sure
-        }
-    }
-
-    /// Returns the addresses to connect to: the gossip port and the instances of each missing member
-    /// and, for comparison, one instance of each of their services on a live member.
-    pub(super) fn targets(&self) -> BTreeSet<SocketAddr> {
-        let mut targets = BTreeSet::new();
-        let mut services = BTreeSet::new();
-        for Missing { host, .. } in self.missing.values().filter(|_| self.is_active()) {
-            targets.insert(host.addr);
-            targets.extend(healthy(host).map(|it| host.addr_of(it)));
-            services.extend(healthy(host).map(|it| &it.service));
-        }
-        for host in self.alive.iter().filter(|host| !host.suspected) {
-            let controls = healthy(host).filter(|it| services.remove(&it.service));
-            targets.extend(controls.map(|it| host.addr_of(it)));
-        }
-        targets
-    }
-
-    /// Takes the results of one round of connections to the [`targets`](Self::targets).
-    pub(super) fn record(&mut self, round: &BTreeMap<SocketAddr, Dialled>, now: Duration) {
-        let result = |addr| round.get(&addr).copied();
-        let mut reachable = BTreeSet::new();
-        for host in self.missing.values().map(|it| &it.host).chain(&self.alive) {
-            let accepted =
-                |it: &&Arc<Instance>| result(host.addr_of(it)) == Some(Dialled::Accepted);
-            reachable.extend(healthy(host).filter(accepted).map(|it| it.service.clone()));
-        }
-        self.tcp_services.extend(reachable.iter().cloned());
-        for missing in self.missing.values_mut() {
-            let host = &missing.host;
-            let agent_gone = result(host.addr) == Some(Dialled::Refused);
-            // It has left or crashed while this node was stopped.
-            if agent_gone && missing.remembered {
-                missing.kept = None;
-                continue;
-            }
-            let mut any_dead = agent_gone;
-            for instance in healthy(host) {
-                let dead = match result(host.addr_of(instance)) {
-                    Some(Dialled::Accepted) => {
-                        missing
-                            .kept
-                            .get_or_insert_default()
-                            .insert(instance.id.clone());
-                        // A remembered member may belong to a cluster that this node has left.
-                        if !missing.remembered {
-                            missing.last_evidence = now;
-                        }
-                        false
-                    }
-                    // A healthy UDP service refuses TCP connections, too.
-                    Some(Dialled::Refused) => {
-                        agent_gone || self.tcp_services.contains(&instance.service)
-                    }
-                    Some(Dialled::Silent) => reachable.contains(&instance.service),
-                    None => false,
-                };
-                if dead && let Some(kept) = &mut missing.kept {
-                    kept.remove(&instance.id);
-                    any_dead = true;
-                }
-            }
-            missing.kept.take_if(|kept| any_dead && kept.is_empty());
         }
     }
 }

@@ -175,20 +175,24 @@ impl Balancer {
         Self(Doubt::new(POLICY, "lb", saved, Duration::ZERO))
     }
 
-    /// Returns the members whose `web` is listed, once `refused` have refused and all others accepted.
-    fn listed(&mut self, second: u64, peers: &[Host], refused: &[&str]) -> (String, Trust) {
+    fn observe(&mut self, second: u64, peers: &[Host]) -> (Vec<Arc<Host>>, Trust) {
         let lb = fixture::host("lb", "10.0.0.100", Status::Alive, &[]);
         let mut hosts: Vec<_> = peers.iter().cloned().chain([lb]).map(Arc::new).collect();
         hosts.sort_by(|a, b| a.name.cmp(&b.name));
+        self.0.observe(&hosts, 0, Duration::from_secs(second))
+    }
+
+    /// Returns the members whose `web` is listed, once `refused` have refused and all others accepted.
+    fn listed(&mut self, second: u64, peers: &[Host], refused: &[&str]) -> (String, Trust) {
         let now = Duration::from_secs(second);
-        self.0.observe(&hosts, 0, now);
+        self.observe(second, peers);
         let dial = |addr: SocketAddr| match refused.contains(&&*addr.to_string()) {
             true => (addr, Dialled::Refused),
             false => (addr, Dialled::Accepted),
         };
         self.0
             .record(&self.0.targets().into_iter().map(dial).collect(), now);
-        let (hosts, trust) = self.0.observe(&hosts, 0, now);
+        let (hosts, trust) = self.observe(second, peers);
         let web = Directory::new(hosts)
             .services
             .remove("web")
@@ -203,6 +207,64 @@ fn backend(n: u8, status: Status) -> Host {
     let mut host = fixture::host(&name, &ip, Status::Alive, &[("svc:web", "80")]);
     host.status = status;
     host
+}
+
+/// Returns a balancer that has seen this many backends fail at once, and those backends.
+fn after_mass_failure(backends: u8) -> (Balancer, Vec<Host>) {
+    let mut lb = Balancer::new(Vec::new());
+    let all = |status| Vec::from_iter((101..=100 + backends).map(|n| backend(n, status)));
+    lb.listed(1, &all(Status::Alive), &[]);
+    (lb, all(Status::Failed))
+}
+
+#[test]
+fn members_that_accept_no_connection_take_turns_at_any_size() {
+    for (backends, answer) in [
+        (20, Dialled::Silent),
+        (150, Dialled::Silent),
+        (150, Dialled::Refused),
+    ] {
+        let (mut lb, failed) = after_mass_failure(backends);
+        let mut round = |second| {
+            lb.observe(second, &failed);
+            let targets = lb.0.targets();
+            let results = targets.iter().map(|addr| (*addr, answer)).collect();
+            lb.0.record(&results, Duration::from_secs(second));
+            targets
+        };
+        let all = round(2);
+        assert_eq!(all.len(), 2 * failed.len());
+        let mut retried = BTreeSet::new();
+        for second in 0..u64::from(backends).div_ceil(4) {
+            let targets = round(3 + second);
+            assert_eq!(targets.len(), 8, "four members, with two ports each");
+            retried.extend(targets);
+        }
+        assert_eq!(retried, all);
+    }
+}
+
+#[test]
+fn backends_that_accept_again_together_are_listed_within_two_rounds() {
+    let (mut lb, failed) = after_mass_failure(150);
+    let addresses: Vec<_> = failed
+        .iter()
+        .map(|it| format!("{}:80", it.addr.ip()))
+        .collect();
+    let addresses: Vec<_> = addresses.iter().map(String::as_str).collect();
+    let mut listed = |second, refused| {
+        lb.listed(second, &failed, refused)
+            .0
+            .split_whitespace()
+            .count()
+    };
+    assert_eq!(listed(2, &[]), 150);
+    assert_eq!(listed(3, &addresses), 0);
+    assert_eq!(listed(4, &addresses), 0);
+    listed(5, &[]);
+    assert_eq!(listed(6, &[]), 150);
+    // Those that accept are still dialled in every round.
+    assert_eq!(listed(7, &addresses[149..]), 149);
 }
 
 #[test]
