@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use serf_core::Coordinate;
 use serf_tokio::Handle;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -51,21 +52,33 @@ impl DistanceCache {
         let Ok(Some(here)) = self.handle.coordinate(local).await else {
             return found;
         };
-        // The node runs on another thread: a batch wakes it once, and is short enough not to delay it.
         let members: Vec<String> = members.map(str::to_owned).collect();
-        for batch in members.chunks(LOOKUP_BATCH) {
-            let lookups = batch.iter().cloned().map(|member| {
-                let handle = self.handle.clone();
-                async move { (handle.coordinate(&member).await, member) }
-            });
-            for (there, member) in JoinSet::from_iter(lookups).join_all().await {
-                if let Ok(Some(there)) = there {
-                    found.insert(member, here.distance_to(&there));
-                }
-            }
+        for (member, there) in coordinates(&self.handle, &members).await {
+            found.insert(member, here.distance_to(&there));
         }
         // A coordinate's height would make the distance to itself positive.
         found.insert(local.to_owned(), Duration::ZERO);
         found
     }
+}
+
+/// Returns the coordinates of those `members` for which the node has one.
+pub(crate) async fn coordinates(
+    handle: &Handle,
+    members: &[String],
+) -> BTreeMap<String, Coordinate> {
+    let mut found = BTreeMap::new();
+    // The node runs on another thread: a batch wakes it once, and is short enough not to delay it.
+    for batch in members.chunks(LOOKUP_BATCH) {
+        let lookups = batch.iter().cloned().map(|member| {
+            let handle = handle.clone();
+            async move { (handle.coordinate(&member).await, member) }
+        });
+        for (coordinate, member) in JoinSet::from_iter(lookups).join_all().await {
+            if let Ok(Some(coordinate)) = coordinate {
+                found.insert(member, coordinate);
+            }
+        }
+    }
+    found
 }

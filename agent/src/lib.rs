@@ -12,6 +12,7 @@
 //! - `http`: metrics and health, the cluster as JSON, and a page that shows it
 //! - `rpc_server`, `mdns`: the agent's side of RPC; finding peers by multicast DNS
 //! - `agent`: the state that its parts share: node, coalesced events, tags, health, member history
+//! - `scenario`: a cluster or a configuration as a scenario for the simulator
 //! - [`config`]: from flags and files to settings
 //! - [`rpc`]: the RPC protocol and its client
 //! - `template`, `dns`: files and names that follow the catalogue
@@ -53,6 +54,7 @@ mod printer;
 mod refusal;
 pub mod rpc;
 mod rpc_server;
+mod scenario;
 mod seeds;
 mod service;
 mod shell;

@@ -7,6 +7,7 @@ use tokio::time::sleep;
 use super::Agent;
 use crate::config::Join;
 use crate::seeds::SeedList;
+use crate::sync::lock;
 use crate::text;
 
 /// How much less often sources of seeds are asked while the agent has a peer. Cloud APIs limit their rate.
@@ -54,6 +55,7 @@ async fn is_alone(agent: &Agent) -> bool {
 
 async fn set_seeds(agent: &Agent, lists: [&SeedList; 2], replay: bool) {
     let all = lists.map(SeedList::addresses).concat();
+    lock(&agent.seeds).clone_from(&all);
     // A node that has stopped needs no seeds.
     let _ = agent.handle.set_seeds(&all, replay).await;
 }

@@ -22,7 +22,7 @@ pub(crate) mod verified;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::SystemTime;
 
 use serf_core::{Event, MemberEvent, UserEvent};
@@ -71,6 +71,8 @@ pub(crate) struct Agent {
     catalogue: Catalogue,
     /// Beside the snapshot, or else beside the services file.
     pub(crate) store: Option<Store>,
+    /// The addresses of the seeds, including those that `srv=` and `exec=` last returned.
+    pub(crate) seeds: Mutex<Vec<String>>,
     signs: Signs,
     address: address::OwnAddress,
     key_age: KeyAge,
@@ -111,6 +113,7 @@ impl Agent {
             announcer: Arc::new(announcer),
             catalogue,
             store,
+            seeds: Mutex::default(),
             signs: Signs::default(),
             key_age: KeyAge::new(settings),
             rotation: rotation::Rotation::new(settings),

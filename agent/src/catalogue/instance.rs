@@ -145,7 +145,8 @@ impl Instance {
         (format!("{RECORD_PREFIX}{}", self.id), value)
     }
 
-    fn from_tag(key: &str, value: &str) -> Option<Self> {
+    /// Returns the instance that a tag announces, if it is one of a service.
+    pub(crate) fn from_tag(key: &str, value: &str) -> Option<Self> {
         let name = key.strip_prefix(TAG_PREFIX).filter(|name| is_name(name))?;
         let (port, state) = value.split_once(' ').unwrap_or((value, "up"));
         let port = port.parse().ok().filter(|port| *port > 0)?;

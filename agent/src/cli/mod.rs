@@ -23,6 +23,7 @@ mod reload;
 mod remote;
 mod render;
 mod rtt;
+mod scenario;
 mod service;
 mod sign;
 mod state;
@@ -77,6 +78,7 @@ const COMMANDS: &[Entry] = &[
     Entry::of::<reload::Reload>("reload", "Reloads the configuration of a running agent"),
     Entry::of::<render::Render>("render", "Renders a template with an agent's current data"),
     Entry::of::<rtt::Rtt>("rtt", "Estimates the round-trip time between two members"),
+    Entry::of::<scenario::Scenario>("scenario", "Describes a cluster as a scenario for serf-sim"),
     Entry::of::<service::Service>("service", "Lists, registers and drains services"),
     Entry::of::<state::State>("state", "Gets, sets or watches key-value state"),
     Entry::of::<tags::Tags>("tags", "Changes the tags of a running agent"),

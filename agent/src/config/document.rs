@@ -10,7 +10,8 @@ use super::extensions::Extensions;
 use super::object::{keys, object};
 use super::raw::{files, read};
 use super::settings::WITHOUT_EFFECT;
-use super::{ConfigFileError, RawConfig};
+use super::{ConfigFileError, RawConfig, Settings};
+use crate::seeds::SeedList;
 use crate::service;
 
 const NO_HCL: &str = "HCL is not supported; convert the file to JSON";
@@ -112,6 +113,30 @@ impl Document {
         self.extensions = self.extensions.merge(later.extensions);
         self.passed_over.extend(later.passed_over);
         self
+    }
+
+    /// Validates the keys that do not depend on this host, and returns the settings with the protocol's
+    /// complete. `host_name` names the node if nothing else does. The error is a message for the operator.
+    pub(crate) fn settings(&self, host_name: &str) -> Result<Settings, String> {
+        let settings = Settings::new(self.config.clone(), host_name);
+        let mut settings = settings.map_err(|error| error.to_string())?;
+        settings
+            .warnings
+            .splice(..0, self.passed_over.iter().cloned());
+        let extensions = self.extensions.clone().with_defaults();
+        extensions.tune(&mut settings.protocol)?;
+        settings.protocol.state_size_limit = extensions
+            .state_limit()
+            .map_err(|why| format!("Failed to setup the Serf agent: {why}"))?;
+        SeedList::new(&settings.start_join)?;
+        SeedList::new(&settings.retry_join.addrs)?;
+        settings.tags.extend(extensions.forget_tag()?);
+        Ok(settings)
+    }
+
+    /// Returns the keys that are set.
+    pub(crate) fn set_keys(&self) -> Vec<String> {
+        self.differences(&Self::default())
     }
 
     /// The keys whose values differ.

@@ -25,4 +25,5 @@ pub(crate) use document::Document;
 pub use invalid::InvalidConfig;
 pub use raw::{ConfigFileError, Mdns, RawConfig};
 pub use runtime::Runtime;
+pub(crate) use settings::profile;
 pub use settings::{Discover, Join, Settings};

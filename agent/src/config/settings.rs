@@ -163,11 +163,8 @@ impl Settings {
                 .ok()
                 .filter(|max| *max > 0),
         };
-        let mut protocol = match raw.profile.as_str() {
-            "lan" => Config::lan(),
-            "wan" => Config::wan(),
-            "local" => Config::local(),
-            _ => return Err(InvalidConfig::Profile(raw.profile)),
+        let Some(mut protocol) = profile(&raw.profile) else {
+            return Err(InvalidConfig::Profile(raw.profile));
         };
         protocol.broadcast_timeout = at_least("BroadcastTimeout", raw.broadcast_timeout.0);
         protocol.reconnect_interval = raw.reconnect_interval.0;
@@ -270,6 +267,16 @@ impl Settings {
             Some(name) => on_interface(&self.bind, name, interfaces),
             None => Ok(self.bind.clone()),
         }
+    }
+}
+
+/// Returns the protocol's defaults for a value of `profile`.
+pub(crate) fn profile(name: &str) -> Option<Config> {
+    match name {
+        "lan" => Some(Config::lan()),
+        "wan" => Some(Config::wan()),
+        "local" => Some(Config::local()),
+        _ => None,
     }
 }
 

@@ -51,6 +51,10 @@ impl Started {
         let tags_differ = local.is_ok_and(|local| local.tags() != wanted);
         let state_before = self.loaded.state.clone();
         let mut changes = self.loaded.replace(new, tags_differ);
+        self.setup.send_modify(|setup| {
+            setup.keys = self.loaded.keys_in_effect();
+            setup.pending_keys = self.loaded.pending_keys();
+        });
         let policy = self.loaded.signing.clone();
         self.agent.verifier.set_policy(policy).await;
         let mut errors = Vec::from_iter(self.agent.verifier.health_warning());

@@ -11,7 +11,7 @@ use serf_tokio::files::{load_keyring, load_tags};
 use crate::agent::announcer::OwnTags;
 use crate::config::{Discovery, Document, RawConfig, Settings, check_listener};
 use crate::handler::Timeouts;
-use crate::seeds::SeedList;
+use crate::scenario::Setup;
 use crate::signing::Policy;
 
 /// The keys that a running agent takes over.
@@ -35,6 +35,10 @@ const APPLIED_AT_ONCE: &[&str] = &[
     "leave_on_terminate",
     "skip_leave_on_interrupt",
 ];
+
+fn is_applied_at_once(key: &str) -> bool {
+    APPLIED_AT_ONCE.contains(&key)
+}
 
 /// Where the configuration comes from; read again on SIGHUP.
 #[derive(Debug, Clone)]
@@ -73,20 +77,45 @@ impl Loaded {
         }
     }
 
+    /// Describes an agent that starts with this configuration.
+    pub(super) fn setup(&self) -> Setup {
+        Setup::new(&self.document, &self.settings)
+    }
+
+    /// Returns the keys that are set and in effect.
+    pub(super) fn keys_in_effect(&self) -> Vec<String> {
+        let reloaded = self
+            .document
+            .set_keys()
+            .into_iter()
+            .filter(|key| is_applied_at_once(key));
+        let started = self
+            .started
+            .set_keys()
+            .into_iter()
+            .filter(|key| !is_applied_at_once(key));
+        reloaded.chain(started).collect()
+    }
+
+    /// Returns the keys whose changes take effect only after a restart.
+    pub(super) fn pending_keys(&self) -> Vec<String> {
+        let mut changed = self.started.differences(&self.document);
+        changed.retain(|key| !is_applied_at_once(key));
+        changed
+    }
+
     /// Switches to `new`, and returns the changes as messages for the operator. `tags_differ` is true if
     /// the node's tags are not those of `new`.
     pub(super) fn replace(&mut self, new: Self, tags_differ: bool) -> Vec<String> {
-        let at_once = |key: &String| APPLIED_AT_ONCE.contains(&key.as_str());
         let mut applied = self.document.differences(&new.document);
-        applied.retain(at_once);
+        applied.retain(|key| is_applied_at_once(key));
         if tags_differ && !applied.iter().any(|key| key == "tags") {
             // By the file, or by a command.
             applied.push("tags".to_owned());
         }
-        let mut later = self.started.differences(&new.document);
-        later.retain(|key| !at_once(key));
         let started = std::mem::take(&mut self.started);
         *self = Self { started, ..new };
+        let later = self.pending_keys();
         let mut told = Vec::new();
         if !applied.is_empty() {
             told.push(format!("Applied: {}", applied.join(", ")));
@@ -120,17 +149,8 @@ impl Source {
             ));
         }
         let document = self.merge()?;
-        let mut settings = settings(document.config.clone())?;
-        settings
-            .warnings
-            .splice(..0, document.passed_over.iter().cloned());
+        let mut settings = document.settings(&host_name())?;
         let extensions = document.extensions.clone().with_defaults();
-        extensions.tune(&mut settings.protocol)?;
-        let limit = extensions.state_limit();
-        settings.protocol.state_size_limit = limit.map_err(|why| setup(&why))?;
-        SeedList::new(&settings.start_join)?;
-        SeedList::new(&settings.retry_join.addrs)?;
-        settings.tags.extend(extensions.forget_tag()?);
         let configured_tags = settings.tags.clone();
         if let Some(path) = &settings.tags_file {
             let restored = load_tags(path).map_err(|error| setup(&error))?;
@@ -167,7 +187,8 @@ impl Source {
         })
     }
 
-    pub(super) fn merge(&self) -> Result<Document, String> {
+    /// Reads the files and adds the other sources, without checking the values.
+    pub(crate) fn merge(&self) -> Result<Document, String> {
         let mut all = Document::default();
         for path in &self.paths {
             all = all.merge(Document::from_path(path).map_err(|error| error.to_string())?);
@@ -176,10 +197,6 @@ impl Source {
         all.config = all.config.merge(self.flags.clone());
         Ok(all)
     }
-}
-
-fn settings(raw: RawConfig) -> Result<Settings, String> {
-    Settings::new(raw, &host_name()).map_err(|error| error.to_string())
 }
 
 fn setup(error: &impl ToString) -> String {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serf_tokio::Options;
 use serf_tokio::files::Store;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use super::console::{Console, local_addr, shown_addr};
@@ -23,6 +23,7 @@ use crate::log::{Format, Log};
 use crate::printer::{STDERR, STDOUT};
 use crate::rpc::stream::socket_path;
 use crate::rpc_server::{self, Listener};
+use crate::scenario::Setup;
 use crate::service::{Announcement, Services};
 use crate::syslog::Syslog;
 use crate::telemetry::{self, Sinks, StateUsage};
@@ -37,6 +38,7 @@ pub(super) struct Started {
     pub(super) reloads: mpsc::Receiver<rpc_server::ReloadReply>,
     pub(super) console: Console,
     pub(super) loaded: Loaded,
+    pub(super) setup: watch::Sender<Setup>,
     pub(super) templates: Templates,
 }
 
@@ -179,10 +181,12 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     let reached = local_addr(&rpc_addr, listener.local_addr());
     agent.handlers.set_rpc_addr(reached);
     let (request_reload, reloads) = mpsc::channel(1);
+    let setup = watch::Sender::new(loaded.setup());
     tokio::spawn(rpc_server::serve(
         listener,
         Arc::clone(&agent),
         request_reload,
+        setup.subscribe(),
     ));
     // Handlers start last, because they may use RPC.
     let handlers = Arc::clone(&agent.handlers);
@@ -218,6 +222,7 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
         reloads,
         console,
         loaded,
+        setup,
         templates,
     })
 }

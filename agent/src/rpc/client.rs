@@ -1,6 +1,7 @@
 //! A client of an agent.
 
 mod requests;
+mod scenario;
 mod services;
 mod storage;
 

@@ -2,6 +2,7 @@
 
 mod commands;
 mod events;
+mod scenario;
 mod services;
 mod storage;
 
@@ -288,6 +289,7 @@ impl Connection {
             command::WATCH_CLUSTER_STATE => self.watch_state(true).await,
             command::SAVE_STATE => self.save_state().await,
             command::QUEUE => self.queue().await,
+            command::SCENARIO => self.scenario().await,
             command::QUERY => self.query().await,
             command::RESPOND => self.respond().await,
             command::ROTATE_KEY => self.rotate_key().await,

@@ -19,12 +19,13 @@ mod subscription;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 use crate::agent::Agent;
 use crate::connection_limit::ConnectionLimit;
 use crate::rpc::protocol::ReloadResponse;
+use crate::scenario::Setup;
 use connection::Connection;
 pub(crate) use connection::same;
 pub(crate) use listener::Listener;
@@ -38,7 +39,7 @@ const MAX_CONNECTIONS: usize = 256;
 /// How long an idle connection may take to go.
 const MAKE_ROOM: Duration = Duration::from_millis(100);
 
-/// The limit on concurrent member searches. On most machines it leaves a core for the node.
+/// The limit on concurrent member searches and scenarios. On most machines it leaves a core for the node.
 const MAX_SEARCHES: usize = 1;
 
 /// The pause after an error of the system on accepting, such as too many open files.
@@ -52,6 +53,7 @@ pub(crate) type ReloadReply = oneshot::Sender<Result<ReloadResponse, String>>;
 struct Server {
     agent: Arc<Agent>,
     reloads: mpsc::Sender<ReloadReply>,
+    setup: watch::Receiver<Setup>,
     connections: ConnectionLimit,
     searches: Arc<Semaphore>,
     strangers: Strangers,
@@ -62,10 +64,12 @@ pub(crate) async fn serve(
     listener: Listener,
     agent: Arc<Agent>,
     reloads: mpsc::Sender<ReloadReply>,
+    setup: watch::Receiver<Setup>,
 ) {
     let server = Arc::new(Server {
         agent,
         reloads,
+        setup,
         connections: ConnectionLimit::new(MAX_CONNECTIONS),
         searches: Arc::new(Semaphore::new(MAX_SEARCHES)),
         strangers: Strangers::default(),

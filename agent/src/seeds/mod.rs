@@ -44,6 +44,11 @@ impl Source {
     }
 }
 
+/// Returns whether a seed stands for a changing list of addresses.
+pub(crate) fn is_source(seed: &str) -> bool {
+    Source::parse(seed).is_some()
+}
+
 /// Splits a command's output: a JSON list, or words between commas and white space.
 fn split(output: &str) -> Vec<String> {
     if let Ok(list) = serde_json::from_str(output) {

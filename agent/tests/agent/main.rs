@@ -47,6 +47,7 @@ mod rpc_guards;
 mod rpc_oracle;
 mod rpc_server;
 mod rpc_transcripts;
+mod scenario;
 mod services;
 mod signing;
 mod states;

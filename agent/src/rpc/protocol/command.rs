@@ -82,3 +82,5 @@ pub const WATCH_CLUSTER_STATE: &str = "watch-cluster-state";
 pub const SAVE_STATE: &str = "save-state";
 /// Lists or purges the events that wait for handlers. Not supported by HashiCorp's agents.
 pub const QUEUE: &str = "queue";
+/// Describes the cluster as a scenario for the simulator. Not supported by HashiCorp's agents.
+pub const SCENARIO: &str = "scenario";
