@@ -219,7 +219,7 @@ impl Cluster {
             return omitted;
         }
         let unplaced = self.members.iter().filter(|it| it.position().is_none());
-        let what = "The latencies of members without a coordinate, which have the default. An agent learns one coordinate with each probe";
+        let what = "The latencies of members without a coordinate, which are placed at the centre. An agent learns one coordinate with each probe";
         if self.members.iter().all(|it| it.position().is_none()) {
             omitted.push(
                 "Latencies: the agent keeps no coordinates, so links have the simulator's default"
@@ -240,7 +240,7 @@ impl Cluster {
                 .is_some_and(|it| it.error > UNSETTLED_ERROR)
         };
         let unsettled = self.members.iter().filter(is_unsettled);
-        let what = "Exact latencies of members whose coordinates have not settled";
+        let what = "Exact latencies of members whose coordinates are still imprecise";
         omitted.extend(naming(what, unsettled.map(Observed::name)));
         omitted
     }

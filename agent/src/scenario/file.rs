@@ -8,6 +8,9 @@ use super::{Setup, settings};
 use crate::rpc::protocol::{self as msg, ScenarioResponse};
 use crate::text;
 
+/// The largest part of a coordinate that the simulator accepts, in seconds.
+const FARTHEST: f64 = 60.0;
+
 /// The content of a scenario file.
 pub(super) struct File<'a> {
     pub(super) about: String,
@@ -47,10 +50,7 @@ impl Position {
     pub(super) fn new(coordinate: &msg::Coordinate) -> Option<Self> {
         let point: [f64; Coordinate::DIMENSIONS] = coordinate.vec.as_deref()?.try_into().ok()?;
         let height = coordinate.height + coordinate.adjustment;
-        let is_valid = point
-            .iter()
-            .chain([&height])
-            .all(|it| it.abs() <= Coordinate::LIMIT);
+        let is_valid = point.iter().chain([&height]).all(|it| it.abs() <= FARTHEST);
         is_valid.then_some(Self { point, height })
     }
 

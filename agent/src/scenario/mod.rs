@@ -35,7 +35,7 @@ pub(crate) fn of_size(setup: &Setup, nodes: usize) -> Result<ScenarioResponse, S
     tags::encode(&tags).map_err(|error| format!("Invalid tags: {error}"))?;
     let mut omitted = vec![
         "Latencies: a configuration has none, so links have the simulator's default. Set network.latency or network.regions".to_owned(),
-        "Differences between hosts: all members have these settings and tags".to_owned(),
+        "The agents' flags, and differences between hosts: all members have these settings and tags".to_owned(),
     ];
     omitted.extend(secrets::omission(&secrets::mask(&mut tags)));
     if setup.seeds.iter().any(|seed| is_source(seed)) {
