@@ -158,7 +158,7 @@ impl Agent {
         if let Event::Member(MemberEvent { member, .. }) = event
             && member.name() == self.handle.name()
         {
-            // As announced: in old protocol versions those are not all.
+            // The tags as announced. Old protocol versions omit some.
             self.handlers.set_tags(member.tags());
         }
         if let Event::KeyringChanged = event {
@@ -187,7 +187,7 @@ impl Agent {
         self.catalogue.catch_up()
     }
 
-    /// How the node is, by these numbers of it.
+    /// Derives the node's health from its statistics.
     pub(crate) fn health(&self, stats: &Stats) -> Health {
         let leaving = self.leaving.load(Ordering::Relaxed);
         let doubt = self.catalogue.current().and_then(|it| it.trust.reason());
@@ -213,12 +213,12 @@ impl Agent {
             .warning(self.verifier.health_warning())
     }
 
-    /// All numbers of the agent and its node.
+    /// Returns all metrics of the agent and its node.
     pub(crate) async fn readings(&self) -> Result<Vec<Reading>, Stopped> {
         Ok(self.read(&self.handle.stats().await?))
     }
 
-    /// All numbers, those of its node being these.
+    /// Returns all metrics, given the node's statistics.
     pub(crate) fn read(&self, node: &Stats) -> Vec<Reading> {
         let mut readings = self.telemetry.read(node, self.key_age.used(node));
         if self.catch_up().phase().is_behind() {

@@ -82,7 +82,7 @@ pub struct Settings {
     pub interface: Option<String>,
     /// Discovery of peers by mDNS.
     pub discover: Option<Discover>,
-    /// Addresses to join at the start, or fail.
+    /// Addresses to join at startup. The agent exits if all of them fail.
     pub start_join: Vec<String>,
     /// What to join in the background.
     pub retry_join: Join,

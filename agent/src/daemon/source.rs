@@ -14,7 +14,7 @@ use crate::handler::Timeouts;
 use crate::scenario::Setup;
 use crate::signing::Policy;
 
-/// The keys that a running agent takes over.
+/// The keys that a reload applies.
 const APPLIED_AT_ONCE: &[&str] = &[
     "state",
     "tags",
@@ -143,7 +143,7 @@ impl Source {
         let flags = &self.flags;
         let has_tags = !flags.tags.is_empty() || !flags.role.is_empty();
         if has_tags && !flags.tags_file.is_empty() {
-            // Files are often from several hands. A command line is not, and HashiCorp's refuses it.
+            // Files often have several authors. A command line does not, and HashiCorp's agent refuses this.
             return Err(setup(
                 &"Tags config not allowed while using tag files (-tag, -role and -tags-file)",
             ));
@@ -203,7 +203,7 @@ fn setup(error: &impl ToString) -> String {
     format!("Failed to setup the Serf agent: {}", error.to_string())
 }
 
-/// The keys to begin with, from wherever they are kept.
+/// Returns the initial keys, from the configuration or the keyring file.
 pub(super) fn read_keyring(settings: &Settings) -> Result<Option<Keyring>, String> {
     match &settings.keyring_file {
         None => Ok(settings.keyring.clone()),

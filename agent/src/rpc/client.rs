@@ -24,10 +24,10 @@ use crate::sync::lock;
 /// Records of one subscription that may wait to be taken; later ones are lost.
 const SUBSCRIPTION_CAPACITY: usize = 512;
 
-/// Likewise of one query: two from each member of the largest clusters.
+/// The same limit for a query: two records from each member of the largest clusters.
 const QUERY_CAPACITY: usize = 65_536;
 
-/// Likewise of a watch of states, which begins with all keys that there are.
+/// The same limit for a watch of the state, which begins with all existing keys.
 const STATE_CAPACITY: usize = 1 << 21;
 
 /// How to reach an agent.
@@ -130,7 +130,7 @@ struct Writer {
     last_seq: u64,
 }
 
-/// Who waits for which `Seq`. `None` when the connection is gone.
+/// The waiting callers, by `Seq`. `None` once the connection is closed.
 type Waiting = Option<HashMap<u64, Waiter>>;
 
 #[derive(Debug)]
@@ -201,7 +201,7 @@ impl Subscription {
         self.records.recv().await
     }
 
-    /// What [`Client::stop`] wants to know.
+    /// Returns the handle that [`Client::stop`] takes.
     #[must_use]
     pub fn handle(&self) -> u64 {
         self.seq
@@ -254,7 +254,7 @@ impl Replies {
         &self.missing
     }
 
-    /// What [`Client::stop`] wants to know. Agents of HashiCorp go on sending.
+    /// Returns the handle that [`Client::stop`] takes. HashiCorp's agents keep sending.
     #[must_use]
     pub fn handle(&self) -> u64 {
         self.records.handle()

@@ -30,7 +30,7 @@ use crate::rpc::frame::{FrameReader, Limits};
 use crate::rpc::protocol::{self as msg, command, error};
 use crate::rpc::stream::{Source, Stream};
 
-/// How long a client may take to show who it is, and to finish a message it has begun.
+/// How long a client may take to authenticate, and to finish a message that it has begun.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a refused client has to close its connection.
@@ -353,7 +353,7 @@ impl Connection {
     }
 }
 
-/// When something that begins now must have ended.
+/// Returns the deadline of an operation that begins now.
 fn in_time() -> Instant {
     Instant::now() + READ_TIMEOUT
 }
@@ -415,7 +415,7 @@ mod tests {
         let mut frames = FrameReader::new(server, Limits::REQUEST);
         let mut deadline = None;
         let mut begun = None;
-        // A text of five bytes, four of which come.
+        // A string of five bytes, of which only four are sent.
         for byte in *b"\xa5abcd" {
             client.write_all(&[byte]).await.unwrap();
             tokio::select! {

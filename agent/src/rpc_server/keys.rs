@@ -38,7 +38,7 @@ fn failure(report: &KeyReport) -> String {
     }
 }
 
-/// With those that were silent among those with a message: so they are named.
+/// Silent members get a message too, so that the output names them.
 fn response(mut report: KeyReport, lists: bool) -> KeyResponse {
     let count = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
     let num_err = count(report.failed.len());

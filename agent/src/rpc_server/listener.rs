@@ -1,4 +1,4 @@
-//! Where clients come in: a TCP port, or a socket in the file system.
+//! The RPC listener: a TCP port, or a Unix socket.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -135,7 +135,7 @@ mod tests {
         drop(first);
         assert!(!path.exists());
 
-        // As an agent leaves it that is killed.
+        // A killed agent leaves such a socket behind.
         drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
         drop(Listener::bind(text).await.unwrap());
         assert!(!path.exists());

@@ -20,7 +20,7 @@ const MAX_PATTERN: usize = 4096;
 /// Bytes that the compiled patterns of a request may take, in equal parts.
 const MAX_COMPILED: usize = 4 << 20;
 
-/// Bytes that each may take besides to match faster.
+/// The additional bytes that each may use as a cache.
 const MAX_CACHE: usize = 1 << 17;
 
 /// The longest time for a search.

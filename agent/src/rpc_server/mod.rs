@@ -36,7 +36,7 @@ use strangers::Strangers;
 /// without the token first; if none is idle, the new one is refused.
 const MAX_CONNECTIONS: usize = 256;
 
-/// How long an idle connection may take to go.
+/// How long an idle connection may take to close.
 const MAKE_ROOM: Duration = Duration::from_millis(100);
 
 /// The limit on concurrent member searches and scenarios. On most machines it leaves a core for the node.

@@ -55,7 +55,7 @@ pub(crate) async fn ask(handle: &Handle, request: QueryRequest) -> Result<Answer
         filter_tags: request.filter_tags.unwrap_or_default(),
         request_ack: request.request_ack,
         relay_factor: request.relay_factor,
-        // None at all is a time that is over at once.
+        // A negative timeout expires at once.
         timeout: (request.timeout != 0)
             .then(|| Duration::from_nanos(u64::try_from(request.timeout).unwrap_or_default())),
     };
@@ -121,7 +121,7 @@ pub(super) async fn pass_on(
     output.send(seq, "", Some(&done)).await
 }
 
-/// A line for each who did not answer; of many the first.
+/// Returns a line for each member that did not answer, up to a limit.
 fn listed(missing: &[String]) -> String {
     let mut lines: Vec<&str> = missing
         .iter()

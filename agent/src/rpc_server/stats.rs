@@ -39,7 +39,7 @@ pub(super) async fn collect(agent: &Agent) -> Result<Numbers, Stopped> {
 }
 
 impl Numbers {
-    /// The numbers in the sections and under the names that scripts know.
+    /// Returns the statistics, under the sections and names that scripts expect.
     pub(super) fn sections(self) -> Stats {
         let Self { node, local, .. } = self;
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);

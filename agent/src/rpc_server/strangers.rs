@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use crate::sync::lock;
 
-/// The time for which one line has to do, after the first.
+/// After the first line, at most one is logged in this time.
 const PERIOD: Duration = Duration::from_secs(10);
 
 /// Counts the unauthenticated clients that were closed. Clones share the count.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Strangers(
-    /// How many were not logged since the last one that was; `None` if that is long ago.
+    /// The number of clients since the last line, or `None` if that was long ago.
     Arc<Mutex<Option<u64>>>,
 );
 
