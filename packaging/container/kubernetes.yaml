@@ -69,10 +69,13 @@ spec:
           env:
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - name: POD_IP
+              valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - name: SERF_SET_NODE_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            # IPv6 needs the brackets, and IPv4 allows them.
             - name: SERF_SET_ADVERTISE
-              valueFrom: { fieldRef: { fieldPath: status.podIP } }
+              value: "[$(POD_IP)]"
             - name: SERF_SET_ENCRYPT_KEY
               valueFrom: { secretKeyRef: { name: serf, key: key } }
             # A new pod has a new name, so a departed one never returns.

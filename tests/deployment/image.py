@@ -88,8 +88,8 @@ class Container(Host):
         return json.loads(body) if status == 200 else []
 
 
-def pod_environment(spec, pod):
-    fields = {"metadata.namespace": "default", "metadata.name": f"serf-{pod.netns}", "status.podIP": pod.ip}
+def pod_environment(spec, name, ip):
+    fields = {"metadata.namespace": "default", "metadata.name": f"serf-{name}", "status.podIP": ip}
     environment = {}
     for variable in spec["env"]:
         source = variable.get("valueFrom", {})
@@ -109,9 +109,13 @@ def kubernetes(image, dns):
     deployment = next(it for it in objects if it["kind"] == "Deployment")
     spec = deployment["spec"]["template"]["spec"]["containers"][0]
     assert spec["image"] == f"serf:{image.config['Labels']['org.opencontainers.image.version']}"
+    # The settings are also valid in an IPv6 cluster.
+    check = [shutil.which("unshare"), f"--root={image.root}", *image.config["Entrypoint"], *spec["args"], "-check-config"]
+    run(*check, env=pod_environment(spec, "v6", "fd00::1"))
+
     pods = [Container() for _ in range(7)]
     for pod in pods:
-        pod.start(image, pod_environment(spec, pod) | WORKLOAD, spec["args"])
+        pod.start(image, pod_environment(spec, pod.netns, pod.ip) | WORKLOAD, spec["args"])
 
     def ready():
         return [pod for pod in pods if pod.passes(spec["readinessProbe"])]
