@@ -31,4 +31,6 @@ services:
     healthcheck:
       test: [CMD, serf, info]
       interval: 10s
+    # Docker's 10 s would end an agent that has waited for its handlers before it could leave.
+    stop_grace_period: 20s
     restart: unless-stopped
