@@ -2,7 +2,8 @@
 //!
 //! Each step starts only after all live members have confirmed the one before, so a rotation that
 //! stops at any point leaves a cluster that works. A member that is down would return with the
-//! previous key, which is therefore kept until a later rotation.
+//! previous key, which is therefore kept until a later rotation. So is the key of an agent that
+//! knows no other member, because it may be a host of a larger cluster that has just restarted.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -28,6 +29,7 @@ const MAX_NAMED: usize = 10;
 #[derive(Debug)]
 pub(crate) struct Rotation {
     keyring_file: Option<PathBuf>,
+    has_seeds: bool,
     /// The longest time for which a departed member stays in the member list.
     retention: Duration,
     in_progress: tokio::sync::Mutex<()>,
@@ -40,6 +42,7 @@ impl Rotation {
         let protocol = &settings.protocol;
         Self {
             keyring_file: settings.keyring_file.clone(),
+            has_seeds: !settings.start_join.is_empty() || !settings.retry_join.addrs.is_empty(),
             retention: protocol.reconnect_timeout.max(protocol.tombstone_timeout),
             in_progress: tokio::sync::Mutex::default(),
             failure: Mutex::default(),
@@ -61,7 +64,10 @@ impl Rotation {
         let Ok(_in_progress) = self.in_progress.try_lock() else {
             return Err("another rotation is in progress".to_owned());
         };
-        let result = rotate(node, changed_within(file, self.retention)).await;
+        let result = match self.check_in_cluster(node).await {
+            Ok(()) => rotate(node, changed_within(file, self.retention)).await,
+            Err(why) => Err(unchanged(why)),
+        };
         match &result {
             Ok(_) => tracing::info!(target: "agent", "Rotated the gossip key"),
             Err(why) => tracing::error!(target: "agent", "Failed to rotate the gossip key: {why}"),
@@ -69,6 +75,28 @@ impl Rotation {
         *lock(&self.failure) = result.as_ref().err().cloned();
         result
     }
+
+    /// Fails if this agent seems to be cut off. It would change no key but its own, and report success.
+    async fn check_in_cluster(&self, node: &Handle) -> Result<(), String> {
+        let members = node.members().await.map_err(|error| error.to_string())?;
+        if self.has_seeds && members.len() == 1 {
+            return Err("this agent has not joined its cluster yet".to_owned());
+        }
+        let count = |status| members.iter().filter(|it| it.status() == status).count();
+        let alive = count(Status::Alive);
+        let failed = count(Status::Failed);
+        if failed > alive {
+            return Err(format!(
+                "this agent may be cut off: it lists {failed} members as failed and only {alive} as \
+                 alive. If they are gone for good, run `serf force-leave`"
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn unchanged(why: String) -> String {
+    format!("{why}. The key has not changed")
 }
 
 /// Returns `true` also if the file's age is unknown.
@@ -80,7 +108,6 @@ fn changed_within(file: &Path, period: Duration) -> bool {
 
 /// If the keys have `changed_recently`, an absent member may have missed that change too.
 async fn rotate(node: &Handle, changed_recently: bool) -> Result<RotateKeyResponse, String> {
-    let unchanged = |why| format!("{why}. The key has not changed");
     let before = step(node, KeyOperation::List).await.map_err(unchanged)?;
     let new = generate()?;
     if let Err(why) = step(node, KeyOperation::Install(new.clone())).await {
@@ -100,9 +127,10 @@ async fn rotate(node: &Handle, changed_recently: bool) -> Result<RotateKeyRespon
         members: after.expected as u64,
         ..RotateKeyResponse::default()
     };
+    let may_lack_members = !absent.is_empty() || after.expected == 1;
     for old in before.keys.keys() {
         let may_be_held = changed_recently || before.primary_keys.contains_key(old);
-        if may_be_held && !absent.is_empty() {
+        if may_be_held && may_lack_members {
             response.kept += 1;
         } else if let Ok(old) = Key::from_base64(old) {
             let removed = step(node, KeyOperation::Remove(old)).await;

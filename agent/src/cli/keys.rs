@@ -178,9 +178,12 @@ async fn rotate(remote: &Remote, format: Format) -> Result<ExitCode, Failure> {
         "==> Members with the new key: {members}. Old keys removed: {removed}"
     ));
     if kept > 0 {
-        let absent = absent.join(", ");
+        let reason = match absent.is_empty() {
+            true => "this agent knows no other member".to_owned(),
+            false => format!("these are absent: {}", absent.join(", ")),
+        };
         say(format_args!(
-            "    Old keys kept until a later rotation: {kept}, because these are absent: {absent}"
+            "    Old keys kept until a later rotation: {kept}, because {reason}"
         ));
     }
     Ok(ExitCode::SUCCESS)

@@ -3,7 +3,9 @@
 use std::fs::File;
 use std::time::{Duration, SystemTime};
 
-use crate::support::{Agent, Scratch, Which, eventually, reference_is_installed, stderr, stdout};
+use crate::support::{
+    Agent, Scratch, Which, eventually, fresh_ip, reference_is_installed, stderr, stdout,
+};
 
 const OLD: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 
@@ -113,6 +115,42 @@ fn nothing_changes_if_a_member_cannot_save_the_key() {
         let named = text.contains("did not install the new key: b (");
         named.then_some(()).ok_or(text)
     });
+    assert_eq!(a.keys(), [OLD]);
+}
+
+#[test]
+fn an_agent_that_has_not_reached_its_seeds_does_not_rotate() {
+    let scratch = Scratch::new("rotate");
+    let file = scratch.write("keyring", &format!("[\"{OLD}\"]"));
+    let seed = fresh_ip().to_string();
+    let args = ["-keyring-file", &file, "-retry-join", &seed];
+    let agent = Agent::start(Which::Ours, "a", &args);
+    let a = Host { agent, scratch };
+    let text = a.try_rotate().unwrap_err();
+    assert!(text.contains("has not joined"), "{text}");
+    assert_eq!(a.keys(), [OLD]);
+}
+
+#[test]
+fn a_seed_that_rotates_before_the_others_have_found_it_stays_in_the_cluster() {
+    let a = Host::start(Which::Ours, "a", None);
+    assert!(a.rotate().contains("knows no other member"));
+    let _b = Host::start(Which::Ours, "b", Some(&a));
+    a.agent.wait_for_members(&[("a", "alive"), ("b", "alive")]);
+}
+
+#[test]
+fn an_agent_that_has_lost_most_members_does_not_rotate() {
+    let a = Host::start(Which::Ours, "a", None);
+    let others = ["b", "c"].map(|name| Host::start(Which::Ours, name, Some(&a)));
+    let all = |status| [("a", "alive"), ("b", status), ("c", status)];
+    a.agent.wait_for_members(&all("alive"));
+    for mut host in others {
+        host.agent.process.kill();
+    }
+    a.agent.wait_for_members(&all("failed"));
+    let text = a.try_rotate().unwrap_err();
+    assert!(text.contains("may be cut off"), "{text}");
     assert_eq!(a.keys(), [OLD]);
 }
 
