@@ -166,9 +166,11 @@ lasts = "60s"
 work = [{ from = "16s", until = "25s", every = "1s", event.payload = 64 }]
 expect.delivered_to_all_within = "30s""#;
 
+/// Without the expectation, the slowest seeds would end without a sample, and pass.
 const CRASH: &str = r#"about = "One node crashes"
 lasts = "60s"
-fault = [{ at = "1s", crash.nodes = "any 1" }]"#;
+fault = [{ at = "1s", crash.nodes = "any 1" }]
+expect.converged_within = "9m""#;
 
 /// The run ends once all views have converged.
 const PARTITION: &str = r#"about = "A partition into halves"

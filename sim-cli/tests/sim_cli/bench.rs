@@ -128,3 +128,19 @@ fn the_lifeguard_experiment_prints_its_tables_and_rejects_invalid_options() {
         assert!(text(&printed.stderr).starts_with("error: "), "{wrong:?}");
     }
 }
+
+#[test]
+fn bench_detection_waits_for_a_slow_seed_and_fails_one_that_never_notices() {
+    let dir = directory();
+    let run = |interval: &str| {
+        let line = "bench detection --nodes 20 --seeds 4 --json --set config.probe_interval";
+        let line = format!("{line}={interval}");
+        serf_sim(dir.path(), &Vec::from_iter(line.split(' ')))
+    };
+    let slow = run("30s");
+    assert_eq!(slow.status.code(), Some(0), "{}", text(&slow.stderr));
+    let rows: serde_json::Value = serde_json::from_slice(&slow.stdout).unwrap();
+    assert_eq!(rows[1]["seconds"].as_array().unwrap().len(), 4);
+    assert!(rows[1]["percentiles"]["p100"].as_f64() > Some(60.0));
+    assert_eq!(run("1h").status.code(), Some(1));
+}
