@@ -17,8 +17,8 @@ pub(crate) fn caveat(main: &Trial, beside: Option<&Beside>) -> Option<&'static s
     let is_used =
         main.models_hashicorp() || beside.is_some_and(|it| it.scenario.models_hashicorp());
     is_used.then_some(
-        "The preset `hashicorp` is a model. Real agents have more false failures, and take longer to \
-         heal a partition.",
+        "The preset `hashicorp` is a model. It predicts the latency, detection and traffic of real \
+         agents, but not their false failures or how they heal a partition.",
     )
 }
 

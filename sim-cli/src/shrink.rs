@@ -97,13 +97,23 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
 }
 
 /// Returns the keys of the settings and the network properties that a scenario sets.
-fn settings(scenario: &scenario::Scenario) -> Vec<String> {
-    let all = serde_json::to_value(scenario).unwrap_or_default();
-    let keys = |table: &'static str| {
-        let keys = all[table].as_object().into_iter().flat_map(|it| it.keys());
-        keys.map(move |key| format!("{table}.{key}"))
-    };
-    keys("config").chain(keys("network")).collect()
+fn settings(trial: &scenario::Trial) -> Vec<String> {
+    let mut keys = Vec::new();
+    let mut table = String::new();
+    for line in trial.to_toml().lines() {
+        if line.starts_with('[') {
+            table = line.trim_matches(['[', ']']).to_owned();
+            if table == "variant" || table.starts_with("network.") {
+                keys.push(table.clone());
+            }
+        } else if let Some((key, _)) = line.split_once(" = ")
+            && ["config", "network", "hosts"].contains(&table.as_str())
+        {
+            keys.push(format!("{table}.{key}"));
+        }
+    }
+    keys.dedup();
+    keys
 }
 
 /// Strips the numbers from an expectation, because they change as the scenario shrinks.
