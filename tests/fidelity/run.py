@@ -1,0 +1,182 @@
+#!/usr/bin/env python3
+"""Runs the same scenarios on real agents and in the simulator, and prints both results and their ratios.
+
+    tests/fidelity/run.py target/release/serf target/release/serf-sim --nodes 30
+    tests/fidelity/run.py /usr/bin/serf target/release/serf-sim --nodes 30 --hashicorp
+
+Traffic is the mean per node, of datagrams with their IP and UDP headers and of the payload of streams.
+The simulator has no TCP segments, so their headers have rows of their own. A run takes about 15 minutes,
+and fails if a measurement did not happen. On a busy machine, start it with `nice -n -15`.
+
+Needs iproute2, nftables and user namespaces. Everything that the run starts ends with its namespaces.
+"""
+
+import argparse
+import json
+import os
+import signal
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from plan import COMPARED, Failure, Figure, Samples
+from real import Fleet
+from simulated import Simulator
+
+BEGAN = time.monotonic()
+
+
+def progress(text: str) -> None:
+    print(f"{time.monotonic() - BEGAN:5.0f} s  {text}", file=sys.stderr, flush=True)
+
+
+def number(value: float) -> str:
+    return f"{value:,.0f}" if value >= 100 else f"{value:.1f}"
+
+
+def collect(total: Samples, samples: Samples) -> None:
+    for figure, values in samples.items():
+        total.setdefault(figure, []).extend(values)
+
+
+def simulate(options: argparse.Namespace) -> Samples:
+    preset = ["config.preset=hashicorp"] if options.hashicorp else []
+    simulator = Simulator(options.simulator, options.nodes, preset + options.set)
+    scenarios: dict[str, Callable[[int], Samples]] = {
+        "idle": simulator.idle,
+        "killed": lambda seed: simulator.crash(seed, is_silent=False),
+        "silent": lambda seed: simulator.crash(seed, is_silent=True),
+        "split": simulator.split,
+        "events": simulator.events,
+    }
+    total: Samples = {}
+    for name in options.scenarios:
+        progress(f"simulating {name} with {options.seeds} seeds")
+        for seed in range(options.seeds):
+            collect(total, scenarios[name](seed))
+    return total
+
+
+def measure(options: argparse.Namespace) -> Samples:
+    progress(f"starting {options.nodes} agents")
+    fleet = Fleet(options.agent, options.nodes, options.flag)
+    scenarios: dict[str, Callable[[], Samples]] = {
+        "idle": fleet.idle,
+        "killed": lambda: fleet.crash(is_silent=False),
+        "silent": lambda: fleet.crash(is_silent=True),
+        "split": fleet.split,
+        "events": lambda: fleet.events(options.random_payloads),
+    }
+    rounds = {"killed": options.crashes, "silent": options.crashes, "split": options.splits}
+    trials = [name for name in options.scenarios for _ in range(rounds.get(name, 1))]
+    total: Samples = {}
+    for nth, name in enumerate(trials, 1):
+        fleet.settle()
+        samples = scenarios[name]()
+        collect(total, samples)
+        medians = (f"{figure}: {number(statistics.median(samples[figure]))}" for figure in COMPARED[name])
+        progress(f"{nth} of {len(trials)}  {'; '.join(medians)}")
+    return total
+
+
+def subject(options: argparse.Namespace) -> dict[str, object]:
+    """Returns what saved measurements must have in common with the simulation."""
+    return {"nodes": options.nodes, "hashicorp": options.hashicorp}
+
+
+def measure_or_load(options: argparse.Namespace) -> Samples:
+    if options.load:
+        saved = json.loads(options.load.read_text())
+        if saved["subject"] != subject(options):
+            raise Failure(f"{options.load} measured {saved['subject']}, expected {subject(options)}")
+        return {Figure(name): values for name, values in saved["samples"].items()}
+    samples = measure(options)
+    if options.save:
+        options.save.write_text(json.dumps({"subject": subject(options), "samples": samples}))
+    return samples
+
+
+def summary(values: list[float]) -> str:
+    median = number(statistics.median(values))
+    if len(values) == 1:
+        return median
+    return f"{median} ({number(min(values))} to {number(max(values))}, n={len(values)})"
+
+
+def table(real: Samples, simulated: Samples, scenarios: list[str]) -> str:
+    rows = ["| Median (range, samples) | Real | Simulated | Simulated / real |", "|---|---:|---:|---:|"]
+    for figure in (figure for name in scenarios for figure in COMPARED[name]):
+        for side, samples in (("real", real), ("simulated", simulated)):
+            if min(samples.get(figure, []), default=0) <= 0:
+                raise Failure(f"there is no valid {side} measurement of '{figure}'")
+        ratio = statistics.median(simulated[figure]) / statistics.median(real[figure])
+        rows.append(f"| {figure} | {summary(real[figure])} | {summary(simulated[figure])} | {ratio:.2f} |")
+    compared = {figure for figures in COMPARED.values() for figure in figures}
+    for figure in Figure:
+        if figure in real and figure not in compared:
+            rows.append(f"| {figure} | {summary(real[figure])} | | |")
+    return "\n".join(rows)
+
+
+def program(text: str) -> Path:
+    if not os.access(text, os.X_OK) or os.path.isdir(text):
+        raise argparse.ArgumentTypeError(f"{text} is not the path of a program")
+    return Path(text).resolve()
+
+
+def positive(text: str) -> int:
+    if int(text) < 1:
+        raise argparse.ArgumentTypeError(f"expected at least 1, found {text}")
+    return int(text)
+
+
+def parse_options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    add = parser.add_argument
+    add("agent", type=program, help="the serf program")
+    add("simulator", type=program, help="the serf-sim program")
+    add("--hashicorp", action="store_true", help="the agent is HashiCorp's, so simulate its preset")
+    add("--nodes", type=int, default=30, help="from 4 to 250 [default: 30]")
+    add("--scenarios", nargs="+", choices=COMPARED, default=COMPARED, help="[default: all]")
+    add("--crashes", type=positive, default=11, help="real crashes of each kind [default: 11]")
+    add("--splits", type=positive, default=3, help="real splits [default: 3]")
+    add("--seeds", type=positive, default=7, help="simulations of each scenario [default: 7]")
+    add("--set", action="append", default=[], metavar="KEY=VALUE", help="a further key for the simulator")
+    add("--flag", action="append", default=[], help="for the agents, as in --flag=-tag=role=web")
+    add("--random-payloads", action="store_true", help="real events that do not compress")
+    files = parser.add_mutually_exclusive_group()
+    files.add_argument("--save", type=Path, metavar="FILE", help="write the real measurements to this file")
+    files.add_argument("--load", type=Path, metavar="FILE", help="read them from it, and only simulate")
+    options = parser.parse_args()
+    if not 4 <= options.nodes <= 250:
+        parser.error(f"--nodes is {options.nodes}, expected 4 to 250")
+    if options.save and not os.access(options.save.parent, os.W_OK):
+        parser.error(f"cannot write to {options.save.parent}")
+    options.scenarios = [name for name in COMPARED if name in options.scenarios]
+    return options
+
+
+def main() -> int:
+    options = parse_options()
+    if not options.load and not os.environ.get("SERF_FIDELITY_ISOLATED"):
+        os.environ["SERF_FIDELITY_ISOLATED"] = "1"
+        unshare = ["unshare", "--map-root-user", "--net", "--mount-proc", "--pid", "--fork", "--kill-child"]
+        os.execvp("unshare", [*unshare, sys.executable, "-B", *sys.argv])
+    # The first process of a namespace ignores a signal that has no handler.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        simulated = simulate(options)
+        print(table(measure_or_load(options), simulated, options.scenarios))
+    except (Failure, OSError, subprocess.CalledProcessError) as failure:
+        print(f"error: {failure}", file=sys.stderr)
+        return 1
+    except KeyboardInterrupt:
+        return 130
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
