@@ -1,6 +1,7 @@
 //! `serf-sim bench`: times and costs at several cluster sizes.
 
 mod findings;
+mod lifeguard;
 mod load;
 mod membership;
 mod plot;
@@ -15,7 +16,6 @@ use serf_sim::scenario::{Cluster, Report, quantile};
 use crate::arguments::{bench_seeds, count, jobs, pair, pairs_text};
 use crate::distribution::percentile;
 use crate::gate::{self, Gate, Subject};
-use crate::lifeguard;
 use crate::page::{Samples, distributions};
 use crate::pool::{Limits, run_all};
 use crate::source::{check_writable, parse, write};

@@ -26,7 +26,6 @@ mod gate;
 mod harm;
 mod interrupt;
 mod junit;
-mod lifeguard;
 mod list;
 mod live;
 mod log;

@@ -1,15 +1,13 @@
 //! `run --report`: a self-contained HTML report with inline SVG, in the reader's colour scheme.
 
 mod chains;
-mod chart;
+pub(crate) mod chart;
 mod heat;
 mod panels;
-mod postmortem;
-mod scale;
+pub(crate) mod scale;
 mod story;
-mod svg;
+pub(crate) mod svg;
 mod timeline;
-mod tune;
 
 use serf_sim::chronicle::Chronicle;
 use serf_sim::scenario::{Report, TAIL, Trial};
@@ -20,8 +18,6 @@ use crate::harm;
 use crate::table::{TOO_FEW, heading, number, rank, seconds};
 
 pub(crate) use panels::Variation;
-pub(crate) use postmortem::postmortem;
-pub(crate) use tune::tune;
 
 /// The inputs of a report.
 pub(crate) struct Page<'a> {
@@ -243,7 +239,7 @@ fn row(name: &str, value: &str) -> String {
 }
 
 /// Renders a table of plain text.
-fn grid<'a>(
+pub(crate) fn grid<'a>(
     heads: impl IntoIterator<Item = &'a str>,
     rows: impl IntoIterator<Item = Vec<String>>,
 ) -> String {
@@ -258,7 +254,7 @@ fn grid<'a>(
 }
 
 /// Wraps `body` in an HTML document.
-fn shell(title: &str, body: &str) -> String {
+pub(crate) fn shell(title: &str, body: &str) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\

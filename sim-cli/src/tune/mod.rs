@@ -3,7 +3,8 @@
 //! `serf_sim::scenario::tune` assesses one setting. This module chooses the settings, and `advice`
 //! says what follows from them.
 
-pub(crate) mod advice;
+mod advice;
+mod page;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::arguments::{jobs, seed, time};
 use crate::output::print_json;
 use crate::pool::{Limits, spread};
 use crate::source::{Source, check_writable, write};
-use crate::{BadInput, Verdict, interrupt, page};
+use crate::{BadInput, Verdict, interrupt};
 
 /// The values of `detection_time` that are tried in turn, in seconds.
 const LADDER: [u64; 18] = [
@@ -124,7 +125,7 @@ pub(crate) fn tune(args: &Args) -> Result<Verdict, BadInput> {
         false => out!("{}", advice.text()),
     }
     if let Some(path) = &args.report {
-        write(path, &page::tune(&advice, &trial, &args.command(seed)))?;
+        write(path, &page::html(&advice, &trial, &args.command(seed)))?;
     }
     Ok(Verdict::of(
         advice.recommended.is_some() || interrupt::requested(),

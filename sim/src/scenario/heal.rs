@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use serf_core::Node;
 
 use super::Report;
-use super::run::{INTERVENTIONS, count};
+use super::report::{INTERVENTIONS, count};
 use crate::world::Truth;
 use crate::{Link, Op, World};
 

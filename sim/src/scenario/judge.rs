@@ -6,7 +6,7 @@ use serf_core::{KeyReport, Outcome};
 
 use super::detection::Detection;
 use super::marked::Marked;
-use super::run::WRONG_VIEWS;
+use super::report::WRONG_VIEWS;
 use super::{Report, Span, Standard, Trial, quantile};
 use crate::Failure;
 use crate::check::Freshness;

@@ -29,13 +29,13 @@ pub(super) fn parse(text: &str, overrides: &[(&str, &str)]) -> Result<Trial, Inv
         return Err(Invalid::new("the scenario", "empty", accepted));
     }
     let table = DeTable::parse(text).map_err(|error| no_toml(text, error))?;
-    let mut root = Spanned::new(table.span(), DeValue::Table(table.into_inner()));
+    let mut given = Spanned::new(table.span(), DeValue::Table(table.into_inner()));
     for (key, value) in overrides {
-        set(root.get_mut(), key, value)?;
+        set(given.get_mut(), key, value)?;
     }
-    let resolved = selector::resolve(root.get_ref());
-    // The new binding can borrow from `resolved`.
-    let mut root = root;
+    let resolved = selector::resolve(given.get_ref());
+    // Unlike `given`, this can borrow from `resolved`.
+    let mut root = given;
     for (key, value) in resolved.iter().flatten() {
         set(root.get_mut(), key, value)?;
     }

@@ -192,3 +192,17 @@ impl fmt::Display for Report {
         write!(f, " (trace {})", self.trace)
     }
 }
+
+/// Nodes whose view is wrong when the run ends.
+pub(super) const WRONG_VIEWS: &str = "wrong views at the end";
+
+/// The seconds in which views were wrong after they had first agreed.
+pub(super) const WRONG_AGAIN: &str = "seconds in which views were wrong again";
+
+/// How often the heal step had to act.
+pub(super) const INTERVENTIONS: &str = "operator interventions";
+
+pub(super) fn count<'a>(report: &'a mut Report, what: &str) -> &'a mut u64 {
+    let about = report.checks.entry("all views agree".to_owned());
+    about.or_default().entry(what.to_owned()).or_default()
+}

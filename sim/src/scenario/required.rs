@@ -3,8 +3,7 @@
 use std::fmt::Display;
 
 use super::judge::ONE_CLUSTER;
-use super::report::quantile;
-use super::run::{INTERVENTIONS, WRONG_AGAIN, WRONG_VIEWS};
+use super::report::{INTERVENTIONS, WRONG_AGAIN, WRONG_VIEWS, quantile};
 use super::{Fault, Report, Standard, Trial};
 use crate::check::Freshness;
 

@@ -6,7 +6,7 @@ use serf_core::Instant;
 
 use super::heal::heal;
 use super::reach::Reach;
-use super::report::Report;
+use super::report::{Report, WRONG_AGAIN, WRONG_VIEWS, count};
 use super::{Recorder, Scenario, Trial, fresh_work};
 use crate::Failure;
 use crate::check::{Check, Queries, settling_time};
@@ -317,20 +317,6 @@ fn measure(report: &mut Report, after: Usage, before: Usage) {
     let per = |total: u64| total as f64 / seconds / report.nodes as f64;
     report.bytes_per_node_per_second = per(after.bytes_sent() - before.bytes_sent());
     report.datagrams_per_node_per_second = per(after.datagrams_sent - before.datagrams_sent);
-}
-
-/// Nodes whose view is wrong when the run ends.
-pub(super) const WRONG_VIEWS: &str = "wrong views at the end";
-
-/// The seconds in which views were wrong after they had first agreed.
-pub(super) const WRONG_AGAIN: &str = "seconds in which views were wrong again";
-
-/// How often the heal step had to act.
-pub(super) const INTERVENTIONS: &str = "operator interventions";
-
-pub(super) fn count<'a>(report: &'a mut Report, what: &str) -> &'a mut u64 {
-    let about = report.checks.entry("all views agree".to_owned());
-    about.or_default().entry(what.to_owned()).or_default()
 }
 
 /// Copies the world's counters into the report.

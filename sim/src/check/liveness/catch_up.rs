@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use serf_core::Instant;
 
-use super::delivery::SPREAD_TIME;
 use crate::check::{Ledger, Observation, Operation, Sent, Verdict, What};
 use crate::node_set::NodeSet;
 use crate::world::World;
+
+/// How long an event's Lamport time may take to reach all connected nodes.
+pub(super) const SPREAD_TIME: Duration = Duration::from_secs(15);
 
 /// Bounds the cost of a mass join.
 const MAX_TRACKED_NEWCOMERS: usize = 64;

@@ -6,12 +6,9 @@ use std::time::Duration;
 use serf_core::snapshot::State;
 use serf_core::{Event, Instant, LamportTime, UserEvent};
 
-use super::catch_up::CatchUp;
+use super::catch_up::{CatchUp, SPREAD_TIME};
 use crate::check::{Check, Ledger, Observation, Phase, Receipt, Tally, Verdict, What};
 use crate::world::World;
-
-/// How long an event's Lamport time may take to reach all connected nodes.
-pub(super) const SPREAD_TIME: Duration = Duration::from_secs(15);
 
 /// Checks the delivery guarantees of user events.
 ///

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use super::Fault;
-use crate::scenario::effect::Liveness;
+use super::{Fault, Liveness};
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Node, Nodes, Span};
 

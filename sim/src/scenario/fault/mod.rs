@@ -11,6 +11,7 @@ mod join;
 mod keys;
 mod kind;
 mod link;
+mod liveness;
 mod namesake;
 mod narrow;
 mod network;
@@ -29,7 +30,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::effect::Liveness;
 use super::plan::Plan;
 use super::value::only_one;
 use super::{Invalid, Network, Node, Nodes, Query, Span};
@@ -53,6 +53,7 @@ pub use stutter::Stutter;
 
 use affected::{Block, Leave, Move, Pause, PowerOff, Rename, Translate};
 pub(super) use kind::{About, Case, Course, Kind};
+pub(super) use liveness::Liveness;
 
 /// The nodes that a fault affects.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -123,8 +123,8 @@ pub fn assess(
         if bench.work() >= budget && (rounds >= 2 || certain > goal.per_week) {
             return Ok(Some(assessment).filter(|_| !bench.is_stopped()));
         }
-        for stratum in &mut strata {
-            stratum.review(certain, goal.per_week);
+        for (stratum, cause) in strata.iter_mut().zip(&assessment.causes) {
+            stratum.review(cause.failures_per_week, certain, goal.per_week);
         }
         round = Round {
             length: LONGEST_ROUND.min(round.length * 3),
@@ -183,7 +183,8 @@ impl Others {
 }
 
 fn summary(silence: &bench::Silence, strata: &[Stratum], others: &Others) -> Assessment {
-    let causes = Vec::from_iter(strata.iter().map(Stratum::cause).chain([others.cause()]));
+    let mut causes = Stratum::causes(strata);
+    causes.push(others.cause());
     let samples = strata.iter().map(|it| &it.sample).chain([&others.seen]);
     let refuted = samples.filter_map(|it| it.smallest_refutation);
     Assessment {

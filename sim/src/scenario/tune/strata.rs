@@ -6,7 +6,7 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 
 use super::Cause;
-use super::estimate::{Sample, WEEK};
+use super::estimate::{Basis, Bounds, Sample, WEEK};
 use crate::rng::unit;
 use crate::scenario::plan::draws;
 use crate::scenario::{Times, Trial};
@@ -77,9 +77,8 @@ impl Stratum {
     }
 
     /// Decides whether more trials can still change the result. `certain` is the lower bound of the
-    /// false failures per week from all causes.
-    pub(super) fn review(&mut self, certain: f64, tolerable: f64) {
-        let own = self.cause().failures_per_week;
+    /// false failures per week from all causes, and `own` are the bounds of its part.
+    pub(super) fn review(&mut self, own: Bounds, certain: f64, tolerable: f64) {
         let matters = match self.sample.failed {
             0 => certain,
             _ => certain.max(tolerable),
@@ -108,7 +107,31 @@ impl Stratum {
         self.lasts.exceeded_by(share).min(self.limit)
     }
 
-    pub(super) fn cause(&self) -> Cause {
+    /// Returns what each stratum causes. A shorter pause is no more dangerous than a longer one, so a
+    /// stratum without failures takes the bound of the next one, if that is lower.
+    pub(super) fn causes(strata: &[Self]) -> Vec<Cause> {
+        let mut causes = Vec::new();
+        let mut longer: Option<(Bounds, Basis)> = None;
+        for stratum in strata.iter().rev() {
+            let (mut chance, mut basis) = stratum.sample.chance();
+            let can_inherit = stratum.to_share > 0.0 && basis != Basis::Counted;
+            if let Some((limit, its_basis)) =
+                longer.filter(|it| can_inherit && it.0.high < chance.high)
+            {
+                chance = chance.at_most(limit.high);
+                chance.estimate = chance.estimate.min(limit.estimate);
+                if its_basis == Basis::Extrapolated {
+                    basis = its_basis;
+                }
+            }
+            longer = Some((chance, basis));
+            causes.push(stratum.cause(chance, basis));
+        }
+        causes.reverse();
+        causes
+    }
+
+    fn cause(&self, chance: Bounds, basis: Basis) -> Cause {
         let seconds = |share| self.lasts.exceeded_by(share).as_secs_f64();
         let (shortest, longest) = (seconds(self.from_share), seconds(self.to_share));
         let is_open = self.to_share == 0.0 && matches!(self.lasts, Times::LogNormal { .. });
@@ -120,7 +143,6 @@ impl Stratum {
             format!("pauses of {shortest:.2} to {longest:.2} s")
         };
         let occurs_per_week = self.rate * self.nodes.len() as f64 * WEEK;
-        let (chance, basis) = self.sample.chance();
         Cause {
             what,
             occurs_per_week,

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serf_sim::lifeguard::{Anomaly, Experiment, Outcome, Variant};
 use serf_sim::scenario::quantile;
 
-use crate::bench::{Args, Findings, check_nodes};
+use super::{Args, Findings, check_nodes};
 use crate::distribution::percentile;
 use crate::gate::Gate;
 use crate::page::distributions;

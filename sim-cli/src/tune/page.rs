@@ -5,12 +5,12 @@ use std::fmt::Write;
 use serf_sim::scenario::Trial;
 use serf_sim::scenario::tune::Basis;
 
-use super::scale::{Scale, TIMES, label};
-use super::svg::{line, text};
-use super::{escaped, grid, shell};
-use crate::tune::advice::{
+use super::advice::{
     Advice, CAUSE_HEADS, METHOD, NEGLIGIBLE, SETTING_HEADS, Safety, Setting, rate,
 };
+use crate::page::scale::{Scale, TIMES, label};
+use crate::page::svg::{line, text};
+use crate::page::{escaped, grid, shell};
 
 const WIDTH: f64 = 760.0;
 const LEFT: f64 = 70.0;
@@ -19,7 +19,7 @@ const TOP: f64 = 26.0;
 const BOTTOM: f64 = 44.0;
 
 /// Renders the page. `repeat` is the command that reproduces it.
-pub(crate) fn tune(advice: &Advice, trial: &Trial, repeat: &str) -> String {
+pub(super) fn html(advice: &Advice, trial: &Trial, repeat: &str) -> String {
     let title = "Which setting detects fastest?";
     let mut body = format!("<header>\n<h1>{title}</h1>\n");
     for sentence in &advice.conclusions {

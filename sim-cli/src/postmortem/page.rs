@@ -3,11 +3,11 @@
 use serf_sim::postmortem::{Case, Condition, Postmortem};
 use std::collections::BTreeSet;
 
-use super::chart::{RIGHT, WIDE};
-use super::scale::Scale;
-use super::svg::{rect, text, time_axis};
-use super::{escaped, shell};
-use crate::postmortem::{Reconstruction, condition, network, title};
+use super::{Reconstruction, condition, network, title};
+use crate::page::chart::{RIGHT, WIDE};
+use crate::page::scale::Scale;
+use crate::page::svg::{rect, text, time_axis};
+use crate::page::{escaped, shell};
 
 const ROW: f64 = 26.0;
 
@@ -17,7 +17,7 @@ const LEFT: f64 = 150.0;
 /// The maximum number of rows. Members that were marked as failed come first.
 const ROWS: usize = 60;
 
-pub(crate) fn postmortem(found: &Postmortem, reconstruction: Option<&Reconstruction>) -> String {
+pub(super) fn html(found: &Postmortem, reconstruction: Option<&Reconstruction>) -> String {
     let names: BTreeSet<&str> = found
         .witnesses()
         .iter()

@@ -1,5 +1,7 @@
 //! `serf-sim postmortem`: reconstructs an incident from the journals and logs of several nodes.
 
+mod page;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -7,7 +9,6 @@ use serf_core::keyring::Key;
 use serf_sim::postmortem::{Case, Condition, Postmortem, Reproduction, Witness};
 
 use crate::log;
-use crate::page;
 use crate::replay::load_keys;
 use crate::source::{check_writable, quoted, write};
 use crate::table::{columns, number, table};
@@ -51,7 +52,7 @@ pub(crate) fn postmortem(args: &Args) -> Result<Verdict, BadInput> {
         .map(|path| reconstruct(&found, path));
     let reconstruction = reconstruction.transpose()?;
     if let Some(path) = &args.report {
-        write(path, &page::postmortem(&found, reconstruction.as_ref()))?;
+        write(path, &page::html(&found, reconstruction.as_ref()))?;
     }
     Ok(Verdict::Passed)
 }
