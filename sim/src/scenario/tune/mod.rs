@@ -29,7 +29,7 @@ use crate::Failure;
 
 /// The simulated time of the first round, in which pauses occur at their true rate. Each further round
 /// may be three times as long.
-const FIRST_ROUND: Duration = Duration::from_secs(20);
+const FIRST_ROUND: Duration = Duration::from_secs(8);
 const LONGEST_ROUND: Duration = Duration::from_secs(1_200);
 
 /// What to find out about a setting.
@@ -113,18 +113,18 @@ pub fn assess(
     while !bench.is_stopped() {
         others.seconds += bench.run_round(round, &silence, &mut strata, &mut others.seen)?;
         rounds += 1;
-        let certain = summary(&silence, &strata, &others).failures_per_week.low;
         // Other recurring faults make suspicions that are harder to refute than the provoked ones.
-        if rounds == 2 && certain <= goal.per_week && !bench.has_other_faults() {
+        if rounds == 2 && !bench.has_other_faults() {
             others.provoked = bench.provoke_suspicions(&silence)?;
         }
         let assessment = summary(&silence, &strata, &others);
-        let budget = budget(goal, assessment.failures_per_week);
-        if bench.work() >= budget && (rounds >= 2 || certain > goal.per_week) {
+        let rate = assessment.failures_per_week;
+        let budget = budget(goal, rate);
+        if bench.work() >= budget && (rounds >= 2 || is_rough_count(goal, rate)) {
             return Ok(Some(assessment).filter(|_| !bench.is_stopped()));
         }
         for (stratum, cause) in strata.iter_mut().zip(&assessment.causes) {
-            stratum.review(cause.failures_per_week, certain, goal.per_week);
+            stratum.review(cause.failures_per_week, rate.low, goal.per_week);
         }
         round = Round {
             length: LONGEST_ROUND.min(round.length * 3),
@@ -134,14 +134,19 @@ pub fn assess(
     Ok(None)
 }
 
-/// Returns the work that a setting deserves, which is less when its result is already clear.
+/// Returns `true` if a setting is not safe, and its rate is known within about a factor of two.
+fn is_rough_count(goal: Goal, rate: Bounds) -> bool {
+    rate.low > goal.per_week && rate.high <= 5.0 * rate.low
+}
+
+/// Returns the work that a setting deserves, which is less when more would not change the verdict.
 fn budget(goal: Goal, rate: Bounds) -> u64 {
-    let is_unsafe = rate.low > goal.per_week;
-    if is_unsafe && rate.high <= 1.5 * rate.low {
-        0
-    } else if is_unsafe && rate.high <= 4.0 * rate.low {
+    let is_hopeless = rate.low == 0.0 && rate.high > goal.per_week * 1e3;
+    if is_rough_count(goal, rate) {
         goal.work / 10
-    } else if is_unsafe || rate.high < goal.per_week / 1e6 {
+    } else if rate.high < goal.per_week / 1e6 {
+        goal.work / 4
+    } else if is_hopeless {
         goal.work / 2
     } else {
         goal.work
