@@ -13,7 +13,7 @@
 //! - `reporter`: sending reports until they come back
 //! - `relay`: broadcasting the reports that this node receives
 //! - `roots`: the choice of the root
-//! - `queue`, `pace`: the updates that wait, and for how long
+//! - `unsent`, `queue`, `pace`: the updates that wait, and for how long
 //! - `write`, `codec`: the content and the encoding of reports and batches
 
 pub(crate) mod codec;
@@ -22,6 +22,7 @@ mod queue;
 mod relay;
 mod reporter;
 mod roots;
+mod unsent;
 mod write;
 
 use serde::{Deserialize, Serialize};
@@ -86,7 +87,7 @@ impl Batcher {
         match source {
             Source::Cluster => {}
             Source::Local => self.reporter.push(slot, changes, cx),
-            Source::Report => self.relay.push(slot, changes, cx),
+            Source::Report => self.relay.unsent.push(slot, changes, cx),
         }
     }
 
@@ -117,7 +118,9 @@ impl Batcher {
     /// Returns `true` while member checksums are not worth comparing.
     #[inline]
     pub(crate) fn is_unsettled(&self, cx: &Cx) -> bool {
-        cx.now < self.unsettled_until || self.reporter.has_unsent() || self.relay.has_unsent()
+        cx.now < self.unsettled_until
+            || !self.reporter.unsent.is_empty()
+            || !self.relay.unsent.is_empty()
     }
 
     /// Returns how this node's next update would travel.
@@ -162,7 +165,7 @@ impl Batcher {
                 None => {}
                 Some(Unreported::IsRoot(updates)) => {
                     for (slot, changes) in updates {
-                        self.relay.push(slot, changes, cx);
+                        self.relay.unsent.push(slot, changes, cx);
                     }
                 }
                 Some(Unreported::NoRoot(updates)) => {

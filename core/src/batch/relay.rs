@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::pace::Pace;
-use super::queue::{self, Changes, Queue};
+use super::queue::{self, Queue};
+use super::unsent::Unsent;
 use super::write::{Audience, encode};
 use crate::broadcast::Broadcast;
 use crate::context::Cx;
@@ -25,24 +25,12 @@ const TICK_MICROS: u64 = 250_000;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Relay {
-    unsent: Queue,
-    pace: Pace,
+    pub(super) unsent: Unsent,
 }
 
 impl Relay {
-    pub(super) fn push(&mut self, slot: Slot, changes: Changes, cx: &mut Cx) {
-        queue::push(&mut self.unsent, slot, changes);
-        self.pace
-            .on_queued(self.unsent.len(), changes.is_urgent, cx);
-    }
-
-    #[inline]
-    pub(super) fn has_unsent(&self) -> bool {
-        !self.unsent.is_empty()
-    }
-
     pub(super) fn accusers_mut(&mut self) -> impl Iterator<Item = &mut Accuser> {
-        queue::accusers_mut(&mut self.unsent)
+        queue::accusers_mut(&mut self.unsent.queue)
     }
 
     /// Broadcasts a batch if one is due, and returns the number of its updates.
@@ -53,16 +41,14 @@ impl Relay {
         cx: &mut Cx,
     ) -> Option<usize> {
         let mut count = None;
-        if self.has_unsent() && self.pace.take_turn(members, cx) {
-            let encoded = encode(&mut self.unsent, Audience::Cluster, members, cx);
+        if let Some(queue) = self.unsent.take_turn(members, cx) {
+            let encoded = encode(queue, Audience::Cluster, members, cx);
             if !encoded.updates.is_empty() {
                 broadcast(&encoded.bytes, &encoded.updates, members, tree, cx);
                 count = Some(encoded.updates.len());
             }
         }
-        if self.has_unsent() {
-            self.pace.watch(cx);
-        }
+        self.unsent.watch(cx);
         count
     }
 }

@@ -9,9 +9,10 @@ use core::mem;
 use serde::{Deserialize, Serialize};
 
 use super::codec::Update;
-use super::pace::{Pace, longest_pause, shortest_pause};
+use super::pace::{longest_pause, shortest_pause};
 use super::queue::{self, Changes, Queue};
 use super::roots::Roots;
+use super::unsent::Unsent;
 use super::write::{Audience, encode};
 use crate::broadcast::Broadcast;
 use crate::context::Cx;
@@ -30,9 +31,8 @@ const MAX_ROOTS: usize = 3;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Reporter {
-    unsent: Queue,
+    pub(super) unsent: Unsent,
     in_flight: Vec<InFlight>,
-    pace: Pace,
 }
 
 /// Updates that are sent together.
@@ -70,17 +70,10 @@ impl Reporter {
     pub(super) fn push(&mut self, slot: Slot, changes: Changes, cx: &mut Cx) {
         for sent in &mut self.in_flight {
             if let Some(earlier) = sent.report.updates.remove(&slot) {
-                queue::push(&mut self.unsent, slot, earlier);
+                queue::push(&mut self.unsent.queue, slot, earlier);
             }
         }
-        queue::push(&mut self.unsent, slot, changes);
-        self.pace
-            .on_queued(self.unsent.len(), changes.is_urgent, cx);
-    }
-
-    #[inline]
-    pub(super) fn has_unsent(&self) -> bool {
-        !self.unsent.is_empty()
+        self.unsent.push(slot, changes, cx);
     }
 
     #[inline]
@@ -120,9 +113,9 @@ impl Reporter {
             }
         }
         cx.counters.reports_resent += due.len() as u64;
-        if self.has_unsent() && self.pace.take_turn(members, cx) {
+        if let Some(queue) = self.unsent.take_turn(members, cx) {
             due.push(Report {
-                updates: mem::take(&mut self.unsent),
+                updates: mem::take(queue),
                 passed_roots: 0,
             });
         }
@@ -181,9 +174,7 @@ impl Reporter {
 
     /// Schedules the timer for the next report or timeout.
     pub(super) fn watch(&self, tree: &Broadcast, cx: &mut Cx) {
-        if self.has_unsent() {
-            self.pace.watch(cx);
-        }
+        self.unsent.watch(cx);
         for sent in &self.in_flight {
             // Until its link has the ack, the root may turn out to be unresponsive.
             let at = match tree.is_sending(sent.root) {
@@ -200,6 +191,6 @@ impl Reporter {
 
     fn queues_mut(&mut self) -> impl Iterator<Item = &mut Queue> {
         let in_flight = self.in_flight.iter_mut().map(|it| &mut it.report.updates);
-        in_flight.chain([&mut self.unsent])
+        in_flight.chain([&mut self.unsent.queue])
     }
 }
